@@ -11,6 +11,7 @@
 //! - any failed write or fsync stops the node; nothing is answered after it;
 //! - data that fell behind what this node once promised is refused at open.
 
+mod acknowledged;
 mod batch;
 mod config;
 mod disk;

@@ -16,11 +16,12 @@ use openraft::raft::{
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 
+use crate::acknowledged::Acknowledged;
 use crate::group::{Counters, UnderWay};
 use crate::snapshot::verify;
 use crate::store::Db;
 use crate::types::{TypeConfig, Vote};
-use crate::wire::{Announce, Ask, Reply, Request, Tell};
+use crate::wire::{Announce, Append, Ask, Reply, Request, Tell};
 use crate::worker::GroupSnapshot;
 use crate::{Fatal, GroupId, NodeId, PeerError, Peers, SnapshotFile};
 
@@ -33,6 +34,7 @@ pub(crate) struct Network {
     pub request_timeout: Duration,
     pub snapshot_timeout: Duration,
     pub counters: Arc<Counters>,
+    pub acknowledged: Arc<Acknowledged>,
 }
 
 /// A message may take as much longer than others as it takes to send it at this rate.
@@ -125,10 +127,20 @@ impl RaftNetworkV2<TypeConfig> for Client {
         request: AppendEntriesRequest<TypeConfig>,
         _: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RpcError> {
-        match self.call(Ask::Append((&request).into())).await? {
-            Tell::Append(appended) => appended.try_into().map_err(malformed),
-            _ => Err(mixed_up()),
+        let (said, leader) = (&self.network.acknowledged, request.vote);
+        let before = request.prev_log_id;
+        let append = Append {
+            acknowledged: before.is_some_and(|id| said.covers(self.to, leader, id.index)),
+            ..(&request).into()
+        };
+        let Tell::Append(appended) = self.call(Ask::Append(append)).await? else {
+            return Err(mixed_up());
+        };
+        let response = appended.try_into().map_err(malformed)?;
+        if let (AppendEntriesResponse::Success, Some(last)) = (&response, request.entries.last()) {
+            said.note(self.to, leader, last.log_id.index);
         }
+        Ok(response)
     }
 
     async fn vote(

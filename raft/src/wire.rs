@@ -49,6 +49,9 @@ pub(crate) struct Append {
     pub entries: Vec<stored::LogEntry>,
     #[prost(message, optional, tag = "4")]
     pub commit: Option<Position>,
+    /// The receiver has told this leader that it has `before` on its disk.
+    #[prost(bool, tag = "5")]
+    pub acknowledged: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -182,6 +185,7 @@ impl From<&AppendEntriesRequest<TypeConfig>> for Append {
             before: position(prev_log_id),
             entries: entries.iter().map(stored::LogEntry::from).collect(),
             commit: position(leader_commit),
+            acknowledged: false,
         }
     }
 }
@@ -195,6 +199,7 @@ impl TryFrom<Append> for AppendEntriesRequest<TypeConfig> {
             before,
             entries,
             commit,
+            acknowledged: _,
         } = append;
         Ok(Self {
             vote: vote(&by)?,
@@ -483,7 +488,13 @@ mod tests {
                 payload: Some(stored::Payload::Normal(Bytes::from_static(b"abc"))),
             }],
             commit: at(6),
+            acknowledged: false,
         };
+        let acknowledged = Append {
+            acknowledged: true,
+            ..Append::default()
+        };
+        frozen(Ask::Append(acknowledged), &[8, 1, 16, 3, 26, 2, 40, 1]);
         frozen(
             Ask::Append(append),
             &[

@@ -9,12 +9,13 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use openraft::errors::RaftError;
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use openraft::storage::Snapshot;
 
 use super::Group;
 use crate::error::chain;
 use crate::types::TypeConfig;
-use crate::wire::{Ask, Reply, Request, Tell};
+use crate::wire::{Append, Ask, Reply, Request, Tell};
 use crate::{Fatal, Incoming, ReceiveError, SnapshotFile, StateMachine, snapshot};
 
 type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
@@ -39,10 +40,7 @@ impl<M: StateMachine> Group<M> {
     async fn answer(&self, message: Bytes) -> Result<Bytes, ReceiveError> {
         let raft = &self.shared.raft;
         let tell = match self.parse(message)? {
-            Ask::Append(append) => {
-                let request = append.try_into().map_err(malformed)?;
-                Tell::Append((&raft.append_entries(request).await.map_err(stopped)?).into())
-            }
+            Ask::Append(append) => Tell::Append((&self.append(append).await?).into()),
             Ask::Vote(ballot) => {
                 let request = ballot.try_into().map_err(malformed)?;
                 Tell::Vote((&raft.vote(request).await.map_err(stopped)?).into())
@@ -61,6 +59,23 @@ impl<M: StateMachine> Group<M> {
             }
         };
         Ok(Reply::encode(tell))
+    }
+
+    async fn append(
+        &self,
+        append: Append,
+    ) -> Result<AppendEntriesResponse<TypeConfig>, ReceiveError> {
+        let acknowledged = append.acknowledged;
+        let request = AppendEntriesRequest::try_from(append).map_err(malformed)?;
+        let promised = request.prev_log_id.filter(|_| acknowledged);
+        let response = self.shared.raft.append_entries(request).await;
+        match (response.map_err(stopped)?, promised) {
+            (AppendEntriesResponse::Conflict, Some(lost)) => {
+                let fatal = self.shared.store.has_lost(self.shared.group, lost);
+                Err(ReceiveError::Fatal(chain(&fatal)))
+            }
+            (response, _) => Ok(response),
+        }
     }
 
     async fn install(&self, message: Bytes, file: SnapshotFile) -> Result<Bytes, ReceiveError> {

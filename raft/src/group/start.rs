@@ -60,6 +60,7 @@ async fn run<M: StateMachine>(
         request_timeout: config.request_timeout,
         snapshot_timeout: config.snapshot_timeout,
         counters: Arc::clone(&counters),
+        acknowledged: Arc::default(),
     };
     let raft = Raft::new(
         node.0,

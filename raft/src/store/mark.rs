@@ -63,7 +63,8 @@ impl Durable {
 
 /// Marks of all groups, in memory, and the file they go to.
 pub(crate) struct Marks {
-    path: PathBuf,
+    /// Locked while it is written, so that an older mark never replaces a newer one.
+    path: Mutex<PathBuf>,
     state: Mutex<State>,
     wake: Condvar,
 }
@@ -92,7 +93,7 @@ impl Marks {
             closed: false,
         };
         Ok(Self {
-            path,
+            path: Mutex::new(path),
             state: Mutex::new(state),
             wake: Condvar::new(),
         })
@@ -159,13 +160,10 @@ impl Marks {
                 .unwrap_or_else(PoisonError::into_inner);
             let closed = state.closed;
             let is_due = std::mem::take(&mut state.dirty) || stop.syncs.are_slow();
-            let due = is_due.then(|| encode(&state.groups));
             drop(state);
-            if let Some(bytes) = due
-                && stop.check().is_ok()
-            {
+            if is_due && stop.check().is_ok() {
                 let began = Instant::now();
-                if let Err(error) = replace(&self.path, &bytes) {
+                if let Err(error) = self.write() {
                     stop.stop(Fatal::because("write the durable mark", error));
                 }
                 stop.syncs.other_took(began.elapsed());
@@ -174,6 +172,18 @@ impl Marks {
                 return;
             }
         }
+    }
+
+    /// Writes down at once what a leader says that this node had flushed, and the data lacks: it does not open again.
+    pub(crate) fn promised(&self, group: GroupId, entry: LogId) -> std::io::Result<()> {
+        self.lock().groups.entry(group).or_default().last = Some(entry);
+        self.write()
+    }
+
+    fn write(&self) -> std::io::Result<()> {
+        let path = self.path.lock().unwrap_or_else(PoisonError::into_inner);
+        let bytes = encode(&self.lock().groups);
+        replace(&path, &bytes)
     }
 
     pub(crate) fn close(&self) {

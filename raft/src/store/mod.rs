@@ -25,6 +25,7 @@ pub(crate) use io::{Queue, Work};
 pub(crate) use recover::{owner, records};
 pub use scratch::ScratchFile;
 
+use crate::types::LogId;
 use crate::{Fatal, GroupId, NodeId, OpenError, StoreConfig, StoreId};
 use io::Io;
 use mark::Marks;
@@ -208,6 +209,21 @@ impl Store {
 }
 
 impl Shared {
+    /// Stops the node for good: it has acknowledged this entry and does not have it, so its vote could undo a commit. Blocks.
+    pub(crate) fn has_lost(&self, group: GroupId, entry: LogId) -> Fatal {
+        let fatal = Fatal::new(format!(
+            "{group} lacks entry {}, which this node has acknowledged: its data directory is an older copy, or its disk \
+             loses what was synced; replace the node under a new id with an empty directory",
+            entry.index
+        ));
+        self.stop.trip(&fatal);
+        // The leader that knows may be gone by the next start.
+        if let Err(error) = self.marks.promised(group, entry) {
+            tracing::error!(%error, "the loss cannot be written down: do not start this node again");
+        }
+        self.stop.stop(fatal)
+    }
+
     /// Notes that a group runs; false if it already does.
     pub(crate) fn enter(&self, group: GroupId) -> bool {
         self.running
