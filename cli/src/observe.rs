@@ -12,6 +12,7 @@ use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::metrics::SdkMeterProvider;
 use opentelemetry_sdk::trace::SdkTracerProvider;
 use tracing_subscriber::EnvFilter;
+use tracing_subscriber::filter::filter_fn;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
@@ -59,8 +60,11 @@ pub fn start(format: Format, otlp: Option<&str>) -> anyhow::Result<Telemetry> {
     let spans = traces
         .as_ref()
         .map(|provider| tracing_opentelemetry::layer().with_tracer(provider.tracer("muster")));
+    // Each report has three spans. Where nobody receives them, their fields would be put into words for nothing.
+    let is_traced = spans.is_some();
     tracing_subscriber::registry()
         .with(filter)
+        .with(filter_fn(move |what| is_traced || !what.is_span()))
         .with(text)
         .with(json)
         .with(spans)

@@ -267,7 +267,7 @@ impl<'e, L: Link, S: AsyncRead + AsyncWrite + Unpin> Conversation<'e, L, S> {
             let next = self.next_check();
             let step = tokio::select! {
                 message = self.socket.next(), if room => self.received(message).await,
-                Some(done) = self.busy.next(), if !self.busy.is_empty() => self.done(done).await,
+                Some(done) = self.busy.next(), if !self.busy.is_empty() => self.all_done(done).await,
                 Some(order) = orders.recv() => self.obey(order),
                 () = tokio::time::sleep_until(next.into()) => self.check().await,
                 () = drain.cancelled(), if self.drain_at.is_none() => {
@@ -392,12 +392,21 @@ impl<'e, L: Link, S: AsyncRead + AsyncWrite + Unpin> Conversation<'e, L, S> {
         Err(End::Ours(CloseCode::Policy, "too many malformed messages"))
     }
 
+    /// Answers whatever else is done, too: agents of one connection whose changes were stored together share one write.
+    async fn all_done(&mut self, first: Done) -> Result<(), End> {
+        self.done(first).await?;
+        while let Some(Some(next)) = self.busy.next().now_or_never() {
+            self.done(next).await?;
+        }
+        in_time(self.exchange, self.socket.flush()).await
+    }
+
     async fn done(&mut self, done: Done) -> Result<(), End> {
         let mut outcome = match done {
             Done::Pull(None) => return Ok(()),
             Done::Pull(Some(outcome)) | Done::Message(_, Ok(outcome)) => outcome,
             Done::Message(uid, Err(refusal)) => {
-                return self.write(refusal.reply(uid.as_bytes())).await;
+                return self.queue(refusal.reply(uid.as_bytes())).await;
             }
         };
         if let Some(uid) = outcome.uid {
@@ -416,7 +425,7 @@ impl<'e, L: Link, S: AsyncRead + AsyncWrite + Unpin> Conversation<'e, L, S> {
                 };
                 self.busy.push(again.boxed());
             }
-            self.write(outcome.replies[at].clone()).await?;
+            self.queue(outcome.replies[at].clone()).await?;
         }
         if outcome.disconnect {
             Err(End::Ours(CloseCode::Policy, "closed by the server"))
@@ -477,21 +486,17 @@ impl<'e, L: Link, S: AsyncRead + AsyncWrite + Unpin> Conversation<'e, L, S> {
         self.send(Message::Binary(reply.into_message())).await
     }
 
-    async fn send(&mut self, message: Message) -> Result<(), End> {
-        match timeout(
-            self.exchange.limits.write_timeout,
-            self.socket.send(message),
-        )
-        .await
-        {
-            Ok(Ok(())) => Ok(()),
-            Ok(Err(Error::ConnectionClosed | Error::AlreadyClosed)) => Err(End::Peer(None)),
-            Ok(Err(_)) => Err(End::Broken),
-            Err(_) => {
-                self.exchange.metrics.slow.inc();
-                Err(End::Broken)
-            }
+    /// Written with the next flush; an offer at once, since its grant has just been looked at.
+    async fn queue(&mut self, reply: Reply) -> Result<(), End> {
+        if reply.is_offer() {
+            return self.write(reply).await;
         }
+        let message = Message::Binary(reply.into_message());
+        in_time(self.exchange, self.socket.feed(message)).await
+    }
+
+    async fn send(&mut self, message: Message) -> Result<(), End> {
+        in_time(self.exchange, self.socket.send(message)).await
     }
 
     /// The closing handshake, whoever began it.
@@ -557,6 +562,22 @@ impl<'e, L: Link, S: AsyncRead + AsyncWrite + Unpin> Conversation<'e, L, S> {
                 Some(rest) => left = rest,
                 None => return,
             }
+        }
+    }
+}
+
+/// A write, of a peer that has to take it within the limit.
+async fn in_time<L>(
+    exchange: &Exchange<L>,
+    write: impl Future<Output = Result<(), Error>>,
+) -> Result<(), End> {
+    match timeout(exchange.limits.write_timeout, write).await {
+        Ok(Ok(())) => Ok(()),
+        Ok(Err(Error::ConnectionClosed | Error::AlreadyClosed)) => Err(End::Peer(None)),
+        Ok(Err(_)) => Err(End::Broken),
+        Err(_) => {
+            exchange.metrics.slow.inc();
+            Err(End::Broken)
         }
     }
 }

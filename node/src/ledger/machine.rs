@@ -34,6 +34,7 @@ pub struct Machine<M> {
     chain: String,
     mirror: M,
     seen: Vec<Change>,
+    /// As it is stored: every entry asks for it.
     floor: u64,
 }
 
@@ -120,8 +121,7 @@ impl<M: Mirror> Documents for Writing<'_, '_, M> {
     }
 
     fn floor(&self) -> Result<u64, Fatal> {
-        let floor = self.batch.get(table::META, META_FLOOR)?;
-        Ok(floor.map_or(0, |bytes| number(&bytes)))
+        Ok(self.machine.floor)
     }
 
     fn raise_floor(&mut self, floor: u64) {

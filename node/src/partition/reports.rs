@@ -36,7 +36,8 @@ impl Partition {
         let has_lost = report.session.as_ref().is_some_and(|session| session.lost);
         self.take_over(uid, &mut report).await;
         if let Some(unsent) = &report.unsent {
-            self.take_back(uid, unsent).await?;
+            // Boxed like `withdraw`: what is seldom needed would be copied with the task of every report.
+            Box::pin(self.take_back(uid, unsent)).await?;
             return Ok(Answer::default());
         }
         let now = self.monotonic_ms();
@@ -240,7 +241,7 @@ impl Partition {
             match stored {
                 // Checked before proposing and again after commit: a lease that ran out in between authorises nothing.
                 Ok(_) if evaluation.offers && !self.holds(lease) => {
-                    self.withdraw(uid).await?;
+                    Box::pin(self.withdraw(uid)).await?;
                     return Ok(without_offer(evaluation));
                 }
                 Ok(_) => return Ok(evaluation),

@@ -115,8 +115,8 @@ impl Turn<'_> {
             }
             self.agent.link = Link::Left.into();
         }
-        let changed = self.before.is_none_or(|before| !same(before, &self.agent));
-        if !changed && self.merged.transitions.is_empty() && self.acts.is_empty() {
+        let is_uneventful = self.merged.transitions.is_empty() && self.acts.is_empty();
+        if is_uneventful && self.before.is_some_and(|before| same(before, &self.agent)) {
             return None;
         }
         let mut writes = std::mem::take(&mut self.writes);
@@ -173,7 +173,8 @@ fn same(a: &store::Agent, b: &store::Agent) -> bool {
         }
         agent
     };
-    neutral(a) == neutral(b)
+    // What changes most often is seen without a copy.
+    a.health == b.health && a.status == b.status && neutral(a) == neutral(b)
 }
 
 fn remote_config(hash: Digest, config: &ConfigMap) -> proto::opamp::AgentRemoteConfig {
