@@ -8,6 +8,7 @@ use tonic::Status;
 use super::rollouts::unknown;
 use super::{Api, broken, not_stored, short};
 use crate::control::rollout_state;
+use crate::controller::verbs::done_to;
 use crate::ledger::{ProposeError, act, entry, now_ms, once, put, table};
 
 /// Tries against the controller, which writes an open rollout every few seconds.
@@ -41,8 +42,14 @@ impl Api {
                 (found.version, stored, documents.domain(&found.value))
             };
             let key = once("check.answer", &stored.id, &request.idempotency_key);
-            if ledger.has_done(&key).map_err(|error| broken(&error))? {
-                return Ok(stored.id);
+            let done = done_to(
+                &self.node,
+                &request.id,
+                "check.answer",
+                &request.idempotency_key,
+            );
+            if let Some(id) = done.map_err(|error| broken(&error))? {
+                return Ok(id);
             }
             let asked = chosen(&stored, &rollout, &request.check)?;
             if stored.actor == actor && !request.fail {

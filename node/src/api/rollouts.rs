@@ -17,7 +17,7 @@ use tonic::{Request, Response, Status};
 
 use super::families::on_stop_word;
 use super::start::schedule_lines;
-use super::{Api, not_stored, short};
+use super::{Api, broken, not_stored, short};
 use crate::control::rollout_state;
 use crate::controller::verbs::{Verb, VerbError, order};
 use crate::controller::{observe, window};
@@ -176,6 +176,7 @@ impl Api {
         let id = done.map_err(|error| match &error {
             VerbError::Unknown(_) => Status::not_found(error.to_string()),
             VerbError::State { .. } => Status::failed_precondition(error.to_string()),
+            VerbError::Read(fatal) => broken(fatal),
             VerbError::Store { source, .. } => not_stored(source),
         })?;
         Ok(Response::new(self.rollout_view(&self.stored_rollout(&id)?)))

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use fleet::rollout::{Observed, State};
 use proto::store::{self, Entry};
+use raft::Fatal;
 
 use super::steps::set_state;
 use super::{aside, observe};
@@ -43,6 +44,9 @@ pub enum VerbError {
         /// What does it instead, after a semicolon; empty: nothing.
         way_out: String,
     },
+    /// The database failed.
+    #[error(transparent)]
+    Read(#[from] Fatal),
     /// Not stored.
     #[error("rollout {id}: the order was not stored")]
     Store {
@@ -100,6 +104,9 @@ pub async fn order(
     let mut tries = 0;
     loop {
         tries += 1;
+        if let Some(id) = done_to(node, id, verb.action(), key)? {
+            break fence(node, id).await; // its answer was lost, perhaps before it had fenced
+        }
         let (version, mut stored, next) = {
             let documents = node.control.read();
             let found = documents
@@ -108,11 +115,12 @@ pub async fn order(
             let next = verb.next(&documents, &found.value);
             (found.version, store::Rollout::clone(&found.value), next)
         };
+        let key = once(verb.action(), &stored.id, key);
         let state = rollout_state(stored.state());
         let nothing_offered = !stored.prepared && !state.is_final();
         if nothing_offered && matches!(verb, Verb::Halt | Verb::RollBack) {
             let id = stored.id.clone();
-            let aborted = abort(node, version, stored, actor, reason, key).await;
+            let aborted = abort(node, version, stored, actor, reason, &key).await;
             return match aborted {
                 Ok(()) => Ok(id),
                 // It has begun meanwhile.
@@ -165,7 +173,7 @@ pub async fn order(
             detail,
         );
         let change = Entry {
-            idempotency_key: once(verb.action(), &stored.id, key),
+            idempotency_key: key,
             ..entry(
                 vec![put(table::ROLLOUT, stored.id.as_str(), version, &stored)],
                 vec![act],
@@ -186,6 +194,22 @@ pub async fn order(
             }
         }
     }
+}
+
+/// The rollout that this was done to under the caller's key; none: it was not. `id` may be a family's name, which means
+/// another rollout by the time that a call is repeated.
+pub fn done_to(node: &Node, id: &str, action: &str, key: &str) -> Result<Option<String>, Fatal> {
+    let meant: Vec<String> = {
+        let documents = node.control.read();
+        let meant = documents.of_family(id).chain(documents.rollouts.get(id));
+        meant.map(|rollout| rollout.value.id.clone()).collect()
+    };
+    for id in meant {
+        if node.control_ledger.has_done(&once(action, &id, key))? {
+            return Ok(Some(id));
+        }
+    }
+    Ok(None)
 }
 
 async fn fence(node: &Arc<Node>, id: String) -> Result<String, VerbError> {
@@ -230,7 +254,7 @@ pub(super) async fn abort(
         }));
     }
     let change = Entry {
-        idempotency_key: once("rollout.abort", &stored.id, key),
+        idempotency_key: key.to_owned(),
         ..entry(writes, vec![act])
     };
     node.control_ledger.propose(change).await.map(|_| ())

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use proto::api::RolloutVerb;
 use system_tests::scene::Scene;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -103,4 +104,31 @@ async fn the_rollback_of_a_first_rollout_delivers_the_baseline_and_never_an_empt
         );
         assert!(agent.state().healthy);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rollback_that_is_repeated_under_its_key_is_answered_again_and_spares_the_next_rollout() {
+    let scene = Scene::of(4).await;
+    scene.stable("old").await;
+    let bad = scene.store("bad").await;
+    let first = scene.start("canary").await;
+    scene.until_offered(&bad, 1).await;
+    let roll_back = async || {
+        let order = RolloutVerb {
+            id: "edge".to_owned(),
+            idempotency_key: "once".to_owned(),
+            ..RolloutVerb::default()
+        };
+        let answer = scene.api.rollouts.clone().rollback_rollout(order).await;
+        answer.unwrap().into_inner().id
+    };
+    assert_eq!(roll_back().await, first);
+    scene.state(&first, "rolled back").await;
+    assert_eq!(roll_back().await, first);
+
+    scene.store("fix").await;
+    let next = scene.start("canary").await;
+    scene.state(&next, "running").await;
+    assert_eq!(roll_back().await, first);
+    assert_eq!(scene.api.rollout(&next).await.state, "running");
 }
