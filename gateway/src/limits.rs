@@ -125,8 +125,8 @@ limits! {
     ws_read_timeout: Duration as Time = Duration::from_secs(75),
     /// A leader that has not answered by then counts as unavailable. Above the 8 s that a link holds a report.
     report_timeout: Duration as Time = Duration::from_secs(10),
-    /// Presence is sent so often.
-    presence_every: Duration as Time = Duration::from_millis(250),
+    /// Presence is sent so often. Who spoke since is asked for full state if the gateway is killed: 0.3 % at polls of 30 s.
+    presence_every: Duration as Time = Duration::from_millis(100),
     /// WebSocket connections are closed spread over so long when draining, and who connects meanwhile is
     /// answered 503.
     drain_spread: Duration as Time[0, MAX_MS] = Duration::from_secs(3),

@@ -21,7 +21,7 @@ pub trait Link: Send + Sync + 'static {
         report: edge::Report,
     ) -> impl Future<Output = Result<edge::Answer, LinkError>> + Send;
 
-    /// Tells all voters which agents spoke. Called every 250 ms, also with an empty batch. Loss is tolerated.
+    /// Tells all voters which agents spoke. Called every 100 ms, also with an empty batch. Loss is tolerated.
     fn presence(&self, batch: Vec<edge::Presence>) -> impl Future<Output = ()> + Send;
 
     /// Tells all voters that agents were turned away since it was called last, which may be silent for that. Their gateway

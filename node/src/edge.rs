@@ -490,11 +490,13 @@ impl Node {
         let mut addresses = cluster.channels.addresses();
         addresses.retain(|id, _| !leaves(id));
         let id = documents.cluster_id();
+        let gone = documents.nodes.values().filter(|known| known.value.gone);
         Routes {
             node: cluster.config.node.0,
             cluster: cluster.config.name.clone(),
             nodes: addresses.into_iter().map(place).collect(),
             groups,
+            gone: gone.map(|known| known.value.id).collect(),
             cluster_id: id.map(ClusterId::bytes).unwrap_or_default(),
             incarnation: id.map_or(0, ClusterId::incarnation),
         }

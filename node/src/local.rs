@@ -17,7 +17,7 @@ use tokio::sync::broadcast;
 use tokio_util::sync::CancellationToken;
 
 use crate::backup;
-use crate::cluster::compare::Compared;
+use crate::cluster::compare::{Compared, found_differing};
 use crate::cluster::group::{AnyGroup, any};
 use crate::cluster::{Cluster, Wires, handover, members};
 use crate::control::{Control, ControlMirror};
@@ -371,13 +371,16 @@ impl Node {
             groups: groups
                 .map(|group| {
                     let mut described = group.describe();
-                    self.compared.describe(&mut described);
+                    described.same_at = self.compared.same_at(described.group);
+                    described.differs = found_differing(&self.control.read(), described.group);
                     described
                 })
                 .collect(),
             stops: self.stops.load(Ordering::Relaxed),
             slow: self.disk_use().is_slow,
             gateways: self.gateways.describe(),
+            names_gateways: true,
+            arranging: self.arranging.available_permits() == 0,
             deaf: self.is_deaf(),
         }
     }

@@ -20,6 +20,7 @@ use prometheus_client::registry::Registry;
 use proto::store::Link;
 use raft::{DiskUse, GroupCounts, GroupId, GroupStatus, Progress, Role, quorum_silence};
 
+use crate::cluster::compare::found_differing;
 use crate::controller::tally::{Counts, STEPS};
 use crate::edge::Streams;
 use crate::local::{Node, PARTITIONS};
@@ -203,7 +204,7 @@ impl OneGroup {
             status: group.status(),
             progress: group.progress(),
             counts: group.counts(),
-            differing: node.compared.differing(id.0),
+            differing: found_differing(&node.control.read(), id.0).len(),
         })
     }
 }
@@ -272,7 +273,7 @@ impl Seen {
         )?;
         print.gauges(
             "muster_group_replicas_differing",
-            "Replicas that differ from the others, on the group's leader",
+            "Replicas that were found to differ from the others",
             self.groups
                 .iter()
                 .map(|group| ([("group", group.name.clone())], group.differing)),

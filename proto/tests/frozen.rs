@@ -846,10 +846,16 @@ fn nodes_of_a_cluster_are_frozen() {
         version: text("0.1.0"),
         removed: true,
         gone: false,
+        differs: vec![],
     };
     frozen("cluster-node", &node);
     let gone = store::ClusterNode { gone: true, ..node };
     frozen("cluster-node-gone", &gone);
+    let differs = store::ClusterNode {
+        differs: vec![0, 3],
+        ..store::ClusterNode::default()
+    };
+    frozen("cluster-node-differs", &differs);
 }
 
 /// Each word of this enum behind its number.

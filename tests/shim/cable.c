@@ -4,7 +4,8 @@
  *   cable LEFT RIGHT SEED LOST REPEATED LATE
  *
  * Makes both interfaces (TAP devices), says so in a line, and passes packets from one to the other: LOST and REPEATED of a
- * hundred are, and each waits up to LATE milliseconds. It ends with its standard input, and the interfaces with it. */
+ * hundred are, and each waits up to LATE milliseconds. A line "LOST REPEATED LATE" on its standard input says how it
+ * goes on. It ends with that input, and the interfaces with it. */
 
 #include <fcntl.h>
 #include <linux/if.h>
@@ -81,8 +82,11 @@ int main(int argc, char **argv) {
     puts("both are there");
     fflush(stdout);
     struct pollfd polled[3] = {{ends[0], POLLIN, 0}, {ends[1], POLLIN, 0}, {0, POLLIN, 0}};
-    while (!polled[2].revents) {
+    /* What waited in a buffer would wake nobody. */
+    setvbuf(stdin, NULL, _IONBF, 0);
+    for (;;) {
         poll(polled, 3, send_due());
+        if (polled[2].revents && scanf("%d %d %d%*c", &lost, &repeated, &late_ms) != 3) return 0;
         for (int end = 0; end < 2; end++) {
             struct packet packet = {.to = ends[1 - end]};
             ssize_t size;
@@ -94,5 +98,4 @@ int main(int argc, char **argv) {
             }
         }
     }
-    return 0;
 }

@@ -86,6 +86,17 @@ impl Apart {
         self.start(node, args, &self.disk(node).variables());
     }
 
+    /// One node more, on a sound disk, which asks this one for its number.
+    pub fn join_node(&self, host: u8, by: u8) {
+        let own = [
+            "node".to_owned(),
+            format!("--join={}", Network::address(by, PEERS)),
+            format!("--listen={}", Network::address(host, PEERS)),
+            format!("--data-dir={}", self.file(&format!("node-{host}"))),
+        ];
+        self.start(host, [&own[..], &NODE.map(str::to_owned)].concat(), &[]);
+    }
+
     fn start_gateway(&self, gateway: u8) {
         let nodes = self.nodes.iter();
         let nodes = nodes.map(|node| Network::address(*node, PEERS).to_string());

@@ -82,7 +82,7 @@ pub struct Network {
 }
 
 /// What becomes of the packets between each host and the bridge.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct Cable {
     /// So many of a hundred are lost.
     pub lost: u8,
@@ -134,6 +134,14 @@ impl Network {
             directory,
             laid: Mutex::new(BTreeMap::new()),
         })))
+    }
+
+    /// The cable to this host is like this from now on. Only in a network [`Network::with_cables`].
+    pub fn change_cable(&self, host: u8, cable: Cable) {
+        let laid = self.bad.as_ref().unwrap().laid();
+        let line = format!("{} {} {}\n", cable.lost, cable.repeated, cable.late_ms);
+        let mut input = laid[&host].stdin.as_ref().unwrap();
+        input.write_all(line.as_bytes()).unwrap();
     }
 
     /// Where this host listens.

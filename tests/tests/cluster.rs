@@ -69,9 +69,10 @@ fn asks_full(reply: &ServerToAgent) -> bool {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rollout_survives_the_node_that_moves_it_and_nobody_is_offered_it_twice() {
     let scene = Scene::of(24).await;
+    scene.cluster_is_whole().await;
     let seen = scene.api.cluster().await.unwrap();
-    assert_eq!(seen.waits_for, Vec::<String>::new(), "{seen:?}");
     assert_eq!((seen.nodes.len(), seen.groups.len()), (3, 9));
+    assert_eq!(seen.gateways.len(), 2);
 
     let hash = scene.store("one").await;
     let id = scene.api.start("edge", "pausing").await.unwrap().id;
@@ -381,6 +382,8 @@ async fn halt_returns_in_bounded_time_with_a_frozen_node_and_nobody_is_offered_i
     let scene = Scene::of(20).await;
     let hash = scene.store("one").await;
     let id = scene.api.start("edge", "half").await.unwrap().id;
+    // One that has not begun is given up, and needs no fence.
+    scene.converge(&id, 1).await;
     // Leaders are spread by themselves; until then one node may lead them all.
     let (frozen, leads) = eventually(
         PATIENCE,
@@ -427,6 +430,7 @@ async fn halt_returns_in_bounded_time_with_a_frozen_node_and_nobody_is_offered_i
     tokio::time::sleep(Duration::from_secs(3)).await; // and about this
     let after = scene.offers(&hash);
     assert_eq!(after, before);
+    assert_eq!(scene.api.rollout(&id).await.state, "halted");
     let acts = Acts {
         timeout: Duration::from_secs(20), // as `NODE` has it
         halted: vec![halt],

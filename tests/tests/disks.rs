@@ -4,16 +4,20 @@
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
-use proto::api::{ApplyRequest, Manifest};
+use prost::Message;
+use proto::api::{ApplyPlanRequest, ApplyRequest, Manifest};
 use system_tests::by_hand::{ByHand, arrange, node};
 use system_tests::crowd::{Crowd, PATIENCE};
 use system_tests::disk::Disk;
 use system_tests::manifest::{config, family, role};
+use system_tests::metrics::Exposed;
+use system_tests::raw::{Http, Script, offer};
 use system_tests::server::{binary, free_address};
 use system_tests::wait::{SOON, eventually, holds};
-use tonic::Status;
+use tonic::{Code, Status};
 
 const AGENTS: usize = 24;
 const NODES: u64 = 3;
@@ -42,7 +46,8 @@ impl Disks {
     /// With these options of nodes.
     async fn under(options: &[&str]) -> Self {
         let mut cluster = ByHand::new("disks");
-        let disks = Disk::several(&cluster.path(""), 3);
+        // And one for a node that joins.
+        let disks = Disk::several(&cluster.path(""), 4);
         for (id, disk) in (1..).zip(&disks) {
             cluster.with(&node(id), &disk.variables());
         }
@@ -226,6 +231,119 @@ async fn disks_of_three_seconds_under_a_majority_hold_everything_up_and_lose_not
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn gateways_that_die_while_offers_are_being_stored_cost_no_agent_its_offer_and_give_none_two()
+{
+    let mut scene = Disks::under(&[]).await;
+    let hash = scene.store().await;
+    let id = scene.crowd.api.start("edge", "pausing").await.unwrap().id;
+    // Until the last wave opens nobody has anything to say, and then offers are all that is asked for.
+    scene.crowd.converge(&id, AGENTS as u64 / 2).await;
+    scene.disks.iter().for_each(|disk| disk.is("slow 600"));
+    let gateways = ["gateway-1", "gateway-2"];
+    eventually(PATIENCE, "several reports to be under way", async || {
+        let exposed = gateways.map(|name| Exposed::at(scene.cluster.address(name)));
+        let asked = exposed.map(|one| one.total("muster_gateway_line_unanswered_reports"));
+        holds(asked.iter().sum::<f64>() >= 3.0, asked)
+    })
+    .await;
+    for name in gateways {
+        scene.cluster.kill(name);
+    }
+    scene.disks.iter().for_each(Disk::is_sound);
+    for name in gateways {
+        scene.cluster.again(name, &binary());
+    }
+    scene.crowd.completes(&id).await;
+    scene.crowd.assert_offered_once_to_everybody(&hash);
+    scene.ends_well().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_plan_that_waits_for_a_disk_keeps_a_second_one_out_also_when_another_node_leads_by_then()
+{
+    let mut scene = Disks::under(&[]).await;
+    scene.cluster.join(&node(4), &binary());
+    scene.crowd.has_nodes(&[1, 2, 3, 4]).await;
+    scene.disk(4).is("slow 200000");
+    let clusters = scene.crowd.api.clusters.clone();
+    let apply = async |plan: &str| {
+        let plan = plan.to_owned();
+        clusters.clone().apply_plan(ApplyPlanRequest { plan }).await
+    };
+    let first = eventually(PATIENCE, "a plan to wait for the new node", async || {
+        let mut steps = apply("")
+            .await
+            .map_err(|status| status.to_string())?
+            .into_inner();
+        while let Ok(Some(told)) = steps.message().await {
+            if told.step.contains("has caught up") {
+                return Ok(steps);
+            }
+        }
+        Err("an election has ended it".to_owned())
+    })
+    .await;
+
+    let leader = scene.one(Under::TheLeader).await;
+    scene.disk(leader).is("slow 1500");
+    scene.write(5).await;
+    scene
+        .crowd
+        .is_led_without(&[leader], |group| group == "control")
+        .await;
+    scene.disk(leader).is_sound();
+    let is_refused = async |code: Code| {
+        let refused = apply("never shown").await.unwrap_err();
+        holds(refused.code() == code, refused)
+    };
+    eventually(SOON, "one at a time", async || {
+        is_refused(Code::ResourceExhausted).await
+    })
+    .await;
+    drop(first);
+    eventually(SOON, "only the plan that was shown", async || {
+        is_refused(Code::FailedPrecondition).await
+    })
+    .await;
+    scene.crowd.fleet.stop().await;
+}
+
+/// A lone voter renews its lease without its disk: it has one all the time, only not the one that it has decided by.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_offer_whose_lease_runs_out_while_it_is_stored_is_withdrawn_and_made_again() {
+    let mut cluster = ByHand::new("lease");
+    let disk = Disk::several(&cluster.path(""), 1).remove(0);
+    cluster.with(&node(1), &disk.variables());
+    cluster.found(&binary(), 1);
+    cluster.start_gateways(&binary(), 1);
+    cluster.is_ready_as_a_whole();
+    let crowd = Crowd::of(1, cluster.urls(), cluster.api()).await;
+    let hash = crowd.store(&cluster.path("edge.yaml"), "one").await;
+    let id = crowd.api.start("edge", "quick").await.unwrap().id;
+    crowd.completes(&id).await;
+
+    let mut newcomer = Script::new("late").with("role", "agent");
+    let mut http = Http::connect(cluster.opamp()).await;
+    disk.is("slow 3200");
+    let answer = http.post(&newcomer.full().encode_to_vec()).await;
+    disk.is_sound();
+    // Other writes may have been before it, and taken the gateway's patience.
+    assert!(answer.status == 503 || offer(&answer.message()).is_none());
+    eventually(SOON, "the offer to be withdrawn", async || {
+        let acts = crowd.api.audit(&format!("agent/{}", newcomer.uid())).await;
+        let mut details = acts.iter().map(|act| act.detail.as_str());
+        holds(details.any(|why| why == "the program lease ran out"), &acts)
+    })
+    .await;
+    let (offered, _) = eventually(SOON, "the offer to be made again", async || {
+        offer(&http.ask(&newcomer.bare()).await).ok_or_else(|| "none".to_owned())
+    })
+    .await;
+    assert_eq!(offered, hash);
+    crowd.fleet.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_follower_whose_disk_fails_under_a_snapshot_that_it_builds_ends_and_the_others_go_on() {
     let mut scene = Disks::under(&[SHORT_LOG]).await;
     let (hash, id) = scene.begin().await;
@@ -332,6 +450,11 @@ async fn a_rollout_with_a_node_that_is_replaced(loses: impl Fn(&mut ByHand, &str
     scene.cluster.again(&node(damaged), &binary());
     scene.cluster.fails(&node(damaged));
     scene.cluster.has_logged(&node(damaged), SOON, &[says]);
+    is_replaced(scene, damaged, &hash, &id).await;
+}
+
+/// Another node takes the place of this one, and the rollout completes.
+async fn is_replaced(mut scene: Disks, damaged: u64, hash: &[u8], id: &str) {
     scene.cluster.join("fresh", &binary());
     let left = (1..=NODES).filter(|id| *id != damaged);
     let nodes: Vec<u64> = left.chain([NODES + 1]).collect();
@@ -340,8 +463,8 @@ async fn a_rollout_with_a_node_that_is_replaced(loses: impl Fn(&mut ByHand, &str
     let remove = [&["cluster", "remove", &number][..], &why].concat();
     scene.crowd.cli.ok(&remove);
     arrange(&scene.crowd.cli);
-    scene.crowd.completes(&id).await;
-    scene.crowd.assert_offered_once_to_everybody(&hash);
+    scene.crowd.completes(id).await;
+    scene.crowd.assert_offered_once_to_everybody(hash);
     scene.ends_well().await;
 }
 
@@ -374,6 +497,75 @@ async fn a_node_that_has_lost_its_disk_does_not_start_and_is_replaced_while_a_ro
         std::fs::remove_dir_all(cluster.path(node)).unwrap();
     };
     a_rollout_with_a_node_that_is_replaced(wipes, "has had another data directory").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_is_started_from_an_older_copy_of_its_disk_stops_for_good_and_is_replaced() {
+    let mut scene = Disks::under(&[]).await;
+    let name = node(NODES);
+    let (data, copy) = (scene.cluster.path(&name), scene.cluster.path("copy"));
+    scene.cluster.kill(&name);
+    let copied = Command::new("cp").arg("-a").args([&data, &copy]).status();
+    assert!(copied.unwrap().success());
+    scene.cluster.again(&name, &binary());
+    scene.cluster.is_ready(&name);
+    scene.crowd.cluster_is_whole().await;
+    let (hash, id) = scene.begin().await;
+
+    scene.cluster.kill(&name);
+    std::fs::remove_dir_all(&data).unwrap();
+    std::fs::rename(&copy, &data).unwrap();
+    // First a leader tells it; from then on it knows by itself.
+    for says in ["is an older copy", "behind its durable mark"] {
+        scene.cluster.again(&name, &binary());
+        scene.cluster.fails(&name);
+        scene.cluster.has_logged(&name, SOON, &[says]);
+    }
+    is_replaced(scene, NODES, &hash, &id).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_that_differs_silently_leads_nothing_and_is_named_until_it_is_replaced() {
+    let mut scene = Disks::under(&["--compare-every=2s"]).await;
+    let name = node(NODES);
+    scene.cluster.stop(&name);
+    add_a_row(&scene.cluster.path(&name));
+    scene.cluster.again(&name, &binary());
+    let is_named = async |crowd: &Crowd| {
+        eventually(PATIENCE, "the node to be named", async || {
+            let status = crowd.cli.run(&["cluster", "status"]);
+            holds(status.stdout.contains("node 3 to be replaced"), &status)
+        })
+        .await;
+    };
+    is_named(&scene.crowd).await;
+    // Leaders are spread as far as they may be.
+    arrange(&scene.crowd.cli);
+    scene.crowd.is_led_without(&[NODES], |_| true).await;
+
+    // Nobody can find it anew, and nobody who has found it runs any more.
+    (1..=NODES).for_each(|id| scene.cluster.kill(&node(id)));
+    (1..NODES).for_each(|id| scene.cluster.again(&node(id), &binary()));
+    is_named(&scene.crowd).await;
+    scene.crowd.is_led_without(&[NODES], |_| true).await;
+    let hash = scene.store().await;
+    let id = scene.crowd.api.start("edge", "quick").await.unwrap().id;
+    is_replaced(scene, NODES, &hash, &id).await;
+}
+
+/// One that nobody reads, with a good checksum, to the state of the control group.
+fn add_a_row(data: &Path) {
+    let (options, path) = (rocksdb::Options::default(), data.join("db"));
+    let families = rocksdb::DB::list_cf(&options, &path).unwrap();
+    let database = rocksdb::DB::open_cf(&options, &path, families).unwrap();
+    let state = database.cf_handle("state").unwrap();
+    let first = database
+        .iterator_cf(state, rocksdb::IteratorMode::Start)
+        .next();
+    let (key, value) = first.unwrap().unwrap();
+    database
+        .put_cf(state, [&key, b"!".as_slice()].concat(), value)
+        .unwrap();
 }
 
 /// Those of the database in this data directory whose names end so.

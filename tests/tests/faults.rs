@@ -147,51 +147,6 @@ fn a_gateway_that_does_not_reach_two_of_three_nodes_goes_through_the_third_and_n
 }
 
 #[test]
-fn halt_returns_in_bounded_time_and_holds_where_a_node_is_cut_off_from_the_others_but_not_from_gateways()
- {
-    in_own_network(async {
-        let scene = Apart::of(24).await;
-        let hash = scene.store("one").await;
-        let id = scene.api.start("edge", "half").await.unwrap().id;
-        // Leaders are spread by themselves; until then one node may lead them all.
-        let what = "a node that leads a partition and not the documents";
-        let alone = eventually(PATIENCE, what, async || {
-            let view = scene.api.cluster().await;
-            let view = view.map_err(|status| status.to_string())?;
-            let leads = |name: &str| view.groups.iter().find(|g| g.name == name).unwrap().leader;
-            let control = leads("control");
-            let mut leads = view.groups.iter().map(|group| group.leader);
-            let other = leads.find(|leader| control != 0 && ![0, control].contains(leader));
-            other.ok_or_else(|| format!("{:?}", view.groups))
-        })
-        .await;
-        let alone = u8::try_from(alone).unwrap();
-        for other in scene.others(alone) {
-            scene.network.cut(alone, other);
-            scene.network.cut(other, alone);
-        }
-        let began = Instant::now();
-        let halted = scene.cli.run(&["rollout", "halt", &id, "--reason", "test"]);
-        let took = began.elapsed();
-        assert_eq!(halted.code, 0, "{halted:?}");
-        assert!(took < Duration::from_secs(9), "{took:?}");
-        let before = scene.offers(&hash);
-        // Its gateways still ask the one that has not heard of the halt.
-        tokio::time::sleep(Duration::from_secs(6)).await; // the claim is about this time
-        assert_eq!(scene.offers(&hash), before);
-        for other in scene.others(alone) {
-            scene.network.heal(alone, other);
-            scene.network.heal(other, alone);
-        }
-        scene.cluster_is_whole().await;
-        assert_eq!(scene.offers(&hash), before);
-        scene.assert_nobody_was_lost().await;
-        scene.assert_audit_verifies();
-        scene.stop().await;
-    });
-}
-
-#[test]
 fn a_rollout_runs_through_packets_that_are_lost_come_twice_and_overtake_each_other() {
     in_own_network(async {
         let cable = Cable {
@@ -206,6 +161,28 @@ fn a_rollout_runs_through_packets_that_are_lost_come_twice_and_overtake_each_oth
         let hash = scene.store("one").await;
         let id = scene.api.start("edge", "pausing").await.unwrap().id;
         scene.completes(&id).await;
+        scene.ends_well(&hash).await;
+    });
+}
+
+#[test]
+fn a_rollout_outlasts_a_cable_that_loses_every_second_packet_of_the_node_that_moves_it() {
+    in_own_network(async {
+        let Some(network) = Network::with_cables(Cable::default()) else {
+            return;
+        };
+        let scene = Apart::on(network, &NODES, 24).await;
+        let hash = scene.store("one").await;
+        let id = scene.api.start("edge", "pausing").await.unwrap().id;
+        scene.converge(&id, 2).await;
+        let leader = scene.leader("control").await;
+        let half = Cable {
+            lost: 50,
+            ..Cable::default()
+        };
+        scene.network.change_cable(leader, half);
+        scene.completes(&id).await;
+        scene.network.change_cable(leader, Cable::default());
         scene.ends_well(&hash).await;
     });
 }

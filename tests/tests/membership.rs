@@ -10,6 +10,9 @@ use node::cluster::Channels;
 use prost::Message;
 use proto::api::agent_service_client::AgentServiceClient;
 use proto::api::{Cluster as View, ClusterGroup, ListAgentsRequest};
+use proto::cluster::peer_client::PeerClient;
+use proto::cluster::{Caller, HelloRequest};
+use proto::edge::BY_NODE_HEADER;
 use raft::NodeId;
 use system_tests::api::{Api, INVENTORY, kept_by, voters};
 use system_tests::by_hand::{ByHand, arrange, node};
@@ -355,6 +358,25 @@ async fn a_node_joins_with_the_certificate_of_its_own_number_and_is_told_which_o
     let refused = agents.list_agents(ListAgentsRequest::default()).await;
     let refused = refused.unwrap_err();
     assert_eq!(refused.message(), "operators connect to a gateway");
+    let mut peer = PeerClient::new(channels.calls(NodeId(1)).unwrap());
+    for (says, is_believed) in [(2_u64, true), (7, false)] {
+        let caller = Some(Caller {
+            cluster: "sealed".to_owned(),
+            from: says,
+            ..Caller::default()
+        });
+        let greeted = peer.hello(HelloRequest { caller }).await;
+        assert_eq!(greeted.is_ok(), is_believed, "{greeted:?}");
+        let mut passed_on = tonic::Request::new(ListAgentsRequest::default());
+        passed_on.metadata_mut().insert(BY_NODE_HEADER, says.into());
+        // It names no operator, so it gets no further than the door.
+        let nameless = agents.list_agents(passed_on).await.unwrap_err();
+        assert_eq!(
+            nameless.message() != refused.message(),
+            is_believed,
+            "{nameless}"
+        );
+    }
     cluster.kill("right");
     let as_another = [&join[..], &first].concat();
     cluster.start_node("right", &binary(), free_address(), &as_another);

@@ -209,59 +209,105 @@ impl Quiet {
     }
 }
 
+/// Whom the leader of some partitions does not reach.
+enum CutOff {
+    /// The third node hears both: it votes for the documents there, and for agents' records here.
+    FromTheController,
+    FromAllNodes,
+}
+
+/// A halt while agents have an offer due at a leader that cannot hear of it, and that their gateway reaches.
+async fn a_halt_returns_in_time_and_holds(cut_off: CutOff) {
+    let scene = Apart::of(6).await;
+    // Whoever leads goes on leading.
+    arrange(&scene.cli);
+    scene.cluster_is_whole().await;
+    let most = plan("most", &["size: 60%", "size: 100%"], "hold");
+    let manifests = [
+        family("raw", 10, &[role("agent", "role = raw", &config("one"))]),
+        most,
+    ];
+    scene.apply(&manifests.join("---\n"));
+    let (control, deaf) = scene.two_leaders().await;
+    // They say nothing from here to the cut, and are taken for lost after ten seconds.
+    let mut quiet = Quiet::of(&scene, deaf).await;
+    let id = scene.api.start("raw", "most").await.unwrap().id;
+    eventually(PATIENCE, "offers to be due", async || {
+        let rollout = scene.api.try_rollout(&id).await;
+        let rollout = rollout.map_err(|status| status.to_string())?;
+        let due = rollout
+            .total
+            .as_ref()
+            .map_or(0, |total| total.pending_pickup);
+        holds(due >= 5, rollout.total)
+    })
+    .await;
+    let cut = Between {
+        scene: &scene,
+        some: match cut_off {
+            CutOff::FromTheController => BTreeSet::from([control]),
+            CutOff::FromAllNodes => scene.others(deaf).collect(),
+        },
+        others: BTreeSet::from([deaf]),
+    };
+    let led = scene.led_by(deaf).await;
+    assert!(quiet.led.is_subset(&led), "{led:?}");
+    cut.cut();
+    let began = Instant::now();
+    scene.cli.ok(&["rollout", "halt", &id, "--reason", "test"]);
+    // Leases and grants are over after 5.3 s.
+    assert!(began.elapsed() < 2 * WHILE, "{:?}", began.elapsed());
+    assert_eq!(scene.api.rollout(&id).await.state, "halted");
+    let until = Instant::now() + WHILE;
+    while Instant::now() < until {
+        assert_eq!(quiet.ask().await, 0, "after the halt was acknowledged");
+    }
+    cut.heal();
+    scene.cluster_is_whole().await;
+    assert_eq!(quiet.ask().await, 0);
+    // They had something to be offered all the time.
+    scene.cli.ok(&["rollout", "resume", &id]);
+    eventually(PATIENCE, "who was due to be offered it", async || {
+        let offered = quiet.ask().await;
+        holds(offered > 0, offered)
+    })
+    .await;
+    scene.assert_audit_verifies();
+    scene.stop().await;
+}
+
 #[test]
 fn a_halt_holds_where_a_partition_with_a_majority_cannot_hear_of_it() {
+    in_own_network(async { a_halt_returns_in_time_and_holds(CutOff::FromTheController).await });
+}
+
+#[test]
+fn halt_returns_in_bounded_time_and_holds_where_a_node_is_cut_off_from_the_others_but_not_from_gateways()
+ {
+    in_own_network(async { a_halt_returns_in_time_and_holds(CutOff::FromAllNodes).await });
+}
+
+#[test]
+fn a_cluster_is_not_healthy_while_two_nodes_that_answer_do_not_hear_each_other() {
     in_own_network(async {
-        let scene = Apart::of(6).await;
-        // Whoever leads goes on leading.
+        let scene = Apart::of(2).await;
         arrange(&scene.cli);
         scene.cluster_is_whole().await;
-        let most = plan("most", &["size: 60%", "size: 100%"], "hold");
-        let manifests = [
-            family("raw", 10, &[role("agent", "role = raw", &config("one"))]),
-            most,
-        ];
-        scene.apply(&manifests.join("---\n"));
-        let (control, deaf) = scene.two_leaders().await;
-        // They say nothing from here to the cut, and are taken for lost after ten seconds.
-        let mut quiet = Quiet::of(&scene, deaf).await;
-        let id = scene.api.start("raw", "most").await.unwrap().id;
-        eventually(PATIENCE, "offers to be due", async || {
-            let rollout = scene.api.try_rollout(&id).await;
-            let rollout = rollout.map_err(|status| status.to_string())?;
-            let due = rollout
-                .total
-                .as_ref()
-                .map_or(0, |total| total.pending_pickup);
-            holds(due >= 5, rollout.total)
-        })
-        .await;
-        // The third one hears both: it votes for the documents there, and for agents' records here.
+        let others: Vec<u8> = scene.others(scene.leader("control").await).collect();
         let cut = Between {
             scene: &scene,
-            some: BTreeSet::from([control]),
-            others: BTreeSet::from([deaf]),
+            some: BTreeSet::from([others[0]]),
+            others: BTreeSet::from([others[1]]),
         };
-        let led = scene.led_by(deaf).await;
-        assert!(quiet.led.is_subset(&led), "{led:?}");
         cut.cut();
-        let halted = scene.cli.run(&["rollout", "halt", &id, "--reason", "test"]);
-        assert_eq!(halted.code, 0, "{halted:?}");
-        let until = Instant::now() + WHILE;
-        while Instant::now() < until {
-            assert_eq!(quiet.ask().await, 0, "after the halt was acknowledged");
-        }
-        cut.heal();
-        scene.cluster_is_whole().await;
-        assert_eq!(quiet.ask().await, 0);
-        // They had something to be offered all the time.
-        scene.cli.ok(&["rollout", "resume", &id]);
-        eventually(PATIENCE, "who was due to be offered it", async || {
-            let offered = quiet.ask().await;
-            holds(offered > 0, offered)
+        let named = format!("nodes {} and {} to hear each other", others[0], others[1]);
+        eventually(PATIENCE, "both to be named", async || {
+            let status = scene.cli.run(&["cluster", "status"]);
+            holds(status.stdout.contains(&named), &status)
         })
         .await;
-        scene.assert_audit_verifies();
+        cut.heal();
+        scene.cluster_is_whole().await;
         scene.stop().await;
     });
 }
@@ -327,7 +373,7 @@ fn who_is_left_of_a_cluster_says_what_it_waits_for() {
 }
 
 #[test]
-fn a_node_that_is_cut_off_is_removed_while_a_rollout_runs_and_is_not_heard_when_it_is_back() {
+fn a_node_that_is_cut_off_is_replaced_while_a_rollout_runs_and_is_not_heard_when_it_is_back() {
     in_own_network(async {
         let scene = Apart::with(&FIVE_NODES, 24).await;
         let hash = scene.store("one").await;
@@ -336,6 +382,9 @@ fn a_node_that_is_cut_off_is_removed_while_a_rollout_runs_and_is_not_heard_when_
         let control = scene.leader("control").await;
         let gone = scene.others(control).last().unwrap();
         scene.network.plug(gone, "down");
+        scene.join_node(6, control);
+        let staying: Vec<u64> = scene.others(gone).chain([6]).map(u64::from).collect();
+        scene.has_nodes(&staying).await;
         let number = gone.to_string();
         let why = ["--reason", "its rack is dark", "--yes"];
         scene
@@ -349,6 +398,13 @@ fn a_node_that_is_cut_off_is_removed_while_a_rollout_runs_and_is_not_heard_when_
         for group in &view.groups {
             assert!(!voters(group).contains(&gone), "{group:?}");
         }
+        assert!(view.groups.iter().any(|group| voters(group).contains(&6)));
+        eventually(PATIENCE, "a gateway to refuse it", async || {
+            let log = scene.file(&format!("host-{}.log", GATEWAYS[0]));
+            let log = std::fs::read_to_string(log).unwrap();
+            holds(log.contains(&format!("node {gone} was removed")), log)
+        })
+        .await;
         scene.ends_well(&hash).await;
     });
 }

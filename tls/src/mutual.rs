@@ -6,7 +6,7 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::pin::{Pin, pin};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
@@ -74,7 +74,7 @@ struct Configs {
 }
 
 /// The certificate that the other end of a connection has shown.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Peer(Option<CertificateDer<'static>>);
 
 impl Mutual {
@@ -115,7 +115,22 @@ impl Mutual {
         Ok(Connector {
             name,
             configs: self.configs.clone(),
+            pinned: None,
         })
+    }
+
+    /// As [`Mutual::connector`], for who learns only later whom it has reached: every connection has to show the certificate
+    /// of the first one, of which [`Pinned`] tells.
+    pub fn pinned_connector(&self, name: Name) -> Result<(Connector, Pinned), TlsError> {
+        let pinned = Pinned {
+            cluster: self.cluster.as_str().into(),
+            first: Arc::default(),
+        };
+        let connector = Connector {
+            pinned: Some(pinned.clone()),
+            ..self.connector(name)?
+        };
+        Ok((connector, pinned))
     }
 
     /// Those of the connections whose other end has shown a certificate of the cluster's authority.
@@ -219,6 +234,30 @@ impl Configs {
 pub struct Connector {
     name: ServerName<'static>,
     configs: Arc<Reloaded<Configs>>,
+    pinned: Option<Pinned>,
+}
+
+/// The one certificate that a connector has met.
+#[derive(Clone)]
+pub struct Pinned {
+    cluster: Arc<str>,
+    first: Arc<OnceLock<Peer>>,
+}
+
+impl Pinned {
+    /// Does it say this of its holder? Not before the first connection.
+    pub fn is(&self, name: Name) -> bool {
+        self.first
+            .get()
+            .is_some_and(|peer| peer.is(name, &self.cluster))
+    }
+
+    fn check(&self, shown: &Peer) -> io::Result<()> {
+        match self.first.get_or_init(|| shown.clone()) == shown {
+            true => Ok(()),
+            false => Err(io::Error::other("it shows another certificate than before")),
+        }
+    }
 }
 
 impl Service<http::Uri> for Connector {
@@ -232,7 +271,7 @@ impl Service<http::Uri> for Connector {
 
     fn call(&mut self, to: http::Uri) -> Self::Future {
         let connector = TlsConnector::from(self.configs.current().client.clone());
-        let name = self.name.clone();
+        let (name, pinned) = (self.name.clone(), self.pinned.clone());
         Box::pin(async move {
             let address = to
                 .authority()
@@ -244,7 +283,11 @@ impl Service<http::Uri> for Connector {
                 connector.connect(name, stream).await
             };
             let connected = tokio::time::timeout(CONNECT, connecting).await;
-            Ok(TokioIo::new(connected.map_err(io::Error::from)??))
+            let stream = connected.map_err(io::Error::from)??;
+            if let Some(pinned) = pinned {
+                pinned.check(&Peer::of(stream.get_ref().1.peer_certificates()))?;
+            }
+            Ok(TokioIo::new(stream))
         })
     }
 }

@@ -93,6 +93,22 @@ async fn both_ends_are_who_their_certificates_say_and_nobody_else() {
 }
 
 #[tokio::test]
+async fn a_pinned_connector_says_whom_it_has_met_and_connects_to_nobody_else() {
+    let dir = tempfile::tempdir().unwrap();
+    let authority = Authority::new("prod", LIFE).unwrap();
+    let [gateway, three, four] = [Name::Gateway, Name::Node(3), Name::Node(4)]
+        .map(|name| load(&issue(&authority, dir.path(), name, LIFE)));
+    let (mut connector, met) = gateway.pinned_connector(Name::AnyNode).unwrap();
+    assert!(!met.is(Name::AnyNode));
+    for (node, connects) in [(&three, true), (&four, false), (&three, true)] {
+        let (address, _peer) = listen(node).await;
+        let uri = format!("http://{address}").parse().unwrap();
+        assert_eq!(connector.call(uri).await.is_ok(), connects);
+        assert!(met.is(Name::Node(3)) && !met.is(Name::Node(4)));
+    }
+}
+
+#[tokio::test]
 async fn strangers_and_those_whose_time_is_over_are_not_heard() {
     let dir = tempfile::tempdir().unwrap();
     let authority = Authority::new("prod", LIFE).unwrap();

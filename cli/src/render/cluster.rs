@@ -8,7 +8,7 @@ use crate::render::Look;
 use crate::render::table::table;
 use crate::render::text::{clean, or_dash};
 
-/// `cluster status`: one line that says how it is, then nodes, then groups.
+/// `cluster status`: one line that says how it is, then nodes, gateways and groups.
 pub fn status(cluster: &api::Cluster, look: &Look) -> String {
     let mut text = String::new();
     let name = match cluster.name.as_str() {
@@ -60,6 +60,7 @@ pub fn status(cluster: &api::Cluster, look: &Look) -> String {
         }),
     ));
     text.push('\n');
+    text.push_str(&gateways(&cluster.gateways));
     let mut headers = vec!["GROUP", "LEADER", ">TERM", ">ENTRIES", "REPLICAS"];
     if look.wide {
         headers.extend(["APPLIED", "COMPARED"]);
@@ -85,6 +86,25 @@ pub fn status(cluster: &api::Cluster, look: &Look) -> String {
         }),
     ));
     text
+}
+
+/// Nothing for one process, which is its own gateway.
+fn gateways(gateways: &[api::ClusterGateway]) -> String {
+    if gateways.is_empty() {
+        return String::new();
+    }
+    let row = |gateway: &api::ClusterGateway| {
+        let nodes: Vec<String> = gateway.nodes.iter().map(u64::to_string).collect();
+        vec![
+            clean(&gateway.name),
+            or_dash(&gateway.address),
+            nodes.join(", "),
+        ]
+    };
+    table(
+        &["GATEWAY", "HOST", "REACHES NODES"],
+        gateways.iter().map(row),
+    ) + "\n"
 }
 
 /// `cluster plan`.
@@ -223,6 +243,11 @@ mod tests {
                 ..Default::default()
             }],
             waits_for: vec!["node 2 at 10.0.0.2:4322, which does not answer".into()],
+            gateways: vec![api::ClusterGateway {
+                name: "gateway-7".into(),
+                address: "10.0.0.7".into(),
+                nodes: vec![1],
+            }],
             answered_by: 1,
             remarks: vec!["2 nodes left".into()],
         };
@@ -236,6 +261,9 @@ note: 2 nodes left
 NODE   ADDRESS         STATE     LEADS   REPLICAS   UP      VERSION
 1      10.0.0.1:4322   answers       1          1   1m 1s   0.1.0
 2      10.0.0.2:4322   silent        0          1   -       -
+
+GATEWAY     HOST       REACHES NODES
+gateway-7   10.0.0.7   1
 
 GROUP     LEADER   TERM   ENTRIES   REPLICAS
 control   node 1      4        12   1 of 2 voters

@@ -54,6 +54,7 @@ pub struct Line {
     /// When the node said something last, in milliseconds of the gateway's clock; 0: not since the line was made.
     heard_ms: AtomicU64,
     breaks: AtomicU64,
+    stop: CancellationToken,
 }
 
 #[derive(Default)]
@@ -84,13 +85,22 @@ impl Line {
             next: AtomicU64::new(1),
             heard_ms: AtomicU64::new(0),
             breaks: AtomicU64::new(0),
+            stop: stop.child_token(),
         });
         let keeping = line.clone();
-        tokio::spawn(
-            stop.clone()
-                .run_until_cancelled_owned(async move { keeping.keep(&cluster).await }),
-        );
+        tokio::spawn(async move {
+            keeping
+                .stop
+                .run_until_cancelled(keeping.keep(&cluster))
+                .await;
+            keeping.fall_silent();
+        });
         line
+    }
+
+    /// It is not made again.
+    pub fn end(&self) {
+        self.stop.cancel();
     }
 
     /// Makes it again whenever it breaks: directly, or through another node where no word arrives directly.
@@ -265,13 +275,12 @@ impl Line {
         if up.try_send(message(upward::What::Hello(hello))).is_err() {
             return "it cannot be told anything".to_owned();
         }
-        let beyond = way.beyond;
         let mut client = EdgeClient::new(way.channel())
             .max_decoding_message_size(batch::BYTES_MAX)
             .max_encoding_message_size(batch::BYTES_MAX);
         let mut headers = http::HeaderMap::new();
         way.mark(&mut headers);
-        self.way.store(Arc::new(way));
+        self.way.store(Arc::new(way.clone()));
         let mut conversation = Request::new(ReceiverStream::new(said));
         *conversation.metadata_mut() = MetadataMap::from_headers(headers);
         let connecting = client.converse(conversation);
@@ -323,6 +332,7 @@ impl Line {
         let hearing = async {
             // What comes before it has said of which cluster it is.
             let mut early = Some(Vec::new());
+            let mut node = 0;
             loop {
                 let heard = match tokio::time::timeout(SILENT, down.message()).await {
                     Ok(Ok(Some(heard))) => heard,
@@ -332,11 +342,14 @@ impl Line {
                 };
                 let Some(what) = heard.what else { continue };
                 if let downward::What::Routes(routes) = &what {
-                    if let Err(why) = cluster.admit(routes) {
+                    node = routes.node;
+                }
+                if let Err(why) = cluster.hears(&way, node) {
+                    return why;
+                }
+                if let downward::What::Routes(routes) = &what {
+                    if let Err(why) = way.leads_to(node).and_then(|()| cluster.admit(routes)) {
                         return why;
-                    }
-                    if beyond.is_some_and(|node| node != routes.node) {
-                        return format!("node {} passes nothing on", routes.node);
                     }
                 } else if let Some(early) = &mut early {
                     early.push(what);
@@ -431,7 +444,7 @@ fn message(what: upward::What) -> Upward {
 
 #[cfg(test)]
 mod tests {
-    use futures::FutureExt;
+    use futures::{FutureExt, TryStreamExt};
     use proto::edge::edge_server::{Edge, EdgeServer};
     use proto::edge::{Downward, Notice, Notices, Routes};
     use tokio::net::TcpListener;
@@ -470,6 +483,7 @@ mod tests {
             next: AtomicU64::new(1),
             heard_ms: AtomicU64::new(0),
             breaks: AtomicU64::new(0),
+            stop: CancellationToken::new(),
         };
         let nodes = Nodes {
             closes: closed,
@@ -539,6 +553,54 @@ mod tests {
             tokio::spawn(async move { down.closed().await });
             Ok(Response::new(ReceiverStream::new(stream)))
         }
+    }
+
+    #[tokio::test]
+    async fn a_node_is_heard_under_the_number_of_its_certificate_and_not_once_it_has_left() {
+        let stop = CancellationToken::new();
+        let _ends = stop.clone().drop_guard();
+        let cluster = cluster(&stop);
+        let dir = tempfile::tempdir().unwrap();
+        let authority = tls::Authority::new("prod", RENEW).unwrap();
+        let shows = |name: tls::Name| {
+            let dir = tempfile::tempdir_in(&dir).unwrap().keep();
+            let (certificate, key) = authority
+                .issue(name, RENEW)
+                .unwrap()
+                .write(&dir, name)
+                .unwrap();
+            let (own, authority) = (tls::Files { certificate, key }, dir.join("ca.pem"));
+            tls::Mutual::load("prod", tls::MutualFiles { own, authority }).unwrap()
+        };
+        let mut config = config();
+        config.certificates = Some(Arc::new(shows(tls::Name::Gateway)));
+        // It says that it is node 1.
+        let ends_with = async |certificate: u64| {
+            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let address = listener.local_addr().unwrap();
+            let incoming = TcpListenerStream::new(listener).map_ok(move |stream| (stream, address));
+            let (asks, _asked) = mpsc::unbounded_channel();
+            let served = tonic::transport::Server::builder()
+                .add_service(EdgeServer::new(Node(asks)))
+                .serve_with_incoming(shows(tls::Name::Node(certificate)).accept(incoming));
+            tokio::spawn(served);
+            let way = Way::to(&config, &address.to_string());
+            standing(1)
+                .0
+                .hold(&cluster, way, Duration::from_secs(2))
+                .await
+        };
+        assert_eq!(ends_with(1).await, RENEWED);
+        assert_eq!(
+            ends_with(2).await,
+            "the certificate that was shown is not that of node 1"
+        );
+        cluster.take_routes(&Routes {
+            cluster_id: vec![1; 16].into(),
+            gone: vec![1],
+            ..Routes::default()
+        });
+        assert!(ends_with(1).await.starts_with("node 1 was removed"));
     }
 
     #[tokio::test]

@@ -135,12 +135,19 @@ impl Cluster {
         u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// A line to each node that is known.
+    /// A line to each node that is known, and none to where one was that has left.
     fn keep_lines(self: &Arc<Self>, stop: &CancellationToken) {
         let table = self.table.load();
         let known = table.addresses();
         let known = known.iter().chain(&self.config.nodes);
         let mut lines = self.lines();
+        let is_deserted = |address: &String| {
+            let was = table.node_at(address);
+            was.is_some_and(|node| table.is_gone(node)) && !known.clone().any(|at| at == address)
+        };
+        for (_, line) in lines.extract_if(.., |address, _| is_deserted(address)) {
+            line.end();
+        }
         for address in known {
             if !lines.contains_key(address) {
                 let line = Line::start(self.clone(), address.clone(), stop);
@@ -165,7 +172,7 @@ impl Cluster {
         let lines = self.standing().into_iter();
         let others = lines.filter(|line| line.way().beyond.is_none() && line.node() != Some(node));
         let by = others.choose(&mut rand::rng())?;
-        Some(Way::by(&self.config, by.address(), node))
+        Some(Way::by(&self.config, (by.node()?, by.address()), node))
     }
 
     /// Which cluster is served, as far as that is known.
@@ -177,6 +184,18 @@ impl Cluster {
         self.belonging
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Is this node heard on this way? A certificate is good for longer than its node is in the cluster. Also one that says
+    /// that it was restored is not: anybody could say so.
+    fn hears(&self, way: &Way, node: u64) -> Result<(), String> {
+        let table = self.table.load();
+        match way.nodes(node).find(|node| table.is_gone(*node)) {
+            None => Ok(()),
+            Some(gone) => Err(format!(
+                "node {gone} was removed from the cluster for good: stop it; if the cluster was restored since, restart this gateway"
+            )),
+        }
     }
 
     /// Is the node that says this of the cluster that is served? Err says why not.
@@ -287,6 +306,27 @@ mod tests {
         let table = cluster.table.load();
         let lost = (0..1000).filter(|group| table.leader(*group).is_none());
         assert_eq!(lost.count(), 0);
+    }
+
+    #[tokio::test]
+    async fn where_a_node_was_that_has_left_nobody_is_called_until_another_one_is_there() {
+        let stop = CancellationToken::new();
+        let _ends = stop.clone().drop_guard();
+        let cluster = cluster(&stop);
+        let lines_after = |node, gone: &[u64]| {
+            let address = "127.0.0.1:1".to_owned();
+            cluster.take_routes(&edge::Routes {
+                nodes: vec![edge::Place { node, address }],
+                gone: gone.to_vec(),
+                ..edge::Routes::default()
+            });
+            cluster.keep_lines(&stop);
+            cluster.lines().len()
+        };
+        assert_eq!(lines_after(3, &[]), 1);
+        assert_eq!(lines_after(3, &[3]), 0);
+        assert_eq!(lines_after(3, &[]), 0, "a node that is behind");
+        assert_eq!(lines_after(4, &[3]), 1);
     }
 
     #[tokio::test]

@@ -12,12 +12,15 @@ pub struct Table {
     addresses: BTreeMap<u64, String>,
     /// By group; the word of the highest term.
     groups: BTreeMap<u32, Route>,
+    /// Nodes that have left for good.
+    gone: BTreeSet<u64>,
 }
 
 impl Table {
     /// A node says what it knows. Answers whether that is news.
     pub fn take(&mut self, routes: &Routes) -> bool {
         let before = self.clone();
+        self.gone.extend(&routes.gone);
         for place in &routes.nodes {
             self.addresses.insert(place.node, place.address.clone());
         }
@@ -84,9 +87,18 @@ impl Table {
         nodes.find(|(_, at)| *at == address).map(|(node, _)| *node)
     }
 
-    /// Where the nodes are.
+    /// Has this node left for good?
+    pub fn is_gone(&self, node: u64) -> bool {
+        self.gone.contains(&node)
+    }
+
+    /// Where the nodes are that have not left.
     pub fn addresses(&self) -> Vec<String> {
-        self.addresses.values().cloned().collect()
+        let staying = self
+            .addresses
+            .iter()
+            .filter(|(node, _)| !self.is_gone(**node));
+        staying.map(|(_, address)| address.clone()).collect()
     }
 }
 

@@ -28,23 +28,51 @@ pub struct Way {
     channel: Channel,
     /// The node that it leads to, where another one is at the other end.
     pub beyond: Option<u64>,
+    /// That other one.
+    by: Option<u64>,
+    /// What the other end has shown; none: connections are not encrypted.
+    shown: Option<tls::Pinned>,
 }
 
 impl Way {
     /// Connects when it is used first.
     pub fn to(config: &Config, address: &str) -> Self {
+        let (channel, shown) = channel(config, address);
         Way {
-            channel: channel(config, address),
+            channel,
             beyond: None,
+            by: None,
+            shown,
         }
     }
 
-    /// To this node, by way of the one at this address.
-    pub fn by(config: &Config, address: &str, node: u64) -> Self {
+    /// To this node, by way of another one and its address.
+    pub fn by(config: &Config, (by, address): (u64, &str), node: u64) -> Self {
         Way {
             beyond: Some(node),
+            by: Some(by),
             ..Way::to(config, address)
         }
+    }
+
+    /// Does it lead to the node that says so? Err says why that is not believed.
+    pub fn leads_to(&self, node: u64) -> Result<(), String> {
+        if self.beyond.is_some_and(|beyond| beyond != node) {
+            return Err(format!("node {node} passes nothing on"));
+        }
+        // Who passes on has looked at the certificate behind it.
+        let nearest = self.by.unwrap_or(node);
+        match &self.shown {
+            Some(shown) if !shown.is(tls::Name::Node(nearest)) => Err(format!(
+                "the certificate that was shown is not that of node {nearest}"
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    /// Who has a say in what arrives from this node.
+    pub fn nodes(&self, node: u64) -> impl Iterator<Item = u64> {
+        self.by.into_iter().chain([node])
     }
 
     /// For calls, each of which has to be [marked](Way::mark).
@@ -75,7 +103,7 @@ pub async fn answers(config: &Config, address: &str) {
     loop {
         let chance = rand::rng().random_range(1.0..2.0);
         tokio::time::sleep(TRY.mul_f64(chance)).await;
-        let asked = tokio::time::timeout(ANSWER, is_healthy(channel(config, address)));
+        let asked = tokio::time::timeout(ANSWER, is_healthy(Way::to(config, address).channel));
         if asked.await.unwrap_or(false) {
             return;
         }
@@ -92,7 +120,7 @@ async fn is_healthy(mut channel: Channel) -> bool {
     answer.is_ok_and(|answer: Response<Body>| answer.status().is_success())
 }
 
-fn channel(config: &Config, address: &str) -> Channel {
+fn channel(config: &Config, address: &str) -> (Channel, Option<tls::Pinned>) {
     // Addresses were checked where they came from; one that makes no sense after all is never reached.
     let endpoint = Endpoint::from_shared(format!("http://{address}"));
     let endpoint = endpoint.unwrap_or_else(|_| Endpoint::from_static("http://0.0.0.0:0"));
@@ -105,14 +133,19 @@ fn channel(config: &Config, address: &str) -> Channel {
     match config
         .certificates
         .as_ref()
-        .map(|c| c.connector(tls::Name::AnyNode))
+        .map(|c| c.pinned_connector(tls::Name::AnyNode))
     {
-        Some(Ok(connector)) => endpoint.connect_with_connector_lazy(connector),
+        Some(Ok((connector, shown))) => {
+            (endpoint.connect_with_connector_lazy(connector), Some(shown))
+        }
         // A cluster's name was checked when its certificates were read.
         Some(Err(error)) => {
             tracing::error!(%error, "nodes cannot be reached");
-            Endpoint::from_static("http://0.0.0.0:0").connect_lazy()
+            (
+                Endpoint::from_static("http://0.0.0.0:0").connect_lazy(),
+                None,
+            )
         }
-        None => endpoint.connect_lazy(),
+        None => (endpoint.connect_lazy(), None),
     }
 }

@@ -1,20 +1,22 @@
 //! Are all replicas of a group the same? Its leader asks each for the digest of its state at one index of the log.
 //!
 //! Replicas that have applied the same entries differ only where a disk or a program has failed silently: nothing else would
-//! ever tell, until such a replica leads.
+//! ever tell, until such a replica leads. What is found stands in the document of its node, so that it outlives who has found it.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use prost::Message;
-use proto::cluster::GroupDescription;
+use proto::store::{ClusterNode, Entry};
 use raft::{GroupId, NodeId};
 
 use super::Cluster;
 use super::group::AnyGroup;
-use crate::ledger::entry;
+use crate::control::Documents;
+use crate::ledger::{ProposeError, act, entry, put, table};
 use crate::local::{Node, PARTITIONS};
+use crate::partition::chain;
 
 /// How far ahead the index lies: a busy group passes a near one before everybody has been asked, and a quiet one comes to a
 /// far one only by entries that are made for it.
@@ -26,49 +28,35 @@ const PUSHES_MAX: u64 = 256;
 /// After so long everybody has been asked.
 const ASKED: Duration = Duration::from_millis(300);
 
-/// By group: what the last comparison of those that are led here has shown.
+/// By group: the last index at which this node has found all replicas that answered to be the same.
 #[derive(Default)]
-pub struct Compared(Mutex<BTreeMap<u32, Shown>>);
+pub struct Compared(Mutex<BTreeMap<u32, u64>>);
 
 /// What a comparison has shown.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Shown {
-    /// The last index at which all replicas that answered were the same; 0: none yet.
-    pub same_at: u64,
-    /// Nodes whose replica differs from the others'.
-    pub differs: Vec<u64>,
+struct Shown {
+    index: u64,
+    /// Nodes whose replica was seen at that index.
+    seen: Vec<u64>,
+    /// Those of them whose replica differs from the others'.
+    differs: Vec<u64>,
 }
 
 impl Compared {
-    /// Adds what is known here to what a group says of itself.
-    pub fn describe(&self, group: &mut GroupDescription) {
-        let shown = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(shown) = shown.get(&group.group) {
-            group.same_at = shown.same_at;
-            group.differs.clone_from(&shown.differs);
-        }
+    /// 0: none yet.
+    pub fn same_at(&self, group: u32) -> u64 {
+        self.lock().get(&group).copied().unwrap_or(0)
     }
 
-    /// So many replicas of a group that is led here differ from the others.
-    pub fn differing(&self, group: u32) -> usize {
-        let shown = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        shown.get(&group).map_or(0, |shown| shown.differs.len())
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<u32, u64>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
 
-    /// What was found when it was led here says nothing later.
-    fn forget(&self, group: u32) {
-        let mut shown = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        shown.remove(&group);
-    }
-
-    fn keep(&self, group: u32, index: u64, differs: Vec<u64>) {
-        let mut shown = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let shown = shown.entry(group).or_default();
-        if differs.is_empty() {
-            shown.same_at = index;
-        }
-        shown.differs = differs;
-    }
+/// Nodes whose replica of this group was found to differ, and that nobody has removed yet.
+pub fn found_differing(documents: &Documents, group: u32) -> Vec<u64> {
+    let nodes = documents.nodes.values().map(|known| &known.value);
+    let found = nodes.filter(|known| !known.removed && known.differs.contains(&group));
+    found.map(|known| known.id).collect()
 }
 
 /// Compares the replicas of every group that is led here, one group after the other.
@@ -79,28 +67,78 @@ pub async fn compare(node: Arc<Node>) {
             continue;
         };
         if group.describe().leader != node.id().0 {
-            node.compared.forget(id);
             continue;
         }
-        match compare_group(cluster, node.id(), &*group).await {
-            Some((index, differs)) => {
-                if !differs.is_empty() {
-                    tracing::error!(group = id, index, nodes = ?differs, "replicas of a group differ: replace those of these nodes");
-                }
-                node.compared.keep(id, index, differs);
-            }
-            None => tracing::debug!(group = id, "its replicas were not compared this time"),
+        let Some(shown) = compare_group(cluster, node.id(), &*group).await else {
+            tracing::debug!(group = id, "its replicas were not compared this time");
+            continue;
+        };
+        if shown.differs.is_empty() {
+            node.compared.lock().insert(id, shown.index);
+        } else {
+            tracing::error!(group = id, index = shown.index, nodes = ?shown.differs, "replicas of a group differ: replace those of these nodes");
+        }
+        if let Err(error) = write_down(&node, id, &shown).await {
+            tracing::warn!(group = id, error = %chain(&error), "what a comparison has shown is written down after the next one");
         }
     }
 }
 
-/// The index, and the nodes that differ there; none: fewer than two replicas could be seen at one index. Everybody who
-/// answers is seen, unless somebody is too far behind each time.
-async fn compare_group(
-    cluster: &Cluster,
-    own: NodeId,
-    group: &dyn AnyGroup,
-) -> Option<(u64, Vec<u64>)> {
+async fn write_down(node: &Node, group: u32, shown: &Shown) -> Result<(), ProposeError> {
+    let mut tries = 0;
+    loop {
+        tries += 1;
+        let news = news(&node.control.read(), group, shown);
+        if news.writes.is_empty() {
+            return Ok(());
+        }
+        match node.control_ledger.propose(news).await {
+            // The leader of another group has found the same node.
+            Err(ProposeError::Conflict(_)) if tries <= PARTITIONS => {}
+            stored => return stored.map(drop),
+        }
+    }
+}
+
+/// What the documents of nodes do not say yet. Of who was not seen they go on saying what they do.
+fn news(documents: &Documents, group: u32, shown: &Shown) -> Entry {
+    let (mut writes, mut acts) = (vec![], vec![]);
+    for known in shown.seen.iter().filter_map(|id| documents.nodes.get(id)) {
+        let mut next = ClusterNode::clone(&known.value);
+        let action = match (
+            next.differs.contains(&group),
+            shown.differs.contains(&next.id),
+        ) {
+            (false, true) => {
+                next.differs.push(group);
+                "replica.differs"
+            }
+            (true, false) => {
+                next.differs.retain(|other| *other != group);
+                "replica.same"
+            }
+            _ => continue,
+        };
+        let detail = format!("group {group} at index {}", shown.index);
+        acts.push(act(
+            "controller",
+            action,
+            format!("node/{}", next.id),
+            detail,
+        ));
+        writes.push(put(
+            table::NODE,
+            next.id.to_be_bytes(),
+            known.version,
+            &next,
+        ));
+    }
+    entry(writes, acts)
+}
+
+/// None: fewer than two replicas could be seen at one index. Everybody who answers is seen, unless somebody is too far behind
+/// each time.
+async fn compare_group(cluster: &Cluster, own: NodeId, group: &dyn AnyGroup) -> Option<Shown> {
     let mut without_some = None;
     for ahead in AHEAD {
         let described = group.describe();
@@ -137,7 +175,11 @@ async fn compare_group(
             .into_iter()
             .filter_map(|(node, digest)| Some((node, digest?)))
             .collect();
-        let seen = differing(&known).map(|differs| (index, differs));
+        let seen = differing(&known).map(|differs| Shown {
+            index,
+            seen: known.iter().map(|(node, _)| *node).collect(),
+            differs,
+        });
         if seen.is_some() && known.len() == all {
             return seen;
         }
@@ -186,20 +228,42 @@ mod tests {
 
     #[test]
     fn what_was_found_is_told_until_it_is_found_to_be_otherwise() {
-        let compared = Compared::default();
-        let told = |compared: &Compared| {
-            let mut group = GroupDescription {
-                group: 3,
-                ..GroupDescription::default()
-            };
-            compared.describe(&mut group);
-            (group.same_at, group.differs)
+        let mut documents = Documents::default();
+        let keep = |documents: &mut Documents, node: ClusterNode| {
+            let value = Arc::new(node);
+            documents
+                .nodes
+                .insert(value.id, crate::control::Doc { version: 1, value });
         };
-        assert_eq!(told(&compared), (0, vec![]));
-        compared.keep(3, 10, vec![]);
-        compared.keep(3, 20, vec![2]);
-        assert_eq!(told(&compared), (10, vec![2]));
-        compared.keep(3, 30, vec![]);
-        assert_eq!(told(&compared), (30, vec![]));
+        for id in 1..=3 {
+            keep(
+                &mut documents,
+                ClusterNode {
+                    id,
+                    ..ClusterNode::default()
+                },
+            );
+        }
+        let mut after = |seen: &[u64], differs: &[u64]| {
+            let (seen, differs) = (seen.to_vec(), differs.to_vec());
+            for write in news(
+                &documents,
+                3,
+                &Shown {
+                    index: 10,
+                    seen,
+                    differs,
+                },
+            )
+            .writes
+            {
+                keep(&mut documents, ClusterNode::decode(&*write.value).unwrap());
+            }
+            assert!(found_differing(&documents, 4).is_empty());
+            found_differing(&documents, 3)
+        };
+        assert_eq!(after(&[1, 2, 3], &[2]), [2]);
+        assert_eq!(after(&[1, 3], &[]), [2], "it was not seen");
+        assert!(after(&[1, 2, 3], &[]).is_empty());
     }
 }

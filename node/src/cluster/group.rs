@@ -15,6 +15,9 @@ use raft::{
 /// A member that lacks fewer entries has nearly everything: a second of a busy group.
 const NEARLY: u64 = 5_000;
 
+/// A member that has not answered its leader for so long is not reached by it: longer than one message may take.
+const UNHEARD: Duration = Duration::from_secs(3);
+
 /// An index that is not reached so soon is not waited for.
 const REACHED: Duration = Duration::from_secs(10);
 
@@ -55,6 +58,8 @@ impl<M: StateMachine> AnyGroup for Group<M> {
         let has_some = |member: &&Progress| member.matched.is_some();
         let caught_up = progress.iter().filter(has_some);
         let caught_up = caught_up.filter(|member| member.behind < NEARLY);
+        let is_unheard = |member: &&Progress| member.heard.is_none_or(|ago| ago > UNHEARD);
+        let unheard = progress.iter().filter(is_unheard);
         GroupDescription {
             group: status.group.0,
             leader: status.leadership.leader.map_or(0, |leader| leader.0),
@@ -65,6 +70,7 @@ impl<M: StateMachine> AnyGroup for Group<M> {
             learners: status.learners.iter().map(|node| node.0).collect(),
             stopped: status.stopped.unwrap_or_default(),
             caught_up: caught_up.map(|member| member.node.0).collect(),
+            unheard: unheard.map(|member| member.node.0).collect(),
             same_at: 0,
             differs: vec![],
             joint: status.joint.iter().map(|half| names(half)).collect(),

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use proto::cluster::NodeDescription;
 use proto::cluster::change_request::Change;
 use tokio_util::sync::CancellationToken;
 
@@ -12,8 +13,24 @@ use crate::local::Node;
 /// So often it is looked whether somebody else should lead.
 const LOOK: Duration = Duration::from_secs(1);
 
-/// Hands over what this node leads while everybody would wait for it: its disk is too slow for a leader, or it does not reach
-/// who leads the control group, and others do.
+/// Why a node that says this of itself should lead nothing; none: it may.
+pub(super) fn why_unfit(says: &NodeDescription) -> Option<&'static str> {
+    let differs = says
+        .groups
+        .iter()
+        .any(|group| group.differs.contains(&says.node));
+    let reasons = [
+        (says.slow, "fsyncs of the log take more than a second"),
+        (
+            says.deaf,
+            "this node does not reach who leads the control group",
+        ),
+        (differs, "a replica of this node differs from the others"),
+    ];
+    reasons.into_iter().find_map(|(is, why)| is.then_some(why))
+}
+
+/// Hands over what this node leads while it is unfit for that, and others are not.
 pub async fn spare_others(node: Arc<Node>, stop: CancellationToken) {
     if node.cluster.is_none() {
         return;
@@ -25,10 +42,8 @@ pub async fn spare_others(node: Arc<Node>, stop: CancellationToken) {
     {
         let leads =
             |(_, status): (_, raft::GroupStatus)| status.leadership.role == raft::Role::Leader;
-        let why = match (node.disk_use().is_slow, node.is_deaf()) {
-            (true, _) => "fsyncs of the log take more than a second",
-            (_, true) => "this node does not reach who leads the control group",
-            _ => continue,
+        let Some(why) = why_unfit(&node.describe()) else {
+            continue;
         };
         if !node.groups().any(leads) {
             continue;

@@ -13,6 +13,7 @@ use raft::{GroupId, NodeId};
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
+use super::handover::why_unfit;
 use super::plan::{self, GroupState, NodeState, Step};
 use crate::control::{Documents, IDENTITY_KEY};
 use crate::ledger::{ProposeError, act, entry, now_ms, put, table};
@@ -87,6 +88,10 @@ pub async fn register(
             version: request.version.clone(),
             removed: false,
             gone: false,
+            differs: before
+                .iter()
+                .flat_map(|known| known.differs.clone())
+                .collect(),
         };
         let actor = format!("node-{id}");
         let (mut writes, mut acts) = (vec![], vec![]);
@@ -269,6 +274,13 @@ pub struct Found {
     pub leaves: bool,
 }
 
+impl Found {
+    /// Does it carry out a plan? It goes on with that when the control group is led elsewhere, as plans bring about.
+    pub fn is_arranging(&self) -> bool {
+        self.says.as_ref().is_some_and(|says| says.arranging)
+    }
+}
+
 /// Asks every node that is known.
 pub async fn find(node: &Node) -> Vec<Found> {
     let here = node.id();
@@ -325,7 +337,7 @@ pub fn state(found: &[Found]) -> plan::Cluster {
             hands_over: found
                 .says
                 .as_ref()
-                .is_some_and(|says| says.stops || says.slow || says.deaf),
+                .is_some_and(|says| says.stops || why_unfit(says).is_some()),
         };
         (found.id, state)
     };
@@ -476,8 +488,12 @@ pub async fn keep(node: Arc<Node>, stop: CancellationToken) {
         if !node.leads() {
             continue;
         }
-        let state = state(&find(&node).await);
+        let found = find(&node).await;
+        let state = state(&found);
         shut_out(&node, &state).await;
+        if found.iter().any(Found::is_arranging) {
+            continue;
+        }
         let Some(step) = plan::by_itself(&state) else {
             continue;
         };
