@@ -10,11 +10,13 @@ use opentelemetry::{KeyValue, global};
 use opentelemetry_otlp::WithExportConfig;
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::metrics::SdkMeterProvider;
+use opentelemetry_sdk::resource::{EnvResourceDetector, TelemetryResourceDetector};
 use opentelemetry_sdk::trace::SdkTracerProvider;
-use tracing_subscriber::EnvFilter;
-use tracing_subscriber::filter::filter_fn;
+use tracing::Level;
+use tracing_subscriber::filter::{FilterExt, Targets, filter_fn};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
+use tracing_subscriber::{EnvFilter, Layer};
 
 use crate::operator::output::colours_on;
 
@@ -47,7 +49,16 @@ pub fn start(format: Format, otlp: Option<&str>) -> anyhow::Result<Telemetry> {
             .json()
             .with_writer(std::io::stderr)
     });
-    let resource = Resource::builder()
+    // Without an instance the processes of a cluster would write the same series. The environment may name a better one.
+    let resource = Resource::builder_empty()
+        .with_attribute(KeyValue::new(
+            "service.instance.id",
+            uuid::Uuid::new_v4().to_string(),
+        ))
+        .with_detectors(&[
+            Box::new(TelemetryResourceDetector),
+            Box::new(EnvResourceDetector::new()),
+        ])
         .with_service_name("muster")
         .with_attribute(KeyValue::new("service.version", env!("CARGO_PKG_VERSION")))
         .build();
@@ -60,14 +71,14 @@ pub fn start(format: Format, otlp: Option<&str>) -> anyhow::Result<Telemetry> {
     let spans = traces
         .as_ref()
         .map(|provider| tracing_opentelemetry::layer().with_tracer(provider.tracer("muster")));
-    // Each report has three spans. Where nobody receives them, their fields would be put into words for nothing.
-    let is_traced = spans.is_some();
+    // Each report has three spans: logs do not put them into words, and how much is logged says nothing of traces.
+    let is_event = filter_fn(|what| !what.is_span()).with_max_level_hint(Level::TRACE);
+    let logs = Layer::and_then(text, json).with_filter(is_event.and(filter));
+    let ours = Targets::new().with_targets([("gateway", Level::INFO), ("node", Level::INFO)]);
+    let layers =
+        std::iter::once(logs.boxed()).chain(spans.map(|spans| spans.with_filter(ours).boxed()));
     tracing_subscriber::registry()
-        .with(filter)
-        .with(filter_fn(move |what| is_traced || !what.is_span()))
-        .with(text)
-        .with(json)
-        .with(spans)
+        .with(layers.collect::<Vec<_>>())
         .try_init()
         .context("logs")?;
     if let Some(provider) = &metrics {

@@ -140,13 +140,27 @@ impl Cluster {
         self.replace(pid, Signal::TERM);
     }
 
+    /// Kills a process of the cluster; nothing is started again for so long.
+    pub async fn kill_for(&self, pid: u32, long: Duration) {
+        assert!(signal(self.process.id(), Signal::STOP));
+        let killed = signal(pid, Signal::KILL);
+        tokio::time::sleep(long).await;
+        assert!(signal(self.process.id(), Signal::CONT) && killed);
+    }
+
+    /// Its `--data-dir`.
+    pub fn data(&self) -> &std::path::Path {
+        &self.data
+    }
+
     fn replace(&self, pid: u32, how: Signal) {
         assert!(signal(pid, how), "process {pid} is gone");
         eventually_blocking(START, "the process to be started again", || {
             let now = self.described();
             let nodes = now.nodes.iter().map(|n| n.pid);
             let pids: Vec<u32> = nodes.chain(now.gateways.iter().map(|g| g.pid)).collect();
-            holds(!pids.contains(&pid) && !pids.contains(&0), pids)
+            assert!(!pids.contains(&0), "{pids:?}");
+            holds(!pids.contains(&pid), pids)
         });
     }
 

@@ -1,6 +1,6 @@
 //! Where a process sends its spans and figures over OTLP: a receiver that keeps them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 use prost::Message;
@@ -46,6 +46,15 @@ impl Receiver {
         messages
             .iter()
             .any(|m| m.windows(name.len()).any(|part| part == name.as_bytes()))
+    }
+
+    /// How many different resources have sent figures.
+    pub fn senders_of_figures(&self) -> usize {
+        let exports = self.messages("metrics.v1.MetricsService").into_iter();
+        let sent = exports.flat_map(|export| Figures::decode(export.as_slice()).unwrap().senders);
+        let resources = sent.filter_map(|sender| sender.resource);
+        let unordered = resources.map(|resource| BTreeSet::from_iter(resource.attributes));
+        unordered.collect::<BTreeSet<_>>().len()
     }
 
     /// Is there a trace that begins with a span of the first name, in which is one of the second, and so on?
@@ -117,4 +126,24 @@ pub struct Span {
     pub parent: Vec<u8>,
     #[prost(string, tag = "5")]
     pub name: String,
+}
+
+// === what is read of opentelemetry.proto.collector.metrics.v1.ExportMetricsServiceRequest ===
+
+#[derive(Clone, PartialEq, prost::Message)]
+struct Figures {
+    #[prost(message, repeated, tag = "1")]
+    senders: Vec<Sender>,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+struct Sender {
+    #[prost(message, optional, tag = "1")]
+    resource: Option<Resource>,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+struct Resource {
+    #[prost(bytes = "vec", repeated, tag = "1")]
+    attributes: Vec<Vec<u8>>,
 }

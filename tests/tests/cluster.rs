@@ -191,6 +191,11 @@ async fn a_trace_leads_from_the_check_in_at_a_gateway_to_the_commit_at_a_node() 
         "{:?}",
         receiver.spans()
     );
+    assert_eq!(
+        receiver.senders_of_figures(),
+        5,
+        "each process has series of its own"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -676,5 +681,19 @@ async fn a_gateway_of_another_cluster_is_refused_with_where_to_look() {
     })
     .await;
     assert!(stranger.never_ready(Duration::from_secs(1)));
+    cluster.stop();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn cluster_json_names_no_process_0_and_a_second_local_cluster_leaves_it_alone() {
+    let cluster = Cluster::start(&NODE, &[]);
+    let data = cluster.data().to_str().unwrap();
+    let second = cluster.cli().run(&["local-cluster", "--data-dir", data]);
+    assert!(second.stderr.contains("a cluster runs in"), "{second:?}");
+    let nodes = cluster.described().nodes;
+    assert!(signal(nodes[0].pid, Signal::KILL));
+    // The first is started again, and written down, while the second is still away.
+    tokio::time::sleep(Duration::from_millis(300)).await;
+    cluster.kill(nodes[1].pid);
     cluster.stop();
 }

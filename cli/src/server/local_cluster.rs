@@ -3,6 +3,7 @@
 //! A process that dies is started again with the same data and the same addresses. `DIR/cluster.json` says where
 //! everything is; it is written when the cluster is ready, and again after each restart.
 
+use std::fs::{File, TryLockError};
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -105,6 +106,8 @@ struct Program {
     /// Asked for `/readyz`; none: it answers nobody without a certificate.
     ready: Option<SocketAddr>,
     child: Child,
+    /// Also once it has ended: a script that kills what it reads must never read 0, which is its own group.
+    pid: u32,
     started: tokio::time::Instant,
     pause: Duration,
     /// It has ended, and is started again then.
@@ -124,6 +127,7 @@ async fn keep(args: LocalClusterArgs, stop: CancellationToken) -> anyhow::Result
         args.nodes
     );
     private_dir(&args.data_dir)?;
+    let _alone = lock(&args.data_dir)?;
     // Who finds it believes that the cluster runs. One that was killed has left its own.
     let described = args.data_dir.join("cluster.json");
     let _gone = std::fs::remove_file(&described);
@@ -144,6 +148,19 @@ async fn keep(args: LocalClusterArgs, stop: CancellationToken) -> anyhow::Result
     }
     let _gone = std::fs::remove_file(&described);
     kept
+}
+
+/// The directory is this process's until what is answered is dropped.
+fn lock(dir: &Path) -> anyhow::Result<File> {
+    let cannot = || format!("cannot lock {}", dir.display());
+    let held = File::open(dir).with_context(cannot)?;
+    match held.try_lock() {
+        Err(TryLockError::WouldBlock) => anyhow::bail!(
+            "a cluster runs in {} already: stop it, or give another --data-dir",
+            dir.display()
+        ),
+        locked => locked.map(|()| held).with_context(cannot),
+    }
 }
 
 async fn supervise(
@@ -289,12 +306,12 @@ impl Addresses {
         let (nodes, gateways) = programs.split_at(self.nodes.len());
         let node = |((id, address), program): ((u64, &SocketAddr), &Program)| DescribedNode {
             id,
-            pid: program.pid(),
+            pid: program.pid,
             addr: address.to_string(),
         };
         let gateway =
             |((opamp, api), program): (&(SocketAddr, SocketAddr), &Program)| DescribedGateway {
-                pid: program.pid(),
+                pid: program.pid,
                 opamp: opamp.to_string(),
                 api: api.to_string(),
             };
@@ -363,7 +380,8 @@ impl Program {
         let log = dir.join(format!("{name}.log"));
         // Asked now: the file may be replaced by a newer one while this runs.
         let file = std::env::current_exe().context("the path of this program")?;
-        let child = spawn(&file, &args, &log).with_context(|| format!("cannot start {name}"))?;
+        let (child, pid) =
+            spawn(&file, &args, &log).with_context(|| format!("cannot start {name}"))?;
         Ok(Program {
             name,
             file,
@@ -371,15 +389,11 @@ impl Program {
             log,
             ready,
             child,
+            pid,
             started: tokio::time::Instant::now(),
             pause: AGAIN,
             again: None,
         })
-    }
-
-    /// 0 once it has ended.
-    fn pid(&self) -> u32 {
-        self.child.id().unwrap_or(0)
     }
 
     /// Starts it again after a pause if it has ended. Says whether it did so now.
@@ -400,7 +414,7 @@ impl Program {
         if now < again {
             return Ok(false);
         }
-        self.child = spawn(&self.file, &self.args, &self.log)
+        (self.child, self.pid) = spawn(&self.file, &self.args, &self.log)
             .with_context(|| format!("cannot start {}", self.name))?;
         (self.started, self.again) = (now, None);
         Ok(true)
@@ -419,7 +433,7 @@ impl Program {
     }
 }
 
-fn spawn(program: &Path, args: &[String], log: &Path) -> anyhow::Result<Child> {
+fn spawn(program: &Path, args: &[String], log: &Path) -> anyhow::Result<(Child, u32)> {
     let log = std::fs::OpenOptions::new()
         .create(true)
         .append(true)
@@ -433,7 +447,8 @@ fn spawn(program: &Path, args: &[String], log: &Path) -> anyhow::Result<Child> {
         .env(ENDS_WITH_PARENT, "1")
         .kill_on_drop(true)
         .spawn()?;
-    Ok(child)
+    let pid = child.id().context("it has no process id")?;
+    Ok((child, pid))
 }
 
 #[cfg(test)]
