@@ -395,7 +395,15 @@ impl Node {
     /// Ends everything in order: tasks, what is only in memory, groups, store.
     pub async fn stop(&self) {
         self.stops.store(true, Ordering::Relaxed);
-        if tokio::time::timeout(HAND_OVER, handover::hand_over(self, |_| true))
+        // There is no time to ask the others how they are.
+        let is_sound = |to| {
+            let documents = self.control.read();
+            documents
+                .nodes
+                .get(&to)
+                .is_none_or(|known| known.value.differs.is_empty())
+        };
+        if tokio::time::timeout(HAND_OVER, handover::hand_over(self, is_sound))
             .await
             .is_err()
         {

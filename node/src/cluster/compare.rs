@@ -52,10 +52,10 @@ impl Compared {
     }
 }
 
-/// Nodes whose replica of this group was found to differ, and that nobody has removed yet.
+/// Nodes whose replica of this group was found to differ, until nothing of them is left.
 pub fn found_differing(documents: &Documents, group: u32) -> Vec<u64> {
     let nodes = documents.nodes.values().map(|known| &known.value);
-    let found = nodes.filter(|known| !known.removed && known.differs.contains(&group));
+    let found = nodes.filter(|known| !known.gone && known.differs.contains(&group));
     found.map(|known| known.id).collect()
 }
 
@@ -136,7 +136,7 @@ fn news(documents: &Documents, group: u32, shown: &Shown) -> Entry {
     entry(writes, acts)
 }
 
-/// None: fewer than two replicas could be seen at one index. Everybody who answers is seen, unless somebody is too far behind
+/// None: no two replicas were seen to be the same at one index. Everybody who answers is seen, unless somebody is too far behind
 /// each time.
 async fn compare_group(cluster: &Cluster, own: NodeId, group: &dyn AnyGroup) -> Option<Shown> {
     let mut without_some = None;
@@ -180,6 +180,13 @@ async fn compare_group(cluster: &Cluster, own: NodeId, group: &dyn AnyGroup) -> 
             seen: known.iter().map(|(node, _)| *node).collect(),
             differs,
         });
+        if seen.is_none() && known.len() > 1 {
+            tracing::error!(
+                group = described.group,
+                index,
+                "replicas of a group differ, and no majority says which is right: bring all of its nodes back"
+            );
+        }
         if seen.is_some() && known.len() == all {
             return seen;
         }
@@ -188,19 +195,15 @@ async fn compare_group(cluster: &Cluster, own: NodeId, group: &dyn AnyGroup) -> 
     without_some
 }
 
-/// Who differs from most of them; where there are as many on both sides, from the first. None: there is nobody to compare.
+/// Who differs from most of them. None: there is nobody to compare, or no majority to say who is right; to believe the
+/// leader then could have the only good copy replaced.
 fn differing(replicas: &[(u64, [u8; 32])]) -> Option<Vec<u64>> {
-    if replicas.len() < 2 {
-        return None;
-    }
     let alike = |digest: &[u8; 32]| replicas.iter().filter(|(_, other)| other == digest).count();
-    let most = replicas.iter().map(|(_, digest)| alike(digest)).max();
-    let right = replicas
+    let majority = (replicas.len() / 2 + 1).max(2);
+    let (_, right) = replicas
         .iter()
-        .find(|(_, digest)| Some(alike(digest)) == most);
-    let wrong = replicas
-        .iter()
-        .filter(|(_, digest)| right.is_some_and(|(_, right)| right != digest));
+        .find(|(_, digest)| alike(digest) >= majority)?;
+    let wrong = replicas.iter().filter(|(_, digest)| digest != right);
     Some(wrong.map(|(node, _)| *node).collect())
 }
 
@@ -217,7 +220,13 @@ mod tests {
         assert_eq!(named([7, 7, 7]), Some(vec![]));
         assert_eq!(named([7, 8, 7]), Some(vec![2]));
         assert_eq!(named([8, 7, 7]), Some(vec![1]), "also the one that asks");
-        assert_eq!(named([7, 8, 9]), Some(vec![2, 3]));
+    }
+
+    #[test]
+    fn without_a_majority_nobody_is_blamed() {
+        let replicas = [(1, [7; 32]), (2, [8; 32]), (3, [9; 32])];
+        assert_eq!(differing(&replicas), None);
+        assert_eq!(differing(&replicas[..2]), None);
     }
 
     #[test]

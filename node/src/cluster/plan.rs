@@ -290,8 +290,13 @@ fn place(
                 steps.push(Step::CatchUp { group, node: *node });
             }
         }
+        let hands_over = |node: &&u64| now.nodes.get(node).is_some_and(|state| state.hands_over);
+        let staying = state
+            .voters
+            .intersection(voters)
+            .filter(|node| answers(node));
         if let Some(from) = state.leader.filter(|leader| !voters.contains(leader))
-            && let Some(to) = state.voters.intersection(voters).find(|node| answers(node))
+            && let Some(to) = staying.min_by_key(hands_over)
         {
             steps.push(Step::MoveLeader {
                 group,

@@ -133,7 +133,18 @@ pub async fn order(
         // It stands still already: from now on by a person's word, and no gate judges what happens meanwhile.
         let takes_over = matches!(verb, Verb::Halt | Verb::Pause) && !stored.held_by_person;
         if state == next && !takes_over || goes_on {
-            break fence(node, stored.id).await; // said twice, meant once; the first may have failed to fence
+            // Said twice, meant once. Its key is kept all the same: repeated later it might undo what came between.
+            let nothing = Entry {
+                idempotency_key: key,
+                ..entry(vec![], vec![])
+            };
+            if let Err(source) = node.control_ledger.propose(nothing).await {
+                return Err(VerbError::Store {
+                    id: stored.id,
+                    source,
+                });
+            }
+            break fence(node, stored.id).await; // the first may have failed to fence
         }
         if state != next && !state.can_move_to(next) || (verb == Verb::RollBack && !stored.prepared)
         {

@@ -216,8 +216,7 @@ impl Shared {
              loses what was synced; replace the node under a new id with an empty directory",
             entry.index
         ));
-        self.stop.trip(&fatal);
-        // The leader that knows may be gone by the next start.
+        // The leader that knows may be gone by the next start. First: once tripped, any write ends the process.
         if let Err(error) = self.marks.promised(group, entry) {
             tracing::error!(%error, "the loss cannot be written down: do not start this node again");
         }

@@ -132,3 +132,21 @@ async fn a_rollback_that_is_repeated_under_its_key_is_answered_again_and_spares_
     assert_eq!(roll_back().await, first);
     assert_eq!(scene.api.rollout(&next).await.state, "running");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_resume_that_had_nothing_to_do_undoes_no_halt_when_it_is_repeated() {
+    let scene = Scene::of(4).await;
+    scene.store("one").await;
+    let id = scene.start("canary").await;
+    scene.state(&id, "running").await;
+    let order = RolloutVerb {
+        id: id.clone(),
+        idempotency_key: "once".to_owned(),
+        ..RolloutVerb::default()
+    };
+    let mut rollouts = scene.api.rollouts.clone();
+    rollouts.resume_rollout(order.clone()).await.unwrap();
+    scene.cli.ok(&["rollout", "halt", &id]);
+    let again = rollouts.resume_rollout(order).await.unwrap();
+    assert_eq!(again.into_inner().state, "halted");
+}
