@@ -76,9 +76,10 @@ pub struct GroupConfig {
     pub bootstrap: Bootstrap,
     /// How other nodes are reached. Default: not at all.
     pub peers: Arc<dyn Peers>,
-    /// Time between heartbeats. Default 250 ms: fits two-core shared machines.
+    /// Time between heartbeats. Default 500 ms. It is also how long the core waits for the answer to one, so a round trip
+    /// has to be shorter: over a slower link no lead is confirmed, and nothing is read.
     pub heartbeat: Duration,
-    /// Shortest election timeout. Default 1250 ms: five heartbeats.
+    /// Shortest election timeout. Default 1250 ms; nobody is voted for before the lease is over, too.
     pub election_min: Duration,
     /// Longest election timeout, also the leader lease. Default 2000 ms.
     pub election_max: Duration,
@@ -125,7 +126,7 @@ impl Default for GroupConfig {
         Self {
             bootstrap: Bootstrap::Alone,
             peers: Arc::new(NoPeers),
-            heartbeat: Duration::from_millis(250),
+            heartbeat: Duration::from_millis(500),
             election_min: Duration::from_millis(1250),
             election_max: Duration::from_millis(2000),
             pre_vote: true,

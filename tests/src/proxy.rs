@@ -17,11 +17,14 @@ use tokio::time::Instant;
 
 use crate::server::free_address;
 
-/// Bytes that are carried at once. While they are held, the kernel gathers what comes after them.
+/// Bytes that are carried at once.
 const CHUNK: usize = 64 << 10;
 
 /// Beyond it connections wait until one has ended.
 const CONNECTIONS: usize = 256;
+
+/// Chunks of one direction that are on their way at once.
+const UNDER_WAY: usize = 256;
 
 /// The first retransmission timeout of Linux, and the longest that is waited for; each is twice the one before.
 const RETRANSMIT: Duration = Duration::from_millis(200);
@@ -158,21 +161,32 @@ async fn carry(client: TcpStream, link: Arc<Link>, mut chance: Chance) {
 
 /// One direction, until either end of it has ended.
 async fn forward(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, link: &Link, mut chance: Chance) {
-    let mut chunk = vec![0; CHUNK];
-    while let Ok(bytes) = from.read(&mut chunk).await
-        && bytes > 0
-    {
-        let weather = *link.weather.borrow();
-        let (held, lost) = weather.holds(&mut chance);
-        link.lost.fetch_add(lost, Ordering::Relaxed);
-        if !held.is_zero() {
-            tokio::time::sleep(held).await;
+    // Each is late from when it was sent, not from when the one before it has arrived.
+    let (send, mut under_way) = tokio::sync::mpsc::channel(UNDER_WAY);
+    let reading = async move {
+        let mut chunk = vec![0; CHUNK];
+        while let Ok(bytes @ 1..) = from.read(&mut chunk).await {
+            let weather = *link.weather.borrow();
+            let (held, lost) = weather.holds(&mut chance);
+            link.lost.fetch_add(lost, Ordering::Relaxed);
+            let due = (!held.is_zero()).then(|| Instant::now() + held);
+            if send.send((due, chunk[..bytes].to_vec())).await.is_err() {
+                return;
+            }
         }
-        if to.write_all(&chunk[..bytes]).await.is_err() {
-            return;
+    };
+    let writing = async move {
+        while let Some((due, chunk)) = under_way.recv().await {
+            if let Some(due) = due {
+                tokio::time::sleep_until(due).await;
+            }
+            if to.write_all(&chunk).await.is_err() {
+                return;
+            }
         }
-    }
-    let _gone = to.shutdown().await;
+        let _gone = to.shutdown().await;
+    };
+    tokio::join!(reading, writing);
 }
 
 // === impl Weather ===

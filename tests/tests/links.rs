@@ -39,7 +39,11 @@ impl Linked {
         let known: Vec<SocketAddr> = links.iter().map(Proxy::address).collect();
         let mut cluster = ByHand::new("linked");
         cluster.found_behind(&binary(), &listen, &known, &[]);
-        cluster.start_gateways(&binary(), 2);
+        // These agents speak a hundred times as often as real ones, also while a report of theirs is on a slow way.
+        let patient = ["--limit=waiting_per_agent=64".to_owned()];
+        for name in ["gateway-1", "gateway-2"] {
+            cluster.start_gateway(name, &binary(), &known, &patient);
+        }
         cluster.is_ready_as_a_whole();
         let crowd = Crowd::of(agents, cluster.urls(), cluster.api()).await;
         crowd.cluster_is_whole().await;
@@ -107,6 +111,21 @@ async fn a_rollout_runs_through_delay_and_loss_on_all_links_of_a_cluster() {
     for link in &scene.links {
         assert!(link.lost() > 0, "nothing went through {}", link.address());
     }
+    scene.ends_well(&hash).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rollout_completes_while_all_links_of_a_cluster_are_200_ms_late() {
+    let scene = Linked::of(AGENTS).await;
+    let file = scene.cluster.path("edge.yaml");
+    let hash = scene.crowd.store(&file, "one").await;
+    let id = scene.crowd.api.start("edge", "pausing").await.unwrap().id;
+    scene.have(Weather {
+        late: Duration::from_millis(200),
+        ..Weather::default()
+    });
+    scene.crowd.completes(&id).await;
+    scene.have(Weather::default());
     scene.ends_well(&hash).await;
 }
 

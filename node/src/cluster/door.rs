@@ -363,12 +363,13 @@ impl Peer for Door {
         let (from, request) = (Shown::of(&request), request.into_inner());
         let node = self.running(&from, request.caller.as_ref())?;
         let group = GroupId(request.group);
+        // Who asks counts back from when it did so: an age that includes the read would count that time twice.
+        let looked_ms = node.of_group(group).map_or(0, |p| p.evidence_age_ms());
         let read = node.group(group).ok_or_else(no_group)?.linearize().await;
         let index = read.map_err(|error| match error {
             raft::ReadError::NotLeader { .. } => not_led(request.group),
             error => Status::unavailable(chain(&error)),
         })?;
-        let looked_ms = node.of_group(group).map_or(0, |p| p.evidence_age_ms());
         Ok(Response::new(ReadIndexReply { index, looked_ms }))
     }
 

@@ -216,7 +216,7 @@ impl Partition {
         }
     }
 
-    /// Those of another node's: its leader looked so long before the question, which was sent at `sent`, was answered.
+    /// Those of another node's: its leader looked so long before the question, which was sent at `sent`, reached it.
     pub fn has_looked(&self, sent: Instant, looked_ms: u64) {
         let sent = millis(sent.saturating_duration_since(self.started));
         self.told_ms

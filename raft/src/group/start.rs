@@ -276,7 +276,7 @@ fn settings(group: GroupId, config: &GroupConfig) -> Result<Config, StartError> 
     let settings = Config {
         cluster_name: group.to_string(),
         heartbeat_interval: millis(config.heartbeat),
-        heartbeat_min_interval: Some(millis(config.heartbeat)),
+        heartbeat_min_interval: Some(millis(config.heartbeat) / 2),
         election_timeout_min: millis(config.election_min),
         election_timeout_max: millis(config.election_max),
         enable_pre_vote: Some(config.pre_vote),
