@@ -15,13 +15,14 @@ type operation struct {
 	Client int    `json:"client"`
 	Call   int64  `json:"call"`   // nanoseconds of a clock that all clients share
 	Return int64  `json:"return"` // the same
-	Op     string `json:"op"`     // read or write
+	Op     string `json:"op"`     // read, write, or a verb of rollouts
 	Key    string `json:"key"`
-	// What was written, or read; empty: nothing was there.
+	// What was written, or read; empty: nothing was there. Of a verb: its reason.
 	Value string `json:"value"`
 	// How many writes there had been, this one included. 0: none.
 	Version uint64 `json:"version"`
-	// ok; refused: it has not happened; unknown: nobody knows, and it may happen yet.
+	// ok; refused: it has not happened; unknown: nobody knows, and it may happen yet; impossible: a verb that
+	// does not fit the state of its rollout.
 	Outcome string `json:"outcome"`
 }
 
@@ -59,11 +60,11 @@ func read(path string) ([]porcupine.Operation, error) {
 
 // counts is false for what says nothing: writes that have not happened, and reads without an answer.
 func (op operation) counts() (bool, error) {
-	if op.Op != "read" && op.Op != "write" {
+	if op.Op != "read" && op.Op != "write" && leadsTo[op.Op] == "" {
 		return false, fmt.Errorf("there is no operation %q", op.Op)
 	}
 	switch op.Outcome {
-	case "ok":
+	case "ok", "impossible":
 		if op.Return < op.Call {
 			return false, fmt.Errorf("it returned before it was called")
 		}
@@ -71,7 +72,7 @@ func (op operation) counts() (bool, error) {
 	case "refused":
 		return false, nil
 	case "unknown":
-		return op.Op == "write", nil
+		return op.Op != "read", nil
 	default:
 		return false, fmt.Errorf("there is no outcome %q", op.Outcome)
 	}
@@ -86,9 +87,9 @@ func (op operation) observed() porcupine.Operation {
 	}
 	return porcupine.Operation{
 		ClientId: op.Client,
-		Input:    input{key: op.Key, write: op.Op == "write", value: op.Value},
+		Input:    input{key: op.Key, op: op.Op, value: op.Value},
 		Call:     op.Call,
-		Output:   output{known: op.Outcome == "ok", value: op.Value, version: op.Version},
+		Output:   output{outcome: op.Outcome, value: op.Value, version: op.Version},
 		Return:   end,
 	}
 }

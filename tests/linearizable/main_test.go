@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -72,6 +73,26 @@ func TestARefusedWriteHasNotHappened(t *testing.T) {
 	refused := `{"client":0,"call":3,"return":4,"op":"write","key":"a","value":"y","version":0,"outcome":"refused"}`
 	expect(t, 1, first, refused,
 		`{"client":1,"call":5,"return":6,"op":"read","key":"a","value":"y","version":2,"outcome":"ok"}`)
+}
+
+// ofRollout is an operation that overlaps none of another moment.
+func ofRollout(moment int, op, value, outcome string) string {
+	return fmt.Sprintf(`{"client":0,"call":%d,"return":%d,"op":%q,"key":"ro","value":%q,"outcome":%q}`,
+		2*moment, 2*moment+1, op, value, outcome)
+}
+
+func TestAHaltThatWasAnsweredHoldsUntilSomebodyResumes(t *testing.T) {
+	halt := ofRollout(1, "halt", "a", "ok")
+	expect(t, 0, halt, ofRollout(2, "halt", "b", "ok"), ofRollout(3, "read", "halted: a", "ok"))
+	expect(t, 0, halt, ofRollout(2, "resume", "b", "unknown"), ofRollout(3, "read", "running: b", "ok"))
+	expect(t, 1, ofRollout(0, "resume", "b", "ok"), halt, ofRollout(2, "read", "running: b", "ok"))
+}
+
+func TestOnlyWhatIsHaltedCannotBePaused(t *testing.T) {
+	halt := ofRollout(1, "halt", "a", "ok")
+	expect(t, 0, halt, ofRollout(2, "pause", "b", "impossible"))
+	expect(t, 1, halt, ofRollout(2, "pause", "b", "ok"))
+	expect(t, 1, halt, ofRollout(2, "resume", "b", "ok"), ofRollout(3, "pause", "c", "impossible"))
 }
 
 func TestAHistoryThatSaysNothingIsNoProof(t *testing.T) {

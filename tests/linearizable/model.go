@@ -3,18 +3,19 @@ package main
 import (
 	"fmt"
 	"sort"
+	"strings"
 
 	"github.com/anishathalye/porcupine"
 )
 
 type input struct {
 	key   string
-	write bool
+	op    string
 	value string
 }
 
 type output struct {
-	known   bool
+	outcome string
 	value   string
 	version uint64
 }
@@ -41,22 +42,41 @@ var registers = porcupine.Model{
 	},
 }
 
+// leadsTo is the state that each verb takes a rollout to.
+var leadsTo = map[string]string{"pause": "paused", "resume": "running", "halt": "halted"}
+
 func step(now register, in input, out output) (bool, register) {
-	if !in.write {
+	switch in.op {
+	case "read":
 		return out.value == now.value && out.version == now.version, now
+	case "write":
+		next := register{version: now.version + 1, value: in.value}
+		return out.outcome == "unknown" || out.version == next.version, next
+	default:
+		return order(now, in, out)
 	}
-	next := register{version: now.version + 1, value: in.value}
-	return !out.known || out.version == next.version, next
+}
+
+// order is a verb. The value of a rollout is "STATE: REASON", with the reason of who has brought it there.
+func order(now register, in input, out output) (bool, register) {
+	state, _, _ := strings.Cut(now.value, ": ")
+	if state == "halted" && in.op == "pause" {
+		return out.outcome != "ok", now
+	}
+	if state != leadsTo[in.op] {
+		now.value = leadsTo[in.op] + ": " + in.value
+	}
+	return out.outcome != "impossible", now
 }
 
 func describe(in input, out output) string {
 	switch {
-	case !in.write:
+	case in.op == "read":
 		return fmt.Sprintf("read %s: %d %q", in.key, out.version, out.value)
-	case out.known:
+	case in.op == "write" && out.outcome == "ok":
 		return fmt.Sprintf("write %s %q: %d", in.key, in.value, out.version)
 	default:
-		return fmt.Sprintf("write %s %q: unknown", in.key, in.value)
+		return fmt.Sprintf("%s %s %q: %s", in.op, in.key, in.value, out.outcome)
 	}
 }
 

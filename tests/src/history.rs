@@ -15,6 +15,9 @@ use serde_json::{Value, json};
 pub enum Op {
     Read,
     Write,
+    Pause,
+    Resume,
+    Halt,
 }
 
 /// How it ended.
@@ -23,6 +26,8 @@ pub enum Outcome {
     Ok,
     /// It has not happened, and will not.
     Refused,
+    /// A verb was turned down for the state that its rollout is in.
+    Impossible,
     /// It may have happened, or happen yet.
     Unknown,
 }
@@ -125,10 +130,14 @@ impl Operation {
         let op = match self.op {
             Op::Read => "read",
             Op::Write => "write",
+            Op::Pause => "pause",
+            Op::Resume => "resume",
+            Op::Halt => "halt",
         };
         let outcome = match self.outcome {
             Outcome::Ok => "ok",
             Outcome::Refused => "refused",
+            Outcome::Impossible => "impossible",
             Outcome::Unknown => "unknown",
         };
         json!({

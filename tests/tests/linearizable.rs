@@ -1,7 +1,8 @@
 //! Clients of the control API see one history, whatever happens to nodes: what they did and saw is checked by porcupine
 //! (`tests/linearizable`, built here with Go).
 //!
-//! A family is a register: an apply writes its next revision, and to get it is to read the latest one.
+//! A family is a register: an apply writes its next revision, and to get it is to read the latest one. A rollout is a
+//! small machine that pause, resume and halt move; the reason that it shows tells who has moved it last.
 #![allow(clippy::unwrap_used, reason = "the helpers of a test may fail it, too")]
 
 use std::net::SocketAddr;
@@ -9,20 +10,21 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use proto::api::family_service_client::FamilyServiceClient;
-use proto::api::{ApplyRequest, GetFamilyRequest, Manifest};
+use proto::api::{ApplyRequest, GetFamilyRequest, Manifest, RolloutVerb};
 use system_tests::apart::{Apart, GATEWAYS};
 use system_tests::api::Api;
 use system_tests::cluster::Cluster;
+use system_tests::crowd::{Crowd, NODE, PATIENCE};
 use system_tests::history::{History, Op, Outcome, Seen};
 use system_tests::manifest::{config, family, role};
 use system_tests::network::in_own_network;
 use system_tests::process::{Signal, signal};
 use tokio::task::JoinHandle;
-use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 const CLIENTS: usize = 8;
+/// Beside them, of the one rollout.
+const ORDERING: usize = 4;
 const KEYS: usize = 5;
 const RUN: Duration = Duration::from_secs(20);
 
@@ -32,13 +34,13 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// A client goes on when it has no answer within this. Shorter than a node is frozen, so that others go on meanwhile.
 const CALL: Duration = Duration::from_secs(2);
 
-/// For an election, on a loaded machine.
-const PATIENCE: Duration = Duration::from_secs(90);
+/// The same for a verb, which waits until nothing contrary can be sent any more.
+const VERB: Duration = Duration::from_secs(7);
 
 /// An operator at one of the gateways.
 struct Client {
     number: usize,
-    families: FamilyServiceClient<Channel>,
+    api: Api,
     history: History,
 }
 
@@ -48,7 +50,7 @@ impl Client {
     fn new(number: usize, gateway: SocketAddr, history: &History) -> Self {
         Client {
             number,
-            families: Api::new(gateway).families,
+            api: Api::new(gateway),
             history: history.clone(),
         }
     }
@@ -78,7 +80,7 @@ impl Client {
     async fn write(&self, key: usize, value: String) -> (Outcome, Seen) {
         let yaml = family(
             &name(key),
-            10 + i64::try_from(key).unwrap(),
+            20 + i64::try_from(key).unwrap(),
             &[role(
                 "agent",
                 &format!("role = {}", name(key)),
@@ -95,7 +97,7 @@ impl Client {
             idempotency_key: value.clone(),
             ..ApplyRequest::default()
         };
-        let mut families = self.families.clone();
+        let mut families = self.api.families.clone();
         let answer = tokio::time::timeout(CALL, families.apply(request)).await;
         let (outcome, version) = match answer {
             Err(_) => (Outcome::Unknown, 0),
@@ -110,7 +112,7 @@ impl Client {
             name: name(key),
             revision: 0,
         };
-        let mut families = self.families.clone();
+        let mut families = self.api.families.clone();
         let answer = tokio::time::timeout(CALL, families.get_family(request)).await;
         match answer {
             Ok(Ok(answer)) => {
@@ -124,6 +126,60 @@ impl Client {
             Ok(Err(status)) if status.code() == Code::NotFound => (Outcome::Ok, Seen::default()),
             _ => (Outcome::Unknown, Seen::default()),
         }
+    }
+
+    /// Orders the rollout about until then, and looks at it after each order.
+    async fn run_verbs(self, rollout: String, until: Instant) {
+        let verbs = [Op::Pause, Op::Resume, Op::Halt, Op::Pause, Op::Resume];
+        for (turn, verb) in verbs.into_iter().cycle().enumerate().skip(self.number) {
+            if Instant::now() >= until {
+                return;
+            }
+            self.order(&rollout, verb, format!("c{}-{turn}", self.number))
+                .await;
+            self.history
+                .record(self.number, Op::Read, &rollout, self.look(&rollout))
+                .await;
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+
+    async fn order(&self, rollout: &str, verb: Op, value: String) -> Outcome {
+        let request = RolloutVerb {
+            id: rollout.to_owned(),
+            reason: value.clone(),
+            idempotency_key: value.clone(),
+        };
+        let mut rollouts = self.api.rollouts.clone();
+        let answer = async {
+            match verb {
+                Op::Pause => rollouts.pause_rollout(request).await,
+                Op::Resume => rollouts.resume_rollout(request).await,
+                Op::Halt => rollouts.halt_rollout(request).await,
+                Op::Read | Op::Write => panic!("{verb:?} is no verb"),
+            }
+        };
+        let call = async {
+            let outcome = match tokio::time::timeout(VERB, answer).await {
+                Err(_) => Outcome::Unknown,
+                Ok(Err(status)) if status.code() == Code::FailedPrecondition => Outcome::Impossible,
+                Ok(Err(status)) => not_stored(&status),
+                Ok(Ok(_)) => Outcome::Ok,
+            };
+            (outcome, Seen { version: 0, value })
+        };
+        self.history
+            .record(self.number, verb, rollout, Box::pin(call))
+            .await
+    }
+
+    async fn look(&self, rollout: &str) -> (Outcome, Seen) {
+        let Ok(Ok(seen)) = tokio::time::timeout(CALL, self.api.try_rollout(rollout)).await else {
+            return (Outcome::Unknown, Seen::default());
+        };
+        let (_who, reason) = seen.cause.split_once(": ").unwrap_or_default();
+        let value = format!("{}: {reason}", seen.state);
+        (Outcome::Ok, Seen { version: 0, value })
     }
 }
 
@@ -167,13 +223,22 @@ fn checker() -> PathBuf {
     program
 }
 
-/// Clients at all of these gateways, until then.
-fn clients(gateways: &[SocketAddr], history: &History, until: Instant) -> Vec<JoinHandle<()>> {
-    let client = |number: usize| {
-        let gateway = gateways[number % gateways.len()];
-        tokio::spawn(Client::new(number, gateway, history).run(until))
+/// Clients at all of these gateways for the time of a run, and a rollout of what the crowd has stored: it soaks for longer.
+async fn clients(crowd: &Crowd, gateways: &[SocketAddr], history: &History) -> Vec<JoinHandle<()>> {
+    let client = |number: usize| Client::new(number, gateways[number % gateways.len()], history);
+    let rollout = crowd.api.start("edge", "canary").await.unwrap().id;
+    crowd.converge(&rollout, 1).await;
+    // From here on the checker knows where it stands.
+    let paused = client(0)
+        .order(&rollout, Op::Pause, "first".to_owned())
+        .await;
+    assert_eq!(paused, Outcome::Ok);
+    let until = Instant::now() + RUN;
+    let run = |number| match number < CLIENTS {
+        true => tokio::spawn(client(number).run(until)),
+        false => tokio::spawn(client(number).run_verbs(rollout.clone(), until)),
     };
-    (0..CLIENTS).map(client).collect()
+    (0..CLIENTS + ORDERING).map(run).collect()
 }
 
 /// Waits for the clients' end, and has what they saw checked.
@@ -181,9 +246,10 @@ async fn is_one_history(clients: Vec<JoinHandle<()>>, history: &History, checker
     for client in clients {
         client.await.unwrap();
     }
-    for op in [Op::Read, Op::Write] {
+    let verbs = [Op::Pause, Op::Resume, Op::Halt].map(|verb| (verb, 1));
+    for (op, few) in [(Op::Read, 50), (Op::Write, 50)].into_iter().chain(verbs) {
         let done = history.count(op, Outcome::Ok);
-        assert!(done > 50, "{done} × {op:?}: too few to show anything");
+        assert!(done > few, "{done} × {op:?}: too few to show anything");
     }
     let file = tempfile::NamedTempFile::new().unwrap();
     history.write(file.path()).unwrap();
@@ -200,11 +266,13 @@ async fn is_one_history(clients: Vec<JoinHandle<()>>, history: &History, checker
 #[tokio::test(flavor = "multi_thread")]
 async fn clients_at_all_gateways_see_one_history_while_leaders_are_killed_and_frozen() {
     let checker = checker();
-    let cluster = Cluster::start(&[], &[]);
+    let cluster = Cluster::start(&NODE, &[]);
     let gateways = cluster.described().gateways;
     let gateways: Vec<SocketAddr> = gateways.iter().map(|gateway| gateway.api).collect();
     let history = History::default();
-    let clients = clients(&gateways, &history, Instant::now() + RUN);
+    let crowd = Crowd::of(2, cluster.http_urls(), gateways[0]).await;
+    crowd.store(&cluster.write("edge.yaml", ""), "one").await;
+    let clients = clients(&crowd, &gateways, &history).await;
 
     tokio::time::sleep(RUN / 6).await; // the run is about time: some of it before, between and after
     let killed = cluster.leader("control", PATIENCE).await;
@@ -216,6 +284,7 @@ async fn clients_at_all_gateways_see_one_history_while_leaders_are_killed_and_fr
     tokio::time::sleep(Duration::from_secs(5)).await;
     assert!(signal(frozen, Signal::CONT));
     is_one_history(clients, &history, &checker).await;
+    crowd.fleet.stop().await;
     cluster.stop();
 }
 
@@ -225,7 +294,8 @@ fn clients_see_one_history_while_leaders_are_cut_off_from_the_others_and_not_fro
     in_own_network(async move {
         let scene = Apart::of(2).await;
         let history = History::default();
-        let clients = clients(&GATEWAYS.map(Apart::api), &history, Instant::now() + RUN);
+        scene.store("one").await;
+        let clients = clients(&scene, &GATEWAYS.map(Apart::api), &history).await;
         tokio::time::sleep(RUN / 6).await; // as above
         // Who asks it reads what was true before, unless it knows that it may not answer. First nobody hears it, then it
         // hears nobody, then both.

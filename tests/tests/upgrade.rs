@@ -118,7 +118,8 @@ async fn walk(name: &str, program: &Path) -> (u64, ByHand) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_of_an_older_version_is_upgraded_process_by_process_while_a_rollout_runs() {
     let Some(older) = older("node") else { return };
-    walk("upgraded", &older).await;
+    let (not_retried, _cluster) = walk("upgraded", &older).await;
+    assert_eq!(not_retried, 0, "messages that are not said again");
 }
 
 #[tokio::test(flavor = "multi_thread")]
