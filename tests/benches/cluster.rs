@@ -126,8 +126,7 @@ async fn failover(rounds: usize) -> serde_json::Value {
             .unwrap()
             .pid;
         let killed = Instant::now();
-        assert!(signal(pid, Signal::KILL));
-        tokio::time::sleep(WINDOW).await;
+        cluster.kill_for(pid, WINDOW).await;
         stop.store(true, Ordering::Relaxed);
         for probe in probes {
             let answers = probe.await.unwrap();
@@ -225,8 +224,7 @@ async fn rolling(agents: usize) -> serde_json::Value {
     let cluster = Cluster::start(&["--agent-interval=30s"], &[]);
     let fleet = crowd(&cluster, agents).await;
     settled(&cluster).await;
-    // The last wave opens while processes go and come back.
-    let waves = ["size: 1%, soak: 5s", "size: 40%, soak: 20s", "size: 100%"];
+    let waves = ["size: 1%, soak: 5s", "size: 80%, soak: 20s", "size: 100%"];
     let manifests = [
         family("edge", 10, &[role("agent", "role = agent", &config("one"))]),
         plan("rolling", &waves, ""),
@@ -236,7 +234,13 @@ async fn rolling(agents: usize) -> serde_json::Value {
     let api = Api::new(cluster.described().gateways[0].api);
     let id = api.start("edge", "rolling").await.unwrap().id;
     let hash = api.delivery_hash("edge", "agent").await;
-    let before = fleet.stats();
+    // Processes go and come back while the large wave is being offered.
+    let offers = || fleet.offers().iter().filter(|o| o.hash == hash).count();
+    eventually(PATIENCE, "the second wave to open", async || {
+        holds(offers() > agents.div_ceil(100), offers())
+    })
+    .await;
+    let (before, offered_before) = (fleet.stats(), offers());
     let began = Instant::now();
     let processes = all(&cluster.described());
     for process in &processes {
@@ -253,8 +257,12 @@ async fn rolling(agents: usize) -> serde_json::Value {
         })
         .await;
     }
-    let restarted = began.elapsed();
-    let completed = eventually(10 * INTERVAL, "the rollout to complete", async || {
+    let (restarted, offered_meanwhile) = (began.elapsed(), offers() - offered_before);
+    assert!(
+        offered_meanwhile > agents / 10,
+        "{offered_meanwhile} offers met a restart"
+    );
+    let completed = eventually(20 * INTERVAL, "the rollout to complete", async || {
         let rollout = api.try_rollout(&id).await;
         let rollout = rollout.map_err(|status| status.to_string())?;
         let seen = (&rollout.state, &rollout.cause, &rollout.total);
@@ -263,7 +271,7 @@ async fn rolling(agents: usize) -> serde_json::Value {
     let completed = completed.await;
     let after = fleet.stats();
     let repeated = fleet.record().repeated_offers().len();
-    let offered = fleet.offers().iter().filter(|o| o.hash == hash).count();
+    let offered = offers();
     fleet.stop().await;
     let total = completed.total.unwrap_or_default();
     json!({
@@ -273,6 +281,7 @@ async fn rolling(agents: usize) -> serde_json::Value {
         "completed_in_s": began.elapsed().as_secs_f64(),
         "converged": total.converged,
         "offered": offered,
+        "offered_meanwhile": offered_meanwhile,
         "offered_twice": repeated,
         "check_ins": after.check_ins - before.check_ins,
         "not_retried": after.discarded + after.undecodable + after.error_responses
@@ -319,6 +328,19 @@ async fn storm(agents: usize, lost: impl Fn(&Described) -> Vec<u32>) -> serde_js
         |fleet, now| now.connected == agents as u64 && fleet.record().answered_since(at) == agents,
     );
     in_sync.await.unwrap();
+    eventually(
+        PATIENCE,
+        "nobody to wait for its turn to say everything",
+        async || {
+            let nodes = cluster.described().nodes.into_iter();
+            let waiting = nodes.map(|node| {
+                Exposed::at(node.addr).total("muster_partition_full_state_waiting_agents")
+            });
+            let waiting: f64 = waiting.sum();
+            holds(waiting == 0.0, waiting)
+        },
+    )
+    .await;
     let took = killed.elapsed();
     // Until whoever was not heard since would be called lost, and has been looked for.
     tokio::time::sleep_until(killed + LOST).await;
@@ -414,7 +436,7 @@ async fn snapshot(agents: usize) -> serde_json::Value {
             refused += usize::from(answer.status != 200);
             if answer.ended < began {
                 usual_ms.push(took);
-            } else if answer.ended < ended {
+            } else if answer.ended - answer.took < ended {
                 meanwhile_ms.push(took);
             }
         }
@@ -427,10 +449,12 @@ async fn snapshot(agents: usize) -> serde_json::Value {
         .map(|n| Exposed::at(n.addr))
         .collect();
     let sent = |name: &str| nodes.iter().map(|node| node.total(name)).sum::<f64>();
+    let snapshots = Exposed::at(fresh.address()).total("muster_group_snapshots_installed_total");
+    assert!(snapshots > 0.0, "it has got everything from logs");
     json!({
         "agents": agents,
         "registered_in_s": registered.as_secs_f64(),
-        "snapshots": Exposed::at(fresh.address()).total("muster_group_snapshots_installed_total"),
+        "snapshots": snapshots,
         "snapshot_bytes": sent("muster_group_snapshot_sent_bytes_total"),
         "snapshots_failed": sent("muster_group_snapshots_failed_total"),
         "copied_in_s": copied.as_secs_f64(),
