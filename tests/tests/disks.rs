@@ -510,6 +510,8 @@ async fn a_node_that_is_started_from_an_older_copy_of_its_disk_stops_for_good_an
     scene.cluster.again(&name, &binary());
     scene.cluster.is_ready(&name);
     scene.crowd.cluster_is_whole().await;
+    // Others lead something, and outlive it.
+    arrange(&scene.crowd.cli);
     let (hash, id) = scene.begin().await;
 
     scene.cluster.kill(&name);

@@ -83,9 +83,14 @@ pub(super) async fn prepare(
     };
     let as_drawn = lenders(&drawn.lists, &stored.family, &families);
     enter(&mut stored, &revision, &drawn);
-    for (partition, members) in node.partitions.iter().zip(drawn.lists) {
+    // All at once: one after the other they take so long over slow links that some lead has moved, and it begins anew.
+    let lists = node.partitions.iter().zip(drawn.lists);
+    let storing = lists.map(|(partition, members)| async {
         partition.drop_list(&stored.id).await?;
-        partition.store_list(&stored.id, members).await?;
+        partition.store_list(&stored.id, members).await
+    });
+    for outcome in futures::future::join_all(storing).await {
+        outcome?;
     }
     // Once more, now that they are complete: who owes an agent a way back was told by what a person had said of it.
     if !can_read_all(node, &stored.id).await || any_taken_back(node, &words) {

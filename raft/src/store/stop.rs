@@ -3,8 +3,8 @@
 //! Not error handling: there is no way back. Invariant: once tripped, nothing is acknowledged.
 
 use std::io;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Once};
 
 use super::syncs::Syncs;
 use crate::error::chain;
@@ -13,6 +13,8 @@ use crate::{Disk, Fatal};
 /// The disk, and the switch that is thrown when it fails.
 pub(crate) struct FailStop {
     tripped: AtomicBool,
+    /// Whoever fails second waits until the first has said why: it would end the process without a word.
+    told: Once,
     /// The store was closed on purpose: late work of groups fails, and that is no fault.
     closed: AtomicBool,
     disk: Arc<dyn Disk>,
@@ -25,6 +27,7 @@ impl FailStop {
     pub(crate) fn new(disk: Arc<dyn Disk>, abort: Arc<dyn Fn() + Send + Sync>) -> Self {
         Self {
             tripped: AtomicBool::new(false),
+            told: Once::new(),
             closed: AtomicBool::new(false),
             disk,
             abort,
@@ -43,8 +46,11 @@ impl FailStop {
 
     /// Nothing is acknowledged from here on. Answers what is waiting, then call [`FailStop::abort`].
     pub(crate) fn trip(&self, fatal: &Fatal) {
-        if !self.is_closed() && !self.tripped.swap(true, Ordering::AcqRel) {
-            tracing::error!(error = chain(fatal), "the node stops");
+        if !self.is_closed() {
+            self.told.call_once(|| {
+                self.tripped.store(true, Ordering::Release);
+                tracing::error!(error = chain(fatal), "the node stops");
+            });
         }
     }
 
