@@ -17,7 +17,7 @@ use tokio::sync::broadcast;
 use tokio_util::sync::CancellationToken;
 
 use crate::backup;
-use crate::cluster::compare::{Compared, found_differing};
+use crate::cluster::compare::{Compared, found_differing, found_disputed};
 use crate::cluster::group::{AnyGroup, any};
 use crate::cluster::{Cluster, Wires, handover, members};
 use crate::control::{Control, ControlMirror};
@@ -373,6 +373,7 @@ impl Node {
                     let mut described = group.describe();
                     described.same_at = self.compared.same_at(described.group);
                     described.differs = found_differing(&self.control.read(), described.group);
+                    described.disputed = found_disputed(&self.control.read(), described.group);
                     described
                 })
                 .collect(),

@@ -20,7 +20,7 @@ use prometheus_client::registry::Registry;
 use proto::store::Link;
 use raft::{DiskUse, GroupCounts, GroupId, GroupStatus, Progress, Role, quorum_silence};
 
-use crate::cluster::compare::found_differing;
+use crate::cluster::compare::{found_differing, found_disputed};
 use crate::controller::tally::{Counts, STEPS};
 use crate::edge::Streams;
 use crate::local::{Node, PARTITIONS};
@@ -68,6 +68,7 @@ struct OneGroup {
     progress: Option<Vec<Progress>>,
     counts: GroupCounts,
     differing: usize,
+    disputed: usize,
 }
 
 struct OnePartition {
@@ -199,12 +200,15 @@ impl OneGroup {
             _ => node.of_group(id)?.ledger.name(),
         };
         let group = node.group(id)?;
+        let differing = found_differing(&node.control.read(), id.0).len();
+        let disputed = found_disputed(&node.control.read(), id.0).len();
         Some(OneGroup {
             name: name.to_owned(),
             status: group.status(),
             progress: group.progress(),
             counts: group.counts(),
-            differing: found_differing(&node.control.read(), id.0).len(),
+            differing,
+            disputed,
         })
     }
 }
@@ -277,6 +281,13 @@ impl Seen {
             self.groups
                 .iter()
                 .map(|group| ([("group", group.name.clone())], group.differing)),
+        )?;
+        print.gauges(
+            "muster_group_replicas_disputed",
+            "Replicas that differ, with no majority to say which is right",
+            self.groups
+                .iter()
+                .map(|group| ([("group", group.name.clone())], group.disputed)),
         )?;
         print.gauges(
             "muster_group_term",

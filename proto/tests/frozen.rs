@@ -847,6 +847,7 @@ fn nodes_of_a_cluster_are_frozen() {
         removed: true,
         gone: false,
         differs: vec![],
+        disputed: vec![],
     };
     frozen("cluster-node", &node);
     let gone = store::ClusterNode { gone: true, ..node };
@@ -856,6 +857,11 @@ fn nodes_of_a_cluster_are_frozen() {
         ..store::ClusterNode::default()
     };
     frozen("cluster-node-differs", &differs);
+    let disputed = store::ClusterNode {
+        disputed: vec![0, 3],
+        ..store::ClusterNode::default()
+    };
+    frozen("cluster-node-disputed", &disputed);
 }
 
 /// Each word of this enum behind its number.

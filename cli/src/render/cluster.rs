@@ -180,6 +180,7 @@ fn replicas(group: &api::ClusterGroup) -> String {
 fn compared(group: &api::ClusterGroup) -> String {
     let nodes: Vec<String> = group.differs.iter().map(u64::to_string).collect();
     match (nodes.as_slice(), group.same_at) {
+        ([], _) if !group.disputed.is_empty() => "disputed".to_owned(),
         ([], 0) => "not yet".to_owned(),
         ([], index) => format!("same at {index}"),
         (nodes, _) => format!("node {} differs", nodes.join(", ")),

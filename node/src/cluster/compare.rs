@@ -35,10 +35,12 @@ pub struct Compared(Mutex<BTreeMap<u32, u64>>);
 /// What a comparison has shown.
 struct Shown {
     index: u64,
+    /// Nodes that have a replica.
+    members: Vec<u64>,
     /// Nodes whose replica was seen at that index.
     seen: Vec<u64>,
-    /// Those of them whose replica differs from the others'.
-    differs: Vec<u64>,
+    /// Those of them whose replica differs from the others'. None: they differ, and no majority says which is right.
+    differs: Option<Vec<u64>>,
 }
 
 impl Compared {
@@ -54,8 +56,17 @@ impl Compared {
 
 /// Nodes whose replica of this group was found to differ, until nothing of them is left.
 pub fn found_differing(documents: &Documents, group: u32) -> Vec<u64> {
+    found(documents, |node| node.differs.contains(&group))
+}
+
+/// Nodes whose replicas of this group were found to differ, until a majority has said of each whether it is right.
+pub fn found_disputed(documents: &Documents, group: u32) -> Vec<u64> {
+    found(documents, |node| node.disputed.contains(&group))
+}
+
+fn found(documents: &Documents, is: impl Fn(&ClusterNode) -> bool) -> Vec<u64> {
     let nodes = documents.nodes.values().map(|known| &known.value);
-    let found = nodes.filter(|known| !known.gone && known.differs.contains(&group));
+    let found = nodes.filter(|known| !known.gone && is(known));
     found.map(|known| known.id).collect()
 }
 
@@ -73,10 +84,21 @@ pub async fn compare(node: Arc<Node>) {
             tracing::debug!(group = id, "its replicas were not compared this time");
             continue;
         };
-        if shown.differs.is_empty() {
-            node.compared.lock().insert(id, shown.index);
-        } else {
-            tracing::error!(group = id, index = shown.index, nodes = ?shown.differs, "replicas of a group differ: replace those of these nodes");
+        match shown.differs.as_deref() {
+            Some([]) => {
+                node.compared.lock().insert(id, shown.index);
+            }
+            Some(nodes) => {
+                tracing::error!(
+                    group = id,
+                    index = shown.index,
+                    ?nodes,
+                    "replicas of a group differ: replace those of these nodes"
+                );
+            }
+            None => {
+                tracing::error!(group = id, index = shown.index, nodes = ?shown.seen, "replicas of a group differ, and no majority says which is right: bring all of its nodes back");
+            }
         }
         if let Err(error) = write_down(&node, id, &shown).await {
             tracing::warn!(group = id, error = %chain(&error), "what a comparison has shown is written down after the next one");
@@ -103,22 +125,32 @@ async fn write_down(node: &Node, group: u32, shown: &Shown) -> Result<(), Propos
 /// What the documents of nodes do not say yet. Of who was not seen they go on saying what they do.
 fn news(documents: &Documents, group: u32, shown: &Shown) -> Entry {
     let (mut writes, mut acts) = (vec![], vec![]);
-    for known in shown.seen.iter().filter_map(|id| documents.nodes.get(id)) {
+    let blamed = found_differing(documents, group);
+    // What a majority has said once stands: to differ from who is known to be wrong casts no doubt on anybody.
+    let unblamed: Vec<u64> = shown
+        .seen
+        .iter()
+        .copied()
+        .filter(|id| !blamed.contains(id))
+        .collect();
+    for (id, known) in &documents.nodes {
         let mut next = ClusterNode::clone(&known.value);
-        let action = match (
-            next.differs.contains(&group),
-            shown.differs.contains(&next.id),
-        ) {
-            (false, true) => {
-                next.differs.push(group);
-                "replica.differs"
+        let (action, differs, disputed) = match &shown.differs {
+            None if unblamed.len() > 1 && unblamed.contains(id) => {
+                ("replica.disputed", false, true)
             }
-            (true, false) => {
-                next.differs.retain(|other| *other != group);
-                "replica.same"
+            Some(wrong) if wrong.contains(id) => ("replica.differs", true, false),
+            Some(_) if shown.seen.contains(id) => ("replica.same", false, false),
+            Some(_) if !shown.members.contains(id) => {
+                ("replica.moved", next.differs.contains(&group), false)
             }
             _ => continue,
         };
+        mark(&mut next.differs, group, differs);
+        mark(&mut next.disputed, group, disputed);
+        if next == *known.value {
+            continue;
+        }
         let detail = format!("group {group} at index {}", shown.index);
         acts.push(act(
             "controller",
@@ -136,8 +168,15 @@ fn news(documents: &Documents, group: u32, shown: &Shown) -> Entry {
     entry(writes, acts)
 }
 
-/// None: no two replicas were seen to be the same at one index. Everybody who answers is seen, unless somebody is too far behind
-/// each time.
+fn mark(groups: &mut Vec<u32>, group: u32, is_among: bool) {
+    if !is_among {
+        groups.retain(|other| *other != group);
+    } else if !groups.contains(&group) {
+        groups.push(group);
+    }
+}
+
+/// None: no two replicas were seen at one index. Everybody who answers is seen, unless somebody is too far behind each time.
 async fn compare_group(cluster: &Cluster, own: NodeId, group: &dyn AnyGroup) -> Option<Shown> {
     let mut without_some = None;
     for ahead in AHEAD {
@@ -175,18 +214,12 @@ async fn compare_group(cluster: &Cluster, own: NodeId, group: &dyn AnyGroup) -> 
             .into_iter()
             .filter_map(|(node, digest)| Some((node, digest?)))
             .collect();
-        let seen = differing(&known).map(|differs| Shown {
+        let seen = (known.len() > 1).then(|| Shown {
             index,
+            members: [&described.voters[..], &described.learners].concat(),
             seen: known.iter().map(|(node, _)| *node).collect(),
-            differs,
+            differs: differing(&known),
         });
-        if seen.is_none() && known.len() > 1 {
-            tracing::error!(
-                group = described.group,
-                index,
-                "replicas of a group differ, and no majority says which is right: bring all of its nodes back"
-            );
-        }
         if seen.is_some() && known.len() == all {
             return seen;
         }
@@ -244,7 +277,7 @@ mod tests {
                 .nodes
                 .insert(value.id, crate::control::Doc { version: 1, value });
         };
-        for id in 1..=3 {
+        for id in 1..=4 {
             keep(
                 &mut documents,
                 ClusterNode {
@@ -253,13 +286,14 @@ mod tests {
                 },
             );
         }
-        let mut after = |seen: &[u64], differs: &[u64]| {
-            let (seen, differs) = (seen.to_vec(), differs.to_vec());
+        let mut after = |seen: &[u64], differs: Option<&[u64]>| {
+            let (seen, differs) = (seen.to_vec(), differs.map(<[u64]>::to_vec));
             for write in news(
                 &documents,
                 3,
                 &Shown {
                     index: 10,
+                    members: vec![1, 2, 3],
                     seen,
                     differs,
                 },
@@ -269,10 +303,20 @@ mod tests {
                 keep(&mut documents, ClusterNode::decode(&*write.value).unwrap());
             }
             assert!(found_differing(&documents, 4).is_empty());
-            found_differing(&documents, 3)
+            (
+                found_differing(&documents, 3),
+                found_disputed(&documents, 3),
+            )
         };
-        assert_eq!(after(&[1, 2, 3], &[2]), [2]);
-        assert_eq!(after(&[1, 3], &[]), [2], "it was not seen");
-        assert!(after(&[1, 2, 3], &[]).is_empty());
+        assert_eq!(after(&[1, 2, 4], None), (vec![], vec![1, 2, 4]));
+        // The replica of node 4 has moved to node 3.
+        assert_eq!(after(&[1, 2, 3], Some(&[2])), (vec![2], vec![]));
+        assert_eq!(after(&[1, 2], None), (vec![2], vec![]));
+        assert_eq!(
+            after(&[1, 3], Some(&[])),
+            (vec![2], vec![]),
+            "it was not seen"
+        );
+        assert_eq!(after(&[1, 2, 3], Some(&[])), (vec![], vec![]));
     }
 }

@@ -73,6 +73,7 @@ impl<M: StateMachine> AnyGroup for Group<M> {
             unheard: unheard.map(|member| member.node.0).collect(),
             same_at: 0,
             differs: vec![],
+            disputed: vec![],
             joint: status.joint.iter().map(|half| names(half)).collect(),
         }
     }

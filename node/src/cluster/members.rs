@@ -88,6 +88,10 @@ pub async fn register(
             version: request.version.clone(),
             removed: false,
             gone: false,
+            disputed: before
+                .iter()
+                .flat_map(|known| known.disputed.clone())
+                .collect(),
             differs: before
                 .iter()
                 .flat_map(|known| known.differs.clone())

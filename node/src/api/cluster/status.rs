@@ -71,6 +71,7 @@ pub(super) fn view(name: String, found: &[Found], names: &BTreeMap<u32, &str>) -
             }),
     );
     waits_for.extend(groups.iter().flat_map(differs));
+    waits_for.extend(groups.iter().filter_map(dispute));
     let gateways = gateways(found);
     waits_for.extend(gateways.iter().flat_map(|gateway| misses(gateway, found)));
     Cluster {
@@ -151,6 +152,15 @@ fn differs(group: &ClusterGroup) -> impl Iterator<Item = String> {
     })
 }
 
+/// Nobody is to be replaced for it: that may be the only good copy.
+fn dispute(group: &ClusterGroup) -> Option<String> {
+    let nodes: Vec<String> = group.disputed.iter().map(u64::to_string).collect();
+    (!nodes.is_empty()).then(|| format!(
+            "a majority to say which replica of {} is right (in doubt: node {}): remove none of them, and bring all its nodes back; if they all differ, restore a backup",
+            group.name, nodes.join(", ")
+    ))
+}
+
 fn count(groups: &[ClusterGroup], is: impl Fn(&ClusterGroup) -> bool) -> u32 {
     u32::try_from(groups.iter().filter(|group| is(group)).count()).unwrap_or(u32::MAX)
 }
@@ -210,6 +220,9 @@ fn group(id: u32, name: &str, found: &[Found]) -> ClusterGroup {
         replicas: voters.chain(learners).collect(),
         same_at: leads.map_or(0, |group| group.same_at),
         differs: leads.map(|group| group.differs.clone()).unwrap_or_default(),
+        disputed: leads
+            .map(|group| group.disputed.clone())
+            .unwrap_or_default(),
         voters_before: half(newest.joint.first()),
         voters_after: half(newest.joint.last()),
     }
