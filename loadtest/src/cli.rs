@@ -1,5 +1,6 @@
 //! The command line.
 
+use std::num::NonZeroU16;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -97,6 +98,9 @@ pub struct Run {
     pub server: Vec<String>,
     #[arg(long, value_enum, default_value = "http")]
     pub transport: TransportArg,
+    /// Agents that poll share N connections to each server, as behind a load balancer: for more agents than open files.
+    #[arg(long, value_name = "N")]
+    pub pool: Option<NonZeroU16>,
     /// Poll or heartbeat interval, until the server sets another.
     #[arg(long, value_parser = humantime::parse_duration, default_value = "30s")]
     pub interval: Duration,
@@ -208,6 +212,7 @@ impl Run {
                 TransportArg::Ws => Transport::Ws,
                 TransportArg::Mixed => Transport::Mixed,
             },
+            pool: self.pool,
             roles: scaled(&self.roles, self.agents),
             seed: self.seed,
             options,

@@ -70,7 +70,14 @@ impl Fleet {
             return Err(transport::Error::None.into());
         }
         let tls = transport::tls(config.ca.as_deref())?;
+        let pools = |size| {
+            endpoints
+                .iter()
+                .map(|_| transport::pool::Pool::of(size))
+                .collect()
+        };
         let route = Route {
+            pools: config.pool.map(pools),
             endpoints,
             turn: 0,
             headers: Vec::new(),

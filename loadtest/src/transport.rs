@@ -1,9 +1,11 @@
 //! Sockets for simulated supervisors: where the server is, and the two shells around the core.
 //!
-//! One connection per agent, HTTP/1.1 on both transports (the real HTTP client would take h2 over TLS when offered).
+//! One connection per agent, unless they are pooled; HTTP/1.1 on both transports
+//! (the real HTTP client would take h2 over TLS when offered).
 //! Unlike the real supervisor, a settings offer without a certificate does not turn verification off.
 
 pub(crate) mod http;
+pub(crate) mod pool;
 pub(crate) mod ws;
 
 use std::path::Path;
@@ -59,6 +61,8 @@ pub struct Endpoint {
 pub(crate) struct Route {
     /// In turn: after a failure the next is tried, as behind a load balancer.
     pub endpoints: Arc<[Endpoint]>,
+    /// One for each endpoint; none: each agent has a connection of its own.
+    pub pools: Option<Arc<[pool::Pool]>>,
     pub turn: usize,
     pub headers: Vec<(String, String)>,
     pub tls: Arc<rustls::ClientConfig>,
@@ -156,6 +160,7 @@ impl Route {
         let endpoint = Endpoint::parse(&settings.endpoint, self.allow_remote)?;
         Ok(Route {
             endpoints: [endpoint].into(),
+            pools: None,
             turn: 0,
             headers: settings.headers.clone(),
             ..self.clone()

@@ -2,8 +2,9 @@
 //!
 //! `failover ROUNDS` kills a node that leads partitions, while an agent of each of them says something new all the time:
 //! how long the longest answer took. `gateways AGENTS` kills every gateway at once under a fleet that polls every 30 s, `power
-//! AGENTS` every process: who was asked for full state, who was called lost, and when everybody is in sync again. `rolling
-//! AGENTS` restarts every process, one by one, while a rollout runs: what a client would not have retried by itself, and who
+//! AGENTS` every process: who was asked for full state, who was called lost, and when everybody is in sync again. `herd
+//! AGENTS` does as `power`, and nothing comes back until every agent has come in vain.
+//! `rolling AGENTS` restarts every process, one by one, while a rollout runs: what a client would not have retried by itself, and who
 //! was offered something twice. `snapshot AGENTS` replaces a node of a cluster whose logs do not reach back, under load: how
 //! long it takes until the new one has everything, and what agents notice. Prints JSON.
 
@@ -38,14 +39,22 @@ const WINDOW: Duration = Duration::from_secs(12);
 
 const INTERVAL: Duration = Duration::from_secs(30);
 
-/// Whoever was silent for so long is called lost: three intervals since somebody leads again, and the time of a look.
-const LOST: Duration = Duration::from_secs(130);
+/// Whoever was silent for so long is called lost: three intervals since somebody leads again and nobody else can, and the
+/// time of a look.
+const LOST: Duration = Duration::from_secs(150);
+
+/// Until all of a fleet that comes at once is served.
+const STORM: Duration = Duration::from_secs(600);
 
 /// What registering a large fleet, or copying it, may take on a slow machine.
 const LONG: Duration = Duration::from_secs(3600);
 
 /// Agents that poll every second while a snapshot is taken: as many check-ins as of 30,000 that poll every 30 s.
 const POLLING: usize = 1_000;
+
+/// A larger fleet than this shares [`POOL`] connections to each gateway: processes may not open a file for each agent.
+const UNPOOLED: usize = 15_000;
+const POOL: u16 = 6_000;
 
 /// How long the usual figures are taken.
 const USUAL: Duration = Duration::from_secs(20);
@@ -69,10 +78,11 @@ async fn main() {
         Some("failover") => failover(number(1, 5)).await,
         Some("gateways") => gateways(number(1, 10_000)).await,
         Some("power") => power(number(1, 10_000)).await,
+        Some("herd") => herd(number(1, 100_000)).await,
         Some("rolling") => rolling(number(1, 10_000)).await,
         Some("snapshot") => Box::pin(snapshot(number(1, 100_000))).await,
         _ => panic!(
-            "cluster failover ROUNDS | gateways AGENTS | power AGENTS | rolling AGENTS | snapshot AGENTS"
+            "cluster failover ROUNDS | gateways AGENTS | power AGENTS | herd AGENTS | rolling AGENTS | snapshot AGENTS"
         ),
     };
     println!("{figures}");
@@ -126,7 +136,7 @@ async fn failover(rounds: usize) -> serde_json::Value {
             .unwrap()
             .pid;
         let killed = Instant::now();
-        cluster.kill_for(pid, WINDOW).await;
+        cluster.kill_for(&[pid], WINDOW).await;
         stop.store(true, Ordering::Relaxed);
         for probe in probes {
             let answers = probe.await.unwrap();
@@ -206,17 +216,21 @@ async fn probe(
     answers
 }
 
-/// So many agents that poll every 30 s, half of them over WebSocket, connected.
+/// So many agents that poll every 30 s, connected; half of them over WebSocket, unless they share connections.
 async fn crowd(cluster: &Cluster, agents: usize) -> Fleet {
     let urls = cluster.http_urls();
     let mut config = FleetConfig::fast(urls[0].clone(), 0);
     config.servers = urls;
     config.roles = vec![("agent".to_owned(), agents)];
-    config.transport = Transport::Mixed;
+    if agents > UNPOOLED {
+        config.pool = std::num::NonZeroU16::new(POOL);
+    } else {
+        config.transport = Transport::Mixed;
+    }
     config.ramp = INTERVAL;
     config.options.interval = INTERVAL;
     let fleet = Fleet::start(config).unwrap();
-    fleet.connected(3 * INTERVAL).await.unwrap();
+    fleet.connected(STORM).await.unwrap();
     fleet
 }
 
@@ -303,33 +317,42 @@ fn gateways_of(described: &Described) -> impl Iterator<Item = u32> {
 }
 
 async fn gateways(agents: usize) -> serde_json::Value {
-    storm(agents, |described| gateways_of(described).collect()).await
+    storm(agents, Duration::ZERO, |described| {
+        gateways_of(described).collect()
+    })
+    .await
 }
 
 async fn power(agents: usize) -> serde_json::Value {
-    storm(agents, all).await
+    storm(agents, Duration::ZERO, all).await
 }
 
-/// Kills these processes at once under a fleet that polls.
-async fn storm(agents: usize, lost: impl Fn(&Described) -> Vec<u32>) -> serde_json::Value {
+async fn herd(agents: usize) -> serde_json::Value {
+    storm(agents, INTERVAL, all).await
+}
+
+/// Kills these processes at once under a fleet that polls, for the time of `outage`. Times count from its end.
+async fn storm(
+    agents: usize,
+    outage: Duration,
+    lost: impl Fn(&Described) -> Vec<u32>,
+) -> serde_json::Value {
     let cluster = Cluster::start(&["--agent-interval=30s"], &[]);
     let fleet = crowd(&cluster, agents).await;
     settled(&cluster).await;
     // Not when the first and the last of the fleet speak at the same time, which are twice as many as at any other.
     tokio::time::sleep(INTERVAL + INTERVAL / 3).await;
     let before = fleet.stats();
-    for process in lost(&cluster.described()) {
-        assert!(signal(process, Signal::KILL));
-    }
+    cluster.kill_for(&lost(&cluster.described()), outage).await;
     let (killed, at) = (tokio::time::Instant::now(), fleet.record().now());
     let in_sync = fleet.until(
         "every agent to have checked in again",
-        PATIENCE,
+        STORM,
         |fleet, now| now.connected == agents as u64 && fleet.record().answered_since(at) == agents,
     );
     in_sync.await.unwrap();
     eventually(
-        PATIENCE,
+        STORM,
         "nobody to wait for its turn to say everything",
         async || {
             let nodes = cluster.described().nodes.into_iter();

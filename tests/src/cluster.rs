@@ -140,10 +140,10 @@ impl Cluster {
         self.replace(pid, Signal::TERM);
     }
 
-    /// Kills a process of the cluster; nothing is started again for so long.
-    pub async fn kill_for(&self, pid: u32, long: Duration) {
+    /// Kills processes of the cluster; nothing is started again for so long.
+    pub async fn kill_for(&self, pids: &[u32], long: Duration) {
         assert!(signal(self.process.id(), Signal::STOP));
-        let killed = signal(pid, Signal::KILL);
+        let killed = pids.iter().all(|pid| signal(*pid, Signal::KILL));
         tokio::time::sleep(long).await;
         assert!(signal(self.process.id(), Signal::CONT) && killed);
     }

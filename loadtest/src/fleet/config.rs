@@ -1,6 +1,7 @@
 //! What a fleet is made of.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU16;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -23,6 +24,8 @@ pub struct FleetConfig {
     /// URLs of http, https, ws or wss; agent `i` starts at the `i`-th and moves on when a connection fails.
     pub servers: Vec<String>,
     pub transport: Transport,
+    /// Agents that poll share so many connections to each server; none: each has its own.
+    pub pool: Option<NonZeroU16>,
     /// Name and number; indices are given in this order.
     pub roles: Vec<(String, usize)>,
     /// Decides uids and attributes.
@@ -62,6 +65,7 @@ impl FleetConfig {
         FleetConfig {
             servers: vec![server.into()],
             transport: Transport::Http,
+            pool: None,
             roles: vec![("agent".to_owned(), agents)],
             seed: 1,
             options: Options::default(),

@@ -1,15 +1,16 @@
-//! Plain HTTP: one kept-alive connection per agent, one request in flight.
+//! Plain HTTP: one kept-alive connection per agent or one of a pool, one request in flight.
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use http_body_util::{BodyExt, Full, Limited};
-use hyper::client::conn::http1::{self, SendRequest};
+use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use prost::Message;
 use proto::opamp::ServerToAgent;
 use proto::uid::Uid;
 use std::io::Read;
 
+use super::pool::Connection;
 use super::{ANSWER_BYTES_MAX, Route, retry_after};
 use crate::agent::Event;
 use crate::driver::{Driver, Io};
@@ -17,7 +18,7 @@ use crate::driver::{Driver, Io};
 /// A connection, or the intention to make one.
 struct Link {
     route: Route,
-    sender: Option<SendRequest<Full<Bytes>>>,
+    sender: Option<Connection>,
 }
 
 /// Runs the agent until it is stopped or switched off.
@@ -79,7 +80,7 @@ impl Link {
 
     /// Sends one message and says what came of it. The connection is kept unless it broke.
     async fn exchange(mut self, uid: Uid, bytes: Bytes) -> (Self, Event) {
-        let event = match self.attempt(uid, bytes).await {
+        let event = match self.attempt_in_turn(uid, bytes).await {
             Ok(event) => event,
             Err(error) => {
                 tracing::debug!(%uid, %error, "exchange failed");
@@ -89,6 +90,18 @@ impl Link {
             }
         };
         (self, event)
+    }
+
+    async fn attempt_in_turn(&mut self, uid: Uid, bytes: Bytes) -> Result<Event, BoxError> {
+        let Some(pools) = self.route.pools.clone() else {
+            return self.attempt(uid, bytes).await;
+        };
+        let pool = &pools[self.route.turn % pools.len()];
+        let (_place, idle) = pool.take().await;
+        self.sender = idle;
+        let event = self.attempt(uid, bytes).await;
+        pool.put_back(self.sender.take());
+        event
     }
 
     async fn attempt(&mut self, uid: Uid, bytes: Bytes) -> Result<Event, BoxError> {
@@ -120,7 +133,7 @@ impl Link {
     }
 
     /// The kept connection while it stands, otherwise a new one.
-    async fn connection(&mut self) -> Result<SendRequest<Full<Bytes>>, BoxError> {
+    async fn connection(&mut self) -> Result<Connection, BoxError> {
         if let Some(mut sender) = self.sender.take()
             && sender.ready().await.is_ok()
         {

@@ -65,6 +65,20 @@ async fn each_agent_keeps_one_connection() {
 }
 
 #[tokio::test]
+async fn agents_of_a_pool_share_its_connections_and_lose_no_message() {
+    let server = Server::start().await;
+    let config = FleetConfig {
+        pool: std::num::NonZeroU16::new(2),
+        ..FleetConfig::fast(server.url(), 20)
+    };
+    let fleet = Fleet::start(config).unwrap();
+    server.offer(b"good", GOOD);
+    fleet.converged(b"good", SOON).await.unwrap();
+    assert!(server.connections() <= 2, "{}", server.connections());
+    assert!(server.gaps().is_empty(), "{:?}", server.gaps());
+}
+
+#[tokio::test]
 async fn a_websocket_agent_says_goodbye_and_a_killed_one_does_not() {
     let server = Server::start().await;
     let fleet = fleet(&server, 2, Transport::Ws).await;

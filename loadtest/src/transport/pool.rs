@@ -1,0 +1,43 @@
+//! Connections that agents share, as behind a load balancer that speaks HTTP: a fleet may then be larger than the number of
+//! files that a process may open.
+
+use std::num::NonZeroU16;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use bytes::Bytes;
+use http_body_util::Full;
+use hyper::client::conn::http1::SendRequest;
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+pub(super) type Connection = SendRequest<Full<Bytes>>;
+
+/// To one server.
+#[derive(Debug)]
+pub(crate) struct Pool {
+    places: Semaphore,
+    idle: Mutex<Vec<Connection>>,
+}
+
+impl Pool {
+    pub(crate) fn of(connections: NonZeroU16) -> Self {
+        Pool {
+            places: Semaphore::new(connections.get().into()),
+            idle: Mutex::default(),
+        }
+    }
+
+    /// Waits for the right to one connection, which comes with it if one is idle.
+    pub(super) async fn take(&self) -> (SemaphorePermit<'_>, Option<Connection>) {
+        let place = self.places.acquire().await.expect("it is never closed");
+        (place, self.idle().pop())
+    }
+
+    /// Before its place is given up.
+    pub(super) fn put_back(&self, connection: Option<Connection>) {
+        self.idle().extend(connection);
+    }
+
+    fn idle(&self) -> MutexGuard<'_, Vec<Connection>> {
+        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
