@@ -114,7 +114,7 @@ impl Agent {
                 (pause, restarts, one_in(25), one_in(8), one_in(60))
             };
             sleep_ms(if sleeps { ASLEEP_MS } else { pause }).await;
-            self.build += u64::from(upgrades);
+            self.build += u64::from(upgrades && !self.is_steady());
             if restarts {
                 // What it worked on is forgotten.
                 (self.number, self.started_ms) = ((self.number.0 + 1, 0), wall_ms());
@@ -129,6 +129,12 @@ impl Agent {
                 self.check_in(message).await;
             }
         }
+    }
+
+    /// Such a one is never upgraded, and stays with the gateway of this life while that answers: no news of it puts right
+    /// what its leader has got wrong.
+    fn is_steady(&self) -> bool {
+        self.id % 5 < 2
     }
 
     /// What there is to say now.
@@ -201,11 +207,11 @@ impl Agent {
     /// Says the same until somebody has heard it.
     async fn check_in(&mut self, message: Message) {
         let tells = message.said.remote_config_status.is_some();
-        loop {
+        for tried in 0u32.. {
             let at = {
                 let mut chance = self.watch.chance();
-                let sticky = !chance.one_in(4);
-                let id = usize::try_from(self.id).unwrap_or(0);
+                let sticky = !chance.one_in(4) || self.is_steady() && tried == 0;
+                let id = usize::try_from(u64::from(self.id) + self.number.0).unwrap_or(0);
                 let other = usize::try_from(chance.below(8)).unwrap_or(0);
                 if sticky { id } else { other }
             };

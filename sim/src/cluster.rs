@@ -431,11 +431,22 @@ impl Group {
         self.raft.metrics().borrow_watched().current_leader
     }
 
-    /// Who leads, and in which term, as far as this replica knows.
-    pub fn known_leader(&self) -> Option<(u64, u64)> {
+    /// What a gateway is told of this group.
+    pub fn route(&self, group: GroupId) -> proto::edge::Route {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
-        Some((metrics.current_term, metrics.current_leader?))
+        proto::edge::Route {
+            group: group.0,
+            leader: metrics.current_leader.unwrap_or(0),
+            term: metrics.current_term,
+            ..Default::default()
+        }
+    }
+
+    /// How long ago a majority has answered it; none: it does not lead.
+    pub fn quorum_silence(&self) -> Option<std::time::Duration> {
+        let answered = self.raft.metrics().borrow_watched().last_quorum_acked?;
+        Some(openraft::Instant::elapsed(&*answered))
     }
 
     /// The term in which this replica leads.

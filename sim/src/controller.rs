@@ -123,7 +123,7 @@ impl Controller {
             ..doc.clone()
         };
         let program = Arc::new(program(control));
-        let observed = observe(
+        let mut observed = observe(
             process,
             &program,
             id,
@@ -131,15 +131,18 @@ impl Controller {
             self.evidence_age_ms(),
             ANEW_MAX,
         );
-        // A pause of our own is no soak.
-        let next = plan(&memory.moves, &observed, elapsed.min(4 * LOOK_MS));
         let counts = observed.roles.values().flatten();
         let counted = counts.map(fleet::bucket::Counts::members).sum();
+        let (listed, evidence_age_ms) = (doc.members.len() as u64, observed.evidence_age_ms);
+        // As the server does: a replica may not have the list yet.
+        observed.evidence_age_ms = evidence_age_ms.filter(|_| counted >= listed);
+        // A pause of our own is no soak.
+        let next = plan(&memory.moves, &observed, elapsed.min(4 * LOOK_MS));
         cluster.watch.note(Fact::Looked {
             rollout: id.to_owned(),
-            listed: doc.members.len() as u64,
+            listed,
             counted,
-            evidence_age_ms: observed.evidence_age_ms,
+            evidence_age_ms,
             moves: next.steps.iter().map(Move::of).collect(),
         });
         let moved = memory.moves.apply(&next);

@@ -14,6 +14,12 @@ pub enum Fault {
     ApplyWithoutIndex,
     /// Offers are authorised without a program lease, and partitions accept those of any program.
     FenceForgotten,
+    /// A leader that hears no majority goes on answering agents.
+    AloneUnnoticed,
+    /// A new leader counts silence from its election, though the one before may still answer.
+    PredecessorForgotten,
+    /// Who was lost, and has nothing new to say, is not written down as back.
+    BackUnnoted,
     /// Whoever is claimed by another family goes there, as if a person had said so.
     OwnerByClaim,
     /// What a person says of an owner is stored without the program that it was said by.

@@ -1,13 +1,14 @@
-//! A gateway: the server's session table, and around it a shell that finds leaders, keeps a line to each node, and
+//! A gateway: the server's tables of sessions and of routes, and around them a shell that keeps a line to each node, and
 //! writes an offer only while its grant lives.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use gateway::cluster::Table as RoutingTable;
 use gateway::sessions::{Decision, Heard, Reply, Settled, Table, Turns};
 use prost::Message as _;
-use proto::edge::{Answer, Notice, Presence, Report, Session, Transport, Unsent, notice};
+use proto::edge::{Answer, CONTACT_MS, Notice, Presence, Report, Session, Transport, notice};
 use proto::opamp::ServerToAgent;
 use proto::sequence::is_idle;
 use proto::uid::Uid;
@@ -28,9 +29,6 @@ const HELD_MS: u64 = 5_000;
 /// Who spoke is named so often.
 const PRESENCE_MS: u64 = 250;
 
-/// Without a word of the leader's node for so long, nothing is answered from a session of its partition.
-const CONTACT_MS: u64 = 10_000;
-
 pub struct Gateway {
     pub id: u32,
     cluster: Arc<Cluster>,
@@ -43,8 +41,7 @@ struct Memory {
     table: Table,
     turns: Turns<()>,
     lines: BTreeMap<u64, Line>,
-    /// Who leads, and in which term, by what nodes say.
-    leads: BTreeMap<GroupId, (u64, u64)>,
+    routes: RoutingTable,
 }
 
 /// To one node.
@@ -98,19 +95,19 @@ impl Memory {
             table: Table::new(1_000),
             turns: Turns::new(0),
             lines: BTreeMap::new(),
-            leads: BTreeMap::new(),
+            routes: RoutingTable::default(),
         }
     }
 
     fn leader(&self, group: GroupId) -> Option<u64> {
-        let (_, node) = self.leads.get(&group)?;
-        self.lines.get(node).filter(|line| line.stands)?;
-        Some(*node)
+        let node = self.routes.leader(group.0)?;
+        self.lines.get(&node)?.stands.then_some(node)
     }
 
     fn in_contact(&self, group: GroupId) -> bool {
         let line = self.leader(group).and_then(|node| self.lines.get(&node));
-        line.is_some_and(|line| now_ms() - line.heard_ms < CONTACT_MS)
+        !self.routes.is_alone(group.0)
+            && line.is_some_and(|line| now_ms() - line.heard_ms < CONTACT_MS)
     }
 
     /// A node's word on one agent; what it wants to know in turn.
@@ -234,7 +231,7 @@ impl Gateway {
         };
         match decision {
             Decision::Plain => Some(ServerToAgent::default()),
-            Decision::Repeat(replies) => first(&replies),
+            Decision::Repeat(replies) => self.write(&message, replies.first()?),
             Decision::Report(session) => {
                 let answer = self.report(&message, &connection, session).await;
                 self.settle(life, &message, &connection, answer)
@@ -327,13 +324,12 @@ impl Gateway {
             return Some(ServerToAgent::default());
         };
         let Some(unsent) = reply.to_give_back() else {
-            return first(&[reply]);
+            return self.write(message, &reply);
         };
         let in_time = now_ms() < asked + u64::from(answer.grant_ms);
         if in_time && connection.is_open() {
             drop(memory);
-            self.written(message, unsent);
-            return first(&[reply]);
+            return self.write(message, &reply);
         }
         memory.table.set_pending(&uid);
         drop(memory);
@@ -346,8 +342,15 @@ impl Gateway {
         Some(ServerToAgent::default())
     }
 
-    fn written(&self, message: &Message, offer: &Unsent) {
-        if let Some(hash) = fleet::digest::Digest::from_slice(&offer.config_hash) {
+    /// What is written is judged by its bytes, whoever has decided it. HTTP has room for one.
+    fn write(&self, message: &Message, reply: &Reply) -> Option<ServerToAgent> {
+        let answer = ServerToAgent::decode(reply.clone().into_body()).ok()?;
+        if let Some(offer) = &answer.remote_config {
+            let mut files = offer.config.iter().flat_map(|map| map.config_map.values());
+            let hash = match files.all(|file| file.body.is_empty()) {
+                true => crate::program::empty(),
+                false => fleet::digest::Digest::from_slice(&offer.config_hash)?,
+            };
             self.cluster.watch.note(Fact::Written {
                 gateway: self.id,
                 agent: message.agent,
@@ -355,13 +358,8 @@ impl Gateway {
                 hash,
             });
         }
+        Some(answer)
     }
-}
-
-/// HTTP has room for one.
-fn first(replies: &[Reply]) -> Option<ServerToAgent> {
-    let reply = replies.first()?.clone();
-    ServerToAgent::decode(reply.into_body()).ok()
 }
 
 /// Who spoke is told to each node whose line stands.
@@ -434,7 +432,7 @@ impl Gateway {
         }
         let Some(told) = told else {
             let line = memory.lines.insert(node, Line::default());
-            let leads = memory.leads.values().any(|(_, leader)| *leader == node);
+            let leads = Cluster::groups().any(|group| memory.routes.leader(group.0) == Some(node));
             drop(memory);
             if leads && line.is_some_and(|line| line.stands) {
                 let gateway = self.id;
@@ -447,12 +445,7 @@ impl Gateway {
             .iter()
             .filter_map(|notice| memory.notice(notice))
             .collect();
-        for (group, term, leader) in told.leads {
-            let (newest, known) = memory.leads.entry(group).or_insert((term, leader));
-            if *newest <= term {
-                (*newest, *known) = (term, leader);
-            }
-        }
+        memory.routes.take(&told.routes);
         let line = memory.lines.entry(node).or_default();
         (line.stands, line.heard_ms) = (true, now_ms());
         line.spoke.extend(stood);

@@ -13,7 +13,7 @@ use fleet::offer::{State, open_for_ms};
 use fleet::program::{Claim, Desired, Program};
 use fleet::selector::Facts;
 use prost::Message as _;
-use proto::edge::{Answer, Notice, Report, Unsent, notice};
+use proto::edge::{Answer, Notice, Report, Route, Routes, Unsent, notice};
 use proto::sequence::is_fresh;
 use proto::store::{self, Entry, Link};
 use proto::uid::Uid;
@@ -31,7 +31,7 @@ use state::partition::place::OwnedPlace;
 use state::partition::presence::{Core, Timing};
 use state::partition::room::{Lane, Limits, QUOTA_LIFE, Rooms, Taken};
 use state::partition::stand::verdicts::Verdicts;
-use state::partition::timing::{GRANT_LIFE, LEASE, LEASE_OVER, RECALL};
+use state::partition::timing::{ALONE, DEPOSED, GRANT_LIFE, LEASE, LEASE_OVER, RECALL};
 use state::partition::withdraw::{withdraw, withdrawn, without_offer};
 use state::partition::{is_due, millis, place_of, room};
 
@@ -88,6 +88,8 @@ struct Seat {
     verdicts: BTreeMap<String, Verdicts>,
     /// The term in which this node is ready to lead.
     term: u64,
+    /// It had heard no majority for too long when it looked last.
+    alone: bool,
     last_grant_ms: u64,
     looked_ms: u64,
     /// When it last began to look for offers whose time has passed.
@@ -110,6 +112,7 @@ impl Default for Leaders {
             quotas_until_ms: 0,
             verdicts: BTreeMap::new(),
             term: 0,
+            alone: false,
             last_grant_ms: 0,
             looked_ms: now_ms(),
             late_from_ms: now_ms(),
@@ -174,6 +177,7 @@ pub fn run(cluster: &Arc<Cluster>, process: &Arc<Process>) {
     }
     let _lease = spawn(keep_lease(Arc::clone(cluster), Arc::clone(process)));
     let _lead = spawn(follow_leads(Arc::clone(cluster), Arc::clone(process)));
+    let _around = spawn(look_around(Arc::clone(process)));
     let _look = spawn(look(Arc::clone(process)));
 }
 
@@ -213,6 +217,24 @@ async fn follow_leads(cluster: Arc<Cluster>, process: Arc<Process>) {
     }
 }
 
+/// Looks whether it leads without a majority.
+async fn look_around(process: Arc<Process>) {
+    while process.is_alive() && process.watch.fault() != Some(Fault::AloneUnnoticed) {
+        process.awake().await;
+        for group in Cluster::partitions() {
+            let alone = process.group(group).quorum_silence() > Some(ALONE);
+            process.leaders.seat(group, |seat| {
+                seat.alone = alone;
+                if alone {
+                    seat.core.may_miss(now_ms());
+                    seat.led_from_ms = now_ms();
+                }
+            });
+        }
+        sleep_ms(1_000).await;
+    }
+}
+
 /// Looks for silent agents, for offers whose time has passed, and for gateways that are gone.
 async fn look(process: Arc<Process>) {
     while process.is_alive() {
@@ -244,6 +266,11 @@ impl Process {
         term.is_some_and(|term| self.leaders.seat(group, |seat| seat.term) == term)
     }
 
+    /// Does it lead a partition without a majority? Then nobody is answered.
+    fn is_alone(&self, group: GroupId) -> bool {
+        group != CONTROL && self.leads(group) && self.leaders.seat(group, |seat| seat.alone)
+    }
+
     /// When the program lease of this node's leaders was confirmed last.
     fn lease(&self) -> Option<u64> {
         self.leaders.lock().confirmed_ms
@@ -260,6 +287,9 @@ impl Process {
         self.watch.note(Fact::Leads { node, group, term });
         self.leaders.seat(group, |seat| {
             seat.core.begin(now);
+            if self.watch.fault() != Some(Fault::PredecessorForgotten) {
+                seat.core.may_miss(now + millis(DEPOSED));
+            }
             seat.led_from_ms = now;
             // An earlier leader may still have its lease, and then repeats what it has granted.
             seat.last_grant_ms = seat.last_grant_ms.max(now + millis(LEASE_OVER));
@@ -365,7 +395,7 @@ impl Process {
             if begins {
                 self.name_pending(group);
             }
-            if leads && !said.introduces {
+            if leads && !said.introduces && self.watch.fault() != Some(Fault::BackUnnoted) {
                 let back = liveness::back(&self.group(group).index.read(), heard);
                 let process = Arc::clone(self);
                 let _beside = spawn(async move {
@@ -377,12 +407,16 @@ impl Process {
                 });
             }
         }
-        let leads = Cluster::groups().filter_map(|group| {
-            let (term, leader) = self.group(group).known_leader()?;
-            Some((group, term, leader))
-        });
+        let route = |group| Route {
+            alone: self.is_alone(group),
+            ..self.group(group).route(group)
+        };
         Some(Told {
-            leads: leads.collect(),
+            routes: Routes {
+                node: self.node,
+                groups: Cluster::groups().map(route).collect(),
+                ..Routes::default()
+            },
             notices: self.leaders.lines.take(gateway),
         })
     }
@@ -414,7 +448,7 @@ impl Process {
     pub async fn report(&self, group: GroupId, report: Report) -> Option<Answer> {
         let uid = Uid::from_wire(&report.instance_uid).ok()?;
         let id = number(uid);
-        if !self.leads(group) || !self.leaders.lock().busy.insert(id) {
+        if !self.leads(group) || self.is_alone(group) || !self.leaders.lock().busy.insert(id) {
             return None;
         }
         let answer = self.answer(group, uid, report).await;

@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use proto::edge::{Notice, Presence};
+use proto::edge::{Notice, Presence, Routes};
 
 use crate::time::now_ms;
-use crate::types::GroupId;
 
 /// A gateway that says nothing for so long has no stream.
 const SILENT_MS: u64 = 4_000;
@@ -24,10 +23,10 @@ pub struct Said {
     pub presences: Vec<Presence>,
 }
 
-/// What it is told: group, term and leader by what this node knows, and notices.
+/// What it is told: who leads by what this node knows, and notices.
 #[derive(Clone, Debug, Default)]
 pub struct Told {
-    pub leads: Vec<(GroupId, u64, u64)>,
+    pub routes: Routes,
     pub notices: Vec<Notice>,
 }
 

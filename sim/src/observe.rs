@@ -59,9 +59,6 @@ pub fn observe(
         }
         process.leaders.keep_verdicts(group, id, verdicts);
     }
-    // As the server does: a replica may not have the list yet.
-    let members: u64 = counts.iter().map(Counts::members).sum();
-    is_whole &= members >= doc.members.len() as u64;
     Observed {
         roles: BTreeMap::from([(ROLE.to_owned(), counts)]),
         signs: BTreeMap::from([(ROLE.to_owned(), signs)]),

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use fleet::offer::State as Offer;
 use fleet::program::Program;
 use fleet::rollout::State;
+use proto::store::Link;
 use state::partition::{desired_of, place_of};
 
 use crate::cluster::{Cluster, Process};
@@ -12,7 +13,7 @@ use crate::gateway::partition_of;
 use crate::leader::OFFER_OPEN_MS;
 use crate::ledger::{Listed, RolloutDoc};
 use crate::observe::observe;
-use crate::program::{delivery, program, uid};
+use crate::program::{delivery, number, program, uid};
 use crate::time::wall_ms;
 use crate::types::CONTROL;
 
@@ -48,6 +49,26 @@ pub fn unsettled(cluster: &Arc<Cluster>) -> Option<String> {
     agents(&process)
         .or_else(|| rollouts(&process))
         .or_else(|| cluster.watch.owed())
+}
+
+/// An agent that is answered, and whose record at its leader says that it is lost. More time would excuse nothing.
+pub fn still_lost(cluster: &Cluster) -> Option<String> {
+    let mut processes = cluster.node_ids().filter_map(|node| cluster.process(node));
+    processes.find_map(|process| {
+        let groups = Cluster::partitions().map(|group| process.group(group));
+        groups
+            .filter(|group| group.leads_in().is_some())
+            .find_map(|group| {
+                let columns = group.index.read();
+                let lost = columns.rows.values().filter(|row| row.link == Link::Lost);
+                let agent = lost
+                    .map(|row| number(row.uid))
+                    .find(|agent| cluster.watch.is_there(*agent))?;
+                Some(format!(
+                    "agent {agent} is answered, and is still called lost"
+                ))
+            })
+    })
 }
 
 fn agents(process: &Process) -> Option<String> {

@@ -22,6 +22,8 @@ enum Trouble {
     Blackout,
     /// As that, while all disks are busy.
     BlackoutUnderLoad,
+    /// Of all nodes and all gateways.
+    Outage,
     SlowDisk,
     /// A leader hands its group over.
     LeadMoves,
@@ -41,6 +43,8 @@ enum Trouble {
     /// Who leads a partition does not hear what is decided.
     LeadersApart,
     Alone,
+    /// Who leads a partition and a gateway hear each other and agents, and nobody else: a zone is cut off.
+    Island,
     Loss,
     Delay,
     // ---- gateways ----
@@ -52,8 +56,8 @@ enum Trouble {
 
 use Trouble::{
     Alone, Apart, Blackout, BlackoutUnderLoad, Deaf, Delay, DiskLost, Freeze, GatewayFreezes,
-    GatewayRestarts, GatewaysRestart, Kill, LeadMoves, LeadersApart, Loss, Mute, NoGateway,
-    NoVoter, OneWay, PowerCut, SlowDisk,
+    GatewayRestarts, GatewaysRestart, Island, Kill, LeadMoves, LeadersApart, Loss, Mute, NoGateway,
+    NoVoter, OneWay, Outage, PowerCut, SlowDisk,
 };
 
 const NODES: &[Trouble] = &[
@@ -61,6 +65,7 @@ const NODES: &[Trouble] = &[
     PowerCut,
     Blackout,
     BlackoutUnderLoad,
+    Outage,
     SlowDisk,
     LeadMoves,
     Freeze,
@@ -76,6 +81,12 @@ const DOWN_MS: u64 = 6_000;
 /// Leaders that cannot hear each other are left alone for so long: leases and grants run out, and somebody halts.
 const APART_MS: u64 = 12_000;
 
+/// An island's gateway is cut off so much earlier than its node, at most: the others may have given it up by then.
+const EARLIER_MS: u64 = 20_000;
+
+/// An island lasts until whoever leads beyond it has missed its agents.
+const ISLAND_MS: u64 = 45_000;
+
 /// A process stands still for so long, at most: longer than leases, and than who is silent takes to be lost.
 const STILL_MS: u64 = 25_000;
 
@@ -89,6 +100,8 @@ pub enum Theme {
     Links,
     /// Leaders that do not hear each other, and move.
     Leaders,
+    /// A leader that is cut off together with a gateway.
+    Islands,
     /// Nothing at all, but for messages that agents lose.
     Calm,
     Everything,
@@ -119,10 +132,7 @@ pub async fn run(cluster: Arc<Cluster>, gateways: Vec<Arc<Gateway>>, theme: Them
         if heals {
             mend(&cluster);
         } else {
-            happen(&cluster, &gateways, kind);
-            if kind == LeadersApart {
-                sleep_ms(APART_MS).await;
-            }
+            happen(&cluster, &gateways, kind, until_ms).await;
         }
     }
     mend(&cluster);
@@ -135,6 +145,7 @@ impl Theme {
             0 => Theme::Everything,
             1 => Theme::Nodes,
             2 => Theme::Leaders,
+            _ if seed % 16 == 15 => Theme::Islands,
             _ => Theme::Links,
         }
     }
@@ -143,6 +154,7 @@ impl Theme {
         match self {
             Theme::Nodes => NODES.to_vec(),
             Theme::Links => LINKS.to_vec(),
+            Theme::Islands => vec![Island, LeadMoves, GatewayRestarts, Delay],
             Theme::Calm => vec![],
             Theme::Leaders => vec![
                 LeadersApart,
@@ -164,7 +176,7 @@ fn mend(cluster: &Cluster) {
     }
 }
 
-fn happen(cluster: &Arc<Cluster>, gateways: &[Arc<Gateway>], kind: Trouble) {
+async fn happen(cluster: &Arc<Cluster>, gateways: &[Arc<Gateway>], kind: Trouble, until_ms: u64) {
     let nodes: Vec<u64> = cluster.node_ids().collect();
     let (one, other, gateway) = {
         let mut chance = cluster.watch.chance();
@@ -178,21 +190,30 @@ fn happen(cluster: &Arc<Cluster>, gateways: &[Arc<Gateway>], kind: Trouble) {
         network.cut(b, a);
     };
     let everybody = || nodes.iter().map(|node| Place::Node(*node));
-    let unheard = |gateway: &Gateway| {
-        let gateway = gateway.id;
-        cluster.watch.note(Fact::Unheard { gateway });
+    let black_out = || {
+        nodes
+            .iter()
+            .for_each(|node| fall(cluster, *node, End::PowerCut))
+    };
+    let restart_gateways = || gateways.iter().for_each(|gateway| gateway.restart());
+    let unheard = |gateway: &Gateway, ms: u64| {
+        let (gateway, until_ms) = (gateway.id, now_ms().saturating_add(ms));
+        cluster.watch.note(Fact::Unheard { gateway, until_ms });
     };
     match kind {
         Kill => fall(cluster, one, End::Kill),
         PowerCut => fall(cluster, one, End::PowerCut),
-        Blackout => nodes
-            .iter()
-            .for_each(|node| fall(cluster, *node, End::PowerCut)),
+        Blackout => black_out(),
+        Outage => {
+            black_out();
+            restart_gateways();
+        }
         BlackoutUnderLoad => black_out_under_load(cluster, nodes),
         LeadMoves => hand_over(cluster, one),
         Freeze => {
-            network.freeze(here, still(cluster));
-            gateways.iter().for_each(|gateway| unheard(gateway));
+            let ms = still(cluster);
+            network.freeze(here, ms);
+            gateways.iter().for_each(|gateway| unheard(gateway, ms));
         }
         NoVoter => {
             let group = cluster
@@ -204,8 +225,9 @@ fn happen(cluster: &Arc<Cluster>, gateways: &[Arc<Gateway>], kind: Trouble) {
         }
         DiskLost => lose(cluster, gateways, one),
         GatewayFreezes => {
-            network.freeze(Place::Gateway(gateway.id), still(cluster));
-            unheard(gateway);
+            let ms = still(cluster);
+            network.freeze(Place::Gateway(gateway.id), ms);
+            unheard(gateway, ms);
         }
         SlowDisk => cluster.slow_down(one, SLOWNESS),
         Mute => everybody().for_each(|node| network.cut(here, node)),
@@ -217,16 +239,28 @@ fn happen(cluster: &Arc<Cluster>, gateways: &[Arc<Gateway>], kind: Trouble) {
             if let (Some(here), Some(there)) = (leader(cluster, CONTROL), leader(cluster, group)) {
                 apart(Place::Node(here), Place::Node(there));
             }
+            sleep_ms(APART_MS).await;
+        }
+        Island => {
+            let here = leader(cluster, GroupId(1)).map_or(here, Place::Node);
+            let others = || everybody().filter(|node| *node != here);
+            others().for_each(|node| apart(node, Place::Gateway(gateway.id)));
+            unheard(gateway, u64::MAX);
+            let earlier = cluster.watch.chance().below(EARLIER_MS);
+            sleep_ms(earlier).await;
+            others().for_each(|node| apart(node, here));
+            sleep_ms(ISLAND_MS.min(until_ms.saturating_sub(now_ms()))).await;
+            mend(cluster);
         }
         Alone => everybody().for_each(|node| apart(here, node)),
         Loss => network.weather(10, 100),
         Delay => network.weather(50, 400),
         NoGateway => {
             apart(here, Place::Gateway(gateway.id));
-            unheard(gateway);
+            unheard(gateway, u64::MAX);
         }
         GatewayRestarts => gateway.restart(),
-        GatewaysRestart => gateways.iter().for_each(|gateway| gateway.restart()),
+        GatewaysRestart => restart_gateways(),
     }
 }
 

@@ -15,7 +15,7 @@ use crate::fault::Fault;
 use crate::gateway::Gateway;
 use crate::invariants::{Broken, Checker, Fact, Known};
 use crate::ledger::{Change, Shelf};
-use crate::settled::unsettled;
+use crate::settled::{still_lost, unsettled};
 use crate::time::{now_ms, sleep_ms, spawn};
 use crate::trouble::{self, Theme};
 use crate::types::GroupId;
@@ -206,6 +206,11 @@ impl Watch {
         self.book().checker.moved_within(now_ms(), ms)
     }
 
+    /// Can nobody take this agent for lost?
+    pub fn is_there(&self, agent: u32) -> bool {
+        self.book().checker.is_there(now_ms(), agent)
+    }
+
     pub fn is_broken(&self) -> bool {
         self.book().broken.is_some()
     }
@@ -264,6 +269,9 @@ async fn live(plan: Plan, cluster: Arc<Cluster>) {
     while now_ms() < end && !watch.is_broken() {
         sleep_ms(50).await;
         note_stopped(&cluster);
+    }
+    if let Some(what) = still_lost(&cluster) {
+        watch.note(Fact::Unsettled { what });
     }
     // An agent that has just come back, or found no room each time it spoke, is late by chance and not for ever.
     while let Some(what) = unsettled(&cluster)

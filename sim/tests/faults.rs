@@ -7,7 +7,7 @@ use sim::trouble::Theme;
 use sim::world::{Plan, run};
 
 /// So many worlds at most.
-const SEEDS: u64 = 100;
+const SEEDS: u64 = 400;
 
 fn is_caught_by(fault: Fault, theme: Theme, invariant: Invariant) {
     let themed = |seed| Plan {
@@ -62,6 +62,25 @@ fn a_fence_that_is_forgotten_is_caught() {
     );
 }
 
+#[test]
+fn a_leader_that_answers_without_a_majority_is_caught() {
+    is_caught_by(Fault::AloneUnnoticed, Theme::Islands, Invariant::NobodyLost);
+}
+
+#[test]
+fn silence_that_counts_while_the_leader_before_still_answers_is_caught() {
+    is_caught_by(
+        Fault::PredecessorForgotten,
+        Theme::Islands,
+        Invariant::NobodyLost,
+    );
+}
+
+#[test]
+fn an_agent_that_stays_lost_while_it_is_answered_is_caught() {
+    is_caught_by(Fault::BackUnnoted, Theme::Calm, Invariant::Converges);
+}
+
 /// In worlds in which agents are relabelled and spoken of.
 fn of_owners_is_caught(fault: Fault) {
     let owners = |seed| Plan {
@@ -84,7 +103,10 @@ fn a_word_that_does_not_go_before_older_lists_is_caught() {
 
 #[test]
 fn a_controller_that_forgets_what_it_gave_is_caught() {
+    // It shows in one world of a hundred, early, while everybody waits for room: many short worlds.
     let limited = |seed| Plan {
+        trouble_ms: 15_000,
+        settle_ms: 0,
         in_work: 2,
         theme: Theme::Leaders,
         ..Plan::of(seed)

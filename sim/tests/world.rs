@@ -4,6 +4,7 @@
 //! many, `MUSTER_SIM_FROM=n` begins with this seed. A failure prints its seed.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use sim::trouble::Theme;
@@ -49,6 +50,7 @@ fn invariants_hold_after_each_event_whatever_happens() {
     );
     let begun = now();
     let at_once = std::thread::available_parallelism().map_or(1, usize::from) as u64;
+    let one_is_broken = AtomicBool::new(false);
     // Each thread has seeds of its own, so that a seed means the same world on every machine.
     let several = |first: u64| {
         let mut reports = vec![];
@@ -58,10 +60,12 @@ fn invariants_hold_after_each_event_whatever_happens() {
                 Some(worlds) => next < worlds,
                 None => begun.elapsed() < seconds,
             };
-            if !goes_on {
+            if !goes_on || one_is_broken.load(Ordering::Relaxed) {
                 return reports;
             }
-            reports.push(sound(from + next));
+            let report = std::panic::catch_unwind(|| sound(from + next));
+            one_is_broken.fetch_or(report.is_err(), Ordering::Relaxed);
+            reports.push(report.unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
             if worlds.is_some() && reports.len().is_multiple_of(50) {
                 println!("seed {}: sound", from + next);
             }
@@ -97,7 +101,7 @@ fn invariants_hold_after_each_event_whatever_happens() {
 /// A change of the code, or of what happens here, makes other worlds of them; that costs nothing.
 #[test]
 fn worlds_that_were_broken_once_are_sound() {
-    for seed in [153, 500_011, 500_109, 600_766] {
+    for seed in [153, 500_011, 500_109, 600_766, 900_592] {
         sound(seed);
     }
 }

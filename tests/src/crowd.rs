@@ -28,6 +28,9 @@ pub const NODE: [&str; 3] = [
 /// After so long an agent that polls at a [`NODE`] and is not heard is lost.
 pub const LOST_AFTER: Duration = Duration::from_secs(40);
 
+/// And so much later after an election: the leader before may have heard it.
+pub const DEPOSED: Duration = Duration::from_secs(20);
+
 /// A fleet, and who looks after it.
 pub struct Crowd {
     pub api: Api,

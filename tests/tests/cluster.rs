@@ -10,16 +10,16 @@ use proto::api::StartRolloutRequest;
 use proto::cluster::HelloRequest;
 use proto::cluster::peer_client::PeerClient;
 use proto::edge::FOR_NODE_HEADER;
-use proto::opamp::ServerToAgent;
+use proto::opamp::{AgentCapabilities, RemoteConfigStatuses, ServerToAgent};
 use system_tests::api::Api;
 use system_tests::cluster::{Cluster, Described};
-use system_tests::crowd::{Crowd, LOST_AFTER, NODE, PATIENCE};
+use system_tests::crowd::{Crowd, DEPOSED, LOST_AFTER, NODE, PATIENCE};
 use system_tests::grants::{Act, Acts, unexplained};
 use system_tests::manifest::{config, family, plan, role};
 use system_tests::metrics::Exposed;
 use system_tests::otlp::Receiver;
 use system_tests::process::{Signal, signal};
-use system_tests::raw::{FULL_STATE, Http, Script, Ws, effective, offer};
+use system_tests::raw::{FULL_STATE, Http, Script, Ws, effective, managed_without, offer};
 use system_tests::scene::{most_in_flight, plans};
 use system_tests::wait::{SOON, eventually, holds};
 use tonic::Code;
@@ -254,18 +254,20 @@ async fn an_agent_on_a_standing_connection_is_pushed_at_once_what_was_ordered_th
     })
     .await;
     order(&cluster, "half").await;
-    let pushed = async {
-        loop {
-            if let Some((hash, _)) = offer(&ws.hear().await) {
-                return hash;
-            }
-        }
-    };
-    let pushed = tokio::time::timeout(PUSHED, pushed)
+    let pushed = tokio::time::timeout(PUSHED, next_offer(&mut ws))
         .await
         .expect("nothing is pushed");
     assert_eq!(pushed, api.delivery_hash("edge", "agent").await);
     cluster.stop();
+}
+
+/// Its hash, whatever else is heard before it.
+async fn next_offer(ws: &mut Ws) -> Vec<u8> {
+    loop {
+        if let Some(config) = ws.hear().await.remote_config {
+            return config.config_hash.to_vec();
+        }
+    }
 }
 
 /// Orders the family "edge" for whoever has the role "agent", through the first gateway.
@@ -345,9 +347,55 @@ async fn a_rollout_outlives(dying: impl Fn(&Described) -> Vec<u32>) {
         "{full}: each may have lost one message, and is asked once"
     );
     // Until whoever was not heard since would be called lost.
-    tokio::time::sleep(LOST_AFTER).await;
+    tokio::time::sleep(DEPOSED + LOST_AFTER).await;
     scene.crowd.assert_nobody_was_lost().await;
     scene.crowd.fleet.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_agent_without_heartbeats_is_back_with_its_gateway_and_is_pushed_what_it_has_missed() {
+    let cluster = Cluster::start(&["--agent-interval=500ms"], &[]);
+    let gateways = cluster.described().gateways;
+    let api = Api::new(gateways[0].api);
+    let mut quiet = Script::new("quiet")
+        .with("role", "agent")
+        .capable(managed_without(AgentCapabilities::ReportsHeartbeat));
+    let mut ws = Ws::connect(gateways[1].opamp).await;
+    ws.ask(&quiet.full()).await;
+    order(&cluster, "half").await;
+    let hash = next_offer(&mut ws).await;
+    ws.ask(&quiet.status(&hash, RemoteConfigStatuses::Applied, ""))
+        .await;
+    assert!(signal(gateways[1].pid, Signal::STOP));
+    comes_to_be(&api, "quiet", "lost").await;
+    cluster
+        .cli()
+        .ok(&["agents", "stop", "quiet", "--reason", "x", "--yes"]);
+    assert!(signal(gateways[1].pid, Signal::CONT));
+    comes_to_be(&api, "quiet", "connected").await;
+    assert_ne!(next_offer(&mut ws).await, hash);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_leader_calls_nobody_lost_while_the_one_before_it_could_still_answer() {
+    let unelected = std::time::Instant::now();
+    let cluster = Cluster::start(&["--agent-interval=500ms"], &[]);
+    let gateways = cluster.described().gateways;
+    Http::connect(gateways[0].opamp)
+        .await
+        .ask(&Script::new("once").full())
+        .await;
+    comes_to_be(&Api::new(gateways[0].api), "once", "lost").await;
+    assert!(unelected.elapsed() > DEPOSED, "{:?}", unelected.elapsed());
+}
+
+async fn comes_to_be(api: &Api, agent: &str, link: &str) {
+    eventually(PATIENCE, link, async || {
+        let found = api.find(agent).await.map_err(|status| status.to_string())?;
+        let found = found.agent.unwrap().link;
+        holds(found == link, found)
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

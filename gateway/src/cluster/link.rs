@@ -8,7 +8,7 @@ use futures::stream::BoxStream;
 use futures::{Stream, StreamExt};
 use prost::Message;
 use proto::batch;
-use proto::edge::{self, Closed, Presences, answered, refused, upward};
+use proto::edge::{self, CONTACT_MS, Closed, Presences, answered, refused, upward};
 use proto::uid::Uid;
 
 use super::Cluster;
@@ -22,9 +22,6 @@ const PAUSE: Duration = Duration::from_millis(25);
 
 /// Soon enough for a leader to be there again.
 const RETRY: Duration = Duration::from_secs(2);
-
-/// Without a word of the leader's node for so long, nothing is answered from a session of its partition.
-const CONTACT_MS: u64 = 10_000;
 
 /// One that is larger would end the whole line. There has to be room for what is around it.
 const REPORT_BYTES_MAX: usize = batch::BYTES_MAX - 1024;

@@ -28,10 +28,10 @@ use tokio_util::sync::CancellationToken;
 
 use self::belonging::{Belonging, Verdict};
 use self::line::Line;
-use self::table::Table;
 use self::way::Way;
 
 pub use proxy::{is_unreached, pass_on, proxy};
+pub use table::Table;
 
 /// Nodes that are known are looked at so often, for lines that are missing.
 const LOOK: Duration = Duration::from_millis(500);

@@ -212,7 +212,9 @@ impl Sessions {
         let now = self.now();
         let mut all = Vec::new();
         for shard in &self.shards {
-            let shard = shard.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut shard = shard.lock().unwrap_or_else(PoisonError::into_inner);
+            // Who asks was out of reach, and may have called them lost.
+            shard.vouch();
             let stand = shard.table.all(now).map(|(uid, stands)| edge::Presence {
                 closed: !shard.holders.contains_key(uid),
                 ..stands
@@ -233,15 +235,26 @@ impl Sessions {
     /// Drops sessions that were not used for the time that the limits say.
     pub fn sweep(&self) {
         let idle = u64::try_from(self.limits.session_idle.as_millis()).unwrap_or(Millis::MAX);
-        let Some(before) = self.now().checked_sub(idle) else {
-            return;
-        };
+        let now = self.now();
         for shard in &self.shards {
-            shard
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .table
-                .sweep(before);
+            let mut shard = shard.lock().unwrap_or_else(PoisonError::into_inner);
+            shard.sweep(now.saturating_sub(idle));
+        }
+    }
+}
+
+// === impl Shard ===
+
+impl Shard {
+    fn sweep(&mut self, before: Millis) {
+        self.vouch();
+        self.table.sweep(before);
+    }
+
+    /// Speaks for agents that never would by themselves, so that their sessions stay and every node knows of them.
+    fn vouch(&mut self) {
+        for (uid, holder) in &self.holders {
+            self.table.stands(*uid, holder.connection);
         }
     }
 }

@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use foldhash::fast::RandomState;
 use proto::edge;
+use proto::opamp::AgentCapabilities;
 use proto::sequence::Digest;
 use proto::uid::Uid;
 
@@ -241,9 +242,21 @@ impl Table {
             .map(move |(uid, session)| (uid, session.presence(uid, now)))
     }
 
-    /// Drops what was not used since `before`.
+    /// This WebSocket of an agent stands. Of one that promises no heartbeats there is no other sign of life: it is named in the
+    /// next presence batch. With the age of its last message, since the other end may have gone unnoticed.
+    pub fn stands(&mut self, uid: Uid, connection: u64) {
+        if let Some(session) = self.sessions.get_mut(&uid)
+            && session.connection == connection
+            && session.capabilities & AgentCapabilities::ReportsHeartbeat as u64 == 0
+        {
+            session.spoken(uid, session.seen, &mut self.spoken);
+        }
+    }
+
+    /// Drops what was not used since `before`, and is not about to be named.
     pub fn sweep(&mut self, before: Millis) {
-        self.sessions.retain(|_, session| session.seen >= before);
+        self.sessions
+            .retain(|_, session| session.seen >= before || session.spoke);
         if self.sessions.capacity() > 64 && self.sessions.capacity() > 4 * self.sessions.len() {
             self.sessions.shrink_to_fit();
         }
@@ -285,9 +298,9 @@ impl Table {
 // === impl Session ===
 
 impl Session {
-    /// It has just been heard, and is in the next presence batch.
-    fn spoken(&mut self, uid: Uid, now: Millis, spoken: &mut Vec<Uid>) {
-        self.seen = now;
+    /// It was heard then, and is in the next presence batch.
+    fn spoken(&mut self, uid: Uid, at: Millis, spoken: &mut Vec<Uid>) {
+        self.seen = at;
         if !std::mem::replace(&mut self.spoke, true) {
             spoken.push(uid);
         }

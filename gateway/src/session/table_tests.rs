@@ -2,6 +2,7 @@ use proptest::prelude::*;
 use proto::opamp::{AgentRemoteConfig, ServerToAgent};
 
 use super::*;
+use crate::session::{Holder, Shard, Turns};
 
 fn uid(n: u8) -> Uid {
     Uid::from_wire(&[n; 16]).unwrap()
@@ -274,8 +275,42 @@ fn unused_sessions_are_swept_and_a_full_table_gives_up_the_longest_unused() {
     assert_eq!(table.len(), 3);
     assert_eq!(table.known(&uid(1)), None);
     assert_eq!(table.take_evicted(), 1);
+    table.presence(4, &mut vec![]);
     table.sweep(4);
     assert_eq!(table.len(), 1);
+}
+
+#[test]
+fn a_standing_websocket_is_the_heartbeat_of_who_promises_none_and_of_nobody_else() {
+    let mut table = known();
+    for agent in [2, 3] {
+        let quiet = Heard {
+            capabilities: 1,
+            ..heard(agent, 7)
+        };
+        table.settle(
+            uid(agent),
+            settled(&quiet, false, ServerToAgent::default()),
+            0,
+        );
+    }
+    table.presence(0, &mut vec![]);
+    // Agent 3 has spoken over another connection last.
+    let holders = [(1, 1), (2, 1), (3, 9)].map(|(agent, connection)| {
+        let (orders, _) = tokio::sync::mpsc::channel(1);
+        (uid(agent), Holder { connection, orders })
+    });
+    let mut shard = Shard {
+        table,
+        turns: Turns::new(0),
+        holders: holders.into_iter().collect(),
+    };
+    shard.sweep(1);
+    let mut named = vec![];
+    shard.table.presence(60_000, &mut named);
+    assert_eq!(shard.table.len(), 1);
+    assert_eq!(named, [shard.table.stood(&uid(2), 60_000).unwrap()]);
+    assert_eq!(named[0].age_ms, 60_000, "it has said nothing");
 }
 
 proptest! {

@@ -9,7 +9,7 @@ use proto::edge::{Notice, notice};
 use proto::store;
 use state::partition::{is_due, liveness, millis, room};
 
-use super::{ALONE, GRANT_LIFE, LEASE, LEASE_OVER, Partition, chain};
+use super::{ALONE, DEPOSED, GRANT_LIFE, LEASE, LEASE_OVER, Partition, chain};
 use crate::ledger::{ProposeError, entry, now_ms};
 
 /// Agents that are named in one message: a quarter of a MiB.
@@ -55,13 +55,12 @@ impl Partition {
         let now = self.monotonic_ms();
         self.core().begin(now);
         self.led_since_ms.store(now, Ordering::SeqCst);
-        // It may still have its lease, and then repeats what it has granted.
-        let earlier = if self.others {
-            now + millis(LEASE_OVER)
-        } else {
-            0
-        };
-        self.last_grant_ms.fetch_max(earlier, Ordering::SeqCst);
+        if self.others {
+            // An earlier leader may still have its lease, and then repeats what it has granted; and it hears agents.
+            self.last_grant_ms
+                .fetch_max(now + millis(LEASE_OVER), Ordering::SeqCst);
+            self.core().may_miss(now + millis(DEPOSED));
+        }
         self.rooms.begin();
         *self.waiting() = None;
         self.try_read_components();

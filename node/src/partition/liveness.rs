@@ -212,6 +212,8 @@ impl Partition {
             Err(error) => {
                 tracing::warn!(%uid, error = %chain(&error), "liveness change was not stored");
             }
+            // Nothing was pushed to it meanwhile, and it may have no reason to speak.
+            Ok(true) if link == Link::Connected => self.tell(uid, notice::Kind::Pending),
             Ok(_) => {}
         }
     }
@@ -266,6 +268,7 @@ mod tests {
         let agent = proto::store::Agent {
             uid: uid().as_bytes().to_vec(),
             link: Link::Connected.into(),
+            transport: "websocket".to_owned(),
             ..proto::store::Agent::default()
         };
         let write = put(table::AGENT, *uid().as_bytes(), 0, &agent);
@@ -302,6 +305,19 @@ mod tests {
         assert_eq!(partition.closed(uid(), 2, false), None, "it only broke");
         partition.note(partition.closed(uid(), 2, true)).await;
         assert_eq!(link(), Link::Left);
+        node.stop().await;
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_connection_that_stands_brings_back_who_was_lost_and_not_who_has_said_goodbye() {
+        let dir = tempfile::tempdir().unwrap();
+        let node = node(dir.path()).await;
+        let partition = node.partition(uid());
+        partition.heard("g", &speaks(1, 1));
+        for (link, back) in [(Link::Left, 0), (Link::Lost, 1)] {
+            partition.link_unless(|| false, uid(), link, "").await;
+            assert_eq!(partition.heard("g", &speaks(1, 1)).len(), back, "{link:?}");
+        }
         node.stop().await;
     }
 

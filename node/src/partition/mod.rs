@@ -31,7 +31,7 @@ pub use liveness::Sign;
 pub use members::{Candidate, MemberView};
 pub use occupancy::{Count, Counted, Occupancy, Older, Room};
 pub use state::inventory::state_word;
-pub use state::partition::timing::{GRANT_LIFE, LEASE, LEASE_OVER};
+pub use state::partition::timing::{ALONE, DEPOSED, GRANT_LIFE, LEASE, LEASE_OVER};
 pub use state::partition::{
     Beside, SERVER_CAPABILITIES, body, claimed_beside, delivered_config, desired_config,
     desired_of, doubt_text, excluded_text, history_key, is_quiet, merge, merged_config, millis,
@@ -41,10 +41,6 @@ pub use state::partition::{
 use crate::control::Control;
 use crate::inventory::{Index, IndexMirror};
 use crate::ledger::{Ledger, ProposeError, now_ms};
-
-/// A leader goes on believing that it leads until it hears otherwise. After so long without a majority it says that it is
-/// alone: others may have elected another one, and take its agents for lost.
-const ALONE: Duration = Duration::from_secs(9);
 
 /// Messages of one agent take turns; agents share so many queues.
 const TURNS: usize = 1024;

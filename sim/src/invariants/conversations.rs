@@ -42,6 +42,15 @@ impl Conversations {
         lost.map(|(agent, _)| *agent).collect()
     }
 
+    /// Was it answered twice within the time in which it would be lost, long enough ago for everybody to know?
+    pub fn is_there(&self, now_ms: u64, agent: u32) -> bool {
+        let answered = self.answered.get(&agent).into_iter().flatten();
+        let counts = |one: &&Answered| {
+            now_ms - one.at_ms > UNTOLD_MS && now_ms - one.asked_ms < TIMING.lost_after_ms
+        };
+        answered.filter(counts).count() >= 2
+    }
+
     pub fn check(&mut self, now_ms: u64, fact: &Fact) -> Verdict {
         match fact {
             Fact::Ended { .. } | Fact::Opened { .. } | Fact::Leads { .. } => {
@@ -57,8 +66,9 @@ impl Conversations {
                 }
                 Ok(())
             }
-            Fact::Unheard { gateway } => {
-                self.unheard_ms.insert(*gateway, u64::MAX);
+            Fact::Unheard { gateway, until_ms } => {
+                let unheard_ms = self.unheard_ms.entry(*gateway).or_default();
+                *unheard_ms = (*unheard_ms).max(*until_ms);
                 self.is_untold(*gateway, now_ms);
                 Ok(())
             }

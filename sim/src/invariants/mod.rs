@@ -120,9 +120,10 @@ pub enum Fact {
         gateway: u32,
     },
 
-    /// Not every node hears this gateway from now on.
+    /// Not every node hears this gateway until then, or until everything is mended.
     Unheard {
         gateway: u32,
+        until_ms: u64,
     },
     /// Its line to a node that leads has broken: what it told last may be lost.
     Broke {
@@ -356,6 +357,11 @@ impl Checker {
     /// Agents that have lost a message so long ago and were not asked for it.
     pub fn unasked(&self, now_ms: u64, ms: u64) -> Vec<u32> {
         self.conversations.unasked(now_ms, ms)
+    }
+
+    /// Has this agent been answered so lately, and so often, that nobody can take it for lost?
+    pub fn is_there(&self, now_ms: u64, agent: u32) -> bool {
+        self.conversations.is_there(now_ms, agent)
     }
 
     /// Has a rollout gone on within so long?

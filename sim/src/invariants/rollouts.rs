@@ -11,7 +11,8 @@ const FRESH_MS: u64 = 5_000;
 
 #[derive(Debug, Default)]
 pub struct Rollouts {
-    lists: BTreeMap<String, u64>,
+    /// How many members each had when it was looked at first, and when that was.
+    lists: BTreeMap<String, (u64, u64)>,
     read_ms: BTreeMap<GroupId, u64>,
     /// When a rollout went on last.
     moved_ms: u64,
@@ -39,10 +40,13 @@ impl Rollouts {
                 if !moves.is_empty() {
                     self.moved_ms = now_ms;
                 }
-                let before = *self.lists.entry(rollout.clone()).or_insert(*listed);
-                // A replica that was not read of late may not have the list yet.
-                let is_fresh = evidence_age_ms.is_some_and(|age| age <= FRESH_MS);
-                let adds_up = !is_fresh || counted == listed;
+                let (before, first_ms) = *self
+                    .lists
+                    .entry(rollout.clone())
+                    .or_insert((*listed, now_ms));
+                // A replica that was not read since then may not have the list yet.
+                let has_list = evidence_age_ms.is_some_and(|age| now_ms - age > first_ms);
+                let adds_up = !has_list || counted == listed;
                 hold(adds_up && before == *listed, Invariant::AddsUp, || {
                     format!(
                         "{rollout} had {before} members, has {listed}, and {counted} are counted"

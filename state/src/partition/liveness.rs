@@ -6,7 +6,7 @@ use proto::store::{self, Link};
 use proto::uid::Uid;
 
 use super::merge::{link_word, transition};
-use super::presence::Core;
+use super::presence::{Core, News};
 use crate::inventory::{Columns, Row};
 
 /// An agent that promises no heartbeats: while its WebSocket stands, silence says nothing.
@@ -14,13 +14,13 @@ pub fn is_quiet(row: &Row) -> bool {
     row.websocket && !row.can(AgentCapabilities::ReportsHeartbeat)
 }
 
-/// Those of the agents that were heard, and whether their connection has ended since, whose records say that they are
-/// not there.
-pub fn back(columns: &Columns, heard: Vec<(Uid, bool)>) -> Vec<Uid> {
-    let is_back = |(uid, closed): &(Uid, bool)| {
-        let row = columns.rows.get(uid);
-        row.is_some_and(|row| {
-            row.link != Link::Connected && !row.alias && !(*closed && row.websocket)
+/// Those of the agents that were heard of who are there by that, and whose records say that they are not.
+pub fn back(columns: &Columns, heard: Vec<(Uid, News)>) -> Vec<Uid> {
+    let is_back = |(uid, news): &(Uid, News)| {
+        let row = columns.rows.get(uid).filter(|row| !row.alias);
+        row.is_some_and(|row| match *news {
+            News::Spoke { closed } => row.link != Link::Connected && !(closed && row.websocket),
+            News::Stands => row.link == Link::Lost && is_quiet(row),
         })
     };
     let back = heard.into_iter().filter(is_back);

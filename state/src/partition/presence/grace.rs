@@ -35,16 +35,16 @@ impl Grace {
         }
     }
 
-    /// Leads anew, and may have been cut off until now.
-    pub(super) fn begin(&mut self, now_ms: u64) {
-        self.listens_from_ms = now_ms;
+    /// Silence counts from then on, unless it was to count from later.
+    pub(super) fn begin(&mut self, from_ms: u64) {
+        self.listens_from_ms = self.listens_from_ms.max(from_ms);
     }
 
     /// Looks for who is lost, after it has done so before.
     pub(super) fn looks(&mut self, before_ms: u64, now_ms: u64, lost_after_ms: u64) {
         let stood_still_ms = STOOD_STILL_MS.max(lost_after_ms / 2);
         if now_ms.saturating_sub(before_ms) > stood_still_ms {
-            self.listens_from_ms = now_ms;
+            self.begin(now_ms);
         }
     }
 

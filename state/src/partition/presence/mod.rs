@@ -34,6 +34,8 @@ struct Live {
     gateway: u32,
     /// The connection has not been told to have ended.
     open: bool,
+    /// Its end was told by itself, and may have overtaken what was said of its last messages.
+    ended: bool,
     full_asked_ms: Option<u64>,
     /// Backward jumps from another connection, and when the first was.
     backs: u8,
@@ -49,6 +51,18 @@ struct Said {
     gateway: u32,
     /// It has lost a message, and is still to be asked for full state.
     lost: bool,
+}
+
+/// What a gateway's word of an agent comes to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum News {
+    /// It has said something that was not known.
+    Spoke {
+        /// Its connection has ended since, if it was a WebSocket: what was said before a goodbye may arrive after it.
+        closed: bool,
+    },
+    /// It has not, and its WebSocket stands.
+    Stands,
 }
 
 /// What two gateways say of one agent may be under way for so long, and come in the wrong order.
@@ -112,10 +126,10 @@ impl Core {
         self.grace.begin(now_ms);
     }
 
-    /// Agents may speak now that nobody hears: this node leads without a majority and answers nobody. What is not heard
-    /// until that is over proves nothing.
-    pub fn may_miss(&mut self, now_ms: u64) {
-        self.grace.begin(now_ms);
+    /// Until then agents may speak without this node hearing of it: it leads without a majority and answers nobody, or the
+    /// leader before it may still answer them. Silence counts from then on.
+    pub fn may_miss(&mut self, until_ms: u64) {
+        self.grace.begin(until_ms);
     }
 
     /// A gateway has told agents to come back later. Which ones it does not know.
@@ -145,16 +159,15 @@ impl Core {
         (!holder.is_empty() && &**holder != gateway).then(|| holder.clone())
     }
 
-    /// Agents spoke without saying anything new. Answers of whom nothing later is known, and whether the connection has
-    /// ended since, if it was a WebSocket: what was said before a goodbye
-    /// may arrive after it. `leads`: this node does, and has handled itself whatever was new since.
+    /// Agents spoke without saying anything new. Answers for those of whom nothing later is known. `leads`: this node does,
+    /// and has handled itself whatever was new since.
     pub fn heard(
         &mut self,
         gateway: &str,
         batch: &[Presence],
         leads: bool,
         now_ms: u64,
-    ) -> Vec<(Uid, bool)> {
+    ) -> Vec<(Uid, News)> {
         let gateway = self.gateway(gateway);
         let led_from_ms = self.led_from_ms;
         let mut uids = Vec::with_capacity(batch.len());
@@ -165,16 +178,14 @@ impl Core {
             let digest = presence.digest.as_ref().try_into().unwrap_or_default();
             let seen_ms = now_ms.saturating_sub(presence.age_ms.into());
             // What a gateway says of an agent that another one serves by now is news only if it goes further. How long ago
-            // it was cannot be told exactly enough, as it has been under way. Much later, or far behind, it is a client that
-            // began anew.
+            // it was cannot be told exactly enough, as it has been under way. Far behind, it is a client that began anew, of
+            // which a leader would know. Much later it is the truth, whatever was believed: the agent is answered there.
             let elsewhere = |live: &&Live| {
-                let late = || {
-                    live.number - presence.number <= UNDER_WAY_MAX
-                        && seen_ms < live.seen_ms + UNDER_WAY_MS
-                };
                 live.gateway != gateway
                     && live.number >= presence.number
-                    && (leads && live.seen_ms >= led_from_ms || late())
+                    && seen_ms < live.seen_ms + UNDER_WAY_MS
+                    && (live.number - presence.number <= UNDER_WAY_MAX
+                        || leads && live.seen_ms >= led_from_ms)
             };
             if let Some(live) = self.live.get(&uid).filter(elsewhere).copied() {
                 // The same message, repeated elsewhere: whoever serves the agent, it was there.
@@ -193,9 +204,7 @@ impl Core {
                 gateway,
                 lost: presence.lost,
             };
-            if self.note(uid, said, seen_ms) {
-                uids.push((uid, presence.closed));
-            }
+            uids.extend(self.note(uid, said, seen_ms).map(|news| (uid, news)));
         }
         uids
     }
@@ -220,9 +229,9 @@ impl Core {
         }
     }
 
-    /// Whether this is the latest that is known, and news: gateways name an agent for each message, also for the goodbye
-    /// that was handled already.
-    fn note(&mut self, uid: Uid, said: Said, seen_ms: u64) -> bool {
+    /// None: something later is known, or just this: gateways name an agent for each message, also for the goodbye that was
+    /// handled already.
+    fn note(&mut self, uid: Uid, said: Said, seen_ms: u64) -> Option<News> {
         let Said {
             number,
             digest,
@@ -239,21 +248,32 @@ impl Core {
             connection,
             gateway,
             open,
+            ended: false,
             full_asked_ms: None,
             backs: 0,
             back_ms: 0,
         });
+        let is_known = before == Some((number, digest));
+        let same_connection = (live.gateway, live.connection) == (gateway, connection);
         let latest =
             seen_ms >= live.seen_ms || number > live.number && seen_ms + ROUNDED_MS >= live.seen_ms;
         if latest {
             let seen_ms = seen_ms.max(live.seen_ms);
             (live.number, live.digest, live.seen_ms) = (number, digest, seen_ms);
             (live.connection, live.gateway) = (connection, gateway);
-            live.open = open;
             // Also where this node does not lead yet: whoever leads next has to know.
             self.full_asks.postpone(uid, lost);
         }
-        latest && before != Some((number, digest))
+        // The same message may seem older when it is told again; what is said of its connection is newer all the same.
+        if !(latest || is_known && same_connection) {
+            return None;
+        }
+        live.ended &= same_connection;
+        live.open = open && !live.ended;
+        match is_known {
+            true => live.open.then_some(News::Stands),
+            false => Some(News::Spoke { closed: !open }),
+        }
     }
 
     /// Does this message tell that two agents use one uid? Numbers that go back, from another connection, without a
@@ -292,7 +312,7 @@ impl Core {
             .get_mut(&uid)
             .filter(|live| live.connection == connection)
         {
-            live.open = false;
+            (live.open, live.ended) = (false, true);
         }
     }
 

@@ -132,6 +132,16 @@ fn nobody_is_lost_for_a_silence_in_which_nobody_could_be_heard() {
 }
 
 #[test]
+fn silence_counts_from_when_the_leader_before_answers_nobody_whatever_happens_until_then() {
+    let mut core = Core::new(TIMING, 0);
+    core.begin(1_000);
+    core.may_miss(21_000);
+    core.may_miss(12_000);
+    assert!(!core.is_lost(uid(1), 110_999));
+    assert!(core.is_lost(uid(1), 111_000));
+}
+
+#[test]
 fn who_is_silent_while_a_gateway_turns_agents_away_is_missed_later_and_not_never() {
     let mut core = Core::new(TIMING, 0);
     core.handled(uid(1), 1, [0; 16], ("a", 1), 1_000);
@@ -238,7 +248,7 @@ fn and_by_who_leads_only_since_then() {
     assert_eq!(last(&core), Some(2));
     // What is handled here is known here.
     core.handled(uid(1), 3, [3; 16], ("a", 2), 10_000);
-    core.heard("b", &[said(2, 0)], true, 10_000 + UNDER_WAY_MS);
+    core.heard("b", &[said(2, 0)], true, 9_999 + UNDER_WAY_MS);
     assert_eq!(core.holder(uid(1), "b").as_deref(), Some("a"));
 }
 
@@ -260,6 +270,51 @@ fn and_at_once_where_its_number_is_too_low_to_be_late() {
     core.handled(uid(1), 16, [1; 16], ("a", 2), 27_000);
     core.heard("b", &[said(4, 0)], true, 27_500);
     assert_eq!(last(&core), Some(16));
+}
+
+#[test]
+fn a_leader_that_has_believed_a_late_word_of_a_clients_earlier_life_hears_the_client_again() {
+    let mut core = Core::new(TIMING, 0);
+    core.handled(uid(1), 1, [1; 16], ("b", 2), 2_000);
+    core.heard("a", &[said(500, 0)], true, 3_000);
+    core.heard("b", &[said(2, 0)], true, 32_000);
+    assert_eq!(last(&core), Some(2));
+    assert!(!core.is_lost(uid(1), 121_999));
+}
+
+#[test]
+fn a_gateway_that_is_back_says_which_connections_stand_however_old_their_last_message_seems() {
+    let mut core = Core::new(TIMING, 0);
+    core.heard("a", &[said(7, 0)], true, 1_000);
+    core.gateway_gone("a", 20_000);
+    let again = said(7, 29_005);
+    assert_eq!(
+        core.heard("a", std::slice::from_ref(&again), true, 30_000),
+        [(uid(1), News::Stands)]
+    );
+    assert!(core.is_open(uid(1)));
+    core.heard(
+        "a",
+        &[Presence {
+            closed: true,
+            ..again
+        }],
+        true,
+        30_000,
+    );
+    assert!(!core.is_open(uid(1)));
+}
+
+#[test]
+fn a_connection_whose_end_has_overtaken_a_word_of_it_stays_closed() {
+    let mut core = Core::new(TIMING, 0);
+    core.heard("a", &[said(7, 0)], true, 1_000);
+    core.closed(uid(1), 1);
+    assert_eq!(core.heard("a", &[said(7, 0)], true, 61_000), []);
+    core.heard("a", &[said(8, 0)], true, 61_100);
+    assert!(!core.is_open(uid(1)));
+    core.handled(uid(1), 9, [9; 16], ("a", 2), 62_000);
+    assert!(core.is_open(uid(1)));
 }
 
 #[test]
@@ -317,8 +372,8 @@ fn late_news_do_not_undo_newer_ones() {
     };
     assert_eq!(
         core.heard("g", &[goodbye], true, 6_000),
-        [],
-        "nor by its goodbye"
+        [(uid(1), News::Stands)],
+        "nor has it spoken again by its goodbye"
     );
     assert_eq!(core.last(uid(1)), Some((8, [8; 16])));
 }
