@@ -78,7 +78,7 @@ impl Mirror for ControlMirror {
         self.staged.push((table, key.to_vec(), None));
     }
 
-    fn publish(&mut self, _floor: u64) {
+    fn publish(&mut self) {
         if self.staged.is_empty() {
             return;
         }

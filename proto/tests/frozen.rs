@@ -180,6 +180,9 @@ fn delivery() -> store::Delivery {
         earlier: vec![vec![5; 32], vec![6; 32]],
         asking: vec![],
         unanswered_epoch: 0,
+        connection: 0,
+        repeats: 0,
+        repeated_elsewhere: false,
     }
 }
 
@@ -347,6 +350,17 @@ fn by_which_program_the_time_of_an_offer_ran_out_is_frozen() {
         ..store::Delivery::default()
     };
     frozen("delivery-unanswered", &delivery);
+}
+
+#[test]
+fn for_which_connections_an_offer_was_granted_is_frozen() {
+    let delivery = store::Delivery {
+        connection: 7,
+        repeats: 2,
+        repeated_elsewhere: true,
+        ..store::Delivery::default()
+    };
+    frozen("delivery-repeated", &delivery);
 }
 
 #[test]

@@ -291,7 +291,7 @@ impl Process {
                 seat.core.may_miss(now + millis(DEPOSED));
             }
             seat.led_from_ms = now;
-            // An earlier leader may still have its lease, and then repeats what it has granted.
+            // An earlier leader may still have its lease, and then hands out what it has stored.
             seat.last_grant_ms = seat.last_grant_ms.max(now + millis(LEASE_OVER));
             seat.rooms.begin();
             seat.waiting = None;
@@ -460,7 +460,7 @@ impl Process {
         let has_lost = report.session.as_ref().is_some_and(|session| session.lost);
         self.take_over(group, uid, &mut report).await;
         if let Some(unsent) = &report.unsent {
-            self.take_back(group, uid, unsent).await;
+            self.take_back(group, uid, report.connection, unsent).await;
             return Some(Answer::default());
         }
         let now = now_ms();
@@ -556,12 +556,6 @@ impl Process {
             }
             let Some(entry) = evaluation.entry.take() else {
                 settle(room::Outcome::Nothing);
-                // A retry repeats an offer without an entry that the group could fence: look at the floor here.
-                let fenced = self.watch.fault() != Some(Fault::FenceForgotten);
-                if evaluation.offers && fenced && ledger.floor > program.epoch.0 {
-                    sleep_ms(50).await;
-                    continue;
-                }
                 return Some(evaluation);
             };
             let bodies: Vec<_> = kept_by(&entry.writes).collect();
@@ -588,7 +582,8 @@ impl Process {
                     // Checked before proposing and again after commit: a lease that ran out in between authorises
                     // nothing.
                     if evaluation.offers && !self.holds(lease) {
-                        self.take_back(group, uid, &Unsent::default()).await;
+                        self.take_back(group, uid, report.connection, &Unsent::default())
+                            .await;
                         return Some(without_offer(evaluation));
                     }
                     return Some(evaluation);
@@ -727,12 +722,12 @@ impl Process {
     }
 
     /// What was granted was not written: it was not offered, and is due again. No hash: whatever was granted last.
-    async fn take_back(&self, group: GroupId, uid: Uid, unsent: &Unsent) {
+    async fn take_back(&self, group: GroupId, uid: Uid, connection: u64, unsent: &Unsent) {
         let (why, hash) = ("its gateway did not write it in time", &unsent.config_hash);
         let acts = vec![withdrawn(uid, why, wall_ms())];
         let is_it = |granted: &[u8]| hash.is_empty() || hash.as_ref() == granted;
         self.change(group, uid, acts, |agent| {
-            withdraw(agent, is_it, why, wall_ms())
+            withdraw(agent, connection, is_it, why, wall_ms())
         })
         .await;
     }

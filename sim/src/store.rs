@@ -185,7 +185,7 @@ impl Machine {
                 None => self.mirror.delete(table, &key),
             }
         }
-        self.mirror.publish(self.ledger.floor);
+        self.mirror.publish();
     }
 
     fn write(&self) -> io::Result<()> {

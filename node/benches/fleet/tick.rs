@@ -66,7 +66,7 @@ async fn measure(agents: usize, rounds: usize, stage: Stage) -> serde_json::Valu
         for i in (round % SPEAKS..agents).step_by(SPEAKS) {
             write(&node, &mut mirrors, i, stage);
         }
-        mirrors.iter_mut().for_each(|mirror| mirror.publish(0));
+        mirrors.iter_mut().for_each(Mirror::publish);
     };
     let looks = timed(rounds, &mut speak, || {
         let observed = observe(&node, &stored);
@@ -208,7 +208,7 @@ async fn fill(node: &Node, agents: usize, stage: Stage) -> Vec<IndexMirror> {
             ..Presence::default()
         });
         if i % BATCH == 0 {
-            mirrors.iter_mut().for_each(|mirror| mirror.publish(0));
+            mirrors.iter_mut().for_each(Mirror::publish);
         }
     }
     for (at, mirror) in mirrors.iter_mut().enumerate() {
@@ -219,7 +219,7 @@ async fn fill(node: &Node, agents: usize, stage: Stage) -> Vec<IndexMirror> {
             let key = chunk(ROLLOUT, u32::try_from(i).expect("few chunks"));
             mirror.put(table::MEMBERS, &key, 1, &list.encode_to_vec());
         }
-        mirror.publish(0);
+        mirror.publish();
         let back = node.partitions[at].heard("bench", &heard[at]);
         node.partitions[at].note(back).await;
     }

@@ -244,7 +244,7 @@ mod tests {
             };
             mirror.put(table::ROLLOUT, id.as_bytes(), 5, &rollout.encode_to_vec());
         }
-        mirror.publish(0);
+        mirror.publish();
         control
     }
 
@@ -326,7 +326,7 @@ mod tests {
             6,
             &identity().encode_to_vec(),
         );
-        mirror.publish(0);
+        mirror.publish();
         let after = control.read().epoch();
         assert_eq!((before.incarnation(), after.incarnation()), (0, 1));
         assert!(after > before);

@@ -491,7 +491,7 @@ mod tests {
         };
         let key = IDENTITY_KEY.as_bytes();
         mirror.put(table::IDENTITY, key, 1, &identity.encode_to_vec());
-        mirror.publish(0);
+        mirror.publish();
         cluster.learn(&control.read());
         let store = Store::open(dir, StoreConfig::default()).unwrap();
         Door::new(Arc::new(cluster), store, fresh)
@@ -599,7 +599,7 @@ mod tests {
             };
             mirror.put(table::NODE, &id.to_be_bytes(), 1, &known.encode_to_vec());
         }
-        mirror.publish(0);
+        mirror.publish();
         let asks = |id, disk: &[u8]| door.takes_part(&control.read(), NodeId(id), disk);
         for heard in [2, 3, 5] {
             assert!(asks(heard, &[7; 16]).is_ok(), "n{heard}");

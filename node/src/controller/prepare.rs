@@ -486,7 +486,7 @@ mod tests {
                 };
                 mirror.put(table::AGENT, &[*number; 16], 1, &agent.encode_to_vec());
             }
-            mirror.publish(0);
+            mirror.publish();
             spoken_of(&index.read())
         };
         let before = said(&[(1, 7), (2, 0), (3, 9)]);

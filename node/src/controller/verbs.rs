@@ -372,7 +372,7 @@ mod tests {
             let key = revision_key("web", revision.number);
             mirror.put(table::REVISION, &key, 1, &revision.encode_to_vec());
         }
-        mirror.publish(0);
+        mirror.publish();
         let halted = |to| store::Rollout {
             family: "web".into(),
             to,

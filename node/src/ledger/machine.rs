@@ -188,7 +188,7 @@ impl<M: Mirror> StateMachine for Machine<M> {
                 None => self.mirror.delete(change.table, &change.key),
             }
         }
-        self.mirror.publish(self.floor);
+        self.mirror.publish();
     }
 
     fn restore(&mut self, view: &View) -> Result<(), Fatal> {
@@ -204,7 +204,7 @@ impl<M: Mirror> StateMachine for Machine<M> {
         self.floor = view
             .get(table::META, META_FLOOR)?
             .map_or(0, |bytes| number(&bytes));
-        self.mirror.publish(self.floor);
+        self.mirror.publish();
         Ok(())
     }
 }

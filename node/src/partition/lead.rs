@@ -56,7 +56,7 @@ impl Partition {
         self.core().begin(now);
         self.led_since_ms.store(now, Ordering::SeqCst);
         if self.others {
-            // An earlier leader may still have its lease, and then repeats what it has granted; and it hears agents.
+            // An earlier leader may still have its lease, and then hands out what it has stored; and it hears agents.
             self.last_grant_ms
                 .fetch_max(now + millis(LEASE_OVER), Ordering::SeqCst);
             self.core().may_miss(now + millis(DEPOSED));

@@ -37,7 +37,7 @@ impl Partition {
         self.take_over(uid, &mut report).await;
         if let Some(unsent) = &report.unsent {
             // Boxed like `withdraw`: what is seldom needed would be copied with the task of every report.
-            Box::pin(self.take_back(uid, unsent)).await?;
+            Box::pin(self.take_back(uid, report.connection, unsent)).await?;
             return Ok(Answer::default());
         }
         let now = self.monotonic_ms();
@@ -214,11 +214,6 @@ impl Partition {
                 evaluation.entry = None;
             }
             let Some(entry) = evaluation.entry.take() else {
-                // A retry repeats an offer without an entry that the group could fence: look at the floor here.
-                if evaluation.offers && self.index.read().floor > program.epoch.0 && tries < TRIES {
-                    self.take_program();
-                    continue;
-                }
                 return Ok(evaluation);
             };
             let bodies: Vec<_> = body::kept_by(&entry.writes).collect();
@@ -241,7 +236,7 @@ impl Partition {
             match stored {
                 // Checked before proposing and again after commit: a lease that ran out in between authorises nothing.
                 Ok(_) if evaluation.offers && !self.holds(lease) => {
-                    Box::pin(self.withdraw(uid)).await?;
+                    Box::pin(self.withdraw(uid, report.connection)).await?;
                     return Ok(without_offer(evaluation));
                 }
                 Ok(_) => return Ok(evaluation),
@@ -264,19 +259,19 @@ impl Partition {
     }
 
     /// Writes down that the offer just granted was not sent.
-    async fn withdraw(&self, uid: Uid) -> Result<bool, Error> {
+    async fn withdraw(&self, uid: Uid, connection: u64) -> Result<bool, Error> {
         let why = "the program lease ran out";
         self.change_with(
             uid,
             String::new(),
             vec![withdrawn(uid, why, now_ms())],
-            |agent| withdraw(agent, |_| true, why, now_ms()),
+            |agent| withdraw(agent, connection, |_| true, why, now_ms()),
         )
         .await
     }
 
     /// A gateway did not write what was granted: it was not offered, and is due again.
-    async fn take_back(&self, uid: Uid, unsent: &Unsent) -> Result<bool, Error> {
+    async fn take_back(&self, uid: Uid, connection: u64, unsent: &Unsent) -> Result<bool, Error> {
         let why = "its gateway did not write it in time";
         self.change_with(
             uid,
@@ -285,7 +280,13 @@ impl Partition {
             |agent| {
                 let restart = unsent.restart && !agent.restart_pending;
                 agent.restart_pending |= unsent.restart;
-                let withdrawn = withdraw(agent, |hash| *hash == unsent.config_hash, why, now_ms());
+                let withdrawn = withdraw(
+                    agent,
+                    connection,
+                    |hash| *hash == unsent.config_hash,
+                    why,
+                    now_ms(),
+                );
                 let again = || merge::transition(now_ms(), "restart not sent", "", "", "");
                 withdrawn.or_else(|| restart.then(again))
             },

@@ -367,7 +367,7 @@ mod tests {
             let value = revision.encode_to_vec();
             crate::ledger::Mirror::put(&mut mirror, table::REVISION, &key, number, &value);
         }
-        crate::ledger::Mirror::publish(&mut mirror, 0);
+        crate::ledger::Mirror::publish(&mut mirror);
         let known = delivered(&control.read().revisions);
         let newest = ("edge".into(), "agent".into(), 2, String::new());
         assert_eq!(known[&delivery], newest);

@@ -82,7 +82,7 @@ mod tests {
             ..store::Agent::default()
         };
         mirror.put(table::AGENT, &[number; 16], 1, &agent.encode_to_vec());
-        mirror.publish(0);
+        mirror.publish();
     }
 
     #[test]

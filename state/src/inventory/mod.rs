@@ -55,8 +55,6 @@ pub struct Columns {
     pub components: HashMap<Box<[u8]>, Told>,
     /// Those of them that nobody has read here yet: see [`Index::tell`].
     pub unread: HashMap<Box<[u8]>, [u8; 32]>,
-    /// No program before this one is accepted.
-    pub floor: u64,
     /// Grows with every change.
     pub moment: u64,
     /// The moment in which a member list changed last, or a component list was read; 0: there was none.
@@ -177,8 +175,8 @@ impl Mirror for IndexMirror {
         }
     }
 
-    fn publish(&mut self, floor: u64) {
-        if self.staged.is_empty() && self.index.read().floor == floor {
+    fn publish(&mut self) {
+        if self.staged.is_empty() {
             return;
         }
         let mut columns = self
@@ -186,7 +184,6 @@ impl Mirror for IndexMirror {
             .0
             .write()
             .unwrap_or_else(std::sync::PoisonError::into_inner);
-        columns.floor = floor;
         columns.moment += 1;
         for staged in self.staged.drain(..) {
             columns.take(staged);

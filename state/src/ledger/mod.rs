@@ -71,7 +71,7 @@ pub trait Mirror: Send + 'static {
     /// A document was removed.
     fn delete(&mut self, table: u8, key: &[u8]);
     /// Show readers all changes since the last call, at once.
-    fn publish(&mut self, floor: u64);
+    fn publish(&mut self);
 }
 
 // === builders of entries ===

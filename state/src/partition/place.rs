@@ -176,7 +176,7 @@ mod tests {
             };
             mirror.put(table::MEMBERS, &chunk(rollout, 0), 1, &list.encode_to_vec());
         }
-        mirror.publish(0);
+        mirror.publish();
         index
     }
 

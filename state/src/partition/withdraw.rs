@@ -19,9 +19,11 @@ pub fn withdrawn(uid: Uid, why: &str, now_ms: u64) -> store::Act {
     )
 }
 
-/// Takes an offer back that is known not to have reached the agent. None: there is none like it.
+/// Takes an offer back that was not written to this connection. None: there is none like it, or it may have reached the agent
+/// over another one.
 pub fn withdraw(
     agent: &mut store::Agent,
+    connection: u64,
     is_it: impl Fn(&[u8]) -> bool,
     why: &str,
     now_ms: u64,
@@ -29,10 +31,16 @@ pub fn withdraw(
     let delivery = agent
         .delivery
         .as_mut()
-        .filter(|d| d.state() == DeliveryState::Offered && is_it(&d.hash))?;
+        .filter(|d| d.state() == DeliveryState::Offered && is_it(&d.hash))
+        .filter(|d| is_only_for(d, connection))?;
     delivery.state = DeliveryState::Withdrawn.into();
     never_offered(delivery);
     Some(transition(now_ms, "withdrawn", "offered", "withdrawn", why))
+}
+
+/// Was it granted for no other connection than this one?
+pub(super) fn is_only_for(delivery: &store::Delivery, connection: u64) -> bool {
+    !delivery.repeated_elsewhere && [0, connection].contains(&delivery.connection)
 }
 
 /// What did not reach the agent does not count among its offers.

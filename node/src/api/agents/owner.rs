@@ -232,7 +232,7 @@ mod tests {
             members: vec![member],
         };
         mirror.put(table::MEMBERS, &chunk("ro-1", 0), 1, &list.encode_to_vec());
-        mirror.publish(0);
+        mirror.publish();
         index
     }
 

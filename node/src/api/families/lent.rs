@@ -152,7 +152,7 @@ mod tests {
         };
         mirror.put(table::ROLLOUT, b"ro-1", 1, &rollout.encode_to_vec());
         mirror.put(table::FAMILY, b"b", 1, &family.encode_to_vec());
-        mirror.publish(0);
+        mirror.publish();
 
         let index = Index::default();
         let mut mirror = index.mirror();
@@ -185,7 +185,7 @@ mod tests {
         }
         let list = store::MemberChunk { members }.encode_to_vec();
         mirror.put(table::MEMBERS, &chunk("ro-1", 0), 1, &list);
-        mirror.publish(0);
+        mirror.publish();
         let takers = takers(&control.read(), "a");
         let mut lent = Lent::default();
         lent_in(&index.read(), &takers, "a", &mut lent);

@@ -148,7 +148,7 @@ impl Fleet {
                 false => mirror.put(table, &write.key, self.version, &write.value),
             }
         }
-        mirror.publish(0);
+        mirror.publish();
     }
 
     fn apply(&mut self, yamls: &[String], order: Order<'_>) -> Change {

@@ -27,7 +27,7 @@ use super::body::{Redacted, Remembered};
 use super::merge::{Merged, link_word, merge, transition};
 use super::millis;
 use super::timing::HOLD;
-use super::withdraw::never_offered;
+use super::withdraw::{is_only_for, never_offered};
 use crate::control::digest;
 use crate::inventory::{Build, reported};
 use crate::ledger::act;
@@ -265,6 +265,12 @@ impl<'a> Turn<'a> {
             if wanted && desired.offerable && self.ctx.lease {
                 self.offer = (self.ctx.desired_config)(&desired)
                     .map(|config| (digest(&delivery.hash), config));
+                // Stored like the first time, so that the group decides between this and a withdrawal that is under way.
+                self.agent.delivery = Some(store::Delivery {
+                    repeats: delivery.repeats.wrapping_add(1),
+                    repeated_elsewhere: !is_only_for(&delivery, self.report.connection),
+                    ..delivery
+                });
             } else if !(wanted && desired.offerable && waits) {
                 // Who asks again has not got it.
                 self.set_delivery_state(State::Withdrawn, "");

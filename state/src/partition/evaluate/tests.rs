@@ -355,7 +355,7 @@ fn who_names_a_list_that_another_agent_has_told_is_held_to_it() {
         1,
         &agent.encode_to_vec(),
     );
-    crate::ledger::Mirror::publish(&mut mirror, 0);
+    crate::ledger::Mirror::publish(&mut mirror);
     index.tell(b"batch", Available::from_report([("processors", "batch")]));
     let build = index.read().components[&b"batch"[..]].build.clone();
     let world = || World {
@@ -665,7 +665,11 @@ fn what_a_gateway_asks_again_since_no_answer_came_is_answered_with_the_same_offe
     assert!(world.is_asked(5).offers);
     let offer = world.delivery();
     assert!(world.is_asked(5).offers, "the answer may have been lost");
-    assert_eq!(world.delivery(), offer, "it is not another one");
+    let repeated = store::Delivery {
+        repeats: 1,
+        ..offer
+    };
+    assert_eq!(world.delivery(), repeated, "it is not another one");
     assert!(!world.is_asked(6).offers, "that one was answered");
     // A new leader without a lease cannot repeat it, and does not say that there is nothing.
     (world.lease, world.led_ms) = (false, 1_000);
@@ -673,6 +677,31 @@ fn what_a_gateway_asks_again_since_no_answer_came_is_answered_with_the_same_offe
     assert!(unsure.unsure && unsure.pending && !unsure.offers);
     world.lease = true;
     assert!(world.is_asked(5).offers);
+}
+
+#[test]
+fn an_offer_is_stored_when_it_is_repeated_and_taken_back_only_by_the_one_connection_that_had_it() {
+    let mut world = World::new();
+    world.lease = false;
+    world.registers();
+    world.lease = true;
+    let mut may_take_back_after = |connection| {
+        let report = Report {
+            digest: vec![5; 16].into(),
+            connection,
+            ..Report::default()
+        };
+        let evaluation = world.hears(&report);
+        assert!(evaluation.offers && evaluation.entry.is_some());
+        [1, 2].map(|by| {
+            let (_, mut agent) = world.stored.clone().unwrap();
+            crate::partition::withdraw::withdraw(&mut agent, by, |_| true, "", 0).is_some()
+        })
+    };
+    assert_eq!(may_take_back_after(1), [true, false]);
+    assert_eq!(may_take_back_after(1), [true, false]);
+    assert_eq!(may_take_back_after(2), [false, false]);
+    assert_eq!(may_take_back_after(1), [false, false]);
 }
 
 /// The kinds of what is written to its history.

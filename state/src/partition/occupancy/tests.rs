@@ -128,7 +128,7 @@ fn what_is_kept_counts_what_would_be_found_anew() {
     uids.iter()
         .for_each(|uid| write(&mut mirror, &mut draw, *uid));
     list(&mut mirror, &mut draw, ID, &uids);
-    mirror.publish(0);
+    mirror.publish();
     let mut decides = Arc::new(program(&mut draw));
     let mut re_offering = Arc::new(BTreeSet::new());
     let mut limited = limits(&mut draw);
@@ -169,7 +169,7 @@ fn what_is_kept_counts_what_would_be_found_anew() {
                 }
             }
         }
-        mirror.publish(0);
+        mirror.publish();
         let columns = index.read();
         let plain = count(&columns, &decides, &re_offering, &limited);
         let kept = counter.count(&columns, &decides, &re_offering, &limited, ALL);
@@ -195,7 +195,7 @@ fn joining(agents: u16) -> (Index, IndexMirror, Arc<Program>) {
     let index = Index::default();
     let mut mirror = index.mirror();
     (1..=agents).for_each(|n| join(&mut mirror, n, ["a", "b"][usize::from(n % 2)]));
-    mirror.publish(0);
+    mirror.publish();
     let mut program = program(&mut Draw(1));
     for family in &mut program.families {
         family.rollout = None;
@@ -285,10 +285,10 @@ fn only_who_has_changed_is_asked_again() {
     let stamped = Arc::new(stamped);
     assert_eq!(asked(&stamped), 0);
     (1..=3).for_each(|n| join(&mut mirror, n, "c"));
-    mirror.publish(0);
+    mirror.publish();
     assert_eq!((asked(&stamped), asked(&stamped)), (3, 0));
     list(&mut mirror, &mut Draw(1), ID, &[uid(1)]);
-    mirror.publish(0);
+    mirror.publish();
     assert_eq!((asked(&stamped), asked(&stamped)), (300, 0));
 }
 
@@ -299,7 +299,7 @@ fn labels_that_agents_had_once_are_forgotten() {
     let mut counter = Counter::default();
     for round in 0..500 {
         (1..=10).for_each(|n| join(&mut mirror, n, &format!("{round}-{n}")));
-        mirror.publish(0);
+        mirror.publish();
         let columns = index.read();
         let kept = counter.count(&columns, &program, &nobody, &by_env(), ALL);
         assert_eq!(kept, count(&columns, &program, &nobody, &by_env()));
@@ -327,7 +327,7 @@ fn what_is_in_flight_uses_room_whether_it_waited_or_not() {
         ..store::Agent::default()
     };
     mirror.put(table::AGENT, uid(9).as_bytes(), 1, &agent.encode_to_vec());
-    mirror.publish(0);
+    mirror.publish();
     let nobody = Arc::default();
     let (_, in_flight) = Counter::default().count(&index.read(), &program, &nobody, &back, ALL);
     let lane = Lane::of((ID, "agent", "a"));
@@ -360,7 +360,7 @@ fn a_count_in_parts_has_everything_but_some_of_those_who_wait() {
     }
     // Who has changed is asked at once, once all others were.
     (1..=3).for_each(|n| join(&mut mirror, n, ["a", "b"][usize::from(n % 2)]));
-    mirror.publish(0);
+    mirror.publish();
     assert_eq!(in_parts(&program), all);
 }
 

@@ -475,7 +475,7 @@ fn verdicts_that_are_kept_are_those_that_would_be_found_anew() {
         members: members.collect(),
     };
     mirror.put(table::MEMBERS, &chunk(ID, 0), 1, &list.encode_to_vec());
-    mirror.publish(0);
+    mirror.publish();
     let mut heard: BTreeMap<Uid, (u64, bool)> = BTreeMap::new();
     let mut rollout = store::Rollout {
         id: ID.into(),
@@ -511,7 +511,7 @@ fn verdicts_that_are_kept_are_those_that_would_be_found_anew() {
                 }
             }
         }
-        mirror.publish(0);
+        mirror.publish();
         for _ in 0..draw.below(30) {
             heard.insert(draw.of(&uids), (now_ms, !draw.one_in(3)));
         }
@@ -570,7 +570,7 @@ fn a_program_that_changes_at_each_look_is_caught_up_with() {
         members: members.collect(),
     };
     mirror.put(table::MEMBERS, &chunk(ID, 0), 1, &list.encode_to_vec());
-    mirror.publish(0);
+    mirror.publish();
     let mut rollout = store::Rollout {
         id: ID.into(),
         family: "web".into(),
@@ -616,7 +616,7 @@ fn a_member_whose_build_lacks_what_its_role_needs_is_excluded_as_soon_as_its_lis
         }],
     };
     mirror.put(table::MEMBERS, &chunk(ID, 0), 1, &list.encode_to_vec());
-    mirror.publish(0);
+    mirror.publish();
     let needs = fleet::components::Used {
         processors: ["redaction".to_owned()].into(),
         ..fleet::components::Used::default()
