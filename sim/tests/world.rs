@@ -101,7 +101,7 @@ fn invariants_hold_after_each_event_whatever_happens() {
 /// A change of the code, or of what happens here, makes other worlds of them; that costs nothing.
 #[test]
 fn worlds_that_were_broken_once_are_sound() {
-    for seed in [153, 500_011, 500_109, 600_766, 900_592, 900_807] {
+    for seed in [153, 500_011, 500_109, 600_766, 900_592, 900_807, 901_440] {
         sound(seed);
     }
 }

@@ -1,6 +1,6 @@
 //! The budget: of a failure domain, over all partitions, no more agents are in work at once than it says.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use fleet::digest::Digest;
@@ -18,6 +18,9 @@ pub struct Budget {
     in_work: Option<u64>,
     /// Each partition, after so many entries.
     partitions: BTreeMap<GroupId, (u64, Arc<Ledger>)>,
+    /// Agent and time of each offer that has had its time. Its room is free: that its agent says later that it is at work
+    /// nobody can prevent.
+    given_up: BTreeSet<(u32, u64)>,
     /// In how many looks a zone was full.
     pub full: u64,
 }
@@ -51,10 +54,16 @@ impl Budget {
             .partitions
             .values()
             .flat_map(|(_, ledger)| ledger.agents());
-        let in_work = agents.filter(|(_, _, record)| is_in_work(record));
+        let offers =
+            agents.filter_map(|(agent, _, record)| Some((agent, record.delivery.as_ref()?)));
         let mut zones: BTreeMap<&str, Vec<u32>> = BTreeMap::new();
-        for (agent, ..) in in_work {
-            zones.entry(zone_of(agent)).or_default().push(agent);
+        for (agent, last) in offers {
+            if last.state() == DeliveryState::NoAnswer {
+                self.given_up.insert((agent, last.offered_ms));
+            }
+            if is_in_work(last) && !self.given_up.contains(&(agent, last.offered_ms)) {
+                zones.entry(zone_of(agent)).or_default().push(agent);
+            }
         }
         self.full += u64::from(zones.values().any(|agents| agents.len() as u64 == limit));
         zones.into_iter().try_for_each(|(zone, agents)| {
@@ -66,10 +75,7 @@ impl Budget {
 }
 
 /// Was it offered something that has no outcome yet? What goes back waits for no room.
-fn is_in_work(record: &store::Agent) -> bool {
-    let Some(last) = &record.delivery else {
-        return false;
-    };
+fn is_in_work(last: &store::Delivery) -> bool {
     let is_open = matches!(
         last.state(),
         DeliveryState::Offered | DeliveryState::Applying
