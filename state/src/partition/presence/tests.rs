@@ -223,9 +223,12 @@ fn an_agent_that_repeats_a_message_elsewhere_was_there() {
         connection: 1,
         ..Presence::default()
     };
-    assert_eq!(core.heard("a", &[again], true, 9_000), []);
-    assert_eq!(core.age_ms(uid(1), 9_000), 0);
-    assert_eq!(core.holder(uid(1), "a").as_deref(), Some("b"));
+    // Soon after, this may be a late word of the first try; later the agent has moved.
+    for (at_ms, holder) in [(4_000, "b"), (4_000 + UNDER_WAY_MS, "a")] {
+        core.heard("a", std::slice::from_ref(&again), true, at_ms);
+        assert_eq!(core.age_ms(uid(1), at_ms), 0);
+        assert_eq!(core.holder(uid(1), "").as_deref(), Some(holder));
+    }
 }
 
 #[test]
