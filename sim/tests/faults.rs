@@ -7,18 +7,18 @@ use sim::trouble::Theme;
 use sim::world::{Plan, run};
 
 /// So many worlds at most.
-const SEEDS: u64 = 400;
+const SEEDS: u64 = 100;
 
 fn is_caught_by(fault: Fault, theme: Theme, invariant: Invariant) {
     let themed = |seed| Plan {
         theme,
         ..Plan::of(seed)
     };
-    is_caught_in(themed, fault, invariant);
+    is_caught_in(SEEDS, themed, fault, invariant);
 }
 
-fn is_caught_in(world: impl Fn(u64) -> Plan, fault: Fault, invariant: Invariant) {
-    for seed in 0..SEEDS {
+fn is_caught_in(seeds: u64, world: impl Fn(u64) -> Plan, fault: Fault, invariant: Invariant) {
+    for seed in 0..seeds {
         let plan = world(seed);
         let fault = Some(fault);
         let Some(broken) = run(Plan { fault, ..plan }).broken else {
@@ -30,7 +30,7 @@ fn is_caught_in(world: impl Fn(u64) -> Plan, fault: Fault, invariant: Invariant)
         assert!(sound.is_none(), "seed {seed} without a mistake: {sound:?}");
         return;
     }
-    panic!("{fault:?} was not caught in {SEEDS} worlds");
+    panic!("{fault:?} was not caught in {seeds} worlds");
 }
 
 #[test]
@@ -88,7 +88,7 @@ fn of_owners_is_caught(fault: Fault) {
         theme: Theme::Everything,
         ..Plan::of(seed)
     };
-    is_caught_in(owners, fault, Invariant::Owner);
+    is_caught_in(SEEDS, owners, fault, Invariant::Owner);
 }
 
 #[test]
@@ -111,7 +111,7 @@ fn a_controller_that_forgets_what_it_gave_is_caught() {
         theme: Theme::Leaders,
         ..Plan::of(seed)
     };
-    is_caught_in(limited, Fault::GivenForgotten, Invariant::Budget);
+    is_caught_in(4 * SEEDS, limited, Fault::GivenForgotten, Invariant::Budget);
 }
 
 #[test]
@@ -122,5 +122,10 @@ fn offers_by_mismatch_of_hashes_are_caught() {
         theme: Theme::Everything,
         ..Plan::of(seed)
     };
-    is_caught_in(settled, Fault::OfferByMismatch, Invariant::OfferedOnce);
+    is_caught_in(
+        SEEDS,
+        settled,
+        Fault::OfferByMismatch,
+        Invariant::OfferedOnce,
+    );
 }

@@ -43,8 +43,8 @@ const INTERVAL: Duration = Duration::from_secs(30);
 /// time of a look.
 const LOST: Duration = Duration::from_secs(150);
 
-/// Until all of a fleet that comes at once is served.
-const STORM: Duration = Duration::from_secs(600);
+/// Until all of a fleet that shares connections has registered.
+const POOLED_WITHIN: Duration = Duration::from_secs(600);
 
 /// What registering a large fleet, or copying it, may take on a slow machine.
 const LONG: Duration = Duration::from_secs(3600);
@@ -222,15 +222,17 @@ async fn crowd(cluster: &Cluster, agents: usize) -> Fleet {
     let mut config = FleetConfig::fast(urls[0].clone(), 0);
     config.servers = urls;
     config.roles = vec![("agent".to_owned(), agents)];
-    if agents > UNPOOLED {
+    let within = if agents > UNPOOLED {
         config.pool = std::num::NonZeroU16::new(POOL);
+        POOLED_WITHIN
     } else {
         config.transport = Transport::Mixed;
-    }
+        3 * INTERVAL
+    };
     config.ramp = INTERVAL;
     config.options.interval = INTERVAL;
     let fleet = Fleet::start(config).unwrap();
-    fleet.connected(STORM).await.unwrap();
+    fleet.connected(within).await.unwrap();
     fleet
 }
 
@@ -347,12 +349,12 @@ async fn storm(
     let (killed, at) = (tokio::time::Instant::now(), fleet.record().now());
     let in_sync = fleet.until(
         "every agent to have checked in again",
-        STORM,
+        PATIENCE,
         |fleet, now| now.connected == agents as u64 && fleet.record().answered_since(at) == agents,
     );
     in_sync.await.unwrap();
     eventually(
-        STORM,
+        PATIENCE,
         "nobody to wait for its turn to say everything",
         async || {
             let nodes = cluster.described().nodes.into_iter();

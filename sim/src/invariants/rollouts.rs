@@ -46,7 +46,7 @@ impl Rollouts {
                     .or_insert((*listed, now_ms));
                 // A replica that was not read since then may not have the list yet.
                 let has_list = evidence_age_ms.is_some_and(|age| now_ms - age > first_ms);
-                let adds_up = !has_list || counted == listed;
+                let adds_up = counted == listed || !has_list && counted < listed;
                 hold(adds_up && before == *listed, Invariant::AddsUp, || {
                     format!(
                         "{rollout} had {before} members, has {listed}, and {counted} are counted"
