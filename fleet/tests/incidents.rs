@@ -4,14 +4,8 @@
 //!
 //! `MUSTER_SIM_SEED=n` repeats one, and tells it; `MUSTER_SIM_SECONDS=n` runs for so long (default 5).
 
-#[path = "incidents/acts.rs"]
 mod acts;
-#[path = "simulation/random.rs"]
-mod random;
-#[path = "incidents/rules.rs"]
 mod rules;
-#[allow(dead_code, reason = "each test reads a part of the world")]
-mod world;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -19,9 +13,9 @@ use std::time::{Duration, Instant};
 use fleet::rollout::PlanSpec;
 use fleet::waves::{Size, WHOLE};
 
+use crate::random::Random;
+use crate::world::{Id, TICK_MS, World};
 use acts::wave;
-use random::Random;
-use world::{Id, TICK_MS, World};
 
 const WEB: &str = "web";
 /// Takes some agents of the other.

@@ -1,8 +1,5 @@
 //! Who resumes a rollout accepts what has failed until then, also under the rollouts whose place it took.
 
-#[allow(dead_code, reason = "each test reads a part of the world")]
-mod world;
-
 use std::collections::BTreeMap;
 
 use fleet::bucket::Bucket;
@@ -12,8 +9,8 @@ use fleet::rollout::{Direction, OnStop, PlanSpec, State, WaveSpec};
 use fleet::selector::Selector;
 use fleet::waves::{Size, WHOLE};
 
-use world::operator::Start;
-use world::{Agent, Family, Id, Reaction, World, delivery};
+use crate::world::operator::Start;
+use crate::world::{Agent, Family, Id, Reaction, World, delivery};
 
 const AGENTS: Id = 6;
 

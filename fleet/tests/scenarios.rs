@@ -3,10 +3,7 @@
 //! The files are documentation that is checked. `MUSTER_BLESS=1 cargo test -p fleet --test scenarios` writes anew what is
 //! shown; the difference is then read like any other.
 
-#[path = "scenarios/script.rs"]
 mod script;
-#[allow(dead_code, reason = "each test reads a part of the world")]
-mod world;
 
 use std::path::PathBuf;
 

@@ -4,24 +4,16 @@
 //! `MUSTER_SIM_SECONDS=n` runs for so long (default 5). A failure prints its seed.
 //! Invariant 5 (no needless request for full state) is about messages, which the domain does not have.
 
-#[path = "simulation/chaos.rs"]
 mod chaos;
-#[path = "simulation/invariants.rs"]
 mod invariants;
-#[path = "simulation/ownership.rs"]
 mod ownership;
-#[path = "simulation/random.rs"]
-mod random;
-#[path = "simulation/room.rs"]
 mod room;
-#[allow(dead_code, reason = "each test reads a part of the world")]
-mod world;
 
 use std::time::{Duration, Instant};
 
+use crate::world::{Event, Id, World};
 use chaos::Chaos;
 use invariants::Checker;
-use world::{Event, Id, World};
 
 /// Ticks of trouble in one run, and ticks to settle afterwards.
 const TROUBLE: u64 = 900;

@@ -1,9 +1,5 @@
 //! What survives, and what stops the node.
 
-#![allow(clippy::unwrap_used, reason = "the helpers of a test may fail it, too")]
-
-mod common;
-
 use std::io;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
@@ -12,7 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex};
 use std::time::Duration;
 
-use common::*;
+use crate::common::*;
 use raft::*;
 
 /// A disk whose fsyncs wait while it is held, and fail once it is broken.
@@ -160,10 +156,9 @@ const CHILD: &str = "RAFT_DURABILITY_CHILD";
 
 /// Not a test by itself: proposes for ever and prints what was answered.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "the child process of `run_and_kill`"]
 async fn child_proposes_until_it_is_killed() {
-    let Ok(dir) = std::env::var(CHILD) else {
-        return;
-    };
+    let dir = std::env::var(CHILD).unwrap();
     let store = open(Path::new(&dir));
     let (group, _) = start(&store, 1).await;
     for n in 0.. {
@@ -177,7 +172,8 @@ fn run_and_kill(dir: &Path, count: u64) -> u64 {
     let mut child = Command::new(std::env::current_exe().unwrap())
         .args([
             "--exact",
-            "child_proposes_until_it_is_killed",
+            "durability::child_proposes_until_it_is_killed",
+            "--ignored",
             "--nocapture",
         ])
         .env(CHILD, dir)

@@ -1,13 +1,9 @@
 //! One voter: what a group promises to its users.
 
-#![allow(clippy::unwrap_used)] // helpers of tests are not marked as tests
-
-mod common;
-
 use std::time::{Duration, Instant};
 
+use crate::common::*;
 use bytes::Bytes;
-use common::*;
 use raft::*;
 
 #[tokio::test(flavor = "multi_thread")]

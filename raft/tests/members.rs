@@ -1,11 +1,7 @@
 //! Groups whose members change, over a network of function calls.
 
-#![allow(clippy::unwrap_used)] // helpers of tests are not marked as tests
-
-mod common;
-
-use common::cluster::*;
-use common::*;
+use crate::common::cluster::*;
+use crate::common::*;
 use raft::*;
 
 /// A group of node 1 and of learners that have caught up with it.

@@ -1,16 +1,12 @@
 //! Three voters over a network of function calls: what replication promises.
 
-#![allow(clippy::unwrap_used)] // helpers of tests are not marked as tests
-
-mod common;
-
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use crate::common::cluster::*;
+use crate::common::*;
 use bytes::Bytes;
-use common::cluster::*;
-use common::*;
 use raft::*;
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,11 +1,7 @@
 //! Leadership that is handed over, over a network of function calls.
 
-#![allow(clippy::unwrap_used)] // helpers of tests are not marked as tests
-
-mod common;
-
-use common::cluster::*;
-use common::*;
+use crate::common::cluster::*;
+use crate::common::*;
 use raft::*;
 
 #[tokio::test(flavor = "multi_thread")]

@@ -21,26 +21,21 @@ use crate::shim;
 
 /// Set in the process that runs in the namespace.
 const INSIDE: &str = "MUSTER_TEST_NETWORK";
-/// Set by a person whose machine allows no namespaces.
-const WITHOUT: &str = "MUSTER_TEST_WITHOUT_NETWORK";
 
 /// Runs the test that this is called from again, in a network namespace of its own, where `inside` is what it does.
 ///
 /// # Panics
 ///
-/// If the test fails, or if this machine allows no network namespaces and nobody has said to go on without.
+/// If the test fails, or if this machine allows no network namespaces.
 pub fn in_own_network<F: Future<Output = ()>>(inside: F) {
     if std::env::var_os(INSIDE).is_some() {
         let runtime = tokio::runtime::Runtime::new().unwrap();
         runtime.block_on(inside);
         return;
     }
-    // A block belongs to the function that it is written in: `file::test::{{closure}}`.
-    let name = std::any::type_name::<F>().split("::").nth(1).unwrap();
-    if std::env::var_os(WITHOUT).is_some() {
-        eprintln!("NOT TESTED, since {WITHOUT} is set: {name}");
-        return;
-    }
+    // An async block is named after its function: `crate::module::test::{{closure}}`.
+    let (_crate, path) = std::any::type_name::<F>().split_once("::").unwrap();
+    let name = path.trim_end_matches("::{{closure}}");
     let root = rustix::process::geteuid().is_root();
     let user: &[&str] = if root {
         &[]
@@ -55,7 +50,7 @@ pub fn in_own_network<F: Future<Output = ()>>(inside: F) {
     let allowed = unshare().arg("true").status().is_ok_and(|s| s.success());
     assert!(
         allowed,
-        "this machine allows no network namespaces (`unshare --net true` fails): set {WITHOUT}=1 to go on without"
+        "this machine allows no network namespaces (`unshare --net true` fails): `make test MUSTER_TEST_WITHOUT_NETWORK=1` skips these tests"
     );
     let ran = unshare()
         .arg(std::env::current_exe().unwrap())
@@ -119,21 +114,19 @@ impl Network {
         }
     }
 
-    /// As [`Network::start`], with such a cable to each host. None: this machine makes no such interfaces.
-    pub fn with_cables(cable: Cable) -> Option<Self> {
-        if !Path::new("/dev/net/tun").exists() {
-            eprintln!(
-                "NOT TESTED, since this machine has no /dev/net/tun: packets that are lost, come twice, or overtake each other"
-            );
-            return None;
-        }
+    /// As [`Network::start`], with such a cable to each host.
+    pub fn with_cables(cable: Cable) -> Self {
+        assert!(
+            Path::new("/dev/net/tun").exists(),
+            "this machine has no /dev/net/tun: `make test MUSTER_TEST_WITHOUT_NETWORK=1` skips these tests"
+        );
         let directory = tempfile::tempdir().unwrap();
         shim::program("cable", directory.path());
-        Some(Network::over(Some(BadCables {
+        Network::over(Some(BadCables {
             cable,
             directory,
             laid: Mutex::new(BTreeMap::new()),
-        })))
+        }))
     }
 
     /// The cable to this host is like this from now on. Only in a network [`Network::with_cables`].

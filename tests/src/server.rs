@@ -4,6 +4,8 @@
 use std::fs::File;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net as unix;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
@@ -43,11 +45,19 @@ pub fn free_address() -> SocketAddr {
     for _ in 0..COUNT {
         let offset = start.wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed)) % COUNT;
         let address = SocketAddr::from(([127, 0, 0, 1], FIRST + offset));
-        if TcpListener::bind(address).is_ok() {
+        if reserve(address.port()) && TcpListener::bind(address).is_ok() {
             return address;
         }
     }
     panic!("no free port on loopback");
+}
+
+/// Keeps other test processes off this port until this one exits, also while a server on it restarts.
+fn reserve(port: u16) -> bool {
+    let name = unix::SocketAddr::from_abstract_name(format!("muster-test-port-{port}")).unwrap();
+    unix::UnixDatagram::bind_addr(&name)
+        .map(std::mem::forget)
+        .is_ok()
 }
 
 /// How a process that was expected to end has ended.

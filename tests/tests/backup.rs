@@ -1,5 +1,4 @@
 //! Yesterday's backup restored: nobody downgraded, what stands open is shown, and a person decides.
-#![allow(clippy::unwrap_used, reason = "the helpers of a test may fail it, too")]
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};

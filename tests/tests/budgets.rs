@@ -1,5 +1,4 @@
 //! How many agents change at one time: budgets of domains, and what a wave allows.
-#![allow(clippy::unwrap_used, reason = "the helpers of a test may fail it, too")]
 
 use std::time::Duration;
 

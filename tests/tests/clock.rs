@@ -1,6 +1,5 @@
 //! A wall clock that is set under the node that moves rollouts, while they run and agents poll. Ages, ends of freezes and of
 //! pins are made of wall times, and the clock that they go by follows the system's only slowly (node/src/clock.rs).
-#![allow(clippy::unwrap_used, reason = "the helpers of a test may fail it, too")]
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};

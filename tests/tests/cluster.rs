@@ -1,5 +1,4 @@
 //! Many processes: nodes are killed, gateways are killed, and nothing is lost, offered twice or asked for again.
-#![allow(clippy::unwrap_used, reason = "the helpers of a test may fail it, too")]
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;

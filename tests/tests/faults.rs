@@ -1,5 +1,4 @@
 //! Words that do not arrive and disks that fail, while a rollout runs and agents poll.
-#![allow(clippy::unwrap_used, reason = "the helpers of a test may fail it, too")]
 
 use std::time::{Duration, Instant};
 
@@ -154,9 +153,7 @@ fn a_rollout_runs_through_packets_that_are_lost_come_twice_and_overtake_each_oth
             repeated: 10,
             late_ms: 15,
         };
-        let Some(network) = Network::with_cables(cable) else {
-            return;
-        };
+        let network = Network::with_cables(cable);
         let scene = Apart::on(network, &NODES, 24).await;
         let hash = scene.store("one").await;
         let id = scene.api.start("edge", "pausing").await.unwrap().id;
@@ -168,9 +165,7 @@ fn a_rollout_runs_through_packets_that_are_lost_come_twice_and_overtake_each_oth
 #[test]
 fn a_rollout_outlasts_a_cable_that_loses_every_second_packet_of_the_node_that_moves_it() {
     in_own_network(async {
-        let Some(network) = Network::with_cables(Cable::default()) else {
-            return;
-        };
+        let network = Network::with_cables(Cable::default());
         let scene = Apart::on(network, &NODES, 24).await;
         let hash = scene.store("one").await;
         let id = scene.api.start("edge", "pausing").await.unwrap().id;

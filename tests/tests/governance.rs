@@ -1,5 +1,4 @@
 //! Who has to agree, and what stands in the way: approvals, freezes, pins, urgency, replacement.
-#![allow(clippy::unwrap_used, reason = "the helpers of a test may fail it, too")]
 
 use std::time::Duration;
 

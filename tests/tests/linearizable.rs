@@ -3,7 +3,6 @@
 //!
 //! A family is a register: an apply writes its next revision, and to get it is to read the latest one. A rollout is a
 //! small machine that pause, resume and halt move; the reason that it shows tells who has moved it last.
-#![allow(clippy::unwrap_used, reason = "the helpers of a test may fail it, too")]
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

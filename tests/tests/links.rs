@@ -1,6 +1,5 @@
 //! Bad links between the processes of a cluster, while a rollout runs and agents poll: late, losing, and breaking.
 //! Every connection to a node goes through a proxy, those of the other nodes and those of gateways.
-#![allow(clippy::unwrap_used, reason = "the helpers of a test may fail it, too")]
 
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -1,6 +1,5 @@
 //! Who is in a cluster: five found one and lose two; one of three is replaced while a rollout runs, and one is stopped and
 //! hands over what it leads.
-#![allow(clippy::unwrap_used, reason = "the helpers of a test may fail it, too")]
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

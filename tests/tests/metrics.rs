@@ -1,5 +1,4 @@
 //! Is docs/metrics.md what the processes expose? It is a page for people, and this keeps it true.
-#![allow(clippy::unwrap_used, reason = "the helpers of a test may fail it, too")]
 
 use std::collections::{BTreeMap, BTreeSet};
 

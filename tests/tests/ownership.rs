@@ -1,5 +1,4 @@
 //! Whose an agent is: takeovers and the way back, a person's word, relabelling, and the order to stop.
-#![allow(clippy::unwrap_used, reason = "the helpers of a test may fail it, too")]
 
 use std::time::Duration;
 

@@ -1,6 +1,5 @@
 //! Who may decide: nothing moves, and nobody is offered anything, by the word of a node that has lost those who vote with it,
 //! or that has not heard what was decided elsewhere.
-#![allow(clippy::unwrap_used, reason = "the helpers of a test may fail it, too")]
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};

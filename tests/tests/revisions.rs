@@ -1,5 +1,4 @@
 //! How a revision comes to be one that may be rolled out: drafts, the checks that agents answer, and settings.
-#![allow(clippy::unwrap_used, reason = "the helpers of a test may fail it, too")]
 
 use std::time::Duration;
 

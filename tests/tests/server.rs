@@ -1,5 +1,4 @@
 //! The process itself: start and stop, tokens, listeners, what machines read of it, what it refuses.
-#![allow(clippy::unwrap_used, reason = "the helpers of a test may fail it, too")]
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,5 +1,4 @@
 //! What runs, when it ran, and who says so: drift, versions, moments, the exported log, and gates that ask the outside.
-#![allow(clippy::unwrap_used, reason = "the helpers of a test may fail it, too")]
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};

@@ -1,7 +1,6 @@
 //! What an older version has made is taken over by this one: a cluster process by process, while agents poll and a rollout
 //! runs, and the data of one process. `make upgrade` builds the older program (scripts/upgrade). Without one, the walk is that
 //! of a restart: every process, one by one.
-#![allow(clippy::unwrap_used, reason = "the helpers of a test may fail it, too")]
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};

@@ -8,9 +8,9 @@ use fleet::rollout::{Direction, PlanSpec, WaveSpec};
 use fleet::selector::Selector;
 use fleet::waves::{Size, WHOLE};
 
-use super::world::operator::Start;
-use super::world::{Agent, Family, FamilyRole, Id, Reaction, delivery, uid};
 use super::{Incident, OPS, WEB};
+use crate::world::operator::Start;
+use crate::world::{Agent, Family, FamilyRole, Id, Reaction, delivery, uid};
 
 /// What a role is called in one revision or another.
 pub type Kind = [&'static str; 2];

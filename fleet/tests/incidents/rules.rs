@@ -6,7 +6,7 @@ use fleet::rollout::{Direction, State};
 
 use super::Incident;
 use super::acts::{AGENTS, GATEWAYS, Kind};
-use super::world::{Event, Id, Owner, uid};
+use crate::world::{Event, Id, Owner, uid};
 
 /// So often an agent may be sent something after each act: it goes there, and maybe back.
 const SENT_MAX: u32 = 3;

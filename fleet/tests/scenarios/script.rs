@@ -16,8 +16,8 @@ use fleet::selector::Selector;
 use fleet::waves::{Size, WHOLE};
 use fleet::wording::plural;
 
-use super::world::operator::Start;
-use super::world::{Agent, Event, Family, Id, Reaction, World, delivery, name, uid};
+use crate::world::operator::Start;
+use crate::world::{Agent, Event, Family, Id, Reaction, World, delivery, name, uid};
 
 pub struct Script {
     world: World,

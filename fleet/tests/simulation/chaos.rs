@@ -11,10 +11,10 @@ use fleet::rollout::{Direction, OnStop, PlanSpec, WaveSpec};
 use fleet::selector::Selector;
 use fleet::waves::{Size, WHOLE};
 
-use super::random::Random;
-use super::world::operator::Start;
-use super::world::room::Slow;
-use super::world::{Agent, Family, FamilyRole, Id, Reaction, TICK_MS, World, delivery, uid};
+use crate::random::Random;
+use crate::world::operator::Start;
+use crate::world::room::Slow;
+use crate::world::{Agent, Family, FamilyRole, Id, Reaction, TICK_MS, World, delivery, uid};
 
 /// A role: its name, selector, and the roles before it.
 type Selects = (&'static str, &'static str, &'static [&'static str]);

@@ -14,7 +14,7 @@ use fleet::rollout::{Direction, Rollout, State, Step};
 use super::Total;
 use super::ownership::Ownership;
 use super::room::{self, Domains};
-use super::world::{Doc, Event, Id, Member, World, delivery, uid};
+use crate::world::{Doc, Event, Id, Member, World, delivery, uid};
 
 /// What the checker remembers by itself.
 #[derive(Default)]

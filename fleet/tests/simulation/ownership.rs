@@ -10,7 +10,7 @@ use fleet::rollout::State;
 
 use super::Total;
 use super::invariants::{Result, hold};
-use super::world::{Id, Owner, World, delivery};
+use crate::world::{Id, Owner, World, delivery};
 
 #[derive(Default)]
 pub struct Ownership {

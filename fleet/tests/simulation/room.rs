@@ -8,7 +8,7 @@ use fleet::waves::Size;
 
 use super::Total;
 use super::invariants::{Result, hold};
-use super::world::{Limited, World};
+use crate::world::{Limited, World};
 
 /// Agents of each failure domain: the most since every partition could be reached. Who cannot be reached keeps a quota
 /// that is a share of as many.

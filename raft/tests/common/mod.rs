@@ -1,7 +1,5 @@
 //! A key-value machine, and stores and groups of it.
 
-#![allow(dead_code, reason = "each test file uses a part of it")]
-
 pub mod cluster;
 
 use std::collections::BTreeMap;

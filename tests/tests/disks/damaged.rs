@@ -8,7 +8,7 @@ use system_tests::crowd::{Crowd, PATIENCE};
 use system_tests::server::binary;
 use system_tests::wait::{SOON, eventually, holds};
 
-use crate::{Disks, NODES, Under};
+use super::{Disks, NODES, Under};
 
 /// A node loses what it has. It does not start again, and another one takes its place while a rollout runs.
 async fn a_rollout_with_a_node_that_is_replaced(loses: impl Fn(&mut ByHand, &str), says: &str) {

@@ -1,6 +1,6 @@
 //! Disks that answer with errors.
 
-use crate::{Disks, Under};
+use super::{Disks, Under};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_follower_whose_disk_fails_or_is_full_ends_and_the_others_go_on() {

@@ -13,7 +13,7 @@ use system_tests::server::binary;
 use system_tests::wait::{SOON, eventually, holds};
 use tonic::Code;
 
-use crate::{AGENTS, Disks, NODES, Under};
+use super::{AGENTS, Disks, NODES, Under};
 
 /// Each sync takes longer than lease and election together. Of so many nodes, from this one on.
 async fn a_rollout_with_disks_of_three_seconds(under: Under, nodes: u64) {

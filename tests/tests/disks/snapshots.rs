@@ -5,7 +5,7 @@ use system_tests::crowd::PATIENCE;
 use system_tests::server::binary;
 use system_tests::wait::{SOON, eventually, holds};
 
-use crate::{Disks, NODES, Under};
+use super::{Disks, NODES, Under};
 
 /// Logs so short that snapshots are taken all the time.
 const SHORT_LOG: &str = "--keep-log=100";

@@ -1,6 +1,5 @@
 //! Disks that fail under a node in every way that a disk has, while a rollout runs and agents poll. The node ends at once, the
 //! others go on, and nothing that was acknowledged is lost.
-#![allow(clippy::unwrap_used, reason = "the helpers of a test may fail it, too")]
 
 mod damaged;
 mod failing;

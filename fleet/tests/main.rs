@@ -1,0 +1,8 @@
+//! Scenarios and simulations of the domain, in one binary so that they are linked once.
+
+mod incidents;
+mod random;
+mod resumed;
+mod scenarios;
+mod simulation;
+mod world;

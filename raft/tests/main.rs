@@ -1,0 +1,9 @@
+//! Integration tests of the Raft layer, in one binary so that they are linked once.
+#![allow(clippy::unwrap_used, reason = "test helpers may fail the test")]
+
+mod common;
+mod durability;
+mod group;
+mod members;
+mod replicas;
+mod transfer;

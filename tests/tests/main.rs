@@ -1,0 +1,24 @@
+//! Tests of the `muster` binary as a whole, in one binary so that they are linked once.
+#![allow(clippy::unwrap_used, reason = "test helpers may fail the test")]
+
+mod backup;
+mod budgets;
+mod clock;
+mod cluster;
+mod conformance;
+mod disks;
+mod faults;
+mod governance;
+mod linearizable;
+mod links;
+mod membership;
+mod metrics;
+mod ownership;
+mod quorum;
+mod refusals;
+mod revisions;
+mod rollouts;
+mod server;
+mod sources;
+mod truth;
+mod upgrade;
