@@ -10,15 +10,15 @@ use crate::operator::output::Format;
 use crate::server::{gateway, local_cluster, node, restore, serve};
 
 const EXAMPLES: &str = "\
-A first change, from file to fleet:
+Roll out a config change:
   muster apply -f fleet/                   store the manifests; nothing is delivered
-  muster preview pii-redaction             who would get what, in which order
-  muster rollout start pii-redaction       preview, ask, go
-  muster rollout watch pii-redaction       live figures
-  muster rollout halt pii-redaction        stop: no further agent is offered it
+  muster preview pii-redaction             show the affected agents, diffs and waves
+  muster rollout start pii-redaction       preview, confirm and start
+  muster rollout watch pii-redaction       follow progress
+  muster rollout halt pii-redaction        stop offering the revision
   muster rollout back pii-redaction 3      go back to an earlier revision
 
-Who is there, and how they are:
+Inspect the fleet:
   muster agents list -l 'role = agent, env = prod' --state failed
   muster agents errors";
 
@@ -37,7 +37,7 @@ pub struct Cli {
 #[derive(Args, Clone)]
 #[command(next_help_heading = "Global options")]
 pub struct Connection {
-    /// Operator API of the server
+    /// URL of the server's operator API
     #[arg(
         long,
         global = true,
@@ -46,7 +46,7 @@ pub struct Connection {
         default_value = "http://127.0.0.1:4321"
     )]
     pub server: String,
-    /// Operator token; prefer --token-file, as other users of this host can read command lines
+    /// Operator token. Prefer --token-file: other users of this host can read command lines
     #[arg(
         long,
         global = true,
@@ -55,14 +55,14 @@ pub struct Connection {
         value_name = "TOKEN"
     )]
     pub token: Option<String>,
-    /// File that holds the operator token; counts before --token
+    /// File containing the operator token; takes precedence over --token
     #[arg(long, global = true, env = "MUSTER_TOKEN_FILE", value_name = "FILE")]
     pub token_file: Option<PathBuf>,
     // The environment is read where the file is: `supervisor-config --ca-file` means a path of another host.
-    /// Certificates (PEM) to trust for an https server; default: those of the system [env: MUSTER_CA_FILE=]
+    /// CA certificates (PEM) to trust for an https server, instead of the system's [env: MUSTER_CA_FILE=]
     #[arg(long, global = true, value_name = "FILE")]
     pub ca_file: Option<PathBuf>,
-    /// How to print: table, wide (more columns), json, yaml
+    /// Output format: table, wide (more columns), json or yaml
     #[arg(short, long, global = true, value_enum, default_value_t = Format::Table, value_name = "FORMAT", hide_possible_values = true)]
     pub output: Format,
 }
@@ -72,13 +72,13 @@ pub struct Connection {
 pub enum Command {
     /// Run the control plane in one process
     Serve(Box<serve::ServeArgs>),
-    /// Run a node of a state cluster
+    /// Run a cluster node, which stores and replicates state
     Node(Box<node::NodeArgs>),
-    /// Run a gateway in front of a state cluster
+    /// Run a stateless gateway that connects agents and operators to a cluster
     Gateway(Box<gateway::GatewayArgs>),
-    /// Run a whole cluster on this machine, to try it
+    /// Run a multi-process test cluster on this machine
     LocalCluster(Box<local_cluster::LocalClusterArgs>),
-    /// Make the data of a new cluster of a backup (offline)
+    /// Restore a backup into a new data directory (offline)
     Restore(Box<restore::RestoreArgs>),
     #[command(flatten)]
     Operator(Operator),

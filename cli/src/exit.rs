@@ -14,15 +14,15 @@ use crate::render::text::clean;
 /// The table of exit codes, for `--help`.
 pub const HELP: &str = "\
 Exit codes:
-  0    done
+  0    success
   1    failed, or refused by the server
-  2    wrong usage
-  3    no such object
-  4    precondition or conflict: stale preview, reach limit, wrong state
+  2    invalid usage
+  3    object not found
+  4    conflict or failed precondition: stale preview, reach limit, wrong state
   5    server unreachable
-  6    not permitted
+  6    authentication failed or permission denied
   7    rollout did not complete (rollout watch, rollout start --wait)
-  8    audit log not intact
+  8    audit log verification failed
   130  interrupted";
 
 /// What a script sees. A number, once given out, keeps its meaning.

@@ -23,9 +23,9 @@ use crate::operator::output::colours_on;
 /// How log lines look.
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
 pub enum Format {
-    /// For people.
+    /// Human-readable lines
     Text,
-    /// For machines.
+    /// One JSON object per line
     Json,
 }
 

@@ -13,25 +13,25 @@ use muster_loadtest::transport::Endpoint;
 
 const EXAMPLES: &str = "\
 Examples:
-  A small fleet for a minute, with a page to look at afterwards:
+  Run a small fleet for a minute and write an HTML report:
     muster-loadtest run --agents 50 --server http://127.0.0.1:4320 --html result.html
 
-  A fleet in roles, on both transports, polling every 5 s, that misbehaves by script:
+  Run several roles on both transports, with scripted failures:
     muster-loadtest run --roles gateway=2,cluster=3,agent=45 --transport mixed --interval 5s \\
         --script bad.yaml --server http://127.0.0.1:4320
 
-  What a check-in costs the server, beside the cheapest server there can be:
+  Compare the CPU cost of a check-in with that of a minimal HTTP server:
     muster-loadtest bench-idle --server http://127.0.0.1:4320 --cpu-of $(pidof muster)
     muster-loadtest bare-server --listen 127.0.0.1:4399 &
     muster-loadtest bench-idle --server http://127.0.0.1:4399 --plain --cpu-of $!
 
-  How fast new agents get in, and how fast those that are in change, one at a time and many together:
+  Measure the throughput of registrations and status changes:
     muster-loadtest bench-register --server http://127.0.0.1:4320 --agents 20000
     muster-loadtest bench-change --server http://127.0.0.1:4320 --agents 10000 --connections 512
     muster-loadtest bench-change --server http://127.0.0.1:4320 --agents 10000 --under-way 64";
 
 const SCRIPT_HELP: &str = "\
-A script file deals out behaviours; an agent gets the first rule that names it:
+A script file assigns behaviours. Each agent uses the first matching rule:
 
   agents:
     - role: gateway            # only this role; unset: all
@@ -48,7 +48,7 @@ clones_uid {of}, never_answers, rollback, no_config_status.
 
 Ctrl-C ends a run early; the results are still written.";
 
-/// Simulated OpAMP supervisors: whole fleets, and benches of a server's check-in path.
+/// Simulate fleets of OpAMP Supervisors and benchmark an OpAMP server.
 #[derive(Debug, Parser)]
 #[command(version, after_help = EXAMPLES)]
 pub struct Cli {
@@ -58,18 +58,18 @@ pub struct Cli {
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Run a fleet of simulated supervisors and report what they saw.
+    /// Run a fleet of simulated Supervisors and report the results.
     #[command(after_help = SCRIPT_HELP)]
     Run(Box<Run>),
-    /// Register agents, then poll for them as fast as the server answers; prints JSON.
+    /// Measure the throughput of polls from idle agents; prints JSON.
     BenchIdle(Bench),
-    /// Register new agents with full first messages as fast as the server answers; prints JSON.
+    /// Measure the throughput of new agent registrations; prints JSON.
     BenchRegister(Bench),
-    /// Register agents, then have them say something new, each change stored before it is answered; prints JSON.
+    /// Measure the throughput of status changes, each stored before it is acknowledged; prints JSON.
     BenchChange(BenchChange),
-    /// Answer any POST with constant bytes: the reference that bench-idle --plain is run against.
+    /// Serve a constant response to every POST, as a baseline for bench-idle --plain.
     BareServer {
-        /// Address to listen on; port 0 picks one.
+        /// Address to listen on; port 0 selects a free port.
         #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:4399")]
         listen: std::net::SocketAddr,
         /// Allow an address that other machines can reach.
@@ -80,64 +80,65 @@ pub enum Command {
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub enum TransportArg {
-    /// Polls.
+    /// HTTP polling.
     Http,
-    /// Standing connections.
+    /// Persistent WebSocket connections.
     Ws,
-    /// Half of each.
+    /// Half HTTP, half WebSocket.
     Mixed,
 }
 
 #[derive(Debug, Args)]
 pub struct Run {
-    /// How many agents; the roles are scaled to it [default: the sum of the roles, or 50].
+    /// Number of agents; --roles is scaled to this total [default: the sum of the roles, or 50].
     #[arg(long, value_name = "N")]
     pub agents: Option<usize>,
-    /// Where the agents connect; repeat it for several gateways.
+    /// URL of the OpAMP server; repeat for several gateways.
     #[arg(long, value_name = "URL", required = true)]
     pub server: Vec<String>,
+    /// OpAMP transport that the agents use.
     #[arg(long, value_enum, default_value = "http")]
     pub transport: TransportArg,
-    /// Agents that poll share N connections to each server, as behind a load balancer: for more agents than open files.
+    /// Share N connections per server among polling agents, to simulate more agents than the open file limit allows.
     #[arg(long, value_name = "N")]
     pub pool: Option<NonZeroU16>,
     /// Poll or heartbeat interval, until the server sets another.
     #[arg(long, value_parser = humantime::parse_duration, default_value = "30s")]
     pub interval: Duration,
-    /// The agents start spread over this.
+    /// Period over which agent start-up is spread.
     #[arg(long, value_parser = humantime::parse_duration, default_value = "10s")]
     pub ramp: Duration,
-    /// The run ends after this.
+    /// Duration of the run.
     #[arg(long, value_parser = humantime::parse_duration, default_value = "60s")]
     pub duration: Duration,
-    /// Roles and their numbers, as in gateway=2,cluster=3,agent=45.
+    /// Number of agents per role, e.g. gateway=2,cluster=3,agent=45.
     #[arg(long, value_name = "ROLE=N,...", value_delimiter = ',', value_parser = role)]
     pub roles: Vec<(String, usize)>,
-    /// Behaviours, see below.
+    /// YAML file that assigns behaviours to agents.
     #[arg(long, value_name = "FILE")]
     pub script: Option<PathBuf>,
-    /// Decides uids and attributes: the same seed is the same fleet.
+    /// Random seed for UIDs and attributes; the same seed produces the same fleet.
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
     /// Enrolment token, sent as `Authorization: Bearer`.
     #[arg(long, env = "MUSTER_LOADTEST_TOKEN", hide_env_values = true)]
     pub token: Option<String>,
-    /// Certificates to trust over https and wss, PEM.
+    /// CA certificates (PEM) to trust for https and wss.
     #[arg(long, value_name = "FILE")]
     pub ca: Option<PathBuf>,
     /// How long a config must run before it counts as applied.
     #[arg(long, value_parser = humantime::parse_duration, default_value = "5s")]
     pub apply_timeout: Duration,
-    /// Agents accept no remote config: nothing but check-ins.
+    /// Simulate agents that only check in and do not accept remote config.
     #[arg(long)]
     pub idle: bool,
-    /// Write the result here, as JSON.
+    /// Write the results to this file as JSON.
     #[arg(long, value_name = "FILE")]
     pub json: Option<PathBuf>,
-    /// Write the result here, as a page without external parts.
+    /// Write the results to this file as a self-contained HTML page.
     #[arg(long, value_name = "FILE")]
     pub html: Option<PathBuf>,
-    /// Allow servers on other machines. Load only what is yours.
+    /// Allow non-loopback servers. Only test servers that you operate.
     #[arg(long)]
     pub allow_remote: bool,
 }
@@ -146,36 +147,38 @@ pub struct Run {
 pub struct BenchChange {
     #[command(flatten)]
     pub bench: Bench,
-    /// Agents of each connection that have a change under way at a time; above 1 they share a WebSocket.
+    /// Concurrent changes per connection; above 1, agents share a WebSocket.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..))]
     pub under_way: u16,
 }
 
 #[derive(Debug, Args)]
 pub struct Bench {
-    /// An http URL.
+    /// URL of the OpAMP server (http only).
     #[arg(long, value_name = "URL")]
     pub server: String,
+    /// Number of agents to register.
     #[arg(long, value_name = "N", default_value_t = 1000)]
     pub agents: usize,
-    /// Kept connections, one request in flight on each.
+    /// Number of persistent connections, each with one request in flight.
     #[arg(long, value_name = "C", default_value_t = 64)]
     pub connections: usize,
-    /// Of the measured part; an upper bound for bench-register, and for bench-change once its agents have registered.
+    /// Duration of the measurement; an upper bound for bench-register, and for bench-change after registration.
     #[arg(long, value_parser = humantime::parse_duration, default_value = "10s")]
     pub duration: Duration,
+    /// Enrolment token, sent as `Authorization: Bearer`.
     #[arg(long, env = "MUSTER_LOADTEST_TOKEN", hide_env_values = true)]
     pub token: Option<String>,
-    /// Decides the uids [default: drawn, so that the agents are new].
+    /// Random seed for UIDs [default: random, so that the agents are new].
     #[arg(long)]
     pub seed: Option<u64>,
-    /// The server is a bare one: register nothing, ignore the answers.
+    /// Benchmark a bare-server: skip registration and ignore responses.
     #[arg(long)]
     pub plain: bool,
-    /// Report the CPU time of this process, too.
+    /// Also report the CPU time used by this process.
     #[arg(long, value_name = "PID")]
     pub cpu_of: Option<u32>,
-    /// Allow a server on another machine. Load only what is yours.
+    /// Allow non-loopback servers. Only test servers that you operate.
     #[arg(long)]
     pub allow_remote: bool,
 }

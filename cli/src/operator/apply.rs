@@ -13,15 +13,14 @@ use crate::render::applied as render;
 use crate::render::text::{clean, plural};
 
 const EXAMPLES: &str = "\
-A directory stands for its *.yaml and *.yml files, sorted, without those of its subdirectories.
-Files that a manifest names (configFile, baselineFile) are read from the manifest's directory or
-below it.
+For a directory, the *.yaml and *.yml files are read in sorted order; subdirectories are skipped.
+Files that a manifest references (configFile, baselineFile) must be in or below its directory.
 
-A revision that does not pass every check refuses the apply. With --draft it is stored all the same, as
-a draft: it can be looked at and previewed, and not started. `muster families validate` checks it again.
+The command fails if a revision fails validation. With --draft, the revision is stored as a draft
+that you can inspect and preview but not roll out. `muster families validate` checks it again.
 
-With --source the manifests are all that this source has: what it had and no longer has is removed
-(see it with --dry-run before), and its agents keep what they run. --keep-gone leaves it.
+With --source, objects that the source owns but the manifests omit are removed; their agents keep
+their current config. Use --dry-run to check first, or --keep-gone to keep those objects.
 
 Examples:
   muster apply -f fleet/
@@ -33,25 +32,25 @@ Examples:
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 pub struct ApplyArgs {
-    /// Manifest, directory of manifests, or - for stdin; may be given several times
+    /// Manifest file, directory of manifests, or - for stdin (repeatable)
     #[arg(short, long, required = true, value_name = "FILE|DIR")]
     pub file: Vec<PathBuf>,
-    /// Say what would change and store nothing
+    /// Show what would change without storing anything
     #[arg(long)]
     pub dry_run: bool,
-    /// Store what does not pass every check, too, as a draft that cannot be started
+    /// Store revisions that fail validation as drafts, which cannot be rolled out
     #[arg(long, conflicts_with = "activate")]
     pub draft: bool,
-    /// Why: kept with the new revisions
+    /// Note to store with the new revisions
     #[arg(long, default_value = "", hide_default_value = true)]
     pub note: String,
-    /// These manifests are all that this source has
+    /// Apply as this source, and remove its objects that are missing from the manifests
     #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub source: Option<String>,
-    /// Leave what the source no longer has
+    /// Keep the source's objects that are missing from the manifests
     #[arg(long, requires = "source")]
     pub keep_gone: bool,
-    /// Commit of the source: kept with the new revisions
+    /// Source commit to record with the new revisions
     #[arg(
         long,
         value_name = "SHA",
@@ -60,7 +59,7 @@ pub struct ApplyArgs {
         hide_default_value = true
     )]
     pub commit: String,
-    /// Start rollouts of what is new, with the plan that the source was given
+    /// Start rollouts of new revisions, using the source's plan
     #[arg(long)]
     pub activate: bool,
 }

@@ -10,9 +10,9 @@ use crate::operator::output::{Output, can_ask, confirm};
 use crate::render::governance as render;
 
 const APPROVE_EXAMPLES: &str = "\
-An approval is for one revision with one plan, and is void after an edit of either. Nobody approves
-what he wrote. On a terminal it says what that is and asks, unless --hash names the revision that was
-looked at; a rollout that waits for this approval begins at once.
+An approval covers one revision with one plan; editing either invalidates it. You cannot approve
+your own revision. On a terminal, the command prompts for confirmation unless you pass --hash. A
+rollout that is waiting for this approval starts immediately.
 
 Examples:
   muster approve pii-redaction
@@ -24,13 +24,13 @@ Examples:
 pub struct ApproveArgs {
     /// Name of the family
     family: String,
-    /// Revision [default: the latest]
+    /// Revision to approve [default: the latest]
     #[arg(long, value_name = "N", value_parser = revision, default_value = "0", hide_default_value = true)]
     revision: u64,
-    /// Plan it is to be rolled out with [default: that of the rollout that waits, or 1, 1 %, 10 %, 50 %, rest]
+    /// Plan to approve [default: the waiting rollout's plan, or waves of 1, 1%, 10%, 50%, rest]
     #[arg(long, default_value = "", hide_default_value = true)]
     plan: String,
-    /// Hash of the revision as it was looked at, or its first digits
+    /// Approve only if the revision's hash starts with this prefix; skips the prompt
     #[arg(
         long,
         value_name = "PREFIX",
@@ -38,22 +38,22 @@ pub struct ApproveArgs {
         hide_default_value = true
     )]
     hash: String,
-    /// Why: kept with the approval
+    /// Reason to store with the approval
     #[arg(long, default_value = "", hide_default_value = true)]
     reason: String,
 }
 
 #[derive(Args)]
 #[command(
-    after_help = "No rollout of a rejected revision can be started any more; the way on is a new revision.\n\nExample:\n  muster reject pii-redaction --revision 4 --reason 'drops the audit pipeline'"
+    after_help = "A rejected revision cannot be rolled out. Apply a new revision instead.\n\nExample:\n  muster reject pii-redaction --revision 4 --reason 'drops the audit pipeline'"
 )]
 pub struct RejectArgs {
     /// Name of the family
     family: String,
-    /// Revision [default: the latest]
+    /// Revision to reject [default: the latest]
     #[arg(long, value_name = "N", value_parser = revision, default_value = "0", hide_default_value = true)]
     revision: u64,
-    /// Why: for its author
+    /// Reason for the rejection, shown to the revision's author
     #[arg(long, default_value = "", hide_default_value = true)]
     reason: String,
 }

@@ -22,10 +22,10 @@ use crate::render::text::{plural, thousands};
 const WRITE_BYTES: usize = 1 << 16;
 
 const CHECK_EXAMPLES: &str = "\
-Needs no server. A chain that holds is one of which no entry was changed, added or left out up to
-its head; that the log did not go on, or was not rewritten as a whole, is seen by comparing the
-heads with those of `muster audit verify`, or with some that were kept elsewhere. What was exported
-with --since begins in the middle and is checked from there.
+No server is needed. An intact chain shows that no entry up to its head was changed, inserted or
+removed. To detect a truncated or completely rewritten log, compare the heads with those from
+`muster audit verify` or with copies stored elsewhere. An export made with --since is checked from
+its first entry.
 
 Examples:
   muster audit check audit.jsonl
@@ -39,46 +39,46 @@ pub enum Command {
         after_help = "Examples:\n  muster audit list --since 2h\n  muster audit list --actor alice --object family/pii-redaction\n  muster audit list --since 14:00 --until 14:05 --action rollout."
     )]
     List {
-        /// Entries to show
+        /// Maximum number of entries to show
         #[arg(long, default_value_t = 100)]
         limit: u32,
-        /// Only actions that begin with this: rollout., token.create
+        /// Only actions with this prefix, e.g. rollout. or token.create
         #[arg(long, default_value = "", hide_default_value = true)]
         action: String,
-        /// Only objects that begin with this
+        /// Only objects with this prefix, e.g. family/
         #[arg(long, default_value = "", hide_default_value = true)]
         object: String,
-        /// Only what this actor did
+        /// Only entries by this actor
         #[arg(long, default_value = "", hide_default_value = true)]
         actor: String,
-        /// Only since then: 2h, 7d, 14:02 of today, or 2026-09-01T14:02:00Z, all UTC
+        /// Start of the time range, in UTC: 2h or 7d (ago), 14:02 (today) or 2026-09-01T14:02:00Z
         #[arg(long, value_name = "TIME", value_parser = Moment::parse)]
         since: Option<Moment>,
-        /// Only until then
+        /// End of the time range, in the same formats as --since
         #[arg(long, value_name = "TIME", value_parser = Moment::parse)]
         until: Option<Moment>,
     },
-    /// Recompute every hash chain from its beginning; exit code 8 if one is broken
+    /// Verify the audit log's hash chains on the server; exits with 8 if one is broken
     #[command(
         after_help = "Examples:\n  muster audit verify\n  muster audit verify -o json | jq -r '.[] | [.group, .entries, .head] | @tsv' > heads.tsv"
     )]
     Verify,
-    /// Print the whole log, one JSON object a line
+    /// Export the audit log as JSON Lines
     #[command(
-        after_help = "Whatever -o says: `muster audit check` reads these lines.\n\nExamples:\n  muster audit export > audit.jsonl\n  muster audit export --since 30d | gzip > audit.jsonl.gz"
+        after_help = "The -o option is ignored. Verify the output with `muster audit check`.\n\nExamples:\n  muster audit export > audit.jsonl\n  muster audit export --since 30d | gzip > audit.jsonl.gz"
     )]
     Export {
-        /// Only since then: 2h, 7d, 14:02 of today, or 2026-09-01T14:02:00Z, all UTC
+        /// Start of the time range, in UTC: 2h or 7d (ago), 14:02 (today) or 2026-09-01T14:02:00Z
         #[arg(long, value_name = "TIME", value_parser = Moment::parse)]
         since: Option<Moment>,
-        /// Only until then
+        /// End of the time range, in the same formats as --since
         #[arg(long, value_name = "TIME", value_parser = Moment::parse)]
         until: Option<Moment>,
     },
-    /// Recompute the chains of an exported log (offline); exit code 8 if one is broken
+    /// Verify the hash chains of an exported log (offline); exits with 8 if one is broken
     #[command(after_help = CHECK_EXAMPLES)]
     Check {
-        /// What `muster audit export` printed, - for stdin
+        /// Output of `muster audit export`, or - for stdin
         file: PathBuf,
     },
 }

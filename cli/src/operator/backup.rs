@@ -23,9 +23,9 @@ use crate::render::text::thousands;
 const TRIES: usize = 3;
 
 const EXAMPLES: &str = "\
-The file holds every config, the agents, the audit log and hashes of tokens, so it is as secret as
-the data directory. With a key it is encrypted; without the key nobody can read it again. It is
-written beside its place, read back, and only then given its name.
+A backup contains all configs, agent records, the audit log and token hashes, so protect it like the
+data directory. An encrypted backup cannot be read without its key. The backup is written to a
+temporary file, verified and then renamed.
 
 Examples:
   muster backup /backups/muster-$(date +%F).bak
@@ -34,7 +34,7 @@ Examples:
   muster restore muster.bak --data-dir /var/lib/muster --key-file backup.key";
 
 const VERIFY_EXAMPLES: &str = "\
-Needs no server. Every byte is read: what does not verify cannot be restored.
+No server is needed. The whole file is read. A backup that fails verification cannot be restored.
 
 Examples:
   muster backup verify muster.bak
@@ -46,22 +46,22 @@ Examples:
 pub struct BackupArgs {
     #[command(subcommand)]
     pub command: Option<Command>,
-    /// File to make; it must not be there
+    /// Backup file to create; must not already exist
     #[arg(required = true)]
     file: Option<PathBuf>,
-    /// Encrypt it with the key in this file: 32 random bytes, raw or as 64 hex digits
+    /// Encrypt the backup with the key in this file: 32 random bytes, raw or as 64 hex digits
     #[arg(long, value_name = "FILE")]
     key_file: Option<PathBuf>,
 }
 
 #[derive(Subcommand)]
 pub enum Command {
-    /// Read a backup to its end and say what it is of (offline)
+    /// Verify a backup's integrity and summarize its contents (offline)
     #[command(after_help = VERIFY_EXAMPLES)]
     Verify {
-        /// What `muster backup` made
+        /// File created by `muster backup`
         file: PathBuf,
-        /// The key that it was made with
+        /// File containing the backup's encryption key
         #[arg(long, value_name = "FILE")]
         key_file: Option<PathBuf>,
     },

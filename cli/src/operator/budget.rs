@@ -10,10 +10,10 @@ use crate::render::{applied, budget as render};
 
 #[derive(Subcommand)]
 pub enum Command {
-    /// Show the budget of the fleet
+    /// Show the fleet's budget and its current usage
     #[command(after_help = "Examples:\n  muster budget get")]
     Get,
-    /// Remove it: nothing limits then how many agents are in work at once
+    /// Delete the budget, removing the fleet-wide limit on concurrent agent updates
     #[command(
         after_help = "Examples:\n  muster budget delete --reason 'the network is quick again'"
     )]

@@ -16,40 +16,41 @@ const AUTHORITY_LIFE: &str = "3650d";
 
 #[derive(Subcommand)]
 pub enum Command {
-    /// Make the authority of a cluster. Whoever has its key can join as a node: keep DIR off the hosts
+    /// Create a cluster's certificate authority (CA). Keep DIR off the cluster's hosts: anyone with the CA key can join
+    /// as a node
     #[command(after_help = "Example:\n  muster certs init --cluster prod --dir ./authority")]
     Init {
         /// Name of the cluster
         #[arg(long, env = "MUSTER_CLUSTER", value_name = "NAME")]
         cluster: String,
-        /// Where ca.pem and ca.key are written
+        /// Directory to write ca.pem and ca.key to
         #[arg(long, value_name = "DIR")]
         dir: PathBuf,
-        /// How long it is good for
+        /// Validity period of the CA certificate
         #[arg(long, default_value = AUTHORITY_LIFE, value_name = "DURATION", value_parser = humantime::parse_duration)]
         expires_in: Duration,
     },
     /// Issue a certificate for a node or for gateways
     #[command(
-        after_help = "Examples:\n  muster certs issue --cluster prod --dir ./authority --node 1 --out ./node-1\n  muster certs issue --cluster prod --dir ./authority --gateway --out ./gateway\n\nIssued again into the same directory it is taken up without restart."
+        after_help = "Examples:\n  muster certs issue --cluster prod --dir ./authority --node 1 --out ./node-1\n  muster certs issue --cluster prod --dir ./authority --gateway --out ./gateway\n\nTo renew a certificate, issue it into the same directory. No restart is needed."
     )]
     Issue {
         /// Name of the cluster
         #[arg(long, env = "MUSTER_CLUSTER", value_name = "NAME")]
         cluster: String,
-        /// Where the authority is
+        /// CA directory created by `muster certs init`
         #[arg(long, value_name = "DIR")]
         dir: PathBuf,
-        /// For the node of this number
+        /// Issue the certificate for this node ID
         #[arg(long, value_name = "N", conflicts_with = "gateway", required_unless_present = "gateway", value_parser = clap::value_parser!(u64).range(1..))]
         node: Option<u64>,
-        /// For gateways; they may share one
+        /// Issue a gateway certificate, which gateways can share
         #[arg(long)]
         gateway: bool,
-        /// Where certificate, key and ca.pem are written
+        /// Directory to write the certificate, key and ca.pem to
         #[arg(long, value_name = "DIR")]
         out: PathBuf,
-        /// How long it is good for
+        /// Validity period of the certificate
         #[arg(long, default_value = LIFE, value_name = "DURATION", value_parser = humantime::parse_duration)]
         expires_in: Duration,
     },

@@ -11,37 +11,37 @@ use crate::render::text::plural;
 
 #[derive(Subcommand)]
 pub enum Command {
-    /// Is the cluster healthy, and what is it waiting for
+    /// Show cluster health and anything that needs attention
     #[command(
-        after_help = "Examples:\n  muster cluster status\n  muster cluster status -o wide   with every group's replicas"
+        after_help = "Examples:\n  muster cluster status\n  muster cluster status -o wide   # include each group's replicas"
     )]
     Status,
-    /// Show what would be moved so that every group is where it should be. Nothing happens
+    /// Show the steps needed to rebalance the Raft groups, without changing anything
     #[command(after_help = "Example:\n  muster cluster plan")]
     Plan,
-    /// Move it, one step at a time. Ctrl-C stops after the step under way; calling it again goes on
+    /// Rebalance the cluster one step at a time. Ctrl-C stops after the current step; run again to continue
     #[command(
         after_help = "Examples:\n  muster cluster apply\n  muster cluster apply --plan 0f3a91c2d4e5 --yes"
     )]
     Apply {
-        /// Exactly the plan that was shown, by its id
+        /// Apply only the plan with this ID, as shown by `muster cluster plan`
         #[arg(long, value_name = "ID")]
         plan: Option<String>,
-        /// Do not ask
+        /// Skip the confirmation prompt
         #[arg(long)]
         yes: bool,
     },
-    /// A node leaves for good: the next plan moves everything off it. Its number is never used again
+    /// Remove a node permanently. The next `muster cluster apply` moves its replicas; its ID is never reused
     #[command(
         after_help = "Example:\n  muster cluster remove 2 --reason 'its disk is broken'\n  muster cluster apply"
     )]
     Remove {
-        /// Number of the node
+        /// ID of the node to remove
         node: u64,
-        /// Why
+        /// Reason for removing the node
         #[arg(long, value_name = "TEXT")]
         reason: String,
-        /// Do not ask
+        /// Skip the confirmation prompt
         #[arg(long)]
         yes: bool,
     },

@@ -11,20 +11,18 @@ use crate::render::text::{clean, plural};
 use crate::render::{applied, families as render, family};
 
 const DELETE_EXAMPLES: &str = "\
-No collector stops and nothing is sent: agents of the family run on with the config that they
-have, until another family claims them. Its pins end. It is refused while a rollout of it is
-open, and where a source owns it.
+The family's agents keep running their current config until another family claims them. Its pins are
+removed. A family cannot be deleted while it has an open rollout or is owned by a source.
 
 Examples:
   muster families delete pii-redaction --reason 'moved into platform'
   muster families delete pii-redaction --yes";
 
 const DEACTIVATE_EXAMPLES: &str = "\
-Its revisions stay, and none of them is stable any more: the family claims nobody, and agents
-that match it get nothing. No collector stops and nothing is sent: its agents run on with the
-config that they have. Its pins end. A rollout of one of its revisions activates it again.
+The family keeps its revisions but stops claiming agents, and its pins are removed. Its agents keep
+running their current config. To reactivate the family, roll out one of its revisions.
 
-It is refused while a rollout of it is open, and where a source owns it.
+A family cannot be deactivated while it has an open rollout or is owned by a source.
 
 Examples:
   muster families deactivate pii-redaction --reason 'until the audit is over'
@@ -32,9 +30,9 @@ Examples:
   muster rollout back pii-redaction 3";
 
 const VALIDATE_EXAMPLES: &str = "\
-A draft is what `muster apply --draft` stored although it did not pass every check. If the cause has gone
-since, e.g. agents were labelled that had matched two roles, this makes a validated revision of it. It is
-refused with what is missing otherwise: then fix the manifest and apply it again.
+A draft is a revision that failed validation and was stored by `muster apply --draft`. If the cause
+is gone (for example, you relabelled agents that matched two roles), this command marks the revision
+as validated. Otherwise it prints the remaining errors: fix the manifest and apply it again.
 
 Examples:
   muster families validate pii-redaction
@@ -58,7 +56,7 @@ pub enum Command {
         /// Revision to show [default: the latest]
         #[arg(long, value_name = "N", value_parser = revision, default_value = "0", hide_default_value = true)]
         revision: u64,
-        /// Print the configs of the revision, too
+        /// Also print the revision's configs
         #[arg(long)]
         config: bool,
     },
@@ -76,7 +74,7 @@ pub enum Command {
         #[arg(long, value_name = "N", value_parser = revision, default_value = "0", hide_default_value = true)]
         to: u64,
     },
-    /// Check a draft again; it is validated if it passes every check
+    /// Validate a draft revision again, so that it can be rolled out if it passes
     #[command(after_help = VALIDATE_EXAMPLES)]
     Validate {
         /// Name of the family
@@ -85,7 +83,7 @@ pub enum Command {
         #[arg(long, value_name = "N", value_parser = revision, default_value = "0", hide_default_value = true)]
         revision: u64,
     },
-    /// Leave a family without a stable revision; its agents keep what they run
+    /// Clear a family's stable revision; its agents keep their current config
     #[command(after_help = DEACTIVATE_EXAMPLES)]
     Deactivate {
         /// Name of the family
@@ -93,7 +91,7 @@ pub enum Command {
         #[command(flatten)]
         how: Ending,
     },
-    /// Delete a family with its revisions; its agents keep what they run
+    /// Delete a family and its revisions; its agents keep their current config
     #[command(after_help = DELETE_EXAMPLES)]
     Delete {
         /// Name of the family

@@ -10,8 +10,8 @@ use crate::operator::output::{Output, now_ms};
 use crate::render::governance as render;
 
 const SET_EXAMPLES: &str = "\
-A wave that is under way soaks on; rollbacks and urgent plans pass. Setting a freeze of the same
-name again replaces it. Times are UTC: 14:02 of today, 2026-11-27, or 2026-11-27T18:00:00Z.
+Waves already in progress continue to soak. Rollbacks and urgent plans are exempt. Reusing a name
+replaces that freeze. Times are in UTC: 14:02 (today), 2026-11-27 or 2026-11-27T18:00:00Z.
 
 Examples:
   muster freeze set black-friday --from 2026-11-27 --until 2026-11-30 --reason 'sales week'
@@ -19,7 +19,7 @@ Examples:
 
 #[derive(Subcommand)]
 pub enum Command {
-    /// Set a freeze, or replace the one of this name
+    /// Create or replace a freeze
     #[command(after_help = SET_EXAMPLES)]
     Set(SetArgs),
     /// End a freeze now
@@ -28,13 +28,13 @@ pub enum Command {
         /// Name of the freeze
         name: String,
     },
-    /// List freezes that hold or are to come
+    /// List active and scheduled freezes
     #[command(
         visible_alias = "ls",
         after_help = "Examples:\n  muster freeze list\n  muster freeze list --past"
     )]
     List {
-        /// Those that are over, too
+        /// Include freezes that have ended
         #[arg(long)]
         past: bool,
     },
@@ -42,17 +42,17 @@ pub enum Command {
 
 #[derive(Args)]
 pub struct SetArgs {
-    /// Name to list and end it by
+    /// Name of the freeze
     name: String,
-    /// Why: shown to those who wait for its end
+    /// Reason for the freeze, shown on the rollouts it blocks
     #[arg(long)]
     reason: String,
-    /// When it begins [default: now]
+    /// Start time, in UTC [default: now]
     #[arg(long, value_name = "TIME", value_parser = Point::parse)]
     from: Option<Point>,
     #[command(flatten)]
     ends: Ends,
-    /// Only this family; may be given several times [default: all]
+    /// Freeze only this family (repeatable) [default: all families]
     #[arg(long = "family", value_name = "FAMILY")]
     families: Vec<String>,
 }

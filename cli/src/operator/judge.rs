@@ -11,9 +11,9 @@ use crate::operator::rollout::{read, show};
 
 #[derive(Args)]
 pub struct CheckArgs {
-    /// Id, or a family: the one that moves, else its newest
+    /// Rollout ID, or a family name for its active rollout (otherwise its newest)
     rollout: String,
-    /// Person or team, as in the plan [default: the only one that is asked now]
+    /// Person or team that the plan's manual check names [default: the only pending check]
     #[arg(
         long,
         value_name = "WHO",
@@ -21,16 +21,16 @@ pub struct CheckArgs {
         hide_default_value = true
     )]
     check: String,
-    /// Why: shown with the check and kept in the audit log
+    /// Reason to show with the check and record in the audit log
     #[arg(long, default_value = "", hide_default_value = true)]
     reason: String,
 }
 
 #[derive(Args)]
 pub struct ReviewArgs {
-    /// Id, or a family: the one that moves, else its newest
+    /// Rollout ID, or a family name for its active rollout (otherwise its newest)
     rollout: String,
-    /// What was found: kept with the rollout and in the audit log
+    /// Review findings to store with the rollout and in the audit log
     #[arg(long, value_name = "TEXT")]
     note: String,
 }

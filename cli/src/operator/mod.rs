@@ -40,103 +40,103 @@ use output::Output;
 /// Commands that speak to a server, and the few that need none.
 #[derive(Subcommand)]
 pub enum Operator {
-    /// Look at agents, label them, restart their collectors
+    /// Inspect, label and control agents
     #[command(
         subcommand,
         visible_alias = "agent",
         after_help = "Examples:\n  muster agents list -l 'role = agent' --state failed\n  muster agents get web-1\n  muster agents count --by service.version"
     )]
     Agents(agents::Command),
-    /// Store manifests of families and plans; nothing is delivered
+    /// Store family, plan and budget manifests; configs are delivered by a separate rollout
     Apply(apply::ApplyArgs),
-    /// Look at families and revisions, deactivate and delete them
+    /// Inspect, validate, deactivate and delete families
     #[command(
         subcommand,
         visible_alias = "family",
         after_help = "Examples:\n  muster families list\n  muster families diff pii-redaction"
     )]
     Families(families::Command),
-    /// Look at plans: waves and gates; delete them
+    /// Inspect and delete rollout plans
     #[command(
         subcommand,
         visible_alias = "plan",
         after_help = "Examples:\n  muster plans list\n  muster plans delete careful"
     )]
     Plans(plans::Command),
-    /// How many agents may be in work at once, over all rollouts
+    /// Manage the limit on concurrent agent updates across all rollouts
     #[command(
         subcommand,
-        after_help = "Examples:\n  muster budget get\n  muster budget delete\n\nIt is set by a manifest: muster apply -f budget.yaml"
+        after_help = "Examples:\n  muster budget get\n  muster budget delete\n\nSet the budget with a manifest: muster apply -f budget.yaml"
     )]
     Budget(budget::Command),
-    /// Look at sources, and let them activate what they write
+    /// Manage manifest sources, such as Git repositories
     #[command(
         subcommand,
         visible_alias = "source",
         after_help = "Examples:\n  muster sources list\n  muster sources set platform-git --plan careful"
     )]
     Sources(sources::Command),
-    /// Hand families and plans over to a source, or back
+    /// Transfer ownership of families, plans or the budget to or from a source
     Adopt(sources::AdoptArgs),
-    /// Show exactly what activating a revision would do
+    /// Show which agents a rollout would change, and how
     Preview(preview::PreviewArgs),
-    /// Approve a revision with a plan, as somebody else than its author
+    /// Approve another operator's revision for rollout with a given plan
     Approve(approve::ApproveArgs),
-    /// Reject a revision: no rollout of it can be started
+    /// Reject a revision so that it cannot be rolled out
     Reject(approve::RejectArgs),
-    /// Start a rollout, watch it, stop it, go back
+    /// Start, watch, halt and roll back rollouts
     #[command(
         subcommand,
         visible_alias = "rollouts",
         after_help = "Examples:\n  muster rollout start pii-redaction --plan careful --wait\n  muster rollout watch pii-redaction\n  muster rollout halt pii-redaction --reason INC-4711"
     )]
     Rollout(rollout::Command),
-    /// Keep waves from starting, for a time
+    /// Block new rollout waves during a time window
     #[command(
         subcommand,
         visible_alias = "freezes",
         after_help = "Examples:\n  muster freeze set incident --for 2h --reason INC-4711\n  muster freeze list"
     )]
     Freeze(freeze::Command),
-    /// Hold agents at a revision, for a time
+    /// Hold agents at a revision temporarily
     #[command(
         subcommand,
         visible_alias = "pins",
         after_help = "Examples:\n  muster pin set legacy --family web --agent web-7 --for 30d --reason 'old kernel'\n  muster pin list"
     )]
     Pin(pin::Command),
-    /// Make and revoke tokens of agents and operators
+    /// Create, list and revoke agent and operator tokens
     #[command(
         subcommand,
         visible_alias = "token",
         after_help = "Examples:\n  muster tokens create prod-edge --label env=prod --expires-in 90d > token\n  muster tokens create ci --kind operator --role editor"
     )]
     Tokens(tokens::Command),
-    /// Who changed what, and the proof that nothing was removed
+    /// List, export and verify the audit log
     #[command(
         subcommand,
         after_help = "Examples:\n  muster audit list --since 2h\n  muster audit verify\n  muster audit export > audit.jsonl && muster audit check audit.jsonl"
     )]
     Audit(audit::Command),
-    /// Keep everything in a file, while the server runs
+    /// Back up a running server or cluster to a file
     Backup(backup::BackupArgs),
-    /// Look at the cluster: nodes, groups, what it waits for
+    /// Inspect and rebalance the cluster, and remove nodes
     #[command(subcommand, after_help = "Example:\n  muster cluster status")]
     Cluster(cluster::Command),
-    /// Make certificates for nodes and gateways (offline)
+    /// Create mutual TLS certificates for nodes and gateways (offline)
     #[command(
         subcommand,
         after_help = "Examples:\n  muster certs init --cluster prod --dir ./authority\n  muster certs issue --cluster prod --dir ./authority --node 1 --out ./node-1"
     )]
     Certs(certs::Command),
-    /// Print a Supervisor config that is right for its version (offline)
+    /// Print a config for a given OpAMP Supervisor version (offline)
     SupervisorConfig(supervisor::SupervisorArgs),
     /// Print a completion script for a shell
     #[command(
         after_help = "Examples:\n  muster completion bash > /etc/bash_completion.d/muster\n  muster completion zsh > ~/.zfunc/_muster"
     )]
     Completion {
-        /// Shell to complete in
+        /// Shell to generate completions for
         shell: clap_complete::Shell,
     },
 }

@@ -29,10 +29,10 @@ pub enum Moment {
 #[derive(Args, Clone, Copy, Debug)]
 #[group(required = true, multiple = false)]
 pub struct Ends {
-    /// When it ends
+    /// End time, in UTC
     #[arg(long, value_name = "TIME", value_parser = Point::parse)]
     until: Option<Point>,
-    /// How long it lasts: 2h, 30d
+    /// Duration, e.g. 2h or 30d
     #[arg(long = "for", value_name = "DURATION", value_parser = humantime::parse_duration)]
     lasts: Option<Duration>,
 }

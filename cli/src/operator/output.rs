@@ -13,23 +13,23 @@ use crate::render::names::Names;
 /// How data is printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Format {
-    /// Text for people
+    /// Human-readable table
     Table,
-    /// The same with more columns
+    /// Table with more columns
     Wide,
-    /// The API's answer as JSON
+    /// API response as JSON
     Json,
-    /// The API's answer as YAML
+    /// API response as YAML
     Yaml,
 }
 
 /// How something is ended.
 #[derive(clap::Args)]
 pub struct Ending {
-    /// Do not ask
+    /// Skip the confirmation prompt
     #[arg(long, short = 'y')]
     pub yes: bool,
-    /// Why: goes into the audit log
+    /// Reason to record in the audit log
     #[arg(long, default_value = "", hide_default_value = true)]
     pub reason: String,
 }

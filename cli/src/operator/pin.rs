@@ -12,9 +12,9 @@ use crate::render::governance as render;
 use crate::render::names::Names;
 
 const SET_EXAMPLES: &str = "\
-One agent is also brought to the revision; agents that a selector matches are only held, as moving
-many is a rollout's work. A pin ends after 90 days at most. Setting a pin of the same name again
-replaces it. Times are UTC: 14:02 of today, 2026-11-27, or 2026-11-27T18:00:00Z.
+With --agent, the agent is moved to the revision. With --selector, matching agents keep their
+current config; use a rollout to move them. A pin lasts at most 90 days. Reusing a name replaces
+that pin. Times are in UTC: 14:02 (today), 2026-11-27 or 2026-11-27T18:00:00Z.
 
 Examples:
   muster pin set legacy --family web --agent web-7 --revision 3 --for 30d --reason 'old kernel'
@@ -22,10 +22,10 @@ Examples:
 
 #[derive(Subcommand)]
 pub enum Command {
-    /// Hold agents at a revision, or replace the pin of this name
+    /// Create or replace a pin that holds agents at a revision
     #[command(after_help = SET_EXAMPLES)]
     Set(SetArgs),
-    /// Remove a pin: its agent follows its family again, those of a selector with the next rollout
+    /// Remove a pin. A single agent follows its family again; agents pinned by selector wait for the next rollout
     #[command(after_help = "Example:\n  muster pin remove legacy")]
     Remove {
         /// Name of the pin
@@ -37,7 +37,7 @@ pub enum Command {
         after_help = "Examples:\n  muster pin list\n  muster pin list --family web"
     )]
     List {
-        /// Only those of this family
+        /// Only pins of this family
         #[arg(long, default_value = "", hide_default_value = true)]
         family: String,
     },
@@ -47,24 +47,24 @@ pub enum Command {
 #[group(skip)]
 #[command(group(ArgGroup::new("whom").args(["agent", "selector"]).required(true)))]
 pub struct SetArgs {
-    /// Name to list and remove it by
+    /// Name of the pin
     name: String,
-    /// Family of the agents
+    /// Family that the agents belong to
     #[arg(long)]
     family: String,
-    /// Uid, a prefix of it, or a name that only one agent has
+    /// Agent UID, UID prefix or unique name
     #[arg(long)]
     agent: Option<String>,
-    /// All agents that match, held only
+    /// Hold all agents that match this selector, without changing their config
     #[arg(short = 'l', long)]
     selector: Option<String>,
-    /// Revision [default: the stable one]
+    /// Revision to pin to [default: the stable one]
     #[arg(long, value_name = "N", value_parser = revision, default_value = "0", hide_default_value = true)]
     revision: u64,
-    /// Why
+    /// Reason for the pin
     #[arg(long)]
     reason: String,
-    /// Who answers for it [default: you]
+    /// Person or team responsible for the pin [default: you]
     #[arg(long, default_value = "", hide_default_value = true)]
     owner: String,
     #[command(flatten)]

@@ -11,7 +11,7 @@ use crate::render::{applied, plans as render};
 
 #[derive(Subcommand)]
 pub enum Command {
-    /// List plans: waves, and what happens when one is stopped
+    /// List plans with their waves and failure policy
     #[command(
         visible_alias = "ls",
         after_help = "Examples:\n  muster plans list\n  muster plans list -o wide"
@@ -23,7 +23,7 @@ pub enum Command {
         /// Name of the plan
         plan: String,
     },
-    /// Delete a plan; rollouts that have begun keep it
+    /// Delete a plan; rollouts that have already started are unaffected
     #[command(after_help = "Examples:\n  muster plans delete careful")]
     Delete {
         /// Name of the plan

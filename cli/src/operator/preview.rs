@@ -13,7 +13,7 @@ use crate::render::names::Names;
 use crate::render::preview as render;
 
 const EXAMPLES: &str = "\
-The server keeps a preview for 24 hours, so that a rollout can be bound to it.
+The server keeps a preview for 24 hours. Pass its ID to `muster rollout start --preview`.
 
 Examples:
   muster preview pii-redaction
@@ -26,16 +26,16 @@ Examples:
 pub struct PreviewArgs {
     /// Name of the family
     pub family: String,
-    /// Revision [default: the latest]
+    /// Revision to preview [default: the latest]
     #[arg(long, value_name = "N", value_parser = revision, default_value = "0", hide_default_value = true)]
     pub revision: u64,
-    /// Plan [default: 1, 1 %, 10 %, 50 %, rest]
+    /// Rollout plan [default: waves of 1, 1%, 10%, 50%, rest]
     #[arg(long, default_value = "", hide_default_value = true)]
     pub plan: String,
-    /// The way back to this revision, an earlier one
+    /// Preview a return to the earlier revision given by --revision
     #[arg(long, requires = "revision")]
     pub back: bool,
-    /// How it would replace the family's open rollout
+    /// Preview replacing the family's open rollout (see `muster rollout start --supersede`)
     #[arg(
         long,
         value_enum,
@@ -43,7 +43,7 @@ pub struct PreviewArgs {
         hide_possible_values = true
     )]
     pub supersede: Option<Supersede>,
-    /// Show diffs whole, however long
+    /// Show long diffs in full
     #[arg(long)]
     pub full: bool,
 }

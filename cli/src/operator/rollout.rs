@@ -14,9 +14,9 @@ use crate::render::names::Names;
 use crate::render::rollout as render;
 
 const WATCH_EXAMPLES: &str = "\
-Redraws on a terminal; elsewhere one line for each change, or with -o json one object a line.
-Ends when the rollout ends or halts: exit code 0 if it completed, else 7. With --follow a halt is
-waited out.
+On a terminal, the display updates in place. Otherwise each change prints one line (one object with
+-o json). The command exits when the rollout ends or halts: with 0 if it completed, otherwise with
+7. Use --follow to keep watching after a halt.
 
 Examples:
   muster rollout watch pii-redaction
@@ -24,10 +24,10 @@ Examples:
 
 #[derive(Subcommand)]
 pub enum Command {
-    /// Open a rollout of a revision, bound to a preview
+    /// Preview a revision and start rolling it out
     #[command(after_help = start::EXAMPLES)]
     Start(start::StartArgs),
-    /// Take a family back to an earlier revision, by a rollout of its own
+    /// Start a rollout that returns a family to an earlier revision
     #[command(after_help = start::BACK_EXAMPLES)]
     Back(start::BackArgs),
     /// List rollouts, newest first
@@ -36,13 +36,13 @@ pub enum Command {
         after_help = "Examples:\n  muster rollout list\n  muster rollout list --family pii-redaction --open\n  muster rollout list --unreviewed"
     )]
     List {
-        /// Only those of this family
+        /// Only rollouts of this family
         #[arg(long, default_value = "", hide_default_value = true)]
         family: String,
-        /// Only those that have not ended
+        /// Only rollouts that have not ended
         #[arg(long)]
         open: bool,
-        /// Only those that were started without their approvals and wait for a review
+        /// Only break-glass rollouts with a pending review
         #[arg(long)]
         unreviewed: bool,
     },
@@ -51,48 +51,48 @@ pub enum Command {
         after_help = "Examples:\n  muster rollout get pii-redaction\n  muster rollout get pii-redaction -o json | jq .total"
     )]
     Get {
-        /// Id, or a family: the one that moves, else its newest
+        /// Rollout ID, or a family name for its active rollout (otherwise its newest)
         rollout: String,
     },
     /// Follow a rollout until it ends
     #[command(after_help = WATCH_EXAMPLES)]
     Watch {
-        /// Id, or a family: the one that moves, else its newest
+        /// Rollout ID, or a family name for its active rollout (otherwise its newest)
         rollout: String,
         #[command(flatten)]
         until: Until,
     },
-    /// Start no further offers, for now
+    /// Pause a rollout; no new offers are sent until it is resumed
     #[command(
         after_help = "Example:\n  muster rollout pause pii-redaction --reason 'deploy freeze until Monday'"
     )]
     Pause(VerbArgs),
-    /// Go on after a pause or a halt
+    /// Resume a paused or halted rollout
     #[command(
         after_help = "Example:\n  muster rollout resume pii-redaction --reason 'the full disk on web-7 was the cause'"
     )]
     Resume(VerbArgs),
-    /// Stop: no further agent is offered the revision
+    /// Halt a rollout; the revision is offered to no more agents
     #[command(after_help = "Example:\n  muster rollout halt pii-redaction --reason INC-4711")]
     Halt(VerbArgs),
-    /// Take an open rollout back: its agents get what they would have without it
+    /// Roll back an open rollout; its agents get the config they would have without it
     #[command(
-        after_help = "After a rollout has completed, `muster rollout back FAMILY REVISION` takes the family back to an\nearlier revision instead.\n\nExamples:\n  muster rollout rollback pii-redaction --reason INC-4711\n  muster rollout watch pii-redaction             # follow it back"
+        after_help = "After a rollout has completed, `muster rollout back FAMILY REVISION` takes the family back to an\nearlier revision instead.\n\nExamples:\n  muster rollout rollback pii-redaction --reason INC-4711\n  muster rollout watch pii-redaction             # follow the rollback"
     )]
     Rollback(VerbArgs),
-    /// Answer a check that asks a person: it may go on
+    /// Pass a manual approval check so that the rollout can continue
     #[command(
         after_help = "Examples:\n  muster rollout pass pii-redaction\n  muster rollout pass pii-redaction --check platform --reason 'dashboards look good'"
     )]
     Pass(CheckArgs),
-    /// Answer a check that asks a person: it must not go on
+    /// Fail a manual approval check, which stops the rollout
     #[command(
         after_help = "Example:\n  muster rollout fail pii-redaction --reason 'cards in the logs of web-7'"
     )]
     Fail(CheckArgs),
-    /// Review a rollout that was started without its approvals
+    /// Record the review of a rollout started with --break-glass
     #[command(
-        after_help = "By somebody else than who started it. `muster rollout list --unreviewed` lists what is owed.\n\nExample:\n  muster rollout review 01JD... --note 'looked at the diff and the dashboards, fine'"
+        after_help = "You cannot review a rollout that you started. `muster rollout list --unreviewed` lists pending reviews.\n\nExample:\n  muster rollout review 01JD... --note 'looked at the diff and the dashboards, fine'"
     )]
     Review(ReviewArgs),
 }
@@ -100,19 +100,19 @@ pub enum Command {
 /// How long a watch lasts.
 #[derive(Args, Clone, Copy)]
 pub struct Until {
-    /// Stop waiting after so long (90s, 2h); the rollout goes on, the exit code is 7
+    /// Stop waiting and exit with 7 after this long, e.g. 90s or 2h; the rollout continues
     #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
     pub timeout: Option<Duration>,
-    /// Wait through halts, too
+    /// Keep watching if the rollout halts
     #[arg(long)]
     pub follow: bool,
 }
 
 #[derive(Args)]
 pub struct VerbArgs {
-    /// Id, or a family: the one that moves, else its newest
+    /// Rollout ID, or a family name for its active rollout (otherwise its newest)
     rollout: String,
-    /// Why: kept in the audit log
+    /// Reason to record in the audit log
     #[arg(long, default_value = "", hide_default_value = true)]
     reason: String,
 }

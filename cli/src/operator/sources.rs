@@ -10,8 +10,8 @@ use crate::render::text::clean;
 use crate::render::{applied, sources as render};
 
 const ADOPT_EXAMPLES: &str = "\
-What a source owns is changed there, by `muster apply -f DIR --source NAME`, and no longer by hand.
-Nothing is delivered by handing over.
+Objects owned by a source can be changed only with `muster apply -f DIR --source NAME`. Transferring
+ownership sends nothing to agents.
 
 Examples:
   muster adopt pii-redaction web --source platform-git
@@ -20,17 +20,17 @@ Examples:
 
 #[derive(Subcommand)]
 pub enum Command {
-    /// List sources with what they own
+    /// List sources and the objects they own
     #[command(visible_alias = "ls", after_help = "Example:\n  muster sources list")]
     List,
-    /// Say whether a source may activate what it writes, and who applies it
+    /// Set whether a source can start rollouts, and which tokens can apply it
     #[command(
         after_help = "Examples:\n  muster sources set platform-git --plan careful\n  muster sources set platform-git --drafts-only\n  muster sources set platform-git --by ci"
     )]
     Set(SetArgs),
-    /// Delete a source that owns nothing, or hand what it owns to commands, scripts and console
+    /// Delete a source; use --orphan if it still owns objects
     #[command(
-        after_help = "Families, plans and budget stay as they are, and agents keep what they run.\n\nExamples:\n  muster sources delete platform-git\n  muster sources delete platform-git --orphan --yes"
+        after_help = "Families, plans and the budget are unchanged, and agents keep their current config.\n\nExamples:\n  muster sources delete platform-git\n  muster sources delete platform-git --orphan --yes"
     )]
     Delete(DeleteArgs),
 }
@@ -39,10 +39,10 @@ pub enum Command {
 pub struct DeleteArgs {
     /// Name of the source
     name: String,
-    /// What it owns is changed by commands, scripts and console from now on
+    /// Release the source's objects so that they can be edited directly
     #[arg(long)]
     orphan: bool,
-    /// Do not ask
+    /// Skip the confirmation prompt
     #[arg(long, short = 'y')]
     yes: bool,
 }
@@ -52,7 +52,7 @@ pub struct DeleteArgs {
 pub struct SetArgs {
     /// Name of the source
     name: String,
-    /// It may start rollouts of what it writes, with this plan
+    /// Allow the source to start rollouts, using this plan
     #[arg(
         long,
         group = "what",
@@ -60,13 +60,13 @@ pub struct SetArgs {
         value_parser = clap::builder::NonEmptyStringValueParser::new()
     )]
     plan: Option<String>,
-    /// It writes drafts, and people start rollouts
+    /// Only let the source store revisions; operators start the rollouts
     #[arg(long, group = "what")]
     drafts_only: bool,
-    /// Only the operator token of this name applies it from now on. Can be given several times
+    /// Allow only the operator token with this name to apply the source (repeatable)
     #[arg(long, value_name = "TOKEN", group = "what", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     by: Vec<String>,
-    /// Whoever may edit applies it
+    /// Allow any operator with edit permission to apply the source
     #[arg(long, group = "what", conflicts_with = "by")]
     by_anybody: bool,
 }
@@ -74,10 +74,10 @@ pub struct SetArgs {
 #[derive(Args)]
 #[command(after_help = ADOPT_EXAMPLES)]
 pub struct AdoptArgs {
-    /// Families, plans as plan/NAME, and the budget as budget/fleet
+    /// Objects to transfer: a family name, plan/NAME or budget/fleet
     #[arg(required = true, value_name = "FAMILY|plan/PLAN")]
     objects: Vec<String>,
-    /// Source that is to own them
+    /// Source that will own the objects
     #[arg(
         long,
         value_name = "NAME",
@@ -86,7 +86,7 @@ pub struct AdoptArgs {
         value_parser = clap::builder::NonEmptyStringValueParser::new()
     )]
     source: Option<String>,
-    /// Back to commands, scripts and console
+    /// Release the objects from their source so that they can be edited directly
     #[arg(long)]
     to_api: bool,
 }

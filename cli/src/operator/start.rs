@@ -23,44 +23,42 @@ const LOOK_AGAIN: Duration = Duration::from_millis(200);
 
 /// For `--help`.
 pub const EXAMPLES: &str = "\
-Without --preview this makes one, prints it, and asks; where there is no terminal to ask on, it
-wants --yes. The server refuses (exit code 4) if what the preview showed no longer holds. A change
-that reaches far, or takes agents from another family, wants --reach with the number of members
-the preview showed.
+Without --preview, the command prints a new preview and prompts for confirmation; pass --yes when
+there is no terminal. It exits with 4 if the preview is stale. A rollout that exceeds the reach
+limit or takes agents from another family requires --reach with the preview's agent count.
 
-A revision that lacks approvals is started and waits for them. --break-glass does not wait: for
-admins, with an urgent plan, and somebody else has to review it (muster rollout review).
+If approvals are missing, the rollout waits for them. An admin can skip them with --break-glass and
+an urgent plan; another operator must then review the rollout (`muster rollout review`).
 
 Examples:
   muster rollout start pii-redaction
   muster rollout start pii-redaction --plan careful --wait
   muster rollout start pii-redaction --preview 01JD... --reach 9447
-  muster rollout start pii-redaction --supersede continue          # instead of the open one
+  muster rollout start pii-redaction --supersede continue          # replace the open rollout
   muster rollout start pii-redaction --plan urgent --break-glass 'INC-4711: card numbers leak'
   muster rollout start pii-redaction --yes --wait --timeout 2h     # in a pipeline";
 
 /// For `--help`.
 pub const BACK_EXAMPLES: &str = "\
-Brings the whole family back to a revision that was active before, in waves as any rollout.
-`muster rollout rollback ROLLOUT` is another thing: it takes one open rollout back, and gives its
-members what they would have without it.
+Returns the whole family to a previously active revision, in waves like any other rollout. To undo a
+rollout that is still open, use `muster rollout rollback ROLLOUT` instead.
 
 Examples:
   muster rollout back pii-redaction 3
   muster rollout back pii-redaction r3 --supersede restart --wait
-  muster rollout back pii-redaction 3 --preview 01JD... --reach 9447   # of `muster preview --back`";
+  muster rollout back pii-redaction 3 --preview 01JD... --reach 9447   # from `muster preview --back`";
 
 #[derive(Args)]
 pub struct StartArgs {
     /// Name of the family
     family: String,
-    /// Plan [default: 1, 1 %, 10 %, 50 %, rest]
+    /// Rollout plan [default: waves of 1, 1%, 10%, 50%, rest]
     #[arg(long, default_value = "", hide_default_value = true)]
     plan: String,
-    /// Revision [default: the latest]
+    /// Revision to roll out [default: the latest]
     #[arg(long, value_name = "N", value_parser = revision, default_value = "0", hide_default_value = true)]
     revision: u64,
-    /// Start an urgent plan without its approvals, for this reason
+    /// Start an urgent plan without its required approvals and record this reason (admins only)
     #[arg(long, value_name = "REASON", value_parser = reason)]
     break_glass: Option<String>,
     #[command(flatten)]
@@ -71,10 +69,10 @@ pub struct StartArgs {
 pub struct BackArgs {
     /// Name of the family
     family: String,
-    /// Revision to go back to: an earlier one that was active
+    /// Revision to return to; must have been active before
     #[arg(value_parser = revision)]
     revision: u64,
-    /// Plan [default: one canary, then everything]
+    /// Rollout plan [default: one canary, then all other agents]
     #[arg(long, default_value = "", hide_default_value = true)]
     plan: String,
     #[command(flatten)]
@@ -84,13 +82,13 @@ pub struct BackArgs {
 /// What one agrees to, and how long one waits.
 #[derive(Args)]
 struct How {
-    /// Preview to bind to; nothing is asked
+    /// Start from this saved preview, without a confirmation prompt
     #[arg(long, value_name = "ID")]
     preview: Option<String>,
-    /// Number of members the preview showed, where it reaches far
+    /// Confirm the preview's agent count (required above the reach limit and for takeovers)
     #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
     reach: u64,
-    /// Replace the family's open rollout: wave by wave, or after a canary from where it is
+    /// Replace the family's open rollout: restart from the first wave, or continue from its position after a canary
     #[arg(
         long,
         value_enum,
@@ -98,10 +96,10 @@ struct How {
         hide_possible_values = true
     )]
     supersede: Option<Supersede>,
-    /// Do not ask
+    /// Skip the confirmation prompt
     #[arg(short, long)]
     yes: bool,
-    /// Watch it until it ends; exit code 7 unless it completed
+    /// Watch the rollout until it ends; exits with 7 unless it completes
     #[arg(short, long)]
     wait: bool,
     #[command(flatten)]

@@ -23,34 +23,34 @@ const FIRST_WITH_ROLLBACK: (u64, u64) = (0, 157);
     --ca-file /etc/muster/ca.pem --token-env MUSTER_AGENT_TOKEN"
 )]
 pub struct SupervisorArgs {
-    /// Version of the Supervisor: 0.160, v0.165.0
+    /// Supervisor version, e.g. 0.160 or v0.165.0
     #[arg(long = "version", value_name = "V")]
     pub release: Release,
-    /// OpAMP address of the control plane, as seen by the agent's host
+    /// Muster's OpAMP URL, as reached from the agent's host
     #[arg(
         long,
         value_name = "URL",
         default_value = "http://127.0.0.1:4320/v1/opamp"
     )]
     pub endpoint: String,
-    /// Collector on the agent's host
+    /// Path of the collector binary on the agent's host
     #[arg(
         long,
         value_name = "PATH",
         default_value = "/usr/local/bin/otelcol-contrib"
     )]
     pub executable: String,
-    /// Where the Supervisor keeps its identity and last config; one directory for each agent, never copied
+    /// Directory for the Supervisor's identity and last config; never share or copy it between agents
     #[arg(
         long,
         value_name = "DIR",
         default_value = "/var/lib/otelcol/supervisor"
     )]
     pub storage: String,
-    /// Environment variable of the Supervisor that holds the enrolment token
+    /// Environment variable from which the Supervisor reads the enrolment token
     #[arg(long, value_name = "NAME", value_parser = variable)]
     pub token_env: Option<String>,
-    /// Certificates (PEM) on the agent's host that sign the server's
+    /// Path on the agent's host of the CA certificates (PEM) that verify the server
     #[arg(long, value_name = "PATH")]
     pub ca_file: Option<PathBuf>,
 }

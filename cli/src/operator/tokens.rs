@@ -12,7 +12,7 @@ use crate::operator::output::{Output, talk};
 use crate::render::admin as render;
 
 const CREATE_EXAMPLES: &str = "\
-The secret is printed once, alone, on stdout; the server keeps a hash of it.
+Only the secret is printed to stdout. The server stores its hash and cannot show it again.
 
 Examples:
   muster tokens create prod-edge --label env=prod --label role=agent --expires-in 90d > token
@@ -20,28 +20,28 @@ Examples:
 
 #[derive(Subcommand)]
 pub enum Command {
-    /// Make a token and print its secret, once
+    /// Create a token and print its secret, which is shown only once
     #[command(after_help = CREATE_EXAMPLES)]
     Create {
-        /// Name to list and revoke it by
+        /// Name of the token
         name: String,
-        /// Who will use it
+        /// Whether the token authenticates agents or an operator
         #[arg(long, value_enum, default_value_t = Kind::Agent)]
         kind: Kind,
-        /// KEY=VALUE bound to every agent that enrols with it; may be given several times
+        /// Label to set on every agent that enrols with this token (repeatable)
         #[arg(long = "label", value_name = "KEY=VALUE", value_parser = key_value)]
         labels: Vec<(String, String)>,
-        /// How long it is good for: 12h, 90d [default: for ever]
+        /// Validity period, e.g. 12h or 90d [default: no expiry]
         #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
         expires_in: Option<Duration>,
-        /// What an operator may do: viewer, editor, approver, admin
+        /// Role of an operator token (required with --kind operator)
         #[arg(long, value_enum, required_if_eq("kind", "operator"))]
         role: Option<Role>,
     },
     /// List tokens, without their secrets
     #[command(visible_alias = "ls", after_help = "Example:\n  muster tokens list")]
     List,
-    /// Make a token useless from now on
+    /// Revoke a token
     #[command(after_help = "Example:\n  muster tokens revoke prod-edge")]
     Revoke {
         /// Name of the token

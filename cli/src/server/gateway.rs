@@ -14,17 +14,17 @@ const EXAMPLES: &str = "\
 Example:
   muster gateway --cluster prod --nodes 127.0.0.1:5001,127.0.0.1:5002,127.0.0.1:5003
 
-Any number of gateways, behind any load balancer. They keep nothing: start and stop them as you like.";
+Gateways are stateless. Run any number behind a load balancer, and start or stop them at any time.";
 
 /// Options of `muster gateway`.
 #[derive(clap::Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub struct GatewayArgs {
-    /// Name of the cluster. Nodes of another one are not talked to
+    /// Name of the cluster; nodes of other clusters are rejected
     #[arg(long, env = "MUSTER_CLUSTER", value_name = "NAME")]
     cluster: String,
 
-    /// Some of its nodes, as HOST:PORT; they name the others
+    /// Comma-separated seed nodes (HOST:PORT); the other nodes are discovered from them
     #[arg(long, env = "MUSTER_NODES", value_delimiter = ',', required = true, value_name = "ADDRESS", value_parser = super::options::node_address)]
     nodes: Vec<String>,
 

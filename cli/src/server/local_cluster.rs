@@ -39,36 +39,36 @@ const LIFE: Duration = Duration::from_secs(365 * 24 * 3600);
 const EXAMPLES: &str = "\
 Example:
   muster local-cluster --nodes 3 --gateways 2 --data-dir ./cluster
-  cat ./cluster/cluster.json                  where everything is, and the process ids: kill one
-  muster --server http://ADDRESS agents list  any gateway's `api`
+  cat ./cluster/cluster.json                  # addresses and process IDs
+  muster --server http://ADDRESS agents list  # use any gateway's `api` address
 
-Options of `muster node` and `muster gateway` go behind --node-arg and --gateway-arg, as --node-arg=--offer-timeout=10s.";
+Pass options to the processes with --node-arg and --gateway-arg, e.g. --node-arg=--offer-timeout=10s.";
 
 /// Options of `muster local-cluster`.
 #[derive(clap::Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub struct LocalClusterArgs {
-    /// Nodes; an odd number
+    /// Number of nodes; must be odd
     #[arg(long, default_value_t = 3, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=9))]
     nodes: u16,
 
-    /// Gateways
+    /// Number of gateways
     #[arg(long, default_value_t = 2, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=32))]
     gateways: u16,
 
-    /// Where data, logs and cluster.json are kept. Created if it is not there
+    /// Directory for data, logs and cluster.json; created if missing
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
 
-    /// Have its processes show each other certificates, made in DIR/certificates
+    /// Use mutual TLS between the processes, with certificates generated in DIR/certificates
     #[arg(long)]
     certificates: bool,
 
-    /// An option for each node. Can be given several times
+    /// Extra option to pass to every node (repeatable)
     #[arg(long, value_name = "OPTION", allow_hyphen_values = true)]
     node_arg: Vec<String>,
 
-    /// An option for each gateway. Can be given several times
+    /// Extra option to pass to every gateway (repeatable)
     #[arg(long, value_name = "OPTION", allow_hyphen_values = true)]
     gateway_arg: Vec<String>,
 

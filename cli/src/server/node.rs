@@ -39,31 +39,32 @@ const DRAIN: Duration = Duration::from_secs(2);
 const PING: Duration = Duration::from_secs(5);
 
 const EXAMPLES: &str = "\
-Three nodes found a cluster; each is given the same founders, itself among them:
+Bootstrap a three-node cluster, using the same --founders list on each node:
   muster node --cluster prod --id 1 --listen 127.0.0.1:5001 --data-dir n1 \\
       --founders 1=127.0.0.1:5001,2=127.0.0.1:5002,3=127.0.0.1:5003
-Another one joins, and gets its part of the data:
+Add a node and rebalance:
   muster node --cluster prod --join 127.0.0.1:5001 --listen 127.0.0.1:5004 --data-dir n4
-  muster cluster plan      what would be moved
+  muster cluster plan      # show the planned moves
   muster cluster apply
-A gateway in front of them:
+Start a gateway:
   muster gateway --cluster prod --nodes 127.0.0.1:5001,127.0.0.1:5002,127.0.0.1:5003
-All of it on this machine, to try it:
+Run a test cluster on this machine:
   muster local-cluster --data-dir ./cluster";
 
 /// Options of `muster node`.
 #[derive(clap::Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub struct NodeArgs {
-    /// Name of the cluster. Nodes and gateways of another one are refused
+    /// Name of the cluster; nodes and gateways of other clusters are rejected
     #[arg(long, env = "MUSTER_CLUSTER", value_name = "NAME")]
     cluster: String,
 
-    /// Number of this founder. It belongs to this data directory for good: a node that lost its data joins as a new one
+    /// This node's ID in --founders. The ID is tied to the data directory: a node that loses its data must join as a
+    /// new node
     #[arg(long, env = "MUSTER_NODE_ID", value_name = "N", requires = "founders", value_parser = clap::value_parser!(u64).range(1..))]
     id: Option<u64>,
 
-    /// Where other nodes and gateways connect
+    /// Address to listen on for other nodes and gateways
     #[arg(
         long,
         default_value = "127.0.0.1:4322",
@@ -72,27 +73,29 @@ pub struct NodeArgs {
     )]
     listen: SocketAddr,
 
-    /// The nodes that found the cluster, as ID=HOST:PORT; an odd number, the same on each of them
+    /// Bootstrap a cluster with these comma-separated initial members (ID=HOST:PORT). Use an odd number of nodes and
+    /// the same list on each
     #[arg(long, value_delimiter = ',', requires = "id", required_unless_present = "join", value_name = "ID=ADDRESS", value_parser = founder)]
     founders: Vec<(u64, String)>,
 
-    /// Join a cluster that is there, by some of its nodes (HOST:PORT): it gives this node its number
+    /// Join an existing cluster through these comma-separated nodes (HOST:PORT); the cluster assigns the node ID
     #[arg(long, value_delimiter = ',', conflicts_with = "founders", value_name = "ADDRESS", value_parser = super::options::node_address)]
     join: Vec<String>,
 
-    /// Where other nodes and gateways reach this one, if that is not --listen. Founders have it in --founders
+    /// Address at which peers reach this node, if different from --listen. Initial members use their --founders address
     #[arg(long, conflicts_with = "founders", value_name = "ADDRESS", value_parser = super::options::node_address)]
     advertise: Option<String>,
 
-    /// How often the replicas of each group that this node leads are compared; each reads all of its data for it
+    /// Interval between replica consistency checks of the groups this node leads; each replica reads all its data for a
+    /// check
     #[arg(long, default_value = "1h", value_name = "DURATION", value_parser = humantime::parse_duration)]
     compare_every: Duration,
 
-    /// Write the first admin token to DIR/admin.token, once, on the node that leads the control group then
+    /// Create the first admin token. The control group's leader writes it once, to admin.token in its data directory
     #[arg(long)]
     require_tokens: bool,
 
-    /// Listen on a public address without certificates. Who reaches it may do everything
+    /// Allow a non-loopback address without peer certificates. Anyone who can connect has full access
     #[arg(long)]
     insecure_public: bool,
 

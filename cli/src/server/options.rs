@@ -15,12 +15,12 @@ use crate::observe;
 /// Of whoever keeps the fleet's state.
 #[derive(clap::Args, Clone, Debug)]
 pub struct State {
-    /// Where everything is kept. Created if it is not there
+    /// Data directory; created if missing
     #[arg(long, env = "MUSTER_DATA_DIR", value_name = "DIR")]
     pub data_dir: PathBuf,
 
-    /// Entries of each group's log that are kept. A snapshot is taken after as many more, and a node that lacks more than
-    /// is kept gets one
+    /// Raft log entries to retain per group, and the number between snapshots. A node that falls further behind
+    /// receives a snapshot
     #[arg(long, default_value_t = 50_000, value_name = "ENTRIES", value_parser = clap::value_parser!(u64).range(100..=10_000_000))]
     pub keep_log: u64,
 
@@ -42,32 +42,32 @@ fn some_time(text: &str) -> Result<Duration, String> {
 /// What the fleet is like, and who may be asked about it.
 #[derive(clap::Args, Clone, Debug)]
 pub struct Fleet {
-    /// Expected time between two messages of an agent
+    /// Expected interval between an agent's polls or heartbeats
     #[arg(long, default_value = "30s", value_name = "DURATION", value_parser = some_time)]
     pub agent_interval: Duration,
 
-    /// An agent that was silent for so many intervals is lost
+    /// Mark an agent as lost after this many missed intervals
     #[arg(long, default_value_t = 3, value_name = "N", value_parser = clap::value_parser!(u32).range(2..=100))]
     pub lost_after: u32,
 
-    /// A config that was not answered for so long counts as "no answer". Longer than poll, validate and apply together
+    /// Mark an unacknowledged config as "no answer" after this long. Must exceed the time to poll, validate and apply
     #[arg(long, default_value = "3m", value_name = "DURATION", value_parser = some_time)]
     pub offer_timeout: Duration,
 
-    /// How long each agent's transitions are kept
+    /// Retention period of each agent's state history
     #[arg(long, default_value = "30d", value_name = "DURATION", value_parser = humantime::parse_duration)]
     pub keep_history: Duration,
 
-    /// Prometheus that the PromQL checks of gates are asked of, as http://prometheus:9090
+    /// Prometheus server for PromQL gate checks, e.g. http://prometheus:9090
     #[arg(long, env = "MUSTER_PROMETHEUS", value_name = "URL")]
     pub prometheus: Option<ask::Prometheus>,
 
-    /// Hosts that the webhooks of gates may be on, as HOST or HOST:PORT; no others are asked
+    /// Comma-separated allowlist of hosts (HOST or HOST:PORT) for webhook gate checks
     #[arg(long, value_delimiter = ',', value_name = "HOST")]
     pub webhook_hosts: Vec<ask::Host>,
 
-    /// Collector whose `validate` a config has to pass before it is stored, for agents that report this service.name,
-    /// or for all others. Can be given several times
+    /// Collector binary whose `validate` command checks configs before they are stored (repeatable). DISTRIBUTION
+    /// selects agents by service.name; a bare PATH covers all others
     #[arg(long, value_name = "[DISTRIBUTION=]PATH")]
     pub otelcol: Vec<otelcol::Binary>,
 }
@@ -75,7 +75,7 @@ pub struct Fleet {
 /// Where agents and operators connect.
 #[derive(clap::Args, Clone, Debug)]
 pub struct Edge {
-    /// Where collectors' supervisors connect (OpAMP over HTTP and WebSocket)
+    /// Address to listen on for agents (OpAMP over HTTP and WebSocket)
     #[arg(
         long,
         default_value = "127.0.0.1:4320",
@@ -84,11 +84,11 @@ pub struct Edge {
     )]
     pub opamp_listen: SocketAddr,
 
-    /// Path of the OpAMP endpoint; all others are 404
+    /// URL path of the OpAMP endpoint; other paths return 404
     #[arg(long, default_value = gateway::config::OPAMP_PATH, value_name = "PATH", value_parser = gateway::config::opamp_path)]
     pub opamp_path: String,
 
-    /// Where operators connect (gRPC, gRPC-Web, /healthz, /readyz, /metrics)
+    /// Address to listen on for operators (gRPC, gRPC-Web, /healthz, /readyz, /metrics)
     #[arg(
         long,
         default_value = "127.0.0.1:4321",
@@ -97,32 +97,32 @@ pub struct Edge {
     )]
     pub api_listen: SocketAddr,
 
-    /// Certificate chain (PEM) for both listeners; read again when the file changes
+    /// TLS certificate chain (PEM) for both listeners; reloaded when the file changes
     #[arg(long, requires = "tls_key", value_name = "FILE")]
     pub tls_cert: Option<PathBuf>,
 
-    /// Private key (PEM) of the certificate; read again when the file changes
+    /// Private key (PEM) for --tls-cert; reloaded when the file changes
     #[arg(long, requires = "tls_cert", value_name = "FILE")]
     pub tls_key: Option<PathBuf>,
 
-    /// Ask every agent and operator for a token. The first admin token is in admin.token in the data directory of the server,
-    /// or of a node
+    /// Require a token from every agent and operator. The first admin token is in admin.token in the data directory of
+    /// the server or of one node
     #[arg(long)]
     pub require_tokens: bool,
 
-    /// Allow a public address without TLS or tokens. Only for networks where everyone may do everything
+    /// Allow a non-loopback address without TLS or tokens. Use only on fully trusted networks
     #[arg(long)]
     pub insecure_public: bool,
 
-    /// Browser origin that may call the API, besides loopback ones. Can be given several times
+    /// Browser origin allowed to call the API, in addition to loopback origins (repeatable)
     #[arg(long, value_name = "ORIGIN")]
     pub allow_origin: Vec<String>,
 
-    /// The largest message an agent may send, in MiB, also after inflation
+    /// Maximum size of an agent message in MiB, before and after decompression
     #[arg(long, default_value_t = 64, value_name = "MIB", value_parser = clap::value_parser!(u32).range(1..=1024))]
     pub max_message_mib: u32,
 
-    /// Set a limit of the edge, as body_timeout=30s. Can be given several times; `--limit help` lists all
+    /// Override a gateway limit, e.g. body_timeout=30s (repeatable); `--limit help` lists all limits
     #[arg(long, value_name = "NAME=VALUE", value_parser = read_limit)]
     pub limit: Vec<(String, String)>,
 }
@@ -130,15 +130,15 @@ pub struct Edge {
 /// What nodes and gateways show each other.
 #[derive(clap::Args, Clone, Debug)]
 pub struct Certificates {
-    /// Own certificate (PEM) towards nodes and gateways, of `muster certs issue`; read again when it changes
+    /// Certificate (PEM) from `muster certs issue` for mutual TLS within the cluster; reloaded when the file changes
     #[arg(long, requires = "peer_key", requires = "peer_ca", value_name = "FILE")]
     pub peer_cert: Option<PathBuf>,
 
-    /// Its private key (PEM)
+    /// Private key (PEM) for --peer-cert
     #[arg(long, requires = "peer_cert", value_name = "FILE")]
     pub peer_key: Option<PathBuf>,
 
-    /// Certificate (PEM) of the cluster's authority
+    /// The cluster's CA certificate (PEM)
     #[arg(long, requires = "peer_cert", value_name = "FILE")]
     pub peer_ca: Option<PathBuf>,
 }
@@ -164,11 +164,11 @@ impl Certificates {
 /// What the process shows of itself.
 #[derive(clap::Args, Clone, Debug)]
 pub struct Log {
-    /// Send Muster's own traces and metrics there (OTLP over gRPC)
+    /// Export Muster's own traces and metrics to this OTLP/gRPC endpoint
     #[arg(long, env = "OTEL_EXPORTER_OTLP_ENDPOINT", value_name = "URL")]
     pub otlp_endpoint: Option<String>,
 
-    /// How to log: text or json
+    /// Log format
     #[arg(long, default_value = "text", value_name = "FORMAT")]
     pub log_format: observe::Format,
 }

@@ -11,18 +11,18 @@ use crate::operator::output::talk;
 use crate::render::text::{plural, timestamp};
 
 const EXAMPLES: &str = "\
-What comes up is a new cluster that knows what the old one knew then. Stop the old one first, for
-good. Every rollout that was open comes back halted, and nothing is offered to an agent before it
-has said what it runs. Who runs what the backup does not know keeps it, as a conflict.
+Restoring creates a new cluster from the backed-up state. Shut down the old cluster permanently
+first. Open rollouts are restored as halted, and an agent gets no offer until it reports its config.
+An agent running a config unknown to the backup keeps it and is marked as a conflict.
 
 Examples:
   muster restore muster.bak --data-dir /var/lib/muster
   muster restore muster.bak --data-dir /var/lib/muster --key-file backup.key
-As one process:
+Start a single server on the restored data:
   muster serve --data-dir /var/lib/muster
-As the first node of a cluster, which others join, empty, with --join:
+Or start the first node of a cluster; other nodes --join with empty data directories:
   muster node --cluster prod-2 --id 1 --founders 1=10.0.0.1:4322 --data-dir /var/lib/muster
-Then, whom to look at:
+Then check for halted rollouts and conflicts:
   muster rollout list --open
   muster agents list --state conflict";
 
@@ -30,12 +30,12 @@ Then, whom to look at:
 #[derive(clap::Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub struct RestoreArgs {
-    /// What `muster backup` made
+    /// File created by `muster backup`
     file: PathBuf,
     /// Where to restore to: empty, or not there yet
     #[arg(long, env = "MUSTER_DATA_DIR", value_name = "DIR")]
     data_dir: PathBuf,
-    /// The key that the backup was made with
+    /// File containing the backup's encryption key
     #[arg(long, value_name = "FILE")]
     key_file: Option<PathBuf>,
 }

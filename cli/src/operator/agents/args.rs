@@ -13,44 +13,44 @@ Examples:
 
 States: connected, lost, left, healthy, unhealthy, unassigned, pending pickup, applying,
 soaking, converged, failed, rolled back, refused, no answer, drifted, content drift,
-assignment drift, version drift, identity drift, fallback drift, conflict
-(\"pending pickup\", applying, soaking, converged, ...).";
+assignment drift, version drift, identity drift, fallback drift, conflict.";
 
 const RETRY_EXAMPLES: &str = "\
-An agent with the condition \"conflict\" runs what a restored server has not given it last. Retrying it
-gives it what it should run by what the server knows now, which may be older. If what it runs is
-right, apply that revision again and roll it out instead: who runs it already is sent nothing.
+After a restore, an agent has the condition \"conflict\" if its config differs from the last one the
+server remembers sending. Retrying sends the config from the restored state, which may be older. To
+keep the agent's config, apply that revision again and roll it out instead; agents that already run
+it are sent nothing.
 
 Examples:
   muster agents retry web-1
   muster agents retry -l 'region = eu-1' --yes
-  muster agents list --state conflict   who has to be looked at after a restore";
+  muster agents list --state conflict   # find conflicts after a restore";
 
 const OWNER_EXAMPLES: &str = "\
-For agents with the condition \"owner changing\": another family claims them, and its policy is to
-ask. And for members of an open rollout that takes them over, or has taken them over, from another
-family or role, whether their wave has begun or not:
+Use this for agents with the condition \"owner changing\" (another family claims them under
+`ownerChange: ask`). It also applies to agents that an open rollout takes over from another family
+or role, before or after their wave starts:
 
-  --keep    the rollout does not take them over, and its rollback does not give them back
-  --accept  takes that back: the rollout takes them over with its wave
+  --keep    the rollout does not take the agents over, and its rollback does not return them
+  --accept  undoes --keep: the rollout takes the agents over in their wave
 
-A word counts for the lists that were there when it was said. --accept lets agents go at once, to
-the family that claims them, where no rollout lists them for it.
+An ownership override applies only to the rollout member lists that exist when it is set. If no
+rollout lists an agent for the claiming family, --accept transfers it immediately.
 
 Examples:
   muster agents owner web-1 web-2 --accept
   muster agents owner -l 'team = edge' --keep --reason 'relabelled by mistake'";
 
 const STOP_EXAMPLES: &str = "\
-The only act that stops collectors. Their agents get an empty config and stay connected, until
-`muster agents start` gives them what they should run.
+No other command stops collectors. The agents receive an empty config and stay connected. Use
+`muster agents start` to restore their assigned config.
 
 Examples:
   muster agents stop web-1 --reason 'floods the gateway, INC-4711'
   muster agents stop -l 'env = lab' --reason 'lab is closed' --yes";
 
 const AT_EXAMPLES: &str = "\
-TIME is UTC: 14:02 of today, 2h for two hours ago, 2026-09-01T14:02:00Z.
+TIME is in UTC: 14:02 (today), 2h (two hours ago) or 2026-09-01T14:02:00Z.
 
 Examples:
   muster agents at 14:02
@@ -58,9 +58,10 @@ Examples:
   muster agents at 2026-09-01T14:02:00Z -l 'role = gateway' -o json";
 
 const LABEL_EXAMPLES: &str = "\
-KEY=VALUE sets a label, KEY- removes it; anything else is an agent. An agent that has an owner keeps
-what it runs, unless both families say `ownerChange: auto`. One of nobody's joins the family that
-claims it then, at its stable revision, at once. With --selector it asks, on a terminal.
+KEY=VALUE sets a label and KEY- removes one; any other argument names an agent. An agent that
+belongs to a family keeps its config unless both the old and new family set `ownerChange: auto`. An
+unowned agent immediately joins a matching family at its stable revision. On a terminal, --selector
+prompts for confirmation.
 
 Examples:
   muster agents label web-1 env=prod
@@ -77,71 +78,71 @@ pub enum Command {
         after_help = "Examples:\n  muster agents get web-1\n  muster agents get 0192f3 --effective\n  muster agents get web-1 --config > sent.yaml\n  muster agents get web-1 --why pii-redaction"
     )]
     Get(GetArgs),
-    /// Show what happened to one agent, newest first
+    /// Show an agent's state transitions, newest first
     #[command(
         after_help = "Examples:\n  muster agents history web-1\n  muster agents history 0192f3 --limit 10 -o json"
     )]
     History {
-        /// Uid, a prefix of it, or a name that only one agent has
+        /// Agent UID, UID prefix or unique name
         agent: String,
-        /// Transitions to show
+        /// Maximum number of transitions to show
         #[arg(long, default_value_t = 100)]
         limit: u32,
     },
-    /// Set and remove labels
+    /// Set or remove agent labels
     #[command(after_help = LABEL_EXAMPLES)]
     Label {
-        /// Agents, then KEY=VALUE or KEY-
+        /// Agents, followed by KEY=VALUE to set a label or KEY- to remove one
         #[arg(required = true, value_name = "AGENT|KEY=VALUE|KEY-")]
         items: Vec<String>,
-        /// All agents that match, instead of named ones
+        /// Label all agents that match this selector instead of named agents
         #[arg(short = 'l', long)]
         selector: Option<String>,
-        /// Do not ask
+        /// Skip the confirmation prompt
         #[arg(short, long)]
         yes: bool,
     },
-    /// Order supervisors to restart their collectors, once
+    /// Restart the collectors of the selected agents
     #[command(
         after_help = "Examples:\n  muster agents restart web-1 web-2\n  muster agents restart -l 'role = gateway, region = eu-1'"
     )]
     Restart(Chosen),
-    /// Remove the record of agents; one that is alive comes back as new
+    /// Delete agent records; an agent that is still running registers again as new
     #[command(
         after_help = "Examples:\n  muster agents forget old-web-1\n  muster agents forget $(muster agents list --state lost -o json | jq -r '.agents[].uid')"
     )]
     Forget {
-        /// Uid, a prefix of it, or a name that only one agent has
+        /// Agent UIDs, UID prefixes or unique names
         #[arg(required = true)]
         agents: Vec<String>,
     },
-    /// Let a refused or unanswered config be offered again, and resolve conflicts after a restore
+    /// Offer a refused or unanswered config again, or resolve conflicts after a restore
     #[command(after_help = RETRY_EXAMPLES)]
     Retry(Chosen),
-    /// Settle who owns agents that another family claims, or a rollout takes over
+    /// Accept or block the transfer of agents to another family or role
     #[command(after_help = OWNER_EXAMPLES)]
     Owner(OwnerArgs),
-    /// Stop collectors, by an empty config; the only act that does
+    /// Stop collectors by sending them an empty config
     #[command(after_help = STOP_EXAMPLES)]
     Stop(StopArgs),
-    /// Take the order to stop back
+    /// Start collectors that were stopped with `muster agents stop`
     #[command(
         after_help = "Examples:\n  muster agents start web-1\n  muster agents start -l 'env = lab' --reason 'lab is open'"
     )]
     Start(StartArgs),
-    /// What ran on agents at a given time
+    /// Show what agents were running at a given time
     #[command(after_help = AT_EXAMPLES)]
     At(AtArgs),
-    /// Identical errors over the fleet, most frequent first
+    /// Group identical errors across the fleet, most frequent first
     #[command(
         after_help = "Examples:\n  muster agents errors\n  muster agents errors -l 'role = agent, env = prod'"
     )]
     Errors {
-        /// Only agents that match
+        /// Only agents that match this selector
         #[arg(short = 'l', long, default_value = "", hide_default_value = true)]
         selector: String,
     },
-    /// Count agents by the values of a key
+    /// Count agents by attribute, label or column
     #[command(
         after_help = "Examples:\n  muster agents count --by service.version\n  muster agents count --by state -l 'env = prod'"
     )]
@@ -150,13 +151,13 @@ pub enum Command {
 
 #[derive(Args)]
 pub struct ListArgs {
-    /// Only agents that match: 'k = v, k in (a, b), !k, service.version >= 0.150'
+    /// Only agents that match this selector, e.g. 'k = v, k in (a, b), !k, service.version >= 0.150'
     #[arg(short = 'l', long, default_value = "", hide_default_value = true)]
     pub selector: String,
-    /// Only agents with this text in uid, attributes, labels or errors
+    /// Only agents whose UID, attributes, labels or errors contain this text
     #[arg(long, default_value = "", hide_default_value = true)]
     pub text: String,
-    /// Column or attribute to sort by, '-' before it for descending
+    /// Column or attribute to sort by; prefix with '-' for descending order
     #[arg(
         long,
         default_value = "",
@@ -178,35 +179,35 @@ pub struct ListArgs {
         hide_default_value = true
     )]
     pub bucket: String,
-    /// Agents to print, 0 for all [default: 500 as a table, all as json or yaml]
+    /// Maximum number of agents to print, or 0 for all [default: 500 for tables, all for json and yaml]
     #[arg(long)]
     pub limit: Option<u64>,
 }
 
 #[derive(Args)]
 pub struct GetArgs {
-    /// Uid, a prefix of it, or a name that only one agent has
+    /// Agent UID, UID prefix or unique name
     pub agent: String,
-    /// Print the effective config only, as the agent reported it, redacted
+    /// Print only the effective config that the agent reported, with secrets redacted
     #[arg(long, conflicts_with_all = ["config", "why"])]
     pub effective: bool,
-    /// Print the config sent last only
+    /// Print only the config last sent to the agent
     #[arg(long, conflicts_with = "why")]
     pub config: bool,
-    /// Say why the roles of this family's latest revision match the agent or not
+    /// Explain why each role in this family's latest revision does or does not match the agent
     #[arg(long, value_name = "FAMILY")]
     pub why: Option<String>,
 }
 
 #[derive(Args)]
 pub struct Chosen {
-    /// Uids, prefixes of them, or names that only one agent has
+    /// Agent UIDs, UID prefixes or unique names
     #[arg(required_unless_present = "selector", conflicts_with = "selector")]
     pub agents: Vec<String>,
-    /// All agents that match; asks first
+    /// Act on all agents that match this selector, after confirmation
     #[arg(short = 'l', long)]
     pub selector: Option<String>,
-    /// Do not ask
+    /// Skip the confirmation prompt
     #[arg(short, long)]
     pub yes: bool,
 }
@@ -217,7 +218,7 @@ pub struct OwnerArgs {
     pub chosen: Chosen,
     #[command(flatten)]
     pub to: Owner,
-    /// Why: kept in the audit log
+    /// Reason to record in the audit log
     #[arg(long, default_value = "", hide_default_value = true)]
     pub reason: String,
 }
@@ -226,10 +227,10 @@ pub struct OwnerArgs {
 #[derive(Args)]
 #[group(required = true, multiple = false)]
 pub struct Owner {
-    /// They go to the family that claims them, or to the rollout that they were kept from
+    /// Transfer the agents to the family that claims them, or undo an earlier --keep
     #[arg(long)]
     pub accept: bool,
-    /// They stay with the family that has them, whatever open rollouts say
+    /// Keep the agents in their current family, overriding open rollouts
     #[arg(long)]
     pub keep: bool,
 }
@@ -238,7 +239,7 @@ pub struct Owner {
 pub struct StopArgs {
     #[command(flatten)]
     pub chosen: Chosen,
-    /// Why: kept in the audit log
+    /// Reason to record in the audit log
     #[arg(long)]
     pub reason: String,
 }
@@ -247,33 +248,33 @@ pub struct StopArgs {
 pub struct StartArgs {
     #[command(flatten)]
     pub chosen: Chosen,
-    /// Why: kept in the audit log
+    /// Reason to record in the audit log
     #[arg(long, default_value = "", hide_default_value = true)]
     pub reason: String,
 }
 
 #[derive(Args)]
 pub struct AtArgs {
-    /// Then: 14:02, 2h, 2026-09-01T14:02:00Z
+    /// Time in UTC: 14:02 (today), 2h (ago) or 2026-09-01T14:02:00Z
     #[arg(value_name = "TIME", value_parser = Moment::parse)]
     pub time: Moment,
-    /// Uids, prefixes of them, or names that only one agent has [default: all agents]
+    /// Agent UIDs, UID prefixes or unique names [default: all agents]
     #[arg(conflicts_with = "selector")]
     pub agents: Vec<String>,
-    /// Only agents that match
+    /// Only agents that match this selector
     #[arg(short = 'l', long, default_value = "", hide_default_value = true)]
     pub selector: String,
 }
 
 #[derive(Args)]
 pub struct CountArgs {
-    /// Attribute, label or column
+    /// Attribute, label or column to group by
     #[arg(long, value_name = "KEY")]
     pub by: String,
-    /// Only agents that match
+    /// Only agents that match this selector
     #[arg(short = 'l', long, default_value = "", hide_default_value = true)]
     pub selector: String,
-    /// Only agents with this text in uid, attributes, labels or errors
+    /// Only agents whose UID, attributes, labels or errors contain this text
     #[arg(long, default_value = "", hide_default_value = true)]
     pub text: String,
     /// Only agents in this state
