@@ -189,10 +189,10 @@ fn advice(code: tonic::Code) -> Option<&'static str> {
             Some("the token's role does not allow this; use a token of a role that does")
         }
         tonic::Code::Unavailable => {
-            Some("try again in a moment; if it stays so: muster cluster status")
+            Some("try again in a moment; if the problem persists, run: muster cluster status")
         }
-        tonic::Code::Unimplemented => Some("server and client differ in version"),
-        tonic::Code::ResourceExhausted => Some("try again later, or ask for less at a time"),
+        tonic::Code::Unimplemented => Some("the server and client versions differ"),
+        tonic::Code::ResourceExhausted => Some("try again later, or send a smaller request"),
         _ => None,
     }
 }

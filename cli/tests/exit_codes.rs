@@ -179,7 +179,7 @@ fn each_refusal_has_its_exit_code_and_says_what_to_do() {
         (
             "rollout back pii 3",
             2,
-            "give --preview ID of a preview that was read, or --yes",
+            "pass --yes, or --preview ID with a preview that you have reviewed",
         ),
         (
             "rollout pass r1",
@@ -194,7 +194,7 @@ fn each_refusal_has_its_exit_code_and_says_what_to_do() {
         (
             "rollout start pii",
             2,
-            "give --preview ID of a preview that was read, or --yes",
+            "pass --yes, or --preview ID with a preview that you have reviewed",
         ),
         (
             "rollout get r1 --server http://127.0.0.1:1",
@@ -231,7 +231,7 @@ fn watch_outlives_a_lost_server_and_ends_with_the_rollout() {
     let server = server();
     let (code, stdout, stderr) = muster(server, "rollout watch completed");
     assert_eq!(code, 0, "{stderr}");
-    assert!(stderr.contains("lost the server"), "{stderr}");
+    assert!(stderr.contains("connection to the server lost"), "{stderr}");
     assert!(
         stdout.lines().last().unwrap().ends_with("pii r4 completed"),
         "{stdout}"
@@ -262,7 +262,7 @@ fn start_and_wait_is_success_when_it_completed() {
 fn wait_has_an_end_that_leaves_the_rollout_alone() {
     let (code, _, stderr) = muster(server(), "rollout watch running --timeout 300ms");
     assert_eq!(code, 7);
-    assert!(stderr.contains("it goes on"), "{stderr}");
+    assert!(stderr.contains("it continues on the server"), "{stderr}");
 }
 
 #[test]

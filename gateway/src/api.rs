@@ -126,7 +126,7 @@ impl<A: Access> Api<A> {
         if !self.guard.allows(request.uri(), request.headers()) {
             return plain(
                 StatusCode::FORBIDDEN,
-                "this listener serves local programs only: use localhost\n",
+                "this listener accepts local clients only: use localhost\n",
             );
         }
         let mut request = request.map(Body::new);
@@ -263,8 +263,8 @@ fn is_grpc_web(headers: &HeaderMap) -> bool {
 
 /// Nobody has told yet which tokens there are.
 fn unknown(headers: &HeaderMap) -> Response<Body> {
-    const WHY: &str = "this gateway has reached no node of the cluster yet: look at its log, and at `muster cluster status` \
-                       through another one";
+    const WHY: &str = "this gateway has not reached any cluster node yet: check its log, and run `muster cluster \
+                       status` through another gateway";
     as_grpc(headers, tonic::Status::unavailable(WHY))
         .unwrap_or_else(|| plain(StatusCode::SERVICE_UNAVAILABLE, format!("{WHY}\n")))
 }

@@ -41,8 +41,8 @@ pub struct Listener {
 pub enum StartError {
     /// The safety rule of public addresses.
     #[error(
-        "{address} is not a loopback address and {missing}: {remedy}, listen on 127.0.0.1, \
-         or say --insecure-public if this network is trusted"
+        "{address} is not a loopback address and {missing}: {remedy}, listen on 127.0.0.1, or pass --insecure-public \
+         if this network is trusted"
     )]
     Public {
         /// The address asked for.
@@ -54,7 +54,7 @@ pub enum StartError {
     },
     /// The path is not one.
     #[error(
-        "the OpAMP path `{0}` must begin with a slash and hold no query, space or letter beyond ASCII"
+        "the OpAMP path `{0}` must begin with a slash and contain no query, spaces or non-ASCII characters"
     )]
     Path(String),
     /// The address could not be taken.

@@ -69,7 +69,7 @@ impl Gateway {
         if !tokens_required || socket.tls.is_none() {
             tracing::warn!(
                 address = %socket.address, tls = socket.tls.is_some(), tokens = tokens_required,
-                "agents are served without all protection"
+                "serving agents without TLS or without token authentication"
             );
         }
         Ok(Bound {
@@ -195,7 +195,7 @@ async fn notices<L: Link, A: Access>(
             let _stopping = moved.send(stood);
         }
     }
-    tracing::warn!("the stream of notices has ended: nothing is pushed any more");
+    tracing::warn!("the notice stream ended: updates are no longer pushed to agents");
 }
 
 async fn sweep<L: Link, A: Access>(edge: Arc<Edge<L, A>>) {

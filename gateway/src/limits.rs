@@ -55,84 +55,82 @@ macro_rules! limits {
 
 limits! {
     // === messages ===
-    /// Bytes of one message from an agent, after inflation. 64 MiB is what the specification recommends.
+    /// Maximum size of a message from an agent, after decompression. The OpAMP specification recommends 64 MiB.
     receive_bytes: usize as Bytes = 64 * MIB,
-    /// Bytes of one message to an agent, before compression. 64 MiB is what agents accept.
+    /// Maximum size of a message to an agent, before compression. Agents accept up to 64 MiB.
     send_bytes: usize as Bytes = 64 * MIB,
-    /// Inflated bytes allowed per compressed byte, above 1 MiB. Text rarely exceeds 20; a bomb is near 1000.
+    /// Maximum decompression ratio for messages above 1 MiB. Text rarely exceeds 20; a gzip bomb is near 1000.
     inflate_ratio: usize as Count = 100,
-    /// Levels of health, component or attribute nesting. Real trees have 4; decoders of others stop at 100.
+    /// Maximum nesting depth of health, components and attributes. Typical messages have 4 levels.
     depth: u32 as Count[1, 64] = 32,
-    /// Fields in one message, all levels. Bounds the memory that a decoder spends per byte on the wire.
+    /// Maximum number of fields in a message, at all levels. Bounds the memory used for decoding.
     fields: u32 as Count = 100_000,
-    /// Bytes of one string. Supervisors send log tails of up to 1 MiB with a sentence around.
+    /// Maximum size of a string. Supervisors send errors that include up to 1 MiB of logs.
     string_bytes: usize as Bytes = MIB + 64 * KIB,
-    /// Entries of one map or list. The largest real ones are component lists of some hundred.
+    /// Maximum entries in a map or list. Component lists typically have a few hundred.
     map_entries: u32 as Count = 10_000,
-    /// Answers smaller than this are never compressed: they fit one packet anyway.
+    /// Minimum response size for compression. Smaller responses already fit in one packet.
     gzip_from_bytes: usize as Bytes[0, MAX_BYTES] = KIB,
 
     // === the whole gateway ===
-    /// Bytes of messages that are being received and handled, all connections together.
+    /// Maximum total size of messages being received or handled, across all connections.
     in_flight_bytes: usize as Bytes = 256 * MIB,
-    /// Reports that wait for a leader, all connections together.
+    /// Maximum reports waiting for a leader, across all connections.
     in_flight_reports: usize as Count = 8192,
-    /// Connections that are served. Beyond it they are answered 503.
+    /// Maximum connections served at once. Additional connections get a 503 response.
     connections: usize as Count = 120_000,
-    /// Connections beyond `connections` that still get their 503; more wait until one of
-    /// these has gone.
+    /// Maximum excess connections accepted to send a 503 response. Further connections wait.
     refused_connections: usize as Count[0, MAX_COUNT] = 1024,
-    /// Sessions kept in memory, about 150 bytes each.
+    /// Maximum sessions kept in memory, at about 150 bytes each.
     sessions: usize as Count = 2_000_000,
-    /// A session unused for so long is dropped: its agent is gone or is served elsewhere.
+    /// Idle time after which a session is dropped.
     session_idle: Duration as Time = Duration::from_secs(3600),
 
     // === one agent, one connection ===
-    /// Messages of one agent that wait for the one being handled.
+    /// Maximum queued messages per agent.
     waiting_per_agent: usize as Count = 8,
-    /// Agents of one WebSocket connection, for proxies that carry many.
+    /// Maximum agents sharing one WebSocket connection, for example through a proxy.
     agents_per_connection: usize as Count = 10_000,
-    /// Messages of one WebSocket connection that are handled at a time.
+    /// Maximum messages handled concurrently per WebSocket connection.
     messages_per_connection: usize as Count = 64,
-    /// Malformed messages in a row after which a WebSocket connection is closed with 1008.
+    /// Consecutive malformed messages after which a WebSocket connection is closed with code 1008.
     malformed_in_a_row: u32 as Count = 64,
-    /// Read buffer of one WebSocket connection, bytes.
+    /// Read buffer size per WebSocket connection.
     ws_read_buffer_bytes: usize as Bytes = 8 * KIB,
-    /// Bytes of one request's headers.
+    /// Maximum size of a request's headers.
     header_bytes: usize as Bytes = 16 * KIB,
-    /// Requests of one HTTP/2 connection at a time.
+    /// Maximum concurrent requests per HTTP/2 connection.
     h2_streams: u32 as Count = 128,
 
     // === time ===
-    /// A TLS handshake is done by then.
+    /// Timeout for a TLS handshake.
     handshake_timeout: Duration as Time = Duration::from_secs(10),
-    /// A request's header is complete by then.
+    /// Timeout for receiving a request's headers.
     header_timeout: Duration as Time = Duration::from_secs(10),
-    /// A request's body, or a WebSocket message, is complete by then.
+    /// Timeout for receiving a request body or WebSocket message.
     body_timeout: Duration as Time = Duration::from_secs(60),
-    /// A body or WebSocket message that has not ended brings `progress_bytes` more within so long, again and again.
+    /// Interval in which an incomplete body or WebSocket message must deliver another `progress_bytes`.
     progress_timeout: Duration as Time = Duration::from_secs(10),
-    /// See `progress_timeout`. Together they are the slowest rate that is waited for, 1.6 KiB/s.
+    /// Minimum bytes per `progress_timeout`. The defaults require 1.6 KiB/s.
     progress_bytes: usize as Bytes = 16 * KIB,
-    /// A peer that takes no byte for so long is dropped.
+    /// Time after which a peer that reads no data is disconnected.
     write_timeout: Duration as Time = Duration::from_secs(20),
-    /// A kept-alive connection without a request is closed. Above the polling interval (30 s) and the idle
-    /// time of Go clients (90 s), so that a poll does not pay for a new connection.
+    /// Idle timeout for HTTP connections. Keep it above the poll interval (30 s) and Go's client idle timeout (90 s).
     keep_alive: Duration as Time = Duration::from_secs(120),
-    /// A silent WebSocket peer is pinged.
+    /// Idle time after which a WebSocket peer is pinged.
     ws_ping: Duration as Time = Duration::from_secs(30),
-    /// A WebSocket peer from which nothing came, not even a pong, is gone.
+    /// Time after which a WebSocket peer that sends nothing, including pongs, is disconnected.
     ws_read_timeout: Duration as Time = Duration::from_secs(75),
-    /// A leader that has not answered by then counts as unavailable. Above the 8 s that a link holds a report.
+    /// Timeout for a leader's response. Keep it above the 8 s that a report can wait for a leader.
     report_timeout: Duration as Time = Duration::from_secs(10),
-    /// Presence is sent so often. Who spoke since is asked for full state if the gateway is killed: 0.3 % at polls of 30 s.
+    /// Interval between presence updates to leaders. After a gateway crash, agents seen since the last update must
+    /// resend their full state (0.3% of agents with 30 s polls).
     presence_every: Duration as Time = Duration::from_millis(100),
-    /// WebSocket connections are closed spread over so long when draining, and who connects meanwhile is
-    /// answered 503.
+    /// Period over which WebSocket connections are closed during a drain. New connections get a 503 response.
     drain_spread: Duration as Time[0, MAX_MS] = Duration::from_secs(3),
-    /// Draining ends by then, whatever is left.
+    /// Maximum duration of a drain.
     drain_timeout: Duration as Time = Duration::from_secs(5),
-    /// A replaced certificate is seen by then.
+    /// Interval between checks for a replaced certificate.
     certificate_poll: Duration as Time = Duration::from_secs(5),
 }
 

@@ -165,7 +165,7 @@ impl Shared {
     async fn place(&self) -> OwnedSemaphorePermit {
         if self.places.available_permits() == 0 {
             self.metrics.accepting_paused.inc();
-            tracing::warn!("too many connections: the next one is accepted when another has gone");
+            tracing::warn!("too many connections: accepting is paused until one closes");
         }
         let place = self.places.clone().acquire_owned().await;
         place.expect("the places are never closed")
@@ -186,7 +186,7 @@ impl Shared {
         {
             tracing::warn!(
                 connections = self.open(),
-                "connections are cut off after the drain"
+                "closing connections that remain after the drain"
             );
         }
         self.kill.cancel();

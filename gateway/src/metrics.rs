@@ -113,10 +113,10 @@ impl Metrics {
         let registry = registry.sub_registry_with_prefix("muster_gateway");
         registry.register(
             "check_ins",
-            "Messages of agents, by how they were answered",
+            "Agent messages, by outcome",
             self.check_ins.clone(),
         );
-        registry.register("refused", "Refused, by reason", self.refusals.clone());
+        registry.register("refused", "Refusals, by reason", self.refusals.clone());
         registry.register("connections", "Open connections", self.connections.clone());
         registry.register(
             "in_flight_bytes",
@@ -126,63 +126,63 @@ impl Metrics {
         registry.register("sessions", "Sessions in memory", self.sessions.clone());
         registry.register(
             "reports_in_flight",
-            "Reports that are under way to leaders",
+            "Reports in flight to leaders",
             self.reports_in_flight.clone(),
         );
         registry.register(
             "handed_on_queued",
-            "Batches of handed-on sessions of which the leaders are still to be told",
+            "Batches of handed-over sessions not yet reported to leaders",
             self.handed_on.clone(),
         );
         let counters = [
             (
                 "sessions_evicted",
-                "Sessions given up because the table was full",
+                "Sessions evicted because the table was full",
                 &self.evicted,
             ),
             (
                 "sessions_moved",
-                "Sessions let go because another gateway serves their agents now",
+                "Sessions released because their agents moved to another gateway",
                 &self.moved,
             ),
             (
                 "orders_dropped",
-                "Orders to WebSocket connections that had too many waiting",
+                "Commands dropped because a WebSocket connection had a full queue",
                 &self.orders_dropped,
             ),
             (
                 "pushes",
-                "Agents asked for because their leader had something for them",
+                "Requests made for agents because their leader had a pending update",
                 &self.pushes,
             ),
             (
                 "grants_expired",
-                "Offers not written because their grant had run out",
+                "Offers dropped because their grant had expired",
                 &self.grants_expired,
             ),
             (
                 "oversized_answers",
-                "Answers not written because they were over the limit",
+                "Responses dropped for exceeding the size limit",
                 &self.oversized_answers,
             ),
             (
                 "uid_mismatches",
-                "Requests whose header named another uid than their body",
+                "Requests whose header and body had different UIDs",
                 &self.uid_mismatches,
             ),
             (
                 "silent_connections",
-                "WebSocket connections dropped because the peer was silent",
+                "WebSocket connections dropped after a read timeout",
                 &self.silent,
             ),
             (
                 "slow_connections",
-                "Connections dropped because the peer took no bytes",
+                "Connections dropped after a write timeout",
                 &self.slow,
             ),
             (
                 "accepting_paused",
-                "Times that accepting stopped until a connection had gone",
+                "Times that accepting was paused at the connection limit",
                 &self.accepting_paused,
             ),
         ];

@@ -133,7 +133,7 @@ impl Watched {
             &mut self.write_timer,
             self.write_timeout,
             cx,
-            "the peer takes no bytes",
+            "timed out writing to the peer",
         )
     }
 }

@@ -263,7 +263,7 @@ fn role(text: &str) -> Result<(String, usize), String> {
     let count = count
         .trim()
         .parse()
-        .map_err(|_| format!("`{count}` is no number"))?;
+        .map_err(|_| format!("`{count}` is not a number"))?;
     if name.trim().is_empty() {
         Err("the role has no name".to_owned())
     } else {

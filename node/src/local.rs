@@ -88,7 +88,7 @@ pub enum StartError {
         dir: PathBuf,
     },
     /// A group.
-    #[error("group {name} does not start")]
+    #[error("group {name} failed to start")]
     Group {
         /// Which.
         name: String,
@@ -408,7 +408,9 @@ impl Node {
             .await
             .is_err()
         {
-            tracing::warn!("not everything that this node leads was handed over: others elect");
+            tracing::warn!(
+                "leadership transfer was incomplete; the remaining groups will hold elections"
+            );
         }
         self.stop.cancel();
         let mut tasks = std::mem::take(

@@ -90,7 +90,7 @@ impl Metrics {
         registry.register_collector(Box::new(metrics.clone()));
         registry.register(
             "muster_node_connections",
-            "Connections of other nodes and of gateways",
+            "Connections from other nodes and gateways",
             metrics.connections.clone(),
         );
         metrics
@@ -249,7 +249,7 @@ impl Seen {
         )?;
         print.gauges(
             "muster_rollouts_waiting",
-            "Open rollouts by what they wait for, on the node that moves them",
+            "Open rollouts by wait reason, on the control leader",
             self.waiting.iter().map(|(what, n)| ([("for", *what)], *n)),
         )
     }
@@ -291,12 +291,12 @@ impl Seen {
         )?;
         print.gauges(
             "muster_group_term",
-            "Term of the group as this node knows it",
+            "Raft term of the group, as seen by this node",
             each(|s| s.leadership.term),
         )?;
         print.gauges(
             "muster_group_voters",
-            "Voters of the group as this node knows them",
+            "Voters in the group, as seen by this node",
             each(|s| s.voters.len() as u64),
         )?;
         print.gauges(
@@ -311,12 +311,12 @@ impl Seen {
         )?;
         print.gauges(
             "muster_group_proposals",
-            "Entries that were proposed to the group here and have no answer yet",
+            "Pending proposals to the group on this node",
             self.counted(|c| c.proposals),
         )?;
         print.gauges(
             "muster_group_quorum_silent_seconds",
-            "Time since a majority of the group's voters was heard, on its leader",
+            "Time since the group's leader last had contact with a quorum",
             self.groups.iter().filter_map(|group| {
                 let silent = quorum_silence(group.progress.as_deref()?)?;
                 Some(([("group", group.name.clone())], silent.as_secs_f64()))
@@ -324,13 +324,13 @@ impl Seen {
         )?;
         print.gauges(
             "muster_group_replica_behind_entries",
-            "Log entries that a member lacks, on the group's leader",
+            "Replication lag of a member in log entries, on the group's leader",
             self.followers()
                 .map(|(labels, member)| (labels, member.behind)),
         )?;
         print.gauges(
             "muster_group_replica_answers",
-            "Whether a member was heard lately, on the group's leader",
+            "Whether a member responded recently, on the group's leader",
             self.followers().map(|(labels, member)| {
                 let lately = member.heard.is_some_and(|heard| heard < LATELY);
                 (labels, u64::from(lately))
@@ -338,7 +338,7 @@ impl Seen {
         )?;
         print.gauges(
             "muster_group_replica_silent_seconds",
-            "Time since a member was heard, on the group's leader",
+            "Time since a member last responded, on the group's leader",
             self.followers().filter_map(|(labels, member)| {
                 let heard = member.heard?;
                 Some((labels, heard.as_secs_f64()))
@@ -349,27 +349,27 @@ impl Seen {
     fn snapshots(&self, print: &mut Printer<'_>) -> fmt::Result {
         print.gauges(
             "muster_group_snapshots_sending",
-            "Snapshots of the group that this node sends now",
+            "Snapshots of the group that this node is currently sending",
             self.counted(|c| c.snapshots_sending),
         )?;
         print.counters(
             "muster_group_snapshots_sent",
-            "Snapshots of the group that were sent and taken",
+            "Snapshots of the group sent successfully",
             self.counted(|c| c.snapshots_sent),
         )?;
         print.counters(
             "muster_group_snapshot_sent_bytes",
-            "Bytes of the snapshots that were sent and taken",
+            "Bytes of snapshots sent successfully",
             self.counted(|c| c.snapshot_bytes_sent),
         )?;
         print.counters(
             "muster_group_snapshots_failed",
-            "Snapshots that were begun to be sent and not taken",
+            "Snapshot transfers that failed",
             self.counted(|c| c.snapshots_failed),
         )?;
         print.counters(
             "muster_group_snapshots_installed",
-            "Snapshots of other nodes that were installed",
+            "Snapshots installed from other nodes",
             self.counted(|c| c.snapshots_installed),
         )
     }
@@ -384,23 +384,23 @@ impl Seen {
         } = self.disk;
         print.gauge(
             "muster_log_queue_bytes",
-            "Bytes of log of all groups that wait for the disk",
+            "Log bytes waiting to be written to disk, across all groups",
             queued_bytes,
         )?;
         print.gauge(
             "muster_log_queue_max_bytes",
-            "How many may wait before entries are held back",
+            "Limit on unwritten log bytes before backpressure applies",
             queue_bytes_max,
         )?;
         print.counter("muster_log_syncs", "Fsyncs of the log", syncs)?;
         print.counter(
             "muster_log_sync_seconds",
-            "Time that fsyncs of the log took, all together",
+            "Total time spent in log fsyncs",
             sync_time.as_secs_f64(),
         )?;
         print.gauge(
             "muster_log_slow",
-            "1 while fsyncs of the log take more than a second: others lead, where their disks are quicker",
+            "1 while log fsyncs take more than a second; leadership moves to nodes with faster disks",
             u64::from(is_slow),
         )
     }
@@ -415,44 +415,44 @@ impl Seen {
         };
         print.gauges(
             "muster_partition_evidence_age_seconds",
-            "Age of what this node knows of a partition's agents",
+            "Age of this node's view of a partition's agents",
             self.partitions
                 .iter()
                 .map(|p| (p.label(), seconds(p.evidence_age_ms))),
         )?;
         print.gauges(
             "muster_partition_may_offer",
-            "Whether the partition's leader has a confirmed program, on that leader",
+            "Whether the partition's leader has a confirmed desired-state snapshot, on that leader",
             led().map(|p| (p.label(), u64::from(p.lease))),
         )?;
         print.counters(
             "muster_partition_recalls",
-            "Conversations that other gateways were asked for",
+            "Sessions requested from other gateways",
             self.partitions.iter().map(|p| (p.label(), p.recalls.0)),
         )?;
         print.counters(
             "muster_partition_recalls_unanswered",
-            "Conversations that no gateway knew of in time: full state was asked for",
+            "Sessions that no gateway supplied in time, causing a full state request",
             self.partitions.iter().map(|p| (p.label(), p.recalls.1)),
         )?;
         print.gauges(
             "muster_partition_full_state_waiting_agents",
-            "Agents that have lost a message and are asked for full state when it is their turn, on the leader",
+            "Agents queued for a full state request after a lost message, on the leader",
             led().map(|p| (p.label(), p.full_asks_postponed)),
         )?;
         print.gauges(
             "muster_quota_agents",
-            "Agents that may be in flight where a budget or a wave limits them",
+            "Agents allowed in flight under a budget or wave limit",
             room(|r| r.quota),
         )?;
         print.gauges(
             "muster_quota_in_flight_agents",
-            "Upper bound of the limited agents that are in flight",
+            "Upper bound on agents in flight under a budget or wave limit",
             room(|r| r.in_flight),
         )?;
         print.gauges(
             "muster_quota_waiting_agents",
-            "Limited agents that something is due for",
+            "Agents with a pending update under a budget or wave limit",
             room(|r| r.wanted),
         )
     }
@@ -470,47 +470,47 @@ impl Seen {
         } = self.streams;
         print.gauge(
             "muster_edge_streams",
-            "Streams of gateways to this node",
+            "Gateway streams connected to this node",
             streams,
         )?;
         print.gauge(
             "muster_edge_reports",
-            "Reports of gateways that are under way here",
+            "Gateway reports in flight on this node",
             reports,
         )?;
         print.gauge(
             "muster_edge_answers_queued",
-            "Answers to gateways that wait to be sent",
+            "Responses queued for gateways",
             answers,
         )?;
         print.gauge(
             "muster_edge_messages_queued",
-            "Messages that gateways have yet to take",
+            "Messages not yet read by gateways",
             messages,
         )?;
         print.counter(
             "muster_edge_reports_shed",
-            "Reports refused because their gateway had too many under way here",
+            "Reports refused because their gateway had too many in flight on this node",
             shed,
         )?;
         print.gauge(
             "muster_edge_notices_queued",
-            "Batches of notices that the slowest gateway has yet to take",
+            "Notice batches queued for the slowest gateway",
             self.notices,
         )?;
         print.counter(
             "muster_edge_notices_missed",
-            "Batches of notices that gateways were too slow for: what is pending was named anew",
+            "Notice batches missed by slow gateways, causing pending agents to be resent",
             missed,
         )?;
         print.gauge(
             "muster_edge_signs_queued",
-            "Agents that came back or left, and wait to be written down",
+            "Agent reconnects and disconnects waiting to be stored",
             signs,
         )?;
         print.counter(
             "muster_edge_signs_dropped",
-            "Agents that came back or left, of which too many waited to be written down",
+            "Agent reconnects and disconnects that overflowed the write queue",
             unnoted,
         )
     }
@@ -519,17 +519,17 @@ impl Seen {
         let counts = &self.controller;
         print.counter(
             "muster_controller_looks",
-            "Looks at all open rollouts, on the node that moves them",
+            "Reconcile passes over all open rollouts, on the control leader",
             counts.looks,
         )?;
         print.counter(
             "muster_controller_look_seconds",
-            "Time that these looks took, all together",
+            "Total time spent in reconcile passes",
             counts.looking.as_secs_f64(),
         )?;
         print.counters(
             "muster_controller_unread",
-            "Looks in which the partition could not be read: gates that need it are inconclusive",
+            "Reconcile passes in which the partition could not be read: gates that need it are inconclusive",
             self.partitions.iter().map(|p| {
                 let unread = counts.unread.get(&p.name).copied().unwrap_or(0);
                 (p.label(), unread)
@@ -537,12 +537,12 @@ impl Seen {
         )?;
         print.counter(
             "muster_controller_steps_failed",
-            "Rollouts that were not moved because of an error; they are tried again",
+            "Rollout reconcile errors; each is retried",
             counts.failed,
         )?;
         print.counters(
             "muster_rollout_steps",
-            "Steps of rollouts that were stored",
+            "Rollout steps stored",
             counts.steps.iter().map(|(step, n)| ([("step", *step)], *n)),
         )?;
         let gates = counts.gates;
@@ -553,24 +553,24 @@ impl Seen {
         ];
         print.gauges(
             "muster_gates",
-            "Gates that decide now, by what they said at the last look",
+            "Active gates, by their verdict in the last reconcile pass",
             verdicts.map(|(verdict, n)| ([("verdict", verdict)], n)),
         )?;
         print.gauges(
             "muster_checks",
-            "Outside checks that are asked now, by their newest answer",
+            "Active external checks, by their latest result",
             self.answers
                 .iter()
                 .map(|(answer, n)| ([("answer", *answer)], *n)),
         )?;
         print.gauge(
             "muster_checks_asking",
-            "Asks of outside checks that are under way",
+            "External check requests in flight",
             self.asks,
         )?;
         print.gauge(
             "muster_validations",
-            "Configs that are being tried with a collector",
+            "Configs being validated with a collector binary",
             self.validations,
         )
     }

@@ -338,7 +338,7 @@ async fn a_backup_is_encrypted_verified_and_refused_where_it_does_not_belong() {
     cli.ok(&[&["backup", text(&file)], &with_key[..]].concat());
     let again = cli.run(&[&["backup", text(&file)], &with_key[..]].concat());
     assert_eq!(again.code, 4, "{again:#?}");
-    assert!(one_line(&again).contains("is there already"), "{again:#?}");
+    assert!(one_line(&again).contains("already exists"), "{again:#?}");
     server.stop();
 
     // Without a server.
@@ -361,18 +361,18 @@ async fn a_backup_is_encrypted_verified_and_refused_where_it_does_not_belong() {
         one_line(&output)
     };
     for (said, expected) in [
-        (refused(&cut, Some(&key), &target), "cut short"),
+        (refused(&cut, Some(&key), &target), "truncated"),
         (refused(&altered, Some(&key), &target), "damaged"),
         (
             refused(&file, Some(&other), &target),
-            "not the one that the backup was made with",
+            "was encrypted with a different key",
         ),
         (
             refused(&file, None, &target),
             "give its key with --key-file",
         ),
         (refused(&file, Some(&key), &server.data), "is not empty"),
-        (refused(&key, None, &target), "not a backup of Muster"),
+        (refused(&key, None, &target), "not a Muster backup"),
     ] {
         assert!(said.contains(expected), "{expected}: {said}");
     }

@@ -116,7 +116,7 @@ async fn a_budget_and_a_plan_are_shown_and_deleted_unless_a_source_needs_them() 
     cli.apply(&server.write("rules.yaml", &[budget, &careful].join("---\n")));
     assert!(
         cli.ok(&["budget", "get"])
-            .contains("`zone`, 3 may be in work")
+            .contains("`zone`, 3 of the agents may be updating")
     );
     cli.ok(&["sources", "set", "git", "--plan", "careful"]);
     let needed = cli.run(&["plans", "delete", "careful", "--yes"]);

@@ -168,7 +168,11 @@ async fn what_nodes_say_to_each_other_nobody_can_say_through_a_gateway_or_anothe
     assert_eq!(operator.code(), Code::Unimplemented, "{operator:?}");
     let passed_on = ask(described.nodes[0].addr, "2").await;
     assert_eq!(passed_on.code(), Code::PermissionDenied, "{passed_on:?}");
-    assert!(passed_on.message().contains("only what gateways say"));
+    assert!(
+        passed_on
+            .message()
+            .contains("only gateway requests are forwarded")
+    );
     cluster.stop();
 }
 
@@ -736,7 +740,10 @@ async fn cluster_json_names_no_process_0_and_a_second_local_cluster_leaves_it_al
     let cluster = Cluster::start(&NODE, &[]);
     let data = cluster.data().to_str().unwrap();
     let second = cluster.cli().run(&["local-cluster", "--data-dir", data]);
-    assert!(second.stderr.contains("a cluster runs in"), "{second:?}");
+    assert!(
+        second.stderr.contains("a cluster is already running in"),
+        "{second:?}"
+    );
     let nodes = cluster.described().nodes;
     assert!(signal(nodes[0].pid, Signal::KILL));
     // The first is started again, and written down, while the second is still away.

@@ -91,7 +91,7 @@ async fn who_is_there_is_not_forgotten_to_get_around_approvals() {
     let said = scene.refused(&["agents", "forget", &uid]);
     assert!(
         said.contains(
-            "belongs to family edge, which asks for 1 approvals: forget it when it is gone"
+            "belongs to family edge, which requires 1 approvals: forget it after it disconnects"
         ),
         "{said}"
     );
@@ -121,7 +121,7 @@ async fn a_rollout_waits_for_the_approval_of_somebody_else_than_the_author() {
     );
     let bob = scene.cli.as_user("bob");
     let other = bob.run(&["approve", "edge", "--plan", "quick", "--hash", "0000"]);
-    assert!(other.stderr.contains("look at it again"), "{other:?}");
+    assert!(other.stderr.contains("review it again"), "{other:?}");
     bob.ok(&["approve", "edge", "--plan", "canary"]);
     scene.several_polls().await;
     assert_eq!(
@@ -240,7 +240,7 @@ async fn glass_is_broken_with_an_urgent_plan_and_a_reason_and_leaves_a_review_to
         .as_user("bob")
         .ok(&["rollout", "review", &done.id, "--note", "it was right"]);
     let again = scene.refused(&["rollout", "review", &done.id, "--note", "fine"]);
-    assert!(again.contains("owes no review"), "{again}");
+    assert!(again.contains("has no pending review"), "{again}");
     let audit = scene.api.audit(&format!("rollout/{}", done.id)).await;
     let started = audit
         .iter()
@@ -302,7 +302,7 @@ async fn approvals_are_not_escaped_by_deleting_taking_over_or_pinning() {
         "1h",
     ]);
     assert!(
-        pinned.contains("revision 2 of family edge never was active"),
+        pinned.contains("revision 2 of family edge was never active"),
         "{pinned}"
     );
 
@@ -832,7 +832,7 @@ async fn what_has_changed_since_is_refused_with_its_name_and_a_way_out() {
     let stop = ["agents", "stop", &untouched, "--yes", "--reason", "why"];
     let said = scene.refused(&stop);
     assert!(
-        said.contains("nothing was ever delivered to it: stop it where it runs"),
+        said.contains("no config was ever delivered to it: stop it on its host"),
         "{said}"
     );
 
@@ -849,7 +849,7 @@ async fn what_has_changed_since_is_refused_with_its_name_and_a_way_out() {
     let old = ["rollout", "start", "first", "--revision", "1", "--yes"];
     let said = scene.refused(&old);
     assert!(
-        said.contains("has precedence 30, which family second has now"),
+        said.contains("has precedence 30, which family second now uses"),
         "{said}"
     );
 
@@ -868,7 +868,7 @@ async fn what_has_changed_since_is_refused_with_its_name_and_a_way_out() {
     scene.state("edge", "running").await;
     let said = scene.refused(&["reject", "edge", "--reason", "late"]);
     assert!(
-        said.contains("take it back first, with `muster rollout rollback"),
+        said.contains("roll it back first with `muster rollout rollback"),
         "{said}"
     );
 }

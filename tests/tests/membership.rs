@@ -268,7 +268,7 @@ async fn what_one_process_has_goes_on_as_a_cluster_that_it_founds_alone() {
     // The two others have nothing of it.
     cluster.found(&binary(), 3);
     cluster.fails(&node(1));
-    let says = ["let this node found the cluster alone"];
+    let says = ["bootstrap the cluster with this node alone"];
     cluster.has_logged(&node(1), PATIENCE, &says);
     for id in [2, 3] {
         cluster.kill(&node(id));
@@ -380,6 +380,6 @@ async fn a_node_joins_with_the_certificate_of_its_own_number_and_is_told_which_o
     let as_another = [&join[..], &first].concat();
     cluster.start_node("right", &binary(), free_address(), &as_another);
     cluster.fails("right");
-    let not_node_2 = ["this is node 2, and --peer-cert is of somebody else"];
+    let not_node_2 = ["--peer-cert was not issued for node 2"];
     cluster.has_logged("right", PATIENCE, &not_node_2);
 }

@@ -36,7 +36,7 @@ const COMMANDS: &[Refusal] = &[
     Refusal {
         args: &["rollout", "start", "edge", "--preview", "pv-nosuch"],
         says: &[
-            "there is no preview `pv-nosuch` any more",
+            "preview `pv-nosuch` has expired or does not exist",
             "muster preview edge",
         ],
     },
@@ -79,7 +79,7 @@ const COMMANDS: &[Refusal] = &[
     },
     Refusal {
         args: &["rollout", "review", "edge", "--note", ""],
-        says: &["a review says what was found", "--note"],
+        says: &["a review needs a note", "--note"],
     },
     Refusal {
         args: &["rollout", "rollback", "edge"],
@@ -124,7 +124,7 @@ const COMMANDS: &[Refusal] = &[
     },
     Refusal {
         args: &["rollout", "review", "edge", "--note", "fine"],
-        says: &["owes no review", "--unreviewed"],
+        says: &["has no pending review", "--unreviewed"],
     },
     Refusal {
         args: &["rollout", "back", "edge", "1", "--yes"],
@@ -156,7 +156,7 @@ const COMMANDS: &[Refusal] = &[
     Refusal {
         args: &["rollout", "start", "other", "--yes", "--plan", "quick"],
         says: &[
-            "there is nobody to roll revision 1 of family other out to",
+            "revision 1 of family other has no agents to roll out to",
             "no agent matches its selectors",
             "muster preview other",
         ],
@@ -222,13 +222,13 @@ const COMMANDS: &[Refusal] = &[
     Refusal {
         args: &["reject", "edge", "--reason", "late"],
         says: &[
-            "edge revision 1 runs or has run",
+            "edge revision 1 is or was active",
             "muster rollout back edge",
         ],
     },
     Refusal {
         args: &["reject", "edge", "--reason", ""],
-        says: &["a rejection has a reason"],
+        says: &["a rejection needs a reason"],
     },
     Refusal {
         args: &["freeze", "set", "f", "--reason", "", "--for", "1h"],
@@ -329,7 +329,7 @@ const COMMANDS: &[Refusal] = &[
         ],
         says: &[
             "edge revision 1 has hash",
-            "not 0123456789ab: look at it again and approve what you saw",
+            "not 0123456789ab: review it again before approving",
         ],
     },
     Refusal {
@@ -360,7 +360,7 @@ const COMMANDS: &[Refusal] = &[
     },
     Refusal {
         args: &["agents", "label", "-l", "role = agent", "a b=c", "--yes"],
-        says: &["`a b` is no key of a label", "use letters, digits"],
+        says: &["`a b` is not a valid label key", "use letters, digits"],
     },
     Refusal {
         args: &[
@@ -377,7 +377,7 @@ const COMMANDS: &[Refusal] = &[
             "1h",
         ],
         says: &[
-            "family other has no stable revision to hold anybody at",
+            "family other has no stable revision to pin agents to",
             "complete a rollout first",
         ],
     },
@@ -441,12 +441,12 @@ fn manifests() -> Vec<(String, &'static [&'static str])> {
         (overlapping(), &["roles agent and also of family `new` match the same agents", "make their selectors exclude each other"]),
         (spec("policies: [{forbid: {kind: exporter, component: debug}, where: 'role =='}]"), &["spec.policies[0].where `role ==`"]),
         (edge("role = agent").replace("  precedence: 77\n", "  precedence: 77\n  policies: [{forbid: {kind: exporter, component: debug}, where: role = agent}]\n"), &["no debug exporter where role = agent", "is such an agent"]),
-        (spec("policies: [{require: {pipeline: logs, processor: batch}, forbid: {kind: exporter, component: debug}}]"), &["spec.policies[0] has both `require` and `forbid`", "make two rules of it"]),
-        (spec("policies: [{require: {pipeline: log, processor: batch}}]"), &["pipeline is `log`, which no pipeline is", "traces, metrics, logs"]),
+        (spec("policies: [{require: {pipeline: logs, processor: batch}, forbid: {kind: exporter, component: debug}}]"), &["spec.policies[0] has both `require` and `forbid`", "split it into two rules"]),
+        (spec("policies: [{require: {pipeline: log, processor: batch}}]"), &["pipeline is `log`, which is not a valid pipeline", "traces, metrics, logs"]),
         (after("gateway"), &["role `agent` goes after `gateway`, which is no role of family `new`", "define it"]),
         (after("agent"), &["the `after` order of family `new` goes in a circle through agent", "remove one"]),
-        (spec("approvals: many"), &["spec.approvals is no whole number from 0 to 10"]),
-        (spec("approvals: 99"), &["spec.approvals is no whole number from 0 to 10"]),
+        (spec("approvals: many"), &["spec.approvals must be a whole number from 0 to 10"]),
+        (spec("approvals: 99"), &["spec.approvals must be a whole number from 0 to 10"]),
         (spec("ownerChange: sometimes"), &["ownerChange", "ask", "auto"]),
         (spec("drift: heal"), &["drift", "report", "re-offer"]),
         (spec("versions: {from: 0.160.0, below: 0.150.0}"), &["allows nothing", "0.160.0 is not below 0.150.0"]),
@@ -464,17 +464,17 @@ fn manifests() -> Vec<(String, &'static [&'static str])> {
         (plan("p", &["size: 50%", "size: 10%"], ""), &["wave 2 is smaller than wave 1"]),
         (plan("p", &["size: 1, soak: soon"], ""), &["`soon`", "30s"]),
         (plan("p", &["size: 1, soak: 10m, deadline: 5m"], ""), &["its deadline of 300 s is over before its soak of 600 s"]),
-        (plan("p", &["size: 1, gate: {success: 0%}"], ""), &["is no percentage above 0", "use one like 99%"]),
+        (plan("p", &["size: 1, gate: {success: 0%}"], ""), &["is not a percentage above 0", "use one like 99%"]),
         (plan("p", &["size: 1, gate: {maxFailures: 0}"], ""), &["maxFailures is 0"]),
         (plan("p", &["size: 1, gate: {checks: [{check: converged, observe: true}]}"], ""), &["every check only observes"]),
         (plan("p", &["size: 1, gate: {checks: [shiny]}"], ""), &["`shiny`", "converged"]),
-        (plan("p", &["size: 1, gate: {checks: []}"], ""), &["checks is empty", "leave it out"]),
+        (plan("p", &["size: 1, gate: {checks: []}"], ""), &["checks is empty", "omit it"]),
         (plan("p", &["size: 1, gate: {checks: [converged, {promql: ''}]}"], ""), &["check `promql` has no query", "write it"]),
         (plan("p", &["size: 1, gate: {checks: [converged, {webhook: 'ftp://x'}]}"], ""), &["checks[1].webhook is `ftp://x`", "use a URL that begins with http://"]),
         (plan("p", &["size: 1"], "explode"), &["`explode`", "hold"]),
         (plan("p", &["size: 1", "size: 10%", "size: 100%"], "").replace("spec:\n", "spec:\n  urgent: true\n"), &["an urgent plan has 3 waves"]),
         (plan("default", &["size: 1"], ""), &["default"]),
-        ("apiVersion: muster/v1\nkind: Budget\nmetadata: {name: fleet}\nspec: {label: zone, size: 0%}\n".to_owned(), &["spec.size is no share of a failure domain", "use a count"]),
+        ("apiVersion: muster/v1\nkind: Budget\nmetadata: {name: fleet}\nspec: {label: zone, size: 0%}\n".to_owned(), &["spec.size is not a valid share of a failure domain", "use a count"]),
         ("apiVersion: muster/v1\nkind: Budget\nmetadata: {name: other}\nspec: {label: zone}\n".to_owned(), &["fleet"]),
         ("apiVersion: muster/v1\nkind: Famly\nmetadata: {name: x}\nspec: {}\n".to_owned(), &["kind is `Famly`", "Family"]),
         ("apiVersion: muster/v9\nkind: Plan\n".to_owned(), &["apiVersion is `muster/v9`", "muster/v1"]),
@@ -638,7 +638,7 @@ async fn what_only_a_client_of_the_api_can_get_wrong_is_refused_as_clearly() {
         .collect();
     let labelled = scene.cli.run(&labelled);
     let said = [
-        (twins.stderr, "`twin` names several agents, e.g. "),
+        (twins.stderr, "`twin` matches several agents, e.g. "),
         (
             labelled.stdout + &labelled.stderr,
             "it would have more than 64 labels",
@@ -649,7 +649,7 @@ async fn what_only_a_client_of_the_api_can_get_wrong_is_refused_as_clearly() {
         ),
         (
             refusal(rollouts.start_rollout(start("", &of_other)).await),
-            "is of family other, not of edge",
+            "is for family other, not edge",
         ),
         (
             refusal(admin.create_token(token()).await),
@@ -657,7 +657,7 @@ async fn what_only_a_client_of_the_api_can_get_wrong_is_refused_as_clearly() {
         ),
         (
             refusal(agents.label_agents(unlabelled).await),
-            "no label is set or removed: give KEY=VALUE to set and KEY- to remove",
+            "no label changes specified: use KEY=VALUE to set a label and KEY- to remove one",
         ),
         (
             refusal(agents.label_agents(label("k".repeat(129))).await),
@@ -672,11 +672,11 @@ async fn what_only_a_client_of_the_api_can_get_wrong_is_refused_as_clearly() {
                     })
                     .await,
             ),
-            "no agents are named: give uids, or a selector (`*` for all)",
+            "no agents specified: provide UIDs or a selector (`*` for all)",
         ),
         (
             refusal(agents.list_agents(page).await),
-            "page_token `next` is none of this server's: leave it out for the first page",
+            "page_token `next` is not valid for this server: omit it to get the first page",
         ),
         (
             refusal(agents.list_agents(sorted).await),
@@ -684,7 +684,7 @@ async fn what_only_a_client_of_the_api_can_get_wrong_is_refused_as_clearly() {
         ),
         (
             refusal(admin.create_token(ranked).await),
-            "a token of kind agent has no role: leave it out",
+            "agent tokens cannot have a role: omit it",
         ),
         (
             refusal(agents.group_agents(GroupAgentsRequest::default()).await),
@@ -692,11 +692,11 @@ async fn what_only_a_client_of_the_api_can_get_wrong_is_refused_as_clearly() {
         ),
         (
             refusal(agents.agents_at(AgentsAtRequest::default()).await),
-            "no time is named: give at_ms",
+            "no time specified: set at_ms",
         ),
         (
             refusal(scene.api.governance.clone().set_freeze(freeze).await),
-            "the reason has 1001 bytes: say it in 1000, and link the rest",
+            "the reason has 1001 bytes, but the limit is 1000: shorten it and link to the details",
         ),
     ];
     assert_eq!(first, "");
@@ -725,6 +725,6 @@ async fn who_has_not_got_the_secret_of_a_token_gets_another_one_by_the_same_call
         call("", "editor"),
     ] {
         let said = refusal(admin.create_token(other).await);
-        assert!(said.contains("token `anna` exists"), "{said}");
+        assert!(said.contains("token `anna` already exists"), "{said}");
     }
 }

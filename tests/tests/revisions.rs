@@ -120,7 +120,7 @@ async fn a_rule_for_some_agents_counts_from_when_a_role_has_such_an_agent() {
     );
     let said = scene.refused(&["rollout", "start", "edge", "--plan", "quick", "--yes"]);
     assert!(
-        said.contains("edge revision 1 is against the rules for agents that it has now"),
+        said.contains("edge revision 1 violates policy for agents that it now matches"),
         "{said}"
     );
     let said = apply(&scene, &with("two"), &[]).unwrap_err();
@@ -248,7 +248,6 @@ async fn who_lacks_a_component_is_left_out_and_keeps_what_it_runs_once_the_revis
     // A family that would rather wait for them does not start.
     apply(&scene, &edge(&roles, "  missingComponents: block\n"), &[]).unwrap();
     let said = scene.refused(&["rollout", "start", "edge", "--plan", "quick", "--yes"]);
-    let why =
-        "family edge does not start while agents lack components: 2 agents lack receiver filelog";
+    let why = "family edge cannot be rolled out while agents lack components: 2 agents lack receiver filelog";
     assert!(said.contains(why), "{said}");
 }

@@ -497,7 +497,7 @@ async fn a_wave_waits_for_the_person_that_its_gate_asks() {
     assert_eq!(scene.offered(&hash).len(), 1);
     let own = scene.refused(&["rollout", "pass", &id]);
     assert!(
-        own.contains("somebody else passes what a person is asked"),
+        own.contains("another operator must approve this manual check"),
         "{own}"
     );
     let nobody = scene.refused(&["rollout", "pass", &id, "--check", "finance"]);

@@ -24,7 +24,7 @@ const SYSTEM_ROOTS: [&str; 4] = [
 pub fn endpoint(connection: &Connection) -> Result<Endpoint, Failure> {
     let bad = |why: String| {
         Failure::usage(format!(
-            "`{}` is no server address: {why}",
+            "`{}` is not a valid server address: {why}",
             connection.server
         ))
         .hint("give --server http://HOST:PORT or https://HOST:PORT")
@@ -46,7 +46,7 @@ pub fn endpoint(connection: &Connection) -> Result<Endpoint, Failure> {
                 .tls_config(tls)
                 .map_err(|error| bad(causes(&error)))
         }
-        _ => Err(bad("it begins with neither http:// nor https://".to_owned())),
+        _ => Err(bad("it must start with http:// or https://".to_owned())),
     }
 }
 
@@ -72,7 +72,8 @@ fn roots(ca_file: Option<&Path>) -> Result<String, Failure> {
         .chain(SYSTEM_ROOTS.map(PathBuf::from))
         .find_map(|path| std::fs::read_to_string(path).ok());
     found.ok_or_else(|| {
-        Failure::usage("found no certificates of this system to trust").hint("give --ca-file FILE")
+        Failure::usage("no trusted CA certificates were found on this system")
+            .hint("give --ca-file FILE")
     })
 }
 

@@ -71,7 +71,7 @@ impl ApplyArgs {
     pub fn check(&self) -> Result<(), Failure> {
         if self.activate && self.source.is_none() {
             return Err(Failure::usage(
-                "--activate is for sources: it starts rollouts with the source's plan",
+                "--activate requires --source: it starts rollouts with the source's plan",
             )
             .hint(
                 "apply, and then: muster rollout start FAMILY\nor name the source: --source NAME",
@@ -143,7 +143,7 @@ fn next(answer: &api::ApplyResponse) -> Option<String> {
     let next = format!("nothing was delivered; next: muster preview {family}");
     Some(match new.draft {
         true => format!(
-            "{next}\nonce it is right, apply it again, or: muster families validate {family}"
+            "{next}\nfix the errors and apply it again, or run: muster families validate {family}"
         ),
         false => next,
     })
@@ -161,7 +161,7 @@ fn verdict(answer: &api::ApplyResponse) -> Result<(), Failure> {
     let rollouts = plural(refused.len() as u64, "rollout");
     Err(Failure::new(
         Code::Conflict,
-        format!("everything was stored, but {rollouts} that --activate asked for did not start"),
+        format!("everything was stored, but {rollouts} requested by --activate did not start"),
     )
     .hint(refused.join("\n")))
 }

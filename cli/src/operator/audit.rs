@@ -174,7 +174,7 @@ fn span(since: Option<Moment>, until: Option<Moment>) -> Result<(u64, u64), Fail
     let (since_ms, until_ms) = (at_ms(since), at_ms(until));
     if until.is_some() && until_ms < since_ms {
         return Err(
-            Failure::usage("--until is before --since, so nothing lies between")
+            Failure::usage("--until is before --since, so the time range is empty")
                 .hint("times are UTC; 2h is two hours ago"),
         );
     }
@@ -226,14 +226,14 @@ fn verdict(groups: &[api::VerifyAuditResponse]) -> Result<(), Failure> {
     if groups.is_empty() {
         return Err(Failure::new(
             Code::NotIntact,
-            "the server verified no group, so nothing is proven",
+            "the server did not verify any group's audit log",
         ));
     }
     if broken.is_empty() {
         return Ok(());
     }
     Err(Failure::new(Code::NotIntact, format!("the audit log is not intact in {}", broken.join(", ")))
-        .hint("keep the data directories of all nodes as they are, and compare the heads with those kept elsewhere"))
+        .hint("preserve the data directories of all nodes, and compare the chain heads with copies stored elsewhere"))
 }
 
 #[cfg(test)]

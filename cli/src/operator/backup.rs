@@ -103,12 +103,11 @@ pub struct Group {
 pub async fn run(args: BackupArgs, client: &Client, out: Output) -> Result<(), Failure> {
     let file = args
         .file
-        .ok_or_else(|| Failure::usage("no file is named"))?;
+        .ok_or_else(|| Failure::usage("no backup file was specified"))?;
     if file.exists() {
-        let what = format!("{} is there already", file.display());
-        return Err(
-            Failure::new(Code::Conflict, what).hint("name another file: a backup replaces nothing")
-        );
+        let what = format!("{} already exists", file.display());
+        return Err(Failure::new(Code::Conflict, what)
+            .hint("choose another file name: backups never overwrite files"));
     }
     let key = read_key(args.key_file.as_deref())?;
     let partial = beside(&file);
@@ -124,7 +123,7 @@ pub async fn run(args: BackupArgs, client: &Client, out: Output) -> Result<(), F
     }
     let made = placed?;
     if key.is_none() && !out.for_programs() {
-        talk("not encrypted: keep it as secret as the data directory");
+        talk("not encrypted: protect this file like the data directory");
     }
     out.show(&made, render::made)
 }
@@ -151,7 +150,7 @@ async fn make(partial: &Path, key: Option<&Key>, client: &Client) -> Result<Made
             Err(status) if status.code() == tonic::Code::Aborted && tries < TRIES => {
                 talk(format!("once more: {}", status.message()));
             }
-            Err(status) => return Err(client.failure("make the backup", &status)),
+            Err(status) => return Err(client.failure("create the backup", &status)),
         }
     }
 }
@@ -172,7 +171,7 @@ async fn receive(
     let bar = ProgressBar::new_spinner().with_message("waiting for the server");
     bar.enable_steady_tick(Duration::from_millis(100));
     let mut stream = client
-        .call("make the backup", async || {
+        .call("create the backup", async || {
             client.cluster().backup(api::BackupRequest {}).await
         })
         .await?;
@@ -207,7 +206,11 @@ async fn receive(
                 bar.set_message(format!("{group}: {} bytes", thousands(writing.bytes())));
                 writer = Some(writing);
             }
-            _ => return Ok(Err(Status::unavailable("the server stopped in the middle"))),
+            _ => {
+                return Ok(Err(Status::unavailable(
+                    "the server closed the stream before the backup was complete",
+                )));
+            }
         }
     }
 }
@@ -290,7 +293,7 @@ mod tests {
         let error = check(&file, None).err().unwrap();
         assert_eq!(error.code(), Code::Failed);
         assert!(
-            error.to_string().contains("this is not a backup of Muster"),
+            error.to_string().contains("this is not a Muster backup"),
             "{error}"
         );
     }

@@ -69,7 +69,7 @@ pub fn run(command: Command, out: Output) -> Result<(), Failure> {
             let authority = Authority::new(&cluster, expires_in).map_err(failed)?;
             authority.write(&dir).map_err(failed)?;
             out.text(&format!(
-                "authority of cluster {cluster} in {}; keep ca.key off the hosts\nnext: muster certs issue --cluster {cluster} --dir {} --node 1 --out node-1\n",
+                "created the CA for cluster {cluster} in {}; keep ca.key off the hosts\nnext: muster certs issue --cluster {cluster} --dir {} --node 1 --out node-1\n",
                 dir.display(), dir.display()
             ))
         }

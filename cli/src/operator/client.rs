@@ -62,7 +62,7 @@ impl Client {
             && endpoint.uri().scheme_str() == Some("http")
             && !is_loopback(&endpoint)
         {
-            talk("warning: the token travels unencrypted; use an https address");
+            talk("warning: the token is sent unencrypted; use an https address");
         }
         let channel = endpoint
             .connect()
@@ -152,7 +152,7 @@ impl Credentials {
             .filter(|token| !token.is_empty())
             .map(|token| format!("Bearer {token}").parse())
             .transpose()
-            .map_err(|_| Failure::usage("the token has characters that no token has"))?;
+            .map_err(|_| Failure::usage("the token contains invalid characters"))?;
         let user = std::env::var("USER")
             .ok()
             .filter(|user| !user.is_empty())

@@ -52,7 +52,7 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
     match command {
         Command::Status => {
             let answer = client
-                .call("look at the cluster", async || {
+                .call("read the cluster status", async || {
                     client
                         .cluster()
                         .get_cluster(api::GetClusterRequest {})
@@ -66,7 +66,7 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
         Command::Remove { node, reason, yes } => {
             confirm(
                 yes,
-                &format!("Remove node {node} from the cluster for good?"),
+                &format!("Permanently remove node {node} from the cluster?"),
             )?;
             let request = api::RemoveNodeRequest {
                 node,

@@ -102,9 +102,9 @@ fn manifest(path: &str, yaml: String, directory: &Path) -> Result<Manifest, Fail
 fn inside(manifest: &str, directory: &Path, name: &str) -> Result<PathBuf, Failure> {
     let outside = || {
         Failure::usage(format!(
-            "{manifest} names `{name}`, which is outside of the manifest's directory"
+            "{manifest} references `{name}`, which is outside of the manifest's directory"
         ))
-        .hint("move the file beside the manifest, or below it, and name it by a relative path")
+        .hint("move the file into the manifest's directory or a subdirectory, and use a relative path")
     };
     let plain = |part: Component| matches!(part, Component::Normal(_) | Component::CurDir);
     if name.is_empty() || !Path::new(name).components().all(plain) {
@@ -112,7 +112,7 @@ fn inside(manifest: &str, directory: &Path, name: &str) -> Result<PathBuf, Failu
     }
     let missing = |error| {
         Failure::usage(format!(
-            "{manifest} names `{name}`, which cannot be read: {error}"
+            "{manifest} references `{name}`, which cannot be read: {error}"
         ))
     };
     let file = directory.join(name).canonicalize().map_err(missing)?;

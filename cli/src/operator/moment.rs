@@ -6,7 +6,7 @@ use clap::Args;
 
 /// What is said about text that is no time.
 const NO_TIME: &str =
-    "neither a time of today (14:02, UTC) nor a date with or without one (2026-09-01T14:02:00Z)";
+    "expected a time of day (14:02, UTC), a date or a timestamp (2026-09-01T14:02:00Z)";
 const DAY_MS: u64 = 24 * 3_600_000;
 
 /// A moment by the calendar or by the clock of today.
@@ -54,7 +54,7 @@ impl Point {
     /// Reads `14:02`, `2026-09-01`, `2026-09-01T14:02Z`.
     pub fn parse(text: &str) -> Result<Point, String> {
         if humantime::parse_duration(text).is_ok() {
-            return Err("this is a length of time, not a time".to_owned());
+            return Err("expected a point in time, not a duration".to_owned());
         }
         let on_a_day = |clock: &str| rfc3339(&format!("1970-01-01T{clock}"));
         let today = on_a_day(text).or_else(|| on_a_day(&format!("{text}:00")));
@@ -89,7 +89,7 @@ impl Moment {
             Ok(ago) => Ok(Moment::Ago(ago)),
             Err(_) => match Point::parse(text) {
                 Ok(point) => Ok(Moment::Point(point)),
-                Err(_) => Err(format!("no duration (2h), and {NO_TIME}")),
+                Err(_) => Err(format!("{NO_TIME}, or a duration (2h)")),
             },
         }
     }
@@ -111,7 +111,7 @@ pub fn millis(duration: Duration) -> u64 {
 /// The number of a revision, written as `4` or as lists show it, `r4`.
 pub fn revision(text: &str) -> Result<u64, String> {
     let number = text.strip_prefix('r').unwrap_or(text).parse();
-    number.map_err(|_| "a revision is a number: 4, or r4".to_owned())
+    number.map_err(|_| "expected a revision number, such as 4 or r4".to_owned())
 }
 
 fn rfc3339(text: &str) -> Option<u64> {
@@ -152,7 +152,7 @@ mod tests {
             let refused = Moment::parse(text).unwrap_err();
             assert!(refused.contains("14:02, UTC"), "{text}: {refused}");
         }
-        assert!(Point::parse("2h").unwrap_err().contains("length of time"));
+        assert!(Point::parse("2h").unwrap_err().contains("not a duration"));
     }
 
     #[test]

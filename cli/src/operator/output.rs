@@ -169,8 +169,8 @@ pub fn confirm(yes: bool, question: &str) -> Result<(), Failure> {
             "not confirmed, nothing was changed",
         )),
         None => Err(
-            Failure::usage("this asks before it acts, and there is no terminal to ask on")
-                .hint("give --yes to go on without being asked"),
+            Failure::usage("this command needs confirmation, but there is no terminal")
+                .hint("pass --yes to skip the confirmation"),
         ),
     }
 }
@@ -184,7 +184,7 @@ pub fn now_ms() -> u64 {
 }
 
 fn unprintable(error: &dyn Display) -> Failure {
-    Failure::new(Code::Failed, format!("cannot print the answer: {error}"))
+    Failure::new(Code::Failed, format!("cannot print the response: {error}"))
 }
 
 #[cfg(test)]

@@ -146,7 +146,7 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
                 })
                 .await?;
             out.show(&answer, |answer, look| match answer.rollouts.is_empty() {
-                true if unreviewed => "no rollout waits for a review\n".to_owned(),
+                true if unreviewed => "no rollouts have a pending review\n".to_owned(),
                 true if open => "no open rollouts; `muster rollout list` shows all\n".to_owned(),
                 _ => render::list(answer, look),
             })

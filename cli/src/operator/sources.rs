@@ -130,7 +130,10 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
         }
         Command::Delete(DeleteArgs { name, orphan, yes }) => {
             let question = match orphan {
-                true => format!("Delete source {} and take over what it owns?", clean(&name)),
+                true => format!(
+                    "Delete source {} and release the objects it owns?",
+                    clean(&name)
+                ),
                 false => format!("Delete source {}?", clean(&name)),
             };
             confirm(yes, &question)?;
@@ -176,9 +179,9 @@ fn request(args: AdoptArgs) -> Result<api::AdoptRequest, Failure> {
             Some(("budget", "fleet")) => request.budget = true,
             Some((kind, _)) => {
                 return Err(Failure::usage(format!(
-                    "`{object}`: no {kind} can be handed over, only families, plans and budget/fleet"
+                    "`{object}`: cannot transfer a {kind}, only families, plans and budget/fleet"
                 ))
-                .hint("name a family by its name, and a plan as plan/NAME"));
+                .hint("specify a family as NAME and a plan as plan/NAME"));
             }
         }
     }

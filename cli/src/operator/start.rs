@@ -207,9 +207,9 @@ async fn agree(
 ) -> Result<(), Failure> {
     if !yes && !can_ask() {
         return Err(Failure::usage(
-            "a rollout asks before it starts, and there is no terminal to ask on",
+            "starting a rollout needs confirmation, but there is no terminal",
         )
-        .hint("give --preview ID of a preview that was read, or --yes"));
+        .hint("pass --yes, or --preview ID with a preview that you have reviewed"));
     }
     let asked = api::PreviewRequest {
         family: request.family.clone(),
@@ -263,13 +263,13 @@ fn within_reach(
         plural(preview.members, "agent")
     );
     let again = render_preview::start_command(preview, request);
-    Err(Failure::new(Code::Conflict, what).hint(format!("if that is meant:\n{again}")))
+    Err(Failure::new(Code::Conflict, what).hint(format!("to confirm, run:\n{again}")))
 }
 
 /// A reason that says something.
 fn reason(text: &str) -> Result<String, String> {
     match text.trim() {
-        "" => Err("say why: whoever reviews it afterwards reads it".to_owned()),
+        "" => Err("a reason is required for the later review".to_owned()),
         text => Ok(text.to_owned()),
     }
 }

@@ -75,7 +75,7 @@ impl FromStr for Release {
             .map(str::parse);
         match (parts.next(), parts.next()) {
             (Some(Ok(major)), Some(Ok(minor))) => Ok(Release { major, minor }),
-            _ => Err("a version like 0.160 or v0.165.0 is needed".to_owned()),
+            _ => Err("expected a version such as 0.160 or v0.165.0".to_owned()),
         }
     }
 }
@@ -165,7 +165,7 @@ fn variable(name: &str) -> Result<String, String> {
         Ok(name.to_owned())
     } else {
         Err(
-            "a name of letters, digits and _ is needed; give the variable, not the token"
+            "expected an environment variable name (letters, digits and _), not the token itself"
                 .to_owned(),
         )
     }

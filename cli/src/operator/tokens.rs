@@ -118,14 +118,11 @@ fn request(
     role: Option<Role>,
 ) -> Result<api::CreateTokenRequest, Failure> {
     if kind == Kind::Operator && !labels.is_empty() {
-        return Err(Failure::usage(
-            "labels are bound to agents; an operator token has none",
-        ));
+        return Err(Failure::usage("--label applies only to agent tokens"));
     }
     if kind == Kind::Agent && role.is_some() {
         return Err(
-            Failure::usage("a role is what an operator may do; an agent token has none")
-                .hint("give --kind operator"),
+            Failure::usage("--role applies only to operator tokens").hint("give --kind operator")
         );
     }
     Ok(api::CreateTokenRequest {
@@ -149,7 +146,7 @@ fn word(value: impl ValueEnum) -> String {
 fn key_value(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((key, value)) if !key.is_empty() => Ok((key.to_owned(), value.to_owned())),
-        _ => Err("KEY=VALUE is needed".to_owned()),
+        _ => Err("expected KEY=VALUE".to_owned()),
     }
 }
 

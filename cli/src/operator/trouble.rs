@@ -10,33 +10,33 @@ use crate::render::text::{clean, clean_patch, plural};
 const EXPLAINED: [(&str, &str, &str); 9] = [
     (
         "Connection refused",
-        "nothing listens there",
-        "start it with `muster serve`, or name another address: --server URL or MUSTER_SERVER",
+        "no server is listening",
+        "start it with `muster serve`, or set another address: --server URL or MUSTER_SERVER",
     ),
     (
         "InvalidContentType",
-        "it does not speak TLS",
+        "it does not use TLS",
         "give its address with http:// instead of https://",
     ),
     (
         "UnknownIssuer",
-        "its certificate is signed by nobody this client trusts",
-        "give the certificate of the signer: --ca-file FILE or MUSTER_CA_FILE",
+        "its certificate is signed by an untrusted CA",
+        "pass the CA certificate: --ca-file FILE or MUSTER_CA_FILE",
     ),
     (
         "CaUsedAsEndEntity",
-        "its certificate is that of a CA, which may sign certificates but not be a server's",
-        "serve a certificate that this CA signed, and give the CA's: --ca-file FILE or MUSTER_CA_FILE",
+        "it presented a CA certificate instead of a server certificate",
+        "serve a certificate that this CA signed, and pass the CA certificate: --ca-file FILE or MUSTER_CA_FILE",
     ),
     (
         "not valid for name",
-        "its certificate is for another name",
-        "use a name of the certificate in --server, or issue the certificate for this name, too",
+        "its certificate does not match the host name",
+        "set --server to a name listed in the certificate, or reissue the certificate with this name",
     ),
     (
         "xpired",
         "its certificate has expired",
-        "renew the certificate; the server reads the file again by itself",
+        "renew the certificate; the server reloads the file automatically",
     ),
     (
         "NotValidYet",
@@ -45,13 +45,13 @@ const EXPLAINED: [(&str, &str, &str); 9] = [
     ),
     (
         "failed to lookup address",
-        "the host is not known",
-        "is the name in --server or MUSTER_SERVER right?",
+        "the host name could not be resolved",
+        "check the host name in --server or MUSTER_SERVER",
     ),
     (
         "deadline has elapsed",
-        "no answer within 5 s",
-        "is the address in --server or MUSTER_SERVER right, and does a firewall let it through?",
+        "no response within 5 s",
+        "check the address in --server or MUSTER_SERVER, and that no firewall blocks it",
     ),
 ];
 
@@ -66,7 +66,7 @@ pub fn unreachable(server: &str, error: &dyn std::error::Error) -> Failure {
         Some((_, why, way_out)) => (format!("{why} ({causes})"), *way_out),
         None => (
             causes,
-            "is `muster serve` running there? --server or MUSTER_SERVER name another address",
+            "check that `muster serve` is running there, or set another address with --server or MUSTER_SERVER",
         ),
     };
     Failure::new(
@@ -85,10 +85,10 @@ pub fn refused(doing: &str, status: &Status, server: &str, with_token: bool) -> 
     if is_foreign(status) {
         return Failure::new(
             Code::Unreachable,
-            format!("cannot {doing}: what answers at {server} is not Muster's operator API"),
+            format!("cannot {doing}: the service at {server} is not Muster's operator API"),
         )
         .hint(
-            "name the address of --api-listen, by default port 4321: --server URL or MUSTER_SERVER",
+            "use the server's --api-listen address, by default port 4321: --server URL or MUSTER_SERVER",
         );
     }
     if status.message().lines().count() > 1 {
@@ -97,16 +97,16 @@ pub fn refused(doing: &str, status: &Status, server: &str, with_token: bool) -> 
     let failure = Failure::from_status(doing, status);
     match status.code() {
         tonic::Code::Unauthenticated if with_token => failure.hint(
-            "the token that was given is unknown, expired, revoked, or an agent's; an admin makes another:\n\
-             muster tokens create NAME --kind operator --role ROLE",
+            "the token is unknown, expired, revoked, or an agent token; an admin can create a new one:\nmuster \
+             tokens create NAME --kind operator --role ROLE",
         ),
         tonic::Code::Unauthenticated => failure.hint(
-            "give a token: --token-file FILE, MUSTER_TOKEN_FILE or MUSTER_TOKEN\n\
-             the first one is in admin.token in the server's data directory",
+            "give a token: --token-file FILE, MUSTER_TOKEN_FILE or MUSTER_TOKEN\nthe first admin token is in \
+             admin.token in the server's data directory",
         ),
         tonic::Code::PermissionDenied => failure.hint(
-            "use a token of a role that may; an admin makes one:\n\
-             muster tokens create NAME --kind operator --role ROLE",
+            "use a token with the required role; an admin can create one:\nmuster tokens create NAME --kind operator \
+             --role ROLE",
         ),
         _ => failure,
     }
@@ -146,11 +146,11 @@ fn broken(doing: &str, source: &dyn std::error::Error, server: &str) -> Failure 
     let why = clean(&causes(source));
     let failure = Failure::new(
         Code::Unreachable,
-        format!("cannot {doing}: the connection to {server} broke: {why}"),
+        format!("cannot {doing}: the connection to {server} was lost: {why}"),
     );
     match server.strip_prefix("http://") {
         Some(address) => failure.hint(format!(
-            "if the server speaks TLS: --server https://{address}"
+            "if the server uses TLS: --server https://{address}"
         )),
         None => failure.hint("is the server still running? try again in a moment"),
     }
@@ -194,7 +194,7 @@ mod tests {
             ("invalid peer certificate: UnknownIssuer", "--ca-file FILE"),
             (
                 "invalid peer certificate: certificate not valid for name \"a\"",
-                "name of the certificate",
+                "name listed in the certificate",
             ),
             ("invalid peer certificate: certificate expired", "renew"),
             ("something else", "MUSTER_SERVER"),

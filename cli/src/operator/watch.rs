@@ -34,7 +34,7 @@ pub async fn run(
     let mut screen = Screen::new(out);
     let followed = tokio::select! {
         ended = follow(watched, until.follow, client, &mut screen) => ended,
-        () = after(until.timeout) => Err(left(&id, Code::NotCompleted, "has not ended in the time given")),
+        () = after(until.timeout) => Err(left(&id, Code::NotCompleted, "did not end before the timeout")),
         _ = tokio::signal::ctrl_c() => Err(left(&id, Code::Interrupted, "is no longer watched")),
     };
     screen.close();
@@ -85,7 +85,7 @@ async fn follow(
         if !for_a_while || answered.elapsed() > GONE_MAX {
             return Err(client.failure(&doing, &ended));
         }
-        screen.note("lost the server, trying again");
+        screen.note("connection to the server lost, retrying");
         tokio::time::sleep(REOPEN).await;
     }
     Ok(now)
@@ -189,15 +189,18 @@ fn verdict(last: &Rollout) -> Result<(), Failure> {
     );
     Err(match last.state.as_str() {
         "halted" => failure.hint(format!(
-            "see why:   muster rollout get {id}\ngo on:     muster rollout resume {id}\ngo back:   muster rollout rollback {id}"
+            "details:   muster rollout get {id}\nresume:    muster rollout resume {id}\nroll back: muster rollout rollback {id}"
         )),
         _ => failure,
     })
 }
 
 fn left(id: &str, code: Code, why: &str) -> Failure {
-    Failure::new(code, format!("rollout {id} {why}; it goes on"))
-        .hint(format!("watch it again: muster rollout watch {id}"))
+    Failure::new(
+        code,
+        format!("rollout {id} {why}; it continues on the server"),
+    )
+    .hint(format!("watch it again: muster rollout watch {id}"))
 }
 
 async fn after(timeout: Option<Duration>) {

@@ -9,7 +9,7 @@ use crate::render::{Look, Tone};
 /// The table of `tokens list`.
 pub fn tokens(answer: &api::ListTokensResponse, look: &Look) -> String {
     if answer.tokens.is_empty() {
-        return "no tokens; `muster tokens create NAME` makes one\n".to_owned();
+        return "no tokens; `muster tokens create NAME` creates one\n".to_owned();
     }
     table(
         &[

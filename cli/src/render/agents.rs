@@ -58,7 +58,7 @@ pub fn list_note(answer: &api::ListAgentsResponse) -> Option<String> {
     if answer.unreadable_partitions > 0 {
         let partitions = plural(answer.unreadable_partitions, "partition");
         notes.push(format!(
-            "warning: {partitions} could not be asked; what is shown of their agents may be old"
+            "warning: {partitions} could not be queried; their agent data may be stale"
         ));
     }
     (!notes.is_empty()).then(|| notes.join("\n"))
@@ -283,6 +283,6 @@ db-1    0.160.0   linux/amd64   -              unassigned   unhealthy (StatusFat
             note.contains("1 of 9,412 agents; --limit 0 prints all"),
             "{note}"
         );
-        assert!(note.contains("1 partition could not be asked"), "{note}");
+        assert!(note.contains("1 partition could not be queried"), "{note}");
     }
 }

@@ -40,17 +40,17 @@ pub fn account(rollout: &Rollout, look: &Look) -> Vec<String> {
             _ => rollout.from,
         };
         let way = match stable {
-            0 => "the next rollout takes them along".to_owned(),
-            _ => format!("`muster rollout back {family} {stable}` takes them along"),
+            0 => "the next rollout updates them".to_owned(),
+            _ => format!("`muster rollout back {family} {stable}` updates them"),
         };
         lines.push(format!(
-            "left behind: a rollout before this one, or a pin, has left {agents} at another revision; {way}"
+            "left behind: an earlier rollout or a pin left {agents} at another revision; {way}"
         ));
     }
     if rollout.late > 0 {
         let agents = plural(rollout.late, "agent");
         lines.push(format!(
-            "late: {agents} joined since, outside of these figures"
+            "late: {agents} joined after the start (not included in these counts)"
         ));
     }
     lines.extend(rollout.window.as_ref().and_then(|w| window(w, look)));
@@ -66,7 +66,7 @@ pub fn way_on(rollout: &Rollout) -> Option<String> {
     (rollout.state == "awaiting approval").then(|| {
         let plan = with_plan(&rollout.plan);
         format!(
-            "it starts once somebody else approves it: muster approve {} --revision {}{plan}",
+            "it starts once another operator approves it: muster approve {} --revision {}{plan}",
             clean(&rollout.family),
             rollout.to
         )
@@ -134,7 +134,7 @@ fn debt_words(rollout: &Rollout, debt: &Debt, look: &Look) -> String {
     );
     if debt.reviewed_ms == 0 && debt.reviewed_by.is_empty() {
         let id = clean(&rollout.id);
-        let owed = format!("review is owed: muster rollout review {id} --note TEXT");
+        let owed = format!("review pending: muster rollout review {id} --note TEXT");
         return format!("{started}; {}", look.paint(Tone::Bad, &owed));
     }
     let note = match clean(&debt.note) {
@@ -193,7 +193,9 @@ mod tests {
             "{text}"
         );
         assert!(
-            text.contains("\n  late: 3 agents joined since, outside of these figures\n"),
+            text.contains(
+                "\n  late: 3 agents joined after the start (not included in these counts)\n"
+            ),
             "{text}"
         );
     }
@@ -213,7 +215,7 @@ mod tests {
         assert_eq!(
             origin(&owed, &Look::default()),
             [
-                "started without approvals by alice: cards leak (0 of 1 approvals); review is owed: muster rollout review r1 --note TEXT"
+                "started without approvals by alice: cards leak (0 of 1 approvals); review pending: muster rollout review r1 --note TEXT"
             ]
         );
         let paid = Rollout {

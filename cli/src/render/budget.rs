@@ -8,11 +8,11 @@ use crate::render::text::{clean, or_dash, thousands};
 /// `budget get`.
 pub fn budget(budget: &api::Budget) -> String {
     if budget.label.is_empty() {
-        return "no budget: nothing limits how many agents are in work at once, but for `maxInFlight` of waves\n"
+        return "no budget: only each wave's `maxInFlight` limits concurrent agent updates\n"
             .to_owned();
     }
     let mut text = format!(
-        "of the agents with one value of `{}`, {} may be in work or broken at once, {} for urgent rollouts\n",
+        "for each value of `{}`, {} of the agents may be updating or unhealthy at once, {} for urgent rollouts\n",
         clean(&budget.label),
         clean(&budget.size),
         clean(&budget.urgent)
@@ -21,10 +21,10 @@ pub fn budget(budget: &api::Budget) -> String {
         text += &format!("owned by source {}\n", clean(&budget.source));
     }
     if !budget.counted {
-        return text + "who uses it is not counted yet: ask again in a moment\n";
+        return text + "usage has not been counted yet: try again in a moment\n";
     }
     if budget.loads.is_empty() {
-        return text + "nothing is in work, broken or waiting\n";
+        return text + "no agents are updating, unhealthy or waiting\n";
     }
     let headers = [
         "DOMAIN",
@@ -68,9 +68,9 @@ mod tests {
         };
         assert_eq!(
             budget(&fleet),
-            "of the agents with one value of `zone`, 25% may be in work or broken at once, 50% for urgent rollouts\n\
+            "for each value of `zone`, 25% of the agents may be updating or unhealthy at once, 50% for urgent rollouts\n\
              owned by source git\n\
-             nothing is in work, broken or waiting\n"
+             no agents are updating, unhealthy or waiting\n"
         );
         assert!(budget(&api::Budget::default()).starts_with("no budget"));
     }

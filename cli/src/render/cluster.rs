@@ -111,7 +111,7 @@ fn gateways(gateways: &[api::ClusterGateway]) -> String {
 pub fn plan(plan: &api::ClusterPlan, _: &Look) -> String {
     let mut text = steps(plan);
     match plan.steps.as_slice() {
-        [] => text.push_str("nothing to move: every group is where it should be\n"),
+        [] => text.push_str("nothing to move: all groups are correctly placed\n"),
         _ => text.push_str(&format!(
             "plan {}; next: muster cluster apply\n",
             clean(&plan.id)
@@ -150,7 +150,9 @@ pub fn removed(node: u64, answer: &api::RemoveNodeResponse) -> String {
         false => "",
     };
     let notes = notes(&answer.remarks);
-    format!("node {node} leaves\n{notes}next: muster cluster apply moves what it has{then}\n")
+    format!(
+        "node {node} is being removed\n{notes}next: muster cluster apply moves its replicas{then}\n"
+    )
 }
 
 fn up(node: &api::ClusterNode) -> String {

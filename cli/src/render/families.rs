@@ -14,7 +14,7 @@ const CHANGE_WIDTH: usize = 160;
 /// The table of `families list`. What few families have stands in a column where one has it; wide shows settings, too.
 pub fn list(answer: &api::ListFamiliesResponse, look: &Look) -> String {
     if answer.families.is_empty() {
-        return "no families; `muster apply -f FILE` makes one\n".to_owned();
+        return "no families; `muster apply -f FILE` creates one\n".to_owned();
     }
     let has = |of: fn(&api::Family) -> bool| look.wide || answer.families.iter().any(of);
     let drifts = has(|family| !family.drift.is_empty());

@@ -30,7 +30,7 @@ pub fn frame(rollout: &Rollout, look: &Look) -> String {
         ));
     }
     if is_being_prepared(rollout) {
-        lines.push("  its lists of members are being made".to_owned());
+        lines.push("  building member lists".to_owned());
     } else {
         lines.extend(figures(rollout, look));
     }
@@ -272,10 +272,7 @@ pub mod tests {
         planned.waiting.clear();
         planned.errors.clear();
         let text = frame(&planned, &Look::default());
-        assert!(
-            text.ends_with("\n  its lists of members are being made"),
-            "{text}"
-        );
+        assert!(text.ends_with("\n  building member lists"), "{text}");
     }
 
     #[test]

@@ -82,7 +82,7 @@ pub fn approved(family: &str, answer: &api::RevisionSummary, look: &Look) -> Str
             );
             look.paint(
                 Tone::Good,
-                &format!("enough: what waited for them begins; otherwise {start}"),
+                &format!("fully approved: a waiting rollout starts now; otherwise run {start}"),
             )
         }
         missing => look.paint(Tone::Moving, &format!("{missing} still missing")),
@@ -101,7 +101,7 @@ pub fn rejected(family: &str, answer: &api::RevisionSummary, look: &Look) -> Str
     let why = clean(&answer.rejected);
     let colon = if why.is_empty() { "" } else { ": " };
     format!(
-        "{what} {}{colon}{why}\nno rollout of it can be started any more\n",
+        "{what} {}{colon}{why}\nthis revision can no longer be rolled out\n",
         look.paint(Tone::Bad, "rejected")
     )
 }
@@ -146,7 +146,7 @@ pub fn freezes(answer: &api::ListFreezesResponse, past: bool, look: &Look) -> St
         return if past {
             "no freezes\n".to_owned()
         } else {
-            "no freeze holds or is to come; `muster freeze list --past` shows those that are over\n"
+            "no active or scheduled freezes; `muster freeze list --past` shows ended ones\n"
                 .to_owned()
         };
     }
@@ -216,7 +216,7 @@ pub fn pin(pin: &api::Pin, look: &Look) -> String {
         some if some > 0 && !pin.selector.is_empty() => {
             let some = thousands(some);
             format!(
-                "{some} of them run another revision, and stay there: it takes a rollout to move many\n"
+                "{some} of them run another revision and will keep it: use a rollout to move them\n"
             )
         }
         _ => String::new(),
@@ -238,7 +238,7 @@ pub fn unpinned(pin: &api::Pin, _: &Look) -> String {
     match pin.selector.as_str() {
         "" => format!("pin {name} removed; its agent follows family {family}\n"),
         _ => format!(
-            "pin {name} removed; its agents stay where they are until the next rollout of {family}\n"
+            "pin {name} removed; its agents keep their revision until the next rollout of {family}\n"
         ),
     }
 }
@@ -340,7 +340,7 @@ mod tests {
         ];
         let text = approved("pii", &summary(2, given), &Look::default());
         assert!(
-            text.ends_with("2 of 2 approvals (bob, carol); enough: what waited for them begins; otherwise muster rollout start pii --revision 4 --plan careful\n"),
+            text.ends_with("2 of 2 approvals (bob, carol); fully approved: a waiting rollout starts now; otherwise run muster rollout start pii --revision 4 --plan careful\n"),
             "{text}"
         );
     }
@@ -353,7 +353,7 @@ mod tests {
         };
         assert_eq!(
             rejected("pii", &answer, &Look::default()),
-            "pii r4 (0123456789ab) rejected: bob: drops the audit pipeline\nno rollout of it can be started any more\n"
+            "pii r4 (0123456789ab) rejected: bob: drops the audit pipeline\nthis revision can no longer be rolled out\n"
         );
     }
 
@@ -454,7 +454,7 @@ mod tests {
         );
         assert_eq!(
             unpinned(&many, &look),
-            "pin legacy removed; its agents stay where they are until the next rollout of web\n"
+            "pin legacy removed; its agents keep their revision until the next rollout of web\n"
         );
         let text = pins(
             &api::ListPinsResponse {

@@ -9,7 +9,7 @@ use crate::render::{Look, Tone};
 /// The table of `plans list`. Hash and source have a column where they were asked for, or say something.
 pub fn plans(answer: &api::ListPlansResponse, look: &Look) -> String {
     if answer.plans.is_empty() {
-        return "no plans; rollouts go 1, 1 %, 10 %, 50 %, rest\n".to_owned();
+        return "no plans; the default waves are 1, 1 %, 10 %, 50 %, rest\n".to_owned();
     }
     let sources = look.wide || answer.plans.iter().any(|plan| !plan.source.is_empty());
     let mut headers = vec!["NAME", "WAVES", "ROLES", "ON STOP", "URGENT"];

@@ -12,7 +12,7 @@ const NAMES_WIDTH: usize = 50;
 /// The table of `sources list`.
 pub fn sources(answer: &api::ListSourcesResponse, look: &Look) -> String {
     if answer.sources.is_empty() {
-        return "no sources; `muster apply -f DIR --source NAME` makes one\n".to_owned();
+        return "no sources; `muster apply -f DIR --source NAME` creates one\n".to_owned();
     }
     let names = |names: &[String]| match or_dash(&names.join(", ")) {
         all if look.wide => all,
@@ -46,7 +46,7 @@ pub fn sources(answer: &api::ListSourcesResponse, look: &Look) -> String {
 pub fn set(source: &api::Source) -> String {
     let name = clean(&source.name);
     let does = match source.plan.as_str() {
-        "" => format!("source {name} writes drafts; people start their rollouts\n"),
+        "" => format!("source {name} writes drafts; operators start their rollouts\n"),
         plan => format!(
             "source {name} may activate what it writes, with plan {}\n",
             clean(plan)
@@ -54,10 +54,7 @@ pub fn set(source: &api::Source) -> String {
     };
     match source.appliers.as_slice() {
         [] => does,
-        appliers => format!(
-            "{does}it is applied by {} alone\n",
-            clean(&appliers.join(", "))
-        ),
+        appliers => format!("{does}only {} can apply it\n", clean(&appliers.join(", "))),
     }
 }
 
@@ -101,7 +98,7 @@ mod tests {
         );
         assert_eq!(
             set(&drafts),
-            "source lab writes drafts; people start their rollouts\n"
+            "source lab writes drafts; operators start their rollouts\n"
         );
         let look = Look {
             now_ms: 100_000,

@@ -123,7 +123,7 @@ pub async fn run(args: LocalClusterArgs) -> anyhow::Result<()> {
 async fn keep(args: LocalClusterArgs, stop: CancellationToken) -> anyhow::Result<()> {
     anyhow::ensure!(
         args.nodes % 2 == 1,
-        "--nodes {}: an odd number survives the loss of a minority",
+        "--nodes {}: use an odd number, such as 3 or 5",
         args.nodes
     );
     private_dir(&args.data_dir)?;
@@ -144,7 +144,7 @@ async fn keep(args: LocalClusterArgs, stop: CancellationToken) -> anyhow::Result
     };
     if tokio::time::timeout(STOP, ending).await.is_err() {
         // Dropping a child kills it.
-        tracing::warn!("not every process has stopped in time: the rest is killed");
+        tracing::warn!("some processes did not stop in time; killing them");
     }
     let _gone = std::fs::remove_file(&described);
     kept
@@ -156,7 +156,7 @@ fn lock(dir: &Path) -> anyhow::Result<File> {
     let held = File::open(dir).with_context(cannot)?;
     match held.try_lock() {
         Err(TryLockError::WouldBlock) => anyhow::bail!(
-            "a cluster runs in {} already: stop it, or give another --data-dir",
+            "a cluster is already running in {}: stop it, or use another --data-dir",
             dir.display()
         ),
         locked => locked.map(|()| held).with_context(cannot),
@@ -181,7 +181,7 @@ async fn supervise(
             ready = all_ready(programs).await;
             if !ready && !told && started.elapsed() > READY {
                 told = true;
-                tracing::warn!(logs = %args.data_dir.display(), "the cluster is not ready yet: look at the logs");
+                tracing::warn!(logs = %args.data_dir.display(), "the cluster is not ready yet: check the logs");
             }
             changed |= ready;
             if ready {
@@ -407,7 +407,7 @@ impl Program {
                 true => (self.pause * 2).min(AGAIN_MAX),
                 false => AGAIN,
             };
-            tracing::warn!(process = self.name, %status, log = %self.log.display(), "it has ended and is started again");
+            tracing::warn!(process = self.name, %status, log = %self.log.display(), "process exited; restarting it");
             self.again = Some(now + self.pause);
             return Ok(false);
         };

@@ -56,7 +56,7 @@ fn raise_descriptors() {
     match setrlimit(Resource::Nofile, raised) {
         Ok(()) => tracing::debug!(descriptors = limit.maximum, "all that are allowed"),
         Err(error) => {
-            tracing::warn!(%error, descriptors = limit.current, "no more descriptors are given");
+            tracing::warn!(%error, descriptors = limit.current, "cannot raise the open file limit");
         }
     }
 }
@@ -88,7 +88,7 @@ async fn signals(stop: CancellationToken) {
         signal(SignalKind::interrupt()),
     ) else {
         tracing::error!(
-            "signals cannot be received: stop the process with SIGKILL; the next start recovers"
+            "cannot install signal handlers: stop the process with SIGKILL; the next start recovers"
         );
         return;
     };

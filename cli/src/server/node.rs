@@ -137,7 +137,7 @@ async fn serve(args: NodeArgs, stop: CancellationToken) -> anyhow::Result<()> {
         certificates
             .as_ref()
             .is_none_or(|own| own.shows(tls::Name::Node(id))),
-        "this is node {id}, and --peer-cert is of somebody else, so that nobody would hear it: issue one with `muster certs issue --node {id}`"
+        "--peer-cert was not issued for node {id}, so peers would reject it: issue one with `muster certs issue --node {id}`"
     );
     let known = identity
         .nodes
@@ -214,24 +214,24 @@ impl NodeArgs {
             self.founders.iter().map(|(id, at)| (*id, at)).collect();
         anyhow::ensure!(
             founders.len() == self.founders.len(),
-            "--founders names a node twice: each has its own number"
+            "--founders lists a node twice: each node needs a unique ID"
         );
         anyhow::ensure!(
             founders.is_empty() || founders.len() % 2 == 1,
-            "--founders names {} nodes: an odd number, 3 or 5, survives the loss of a minority",
+            "--founders lists {} nodes: use an odd number, such as 3 or 5",
             founders.len()
         );
         if let Some(id) = self.id {
             anyhow::ensure!(
                 founders.contains_key(&id),
-                "--founders does not name this node: add {id}=HOST:PORT"
+                "--founders does not include this node: add {id}=HOST:PORT"
             );
         }
         anyhow::ensure!(
             self.listen.ip().is_loopback()
                 || self.insecure_public
                 || self.certificates.peer_cert.is_some(),
-            "{} is not a loopback address, and without certificates who reaches it may do everything: give --peer-cert, --peer-key and --peer-ca (`muster certs` makes them), listen on 127.0.0.1, or say --insecure-public if this network is trusted",
+            "{} is not a loopback address, and without certificates anyone who can connect has full access: pass --peer-cert, --peer-key and --peer-ca (`muster certs` creates them), listen on 127.0.0.1, or pass --insecure-public if this network is trusted",
             self.listen
         );
         Ok(())
@@ -244,8 +244,8 @@ impl NodeArgs {
     fn founds_alone(&self) -> anyhow::Result<()> {
         anyhow::ensure!(
             self.founders.len() == 1,
-            "{} has data that other nodes do not have: let this node found the cluster alone (--id 1 --founders 1=ADDRESS), \
-             and the others --join it with empty directories",
+            "{} has data that other nodes do not have: bootstrap the cluster with this node alone (--id 1 --founders \
+             1=ADDRESS), then have the others --join it with empty directories",
             self.state.data_dir.display()
         );
         Ok(())
@@ -289,7 +289,7 @@ impl NodeArgs {
                 let joined = joined.map_err(|why| {
                     anyhow::anyhow!("cannot join cluster `{}`: {why}", self.cluster)
                 })?;
-                tracing::info!(node = joined.node, "this node has its number");
+                tracing::info!(node = joined.node, "node ID assigned");
                 Identity {
                     cluster: self.cluster.clone(),
                     node: joined.node,
@@ -319,7 +319,7 @@ impl NodeArgs {
 
 /// `ID=HOST:PORT`.
 fn founder(text: &str) -> Result<(u64, String), String> {
-    let wrong = || "a node is named as ID=HOST:PORT, as 1=10.0.0.1:4322".to_owned();
+    let wrong = || "expected ID=HOST:PORT, e.g. 1=10.0.0.1:4322".to_owned();
     let (id, address) = text.split_once('=').ok_or_else(wrong)?;
     let id = id.parse().ok().filter(|id| *id > 0).ok_or_else(wrong)?;
     Ok((id, super::options::node_address(address)?))
@@ -373,7 +373,7 @@ fn routes(door: &Door, registry: Arc<Registry>) -> axum::Router {
             axum::routing::get(move || async move {
                 let ready = match asked.node() {
                     Some(node) => ready(node.clone())(),
-                    None => Err("the node starts".to_owned()),
+                    None => Err("the node is starting".to_owned()),
                 };
                 match ready {
                     Ok(()) => (axum::http::StatusCode::OK, "ready\n".to_owned()),
@@ -446,7 +446,8 @@ impl Operators {
 
 /// Nothing happens here, and the gateway is told so.
 pub fn elsewhere() -> Response {
-    let status = Status::unavailable("the control group is not led here, or not reached from here");
+    let status =
+        Status::unavailable("this node does not lead the control group or cannot reach it");
     let mut answer = status.into_http::<Body>();
     let yes = axum::http::HeaderValue::from_static("1");
     answer.headers_mut().insert(NOT_LEADER_HEADER, yes);
@@ -478,7 +479,7 @@ async fn first_admin(node: Arc<Node>, dir: std::path::PathBuf, stop: Cancellatio
             match access::first_admin(&node, &dir).await {
                 Ok(()) => return,
                 Err(error) => {
-                    tracing::warn!(%error, "the first admin token was not made; it is tried again")
+                    tracing::warn!(%error, "could not create the first admin token; retrying")
                 }
             }
         }

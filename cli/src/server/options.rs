@@ -34,7 +34,7 @@ const LEAST: Duration = Duration::from_millis(100);
 fn some_time(text: &str) -> Result<Duration, String> {
     let time = humantime::parse_duration(text).map_err(|error| error.to_string())?;
     match time < LEAST {
-        true => Err("it has to be at least 100ms".to_owned()),
+        true => Err("must be at least 100ms".to_owned()),
         false => Ok(time),
     }
 }
@@ -262,7 +262,7 @@ fn read_limit(text: &str) -> Result<(String, String), String> {
     }
     let (name, value) = text
         .split_once('=')
-        .ok_or("a limit is set as NAME=VALUE; `--limit help` lists all")?;
+        .ok_or("expected NAME=VALUE; `--limit help` lists all limits")?;
     Limits::default()
         .set(name, value)
         .map_err(|error| error.to_string())?;
@@ -271,7 +271,8 @@ fn read_limit(text: &str) -> Result<(String, String), String> {
 
 /// `HOST:PORT` of a node.
 pub fn node_address(text: &str) -> Result<String, String> {
-    let wrong = || format!("`{text}` is no address of a node: give HOST:PORT, as 10.0.0.1:4322");
+    let wrong =
+        || format!("`{text}` is not a valid node address: use HOST:PORT, e.g. 10.0.0.1:4322");
     let (host, port) = text.rsplit_once(':').ok_or_else(wrong)?;
     let is_port = port.parse::<u16>().is_ok_and(|port| port > 0);
     let is_host =

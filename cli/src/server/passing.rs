@@ -29,7 +29,7 @@ pub async fn find_node(State(door): State<Door>, mut call: Request, next: Next) 
             let answered = to_node(&door, to, call).await;
             answered.unwrap_or_else(Status::into_http::<Body>)
         }
-        None => Status::invalid_argument("the call is for a node without a number").into_http(),
+        None => Status::invalid_argument("the request has no valid target node ID").into_http(),
     }
 }
 
@@ -40,7 +40,7 @@ async fn to_node(door: &Door, to: NodeId, mut call: Request) -> Result<Response,
     let is_for_gateways = paths.any(|path| call.uri().path().starts_with(path));
     if is_passed_on || !is_for_gateways || !is_of_gateway(door, &call) {
         return Err(Status::permission_denied(
-            "only what gateways say is passed on, and only once",
+            "only gateway requests are forwarded, and only once",
         ));
     }
     let (cluster, own) = (door.cluster(), door.cluster().config.node);
@@ -52,7 +52,7 @@ async fn to_node(door: &Door, to: NodeId, mut call: Request) -> Result<Response,
         Err(error) if is_unreached(&error) => Ok(elsewhere()),
         answered => answered.map_err(|_| {
             Status::unavailable(format!(
-                "{to} was asked by way of {own} and has not answered"
+                "{to} did not respond to a request forwarded by {own}"
             ))
         }),
     }

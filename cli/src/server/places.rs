@@ -52,7 +52,7 @@ fn accept_up_to(most: usize, listener: TcpListener, taken: Gauge) -> impl Stream
     let state = (listener, places, taken);
     futures::stream::unfold(state, |(listener, places, taken)| async move {
         if places.available_permits() == 0 {
-            tracing::warn!("too many connections: the next one is accepted when another has gone");
+            tracing::warn!("too many connections: accepting is paused until one closes");
         }
         let permit = places.clone().acquire_owned().await.ok()?;
         loop {

@@ -48,29 +48,29 @@ pub async fn run(args: RestoreArgs) -> anyhow::Result<()> {
     let restoring = ::node::backup::restore(&args.file, &args.data_dir, key, NodeId(1));
     let restored = Box::pin(restoring).await.with_context(|| {
         format!(
-            "{} is not restored from {}",
+            "cannot restore {} from {}",
             args.data_dir.display(),
             args.file.display()
         )
     })?;
     let identity = &restored.identity;
     talk(format!(
-        "restored what cluster {} was at {}: {} and {}",
+        "restored cluster {} as of {}: {} and {}",
         hex::encode(&identity.restored_from),
         timestamp(identity.backup_ms),
         plural(restored.summary.groups.len() as u64, "group"),
         plural(restored.agents, "agent"),
     ));
     talk(format!(
-        "it is cluster {} now, incarnation {}",
+        "the new cluster is {}, incarnation {}",
         hex::encode(&identity.id),
         identity.incarnation
     ));
     for id in &restored.halted {
         talk(format!(
-            "rollout {id} is halted until a person resumes it or rolls it back"
+            "rollout {id} is halted until an operator resumes it or rolls it back"
         ));
     }
-    talk("tokens are as they were then: revoke again what was revoked since");
+    talk("tokens were restored too: repeat any revocations made since the backup");
     Ok(())
 }

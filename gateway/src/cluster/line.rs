@@ -32,8 +32,8 @@ const AGAIN_MAX: Duration = Duration::from_secs(2);
 /// A line is made anew after this, with up to a quarter more by chance, on a new connection: so both ends show their
 /// certificates again. Well before a node ends it for its age.
 const RENEW: Duration = Duration::from_secs(3600);
-const RENEWED: &str = "it is made anew after a while";
-const DIRECT: &str = "its node answers directly again";
+const RENEWED: &str = "periodic reconnect";
+const DIRECT: &str = "the node is directly reachable again";
 
 /// Messages before the first that says where everything is, which a node sends at once.
 const EARLY: usize = 64;
@@ -128,7 +128,7 @@ impl Line {
             tracing::debug!(
                 address = self.address,
                 why,
-                "the line to a node does not stand"
+                "cannot open a stream to a node"
             );
             if why == RENEWED || why == DIRECT {
                 pause = AGAIN;
@@ -136,11 +136,11 @@ impl Line {
             }
             if heard {
                 self.breaks.fetch_add(1, Ordering::Relaxed);
-                tracing::warn!(address = self.address, why, "the line to a node broke");
+                tracing::warn!(address = self.address, why, "lost the stream to a node");
                 pause = AGAIN;
             } else if unreached && why != told {
                 // Perhaps it refuses this gateway: that is for a person to mend.
-                tracing::warn!(address = self.address, why, "a node is not reached");
+                tracing::warn!(address = self.address, why, "a node is unreachable");
                 told = why;
             }
             let chance = rand::rng().random_range(1.0..2.0);
@@ -273,7 +273,7 @@ impl Line {
             incarnation: id.map_or(0, ClusterId::incarnation),
         };
         if up.try_send(message(upward::What::Hello(hello))).is_err() {
-            return "it cannot be told anything".to_owned();
+            return "cannot write to the stream".to_owned();
         }
         let mut client = EdgeClient::new(way.channel())
             .max_decoding_message_size(batch::BYTES_MAX)
@@ -287,7 +287,7 @@ impl Line {
         let mut down = match tokio::time::timeout(SILENT, connecting).await {
             Ok(Ok(answer)) => answer.into_inner(),
             Ok(Err(status)) => return status.message().to_owned(),
-            Err(_) => return "it does not answer".to_owned(),
+            Err(_) => return "the node is not responding".to_owned(),
         };
         let (asks, mut asked) = mpsc::channel(WAITING);
         let (others, mut other) = mpsc::channel(WAITING);
@@ -307,7 +307,7 @@ impl Line {
                     broke = broke || asks_up.send(asks).await.is_err();
                 }
                 if broke {
-                    return "asks cannot be sent".to_owned();
+                    return "cannot send requests".to_owned();
                 }
             }
         };
@@ -317,7 +317,7 @@ impl Line {
                     break;
                 }
             }
-            "nothing can be sent".to_owned()
+            "cannot send messages".to_owned()
         };
         // One message each, as nodes have always read them.
         let sending_closes = async move {
@@ -327,7 +327,7 @@ impl Line {
                     break;
                 }
             }
-            "no end of a connection can be sent".to_owned()
+            "cannot send disconnect notifications".to_owned()
         };
         let hearing = async {
             // What comes before it has said of which cluster it is.
@@ -336,7 +336,7 @@ impl Line {
             loop {
                 let heard = match tokio::time::timeout(SILENT, down.message()).await {
                     Ok(Ok(Some(heard))) => heard,
-                    Ok(Ok(None)) => return "the node has ended it".to_owned(),
+                    Ok(Ok(None)) => return "the node closed the stream".to_owned(),
                     Ok(Err(status)) => return status.message().to_owned(),
                     Err(_) => return format!("silent for {SILENT:?}"),
                 };
@@ -354,7 +354,7 @@ impl Line {
                 } else if let Some(early) = &mut early {
                     early.push(what);
                     if early.len() > EARLY {
-                        return "it does not say of which cluster it is".to_owned();
+                        return "the node did not identify its cluster".to_owned();
                     }
                     continue;
                 }
@@ -392,7 +392,7 @@ impl Line {
             downward::What::Notices(notices) => {
                 // What is missed here is lost; of a new line the node says everything that is pending anew.
                 if let Err(TrySendError::Full(_)) = cluster.notices.try_send(notices.notices) {
-                    return Err("this gateway is behind with what it was told".to_owned());
+                    return Err("this gateway fell behind on notices".to_owned());
                 }
             }
             downward::What::Routes(routes) => {

@@ -35,7 +35,9 @@ impl Link for Cluster {
             .map_err(|error| LinkError::Rejected(error.to_string()))?;
         let bytes = report.encoded_len();
         if bytes > REPORT_BYTES_MAX {
-            let why = format!("{bytes} bytes are more than a cluster takes: {REPORT_BYTES_MAX}");
+            let why = format!(
+                "{bytes} bytes exceed the cluster's report size limit of {REPORT_BYTES_MAX}"
+            );
             return Err(LinkError::Rejected(why));
         }
         let begun = Instant::now();

@@ -101,19 +101,19 @@ impl Collector for Lines {
         let count = |n: usize| Some(n as f64);
         each(
             "muster_gateway_line_connected",
-            "Whether the line to the node stands",
+            "Whether the stream to the node is connected",
             MetricType::Gauge,
             &|held| Some(f64::from(u8::from(held.connected))),
         )?;
         each(
             "muster_gateway_line_passed_on",
-            "Whether the line goes through another node, as this one is not reached directly",
+            "Whether the stream is relayed through another node because the direct route is down",
             MetricType::Gauge,
             &|held| Some(f64::from(u8::from(held.passed_on))),
         )?;
         each(
             "muster_gateway_line_silent_seconds",
-            "Time since the node said something, while the line stands",
+            "Time since the last message from the node, while the stream is connected",
             MetricType::Gauge,
             &|held| {
                 let silent = Duration::from_millis(now.saturating_sub(held.heard_ms));
@@ -122,25 +122,25 @@ impl Collector for Lines {
         )?;
         each(
             "muster_gateway_line_reports_queued",
-            "Reports that wait to be sent to the node",
+            "Reports queued for the node",
             MetricType::Gauge,
             &|held| count(held.reports_queued),
         )?;
         each(
             "muster_gateway_line_messages_queued",
-            "Other messages that wait to be sent to the node",
+            "Other messages queued for the node",
             MetricType::Gauge,
             &|held| count(held.messages_queued),
         )?;
         each(
             "muster_gateway_line_unanswered_reports",
-            "Reports that wait for the node's answer, queued ones among them",
+            "Reports awaiting the node's response, including queued reports",
             MetricType::Gauge,
             &|held| count(held.unanswered),
         )?;
         each(
             "muster_gateway_line_breaks",
-            "Times that the line to the node broke",
+            "Disconnections of the stream to the node",
             MetricType::Counter,
             &|held| Some(held.breaks as f64),
         )?;
@@ -153,13 +153,13 @@ impl Collector for Lines {
         };
         one(
             "muster_gateway_groups_unreached",
-            "Groups whose leader this gateway does not reach",
+            "Groups whose leader is unreachable from this gateway",
             MetricType::Gauge,
             u64::from(cluster.unreached()),
         )?;
         one(
             "muster_gateway_notices_queued",
-            "Batches of notices of nodes that wait for this gateway",
+            "Notice batches from nodes queued on this gateway",
             MetricType::Gauge,
             (cluster.notices.max_capacity() - cluster.notices.capacity()) as u64,
         )?;
@@ -171,7 +171,7 @@ impl Collector for Lines {
         )?;
         one(
             "muster_gateway_reports_asked_again",
-            "Reports sent again because the first answer did not come or came from no leader",
+            "Reports resent after a missing response or a response from a non-leader",
             MetricType::Counter,
             cluster.asked_again.load(Ordering::Relaxed),
         )

@@ -108,7 +108,7 @@ impl Cluster {
         let table = self.table.load();
         if table.partitions() == 0 {
             let nodes = self.config.nodes.join(", ");
-            return Err(format!("no node has answered yet; asked are {nodes}"));
+            return Err(format!("no node has responded yet; trying {nodes}"));
         }
         let reached = (0..=table.partitions()).map(|group| self.line_to_leader(group).is_some());
         let reached: Vec<bool> = reached.collect();
@@ -193,7 +193,7 @@ impl Cluster {
         match way.nodes(node).find(|node| table.is_gone(*node)) {
             None => Ok(()),
             Some(gone) => Err(format!(
-                "node {gone} was removed from the cluster for good: stop it; if the cluster was restored since, restart this gateway"
+                "node {gone} was removed from the cluster permanently: stop it; if the cluster was restored since, restart this gateway"
             )),
         }
     }
@@ -207,14 +207,14 @@ impl Cluster {
             Verdict::Later => {
                 tracing::warn!(
                     node = routes.node,
-                    "this cluster was restored from a backup later than the one that was served so far: it is served from now on"
+                    "switching to a more recently restored incarnation of the cluster"
                 );
                 self.table.store(Arc::default());
                 Ok(())
             }
             Verdict::Foreign { why, news } => {
                 if news {
-                    tracing::warn!(refused = %why, "a node is refused");
+                    tracing::warn!(refused = %why, "rejected a node");
                 }
                 Err(why.to_string())
             }
@@ -244,8 +244,8 @@ fn can_serve(reached: &[bool], was_ready: bool) -> Result<(), String> {
     match reached.iter().position(|reached| !reached) {
         None => Ok(()),
         Some(_) if was_ready && some => Ok(()),
-        Some(0) => Err("the control group has no leader that is reached".to_owned()),
-        Some(n) => Err(format!("partition {} has no leader that is reached", n - 1)),
+        Some(0) => Err("the control group has no reachable leader".to_owned()),
+        Some(n) => Err(format!("partition {} has no reachable leader", n - 1)),
     }
 }
 
@@ -257,7 +257,7 @@ mod tests {
     fn a_gateway_stays_ready_while_it_can_serve_some_agents() {
         assert_eq!(can_serve(&[true, true, true], false), Ok(()));
         let lacks = can_serve(&[true, true, false], false).unwrap_err();
-        assert_eq!(lacks, "partition 1 has no leader that is reached");
+        assert_eq!(lacks, "partition 1 has no reachable leader");
         for reached in [[true, true, false], [false, false, true]] {
             assert_eq!(can_serve(&reached, true), Ok(()), "{reached:?}");
         }

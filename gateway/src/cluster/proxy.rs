@@ -50,7 +50,7 @@ async fn forward(cluster: &Cluster, request: Request<Body>) -> Result<Response<B
     // What nodes say to each other, and gateways to them, is nobody else's: this gateway's certificate would open it.
     if !parts.uri.path().starts_with(OPERATORS) {
         return Err(Status::unimplemented(format!(
-            "there is no `{}` for operators",
+            "`{}` is not part of the operator API",
             parts.uri.path()
         )));
     }
@@ -61,7 +61,9 @@ async fn forward(cluster: &Cluster, request: Request<Body>) -> Result<Response<B
         .collect()
         .await;
     let body = body
-        .map_err(|_| Status::resource_exhausted("the call is too large: send less at once"))?
+        .map_err(|_| {
+            Status::resource_exhausted("the request is too large: split it into smaller requests")
+        })?
         .to_bytes();
     let by_all = parts.uri.path() == ANSWERED_BY_ALL;
     let begun = Instant::now();
@@ -84,10 +86,10 @@ async fn forward(cluster: &Cluster, request: Request<Body>) -> Result<Response<B
         if begun.elapsed() >= HOLD {
             return Err(Status::unavailable(match by_all {
                 true => {
-                    "no node of the cluster answers: look whether they run and reach each other"
+                    "no cluster node is responding: check that the nodes are running and can reach each other"
                 }
                 false => {
-                    "the control group has no leader at the moment: nothing has happened; `muster cluster status` says what it waits for"
+                    "the control group has no leader at the moment: nothing has happened; run `muster cluster status` for details"
                 }
             }));
         }
@@ -107,9 +109,9 @@ async fn ask(line: &Line, parts: &Parts, body: &Bytes) -> Result<Option<Response
         }
         Err(error) if is_unreached(&error) => Ok(None),
         Err(error) => {
-            tracing::debug!(%error, "an operator's call was not answered");
+            tracing::debug!(%error, "an operator request got no response");
             Err(Status::unavailable(
-                "the node that was asked has gone; whether it happened is not known: look, then repeat with the same idempotency key",
+                "the connection to the node was lost and the outcome is unknown: check the result, then retry with the same idempotency key",
             ))
         }
     }
@@ -148,8 +150,10 @@ fn to_its_end(body: tonic::body::Body, channel: Channel) -> Body {
     let frames = http_body_util::BodyStream::new(body).map(move |frame| {
         let _open = &channel;
         frame.or_else(|error| {
-            tracing::debug!(%error, "an answer to an operator broke off");
-            let status = Status::unavailable("the node that answered has gone: ask again");
+            tracing::debug!(%error, "a response to an operator was interrupted");
+            let status = Status::unavailable(
+                "the connection to the node was lost during the response: try again",
+            );
             let mut trailers = HeaderMap::new();
             status.add_header(&mut trailers)?;
             Ok::<_, Status>(Frame::trailers(trailers))

@@ -58,13 +58,13 @@ impl Way {
     /// Does it lead to the node that says so? Err says why that is not believed.
     pub fn leads_to(&self, node: u64) -> Result<(), String> {
         if self.beyond.is_some_and(|beyond| beyond != node) {
-            return Err(format!("node {node} passes nothing on"));
+            return Err(format!("node {node} does not forward requests"));
         }
         // Who passes on has looked at the certificate behind it.
         let nearest = self.by.unwrap_or(node);
         match &self.shown {
             Some(shown) if !shown.is(tls::Name::Node(nearest)) => Err(format!(
-                "the certificate that was shown is not that of node {nearest}"
+                "the peer certificate was not issued for node {nearest}"
             )),
             _ => Ok(()),
         }

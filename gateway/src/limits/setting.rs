@@ -32,7 +32,7 @@ pub enum LimitError {
         near: Vec<&'static str>,
     },
     /// The value cannot be read or is out of range.
-    #[error("the limit {name} cannot be `{value}`: it takes {expected}")]
+    #[error("invalid value `{value}` for limit {name}: expected {expected}")]
     Value {
         /// The limit.
         name: &'static str,
@@ -109,9 +109,9 @@ impl Kind {
 
     fn expected(self, range: Range) -> String {
         let form = match self {
-            Kind::Bytes => "bytes as 65536, 64KiB or 8MiB",
+            Kind::Bytes => "a size such as 65536, 64KiB or 8MiB",
             Kind::Count => "a number",
-            Kind::Time => "a duration as 250ms, 30s or 1h 30m",
+            Kind::Time => "a duration such as 250ms, 30s or 1h 30m",
         };
         let (least, most) = (self.show(range.0), self.show(range.1));
         format!("{form}, from {least} to {most}")

@@ -47,7 +47,7 @@ pub async fn respond<L: Link, A: Access>(
         edge.exchange.metrics.refused.foreign.inc();
         return text(
             StatusCode::FORBIDDEN,
-            "this listener serves local programs only: use localhost as host name\n",
+            "this listener accepts local clients only: use localhost as host name\n",
         );
     }
     if request.uri().path() != edge.path {
@@ -144,7 +144,7 @@ fn compare_header<L, A>(edge: &Edge<L, A>, headers: &HeaderMap, uid: Option<Uid>
     };
     if !spells(value.as_bytes(), &uid) {
         edge.exchange.metrics.uid_mismatches.inc();
-        tracing::debug!(%uid, "the header OpAMP-Instance-UID names another uid than the message");
+        tracing::debug!(%uid, "the OpAMP-Instance-UID header does not match the UID in the message");
     }
 }
 
@@ -171,7 +171,7 @@ fn refuse_body<L, A>(edge: &Edge<L, A>, error: BodyError) -> Answer {
             let limit = edge.exchange.limits.receive_bytes;
             text(
                 StatusCode::PAYLOAD_TOO_LARGE,
-                format!("messages may have up to {limit} bytes, also when inflated\n"),
+                format!("messages are limited to {limit} bytes, before and after decompression\n"),
             )
         }
         BodyError::Budget => {
@@ -193,7 +193,7 @@ fn refuse_body<L, A>(edge: &Edge<L, A>, error: BodyError) -> Answer {
             refused.encoding.inc();
             let mut answer = text(
                 StatusCode::UNSUPPORTED_MEDIA_TYPE,
-                "content encodings are gzip and identity\n",
+                "supported content encodings are gzip and identity\n",
             );
             answer.headers_mut().insert(
                 header::ACCEPT_ENCODING,

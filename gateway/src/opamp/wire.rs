@@ -27,7 +27,7 @@ pub enum WireError {
     #[error("the message ends within a field")]
     Truncated,
     /// More than 64 bits.
-    #[error("the message holds a number that does not end within 64 bits")]
+    #[error("the message contains a varint longer than 64 bits")]
     Varint,
     /// Field 0, groups, reserved wire types, or a known field of another type.
     #[error("the message holds a field of an unexpected type")]

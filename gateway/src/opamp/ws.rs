@@ -88,7 +88,7 @@ fn handshake(request: &Request<Incoming>) -> Result<Bytes, Box<Answer>> {
     if !wanted || request.version() != Version::HTTP_11 {
         let mut answer = text(
             StatusCode::UPGRADE_REQUIRED,
-            "OpAMP is spoken here: POST application/x-protobuf, or upgrade to websocket\n",
+            "this is an OpAMP endpoint: POST application/x-protobuf, or upgrade to websocket\n",
         );
         answer
             .headers_mut()
@@ -101,13 +101,13 @@ fn handshake(request: &Request<Incoming>) -> Result<Bytes, Box<Answer>> {
     if request.method() != Method::GET {
         return Err(Box::new(text(
             StatusCode::BAD_REQUEST,
-            "a WebSocket handshake is a GET\n",
+            "a WebSocket handshake must use GET\n",
         )));
     }
     if !is_version_13(headers) {
         let mut answer = text(
             StatusCode::UPGRADE_REQUIRED,
-            "WebSocket version 13 is spoken here\n",
+            "only WebSocket version 13 is supported\n",
         );
         answer.headers_mut().insert(
             header::SEC_WEBSOCKET_VERSION,
@@ -294,7 +294,7 @@ impl<'e, L: Link, S: AsyncRead + AsyncWrite + Unpin> Conversation<'e, L, S> {
                 self.socket.get_mut().message();
                 self.malformed(Reply::bad_request(
                     &[],
-                    "OpAMP messages are binary, this one is text",
+                    "OpAMP messages must be binary, not text",
                 ))
                 .await
             }
@@ -468,7 +468,7 @@ impl<'e, L: Link, S: AsyncRead + AsyncWrite + Unpin> Conversation<'e, L, S> {
     async fn check(&mut self) -> Result<(), End> {
         let now = Instant::now();
         if self.drain_at.is_some_and(|at| at <= now) {
-            return Err(End::Ours(CloseCode::Away, "the server is going down"));
+            return Err(End::Ours(CloseCode::Away, "the server is shutting down"));
         }
         let limits = &self.exchange.limits;
         if now >= self.heard + limits.ws_read_timeout {

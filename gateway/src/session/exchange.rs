@@ -374,7 +374,7 @@ impl<L: Link> Exchange<L> {
             return reply;
         }
         self.metrics.oversized_answers.inc();
-        tracing::error!(%uid, bytes = reply.size(), limit = self.limits.send_bytes, "answer over the limit is not sent");
+        tracing::error!(%uid, bytes = reply.size(), limit = self.limits.send_bytes, "dropping a response that exceeds the size limit");
         Reply::plain(uid)
     }
 
@@ -424,7 +424,7 @@ impl<L: Link> Exchange<L> {
             ..self.blank(source, &uid, None)
         };
         if let Err(refusal) = self.report(report).await {
-            tracing::debug!(%uid, ?refusal, "an offer that was not written stays open until its time has passed");
+            tracing::debug!(%uid, ?refusal, "an unsent offer stays open until it times out");
         }
     }
 }

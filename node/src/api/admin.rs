@@ -75,7 +75,7 @@ fn check_span(since_ms: u64, until_ms: u64) -> Result<(), Status> {
         return Ok(());
     }
     Err(Status::invalid_argument(format!(
-        "nothing is between since_ms {since_ms} and until_ms {until_ms}: swap them, or leave one out"
+        "the time range is empty between since_ms {since_ms} and until_ms {until_ms}: swap them, or leave one out"
     )))
 }
 
@@ -176,7 +176,7 @@ impl AdminService for Api {
             ("operator", role @ ("editor" | "approver" | "admin")) => role,
             ("agent", _) => {
                 return Err(Status::invalid_argument(
-                    "a token of kind agent has no role: leave it out",
+                    "agent tokens cannot have a role: omit it",
                 ));
             }
             ("operator", role) => {
@@ -204,7 +204,7 @@ impl AdminService for Api {
             Some(doc) if doc.value.revoked_ms != 0 || again(&doc.value) => doc.version,
             Some(_) => {
                 let text = format!(
-                    "token `{}` exists: revoke it first, or choose another name",
+                    "token `{}` already exists: revoke it first, or choose another name",
                     request.name
                 );
                 return Err(Status::already_exists(text));

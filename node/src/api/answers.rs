@@ -54,7 +54,7 @@ impl Api {
             let asked = chosen(&stored, &rollout, &request.check)?;
             if stored.actor == actor && !request.fail {
                 return Err(Status::failed_precondition(format!(
-                    "{actor} has started rollout {}: somebody else passes what a person is asked",
+                    "{actor} started rollout {}: another operator must approve this manual check",
                     stored.id
                 )));
             }
@@ -82,14 +82,14 @@ fn chosen(stored: &store::Rollout, rollout: &Rollout, check: &str) -> Result<Vec
     let id = &stored.id;
     if !rollout.state.takes_answers() {
         return Err(Status::failed_precondition(format!(
-            "rollout {id} is {} and asks nobody: resume it with `muster rollout resume {id}`, if it can be",
+            "rollout {id} is {} and has no pending manual check: resume it with `muster rollout resume {id}`, if possible",
             rollout_state(stored.state()).name()
         )));
     }
     let all = asked(rollout);
     if all.is_empty() {
         return Err(Status::failed_precondition(format!(
-            "rollout {id} asks nobody now: `muster rollout get {id}` shows what it waits for"
+            "rollout {id} has no pending manual check: `muster rollout get {id}` shows what it waits for"
         )));
     }
     let means = |asked: &&Asked| {
@@ -98,7 +98,7 @@ fn chosen(stored: &store::Rollout, rollout: &Rollout, check: &str) -> Result<Vec
     let found: Vec<Asked> = all.iter().filter(means).cloned().collect();
     let Some(first) = found.first() else {
         return Err(Status::not_found(format!(
-            "rollout {id} does not ask `{check}` now: it asks {}",
+            "rollout {id} has no pending manual check `{check}`: it is waiting for {}",
             names(&all)
         )));
     };
@@ -106,7 +106,7 @@ fn chosen(stored: &store::Rollout, rollout: &Rollout, check: &str) -> Result<Vec
     match found.iter().all(same) {
         true => Ok(found),
         false => Err(Status::failed_precondition(format!(
-            "rollout {id} asks several now: say for whom this is the answer, one of {}",
+            "rollout {id} has several pending manual checks: use --check with one of {}",
             names(&found)
         ))),
     }
@@ -249,12 +249,12 @@ mod tests {
         let running = rollout(State::Running, &[("agent", 1)], &["platform"]);
         assert_eq!(
             refusal(&running, "sec"),
-            "rollout ro-1 does not ask `sec` now: it asks agent/platform"
+            "rollout ro-1 has no pending manual check `sec`: it is waiting for agent/platform"
         );
         let nobody = rollout(State::Running, &[("agent", 0)], &["platform"]);
-        assert!(refusal(&nobody, "").contains("asks nobody now"));
+        assert!(refusal(&nobody, "").contains("ro-1 has no pending manual check"));
         let halted = rollout(State::Halted, &[("agent", 1)], &["platform"]);
-        assert!(refusal(&halted, "").contains("is halted and asks nobody"));
+        assert!(refusal(&halted, "").contains("is halted and has no pending manual check"));
     }
 
     #[test]
@@ -271,7 +271,7 @@ mod tests {
         let two = rollout(State::Running, &[("agent", 1)], &["platform", "security"]);
         assert_eq!(
             refusal(&two, ""),
-            "rollout ro-1 asks several now: say for whom this is the answer, one of agent/platform, agent/security"
+            "rollout ro-1 has several pending manual checks: use --check with one of agent/platform, agent/security"
         );
         let roles = [("gateway", 1), ("agent", 1)];
         let twice = rollout(State::Running, &roles, &["platform"]);

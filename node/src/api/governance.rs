@@ -55,8 +55,8 @@ pub fn check_handover(documents: &Documents, from: &str, to: &str) -> Result<(),
     match from == to || has >= needed as usize {
         true => Ok(()),
         false => Err(format!(
-            "its family {from} asks for {needed} approvals, and {to} revision {stable} has {has}: roll out a revision of \
-             {to} with `approvals: {needed}` first"
+            "its family {from} requires {needed} approvals, and {to} revision {stable} has {has}: roll out a \
+             revision of {to} with `approvals: {needed}` first"
         )),
     }
 }
@@ -88,9 +88,9 @@ fn check_plan(open: &store::Rollout, name: &str, plan: &PlanSpec) -> Result<(), 
     match started.is_some_and(|started| control::plan_spec(started).hash() != plan.hash()) {
         false => Ok(()),
         true => Err(Status::failed_precondition(format!(
-            "plan `{name}` was changed after rollout {} was started with it, which keeps it as it was: have it started \
-             anew with `muster rollout start {} --plan {name} --supersede restart`, or give the plan its waves back, then \
-             look at it again and approve it",
+            "plan `{name}` was changed after rollout {} started, and the rollout still uses the old version: restart \
+             it with `muster rollout start {} --plan {name} --supersede restart`, or revert the plan, then review \
+             and approve it",
             open.id, open.family
         ))),
     }
@@ -252,7 +252,7 @@ impl Api {
             (false, None) => Ok((self.find(agent)?.as_bytes().to_vec(), String::new())),
             (true, Some(selector)) => Ok((vec![], selector.to_string())),
             _ => Err(Status::invalid_argument(format!(
-                "pin {} has to be for one agent or for a selector: give --agent or --selector",
+                "pin {} needs either one agent or a selector: use --agent or --selector",
                 request.name
             ))),
         }
@@ -309,7 +309,7 @@ impl GovernanceService for Api {
             let wanted = approval_request(documents, revision, &plan, needs);
             if !revision.rejected.is_empty() {
                 return Err(Status::failed_precondition(format!(
-                    "{} was rejected {}: change it, and apply that",
+                    "{} was rejected {}: apply a new revision",
                     wanted.what, revision.rejected
                 )));
             }
@@ -319,7 +319,7 @@ impl GovernanceService for Api {
             let seen = request.revision_hash.as_str();
             if !hex::encode(&revision.hash).starts_with(seen) {
                 return Err(Status::failed_precondition(format!(
-                    "{} has hash {}, not {seen}: look at it again and approve what you saw",
+                    "{} has hash {}, not {seen}: review it again before approving",
                     wanted.what, wanted.revision
                 )));
             }
@@ -384,7 +384,7 @@ impl GovernanceService for Api {
         short("reason", &request.reason)?;
         if request.reason.trim().is_empty() {
             return Err(Status::invalid_argument(
-                "a rejection has a reason: say it with --reason, its author will ask",
+                "a rejection needs a reason: pass --reason",
             ));
         }
         let key = once("revision.reject", &request.family, &request.idempotency_key);
@@ -399,7 +399,7 @@ impl GovernanceService for Api {
                 RevisionState::Active | RevisionState::Superseded
             ) {
                 return Err(Status::failed_precondition(format!(
-                    "{what} runs or has run: go back with `muster rollout back {} REVISION`",
+                    "{what} is or was active: return to an earlier revision with `muster rollout back {} REVISION`",
                     next.family
                 )));
             }
@@ -413,7 +413,7 @@ impl GovernanceService for Api {
                 .find(|r| r.family == next.family && r.to == next.number && has_begun(r));
             if let Some(open) = open {
                 return Err(Status::failed_precondition(format!(
-                    "{what} is being rolled out by {0}: take it back first, with `muster rollout rollback {0}`",
+                    "{what} is being rolled out by {0}: roll it back first with `muster rollout rollback {0}`",
                     open.id
                 )));
             }
@@ -594,7 +594,7 @@ impl GovernanceService for Api {
             if let Some(pin) = control::pin(&stored) {
                 pin.check(now_ms(), &known).map_err(|error| match error {
                     pin::Error::Revision { revision: 0, .. } => Status::failed_precondition(format!(
-                        "pin {}: family {} has no stable revision to hold anybody at: complete a rollout first",
+                        "pin {}: family {} has no stable revision to pin agents to: complete a rollout first",
                         stored.name, stored.family
                     )),
                     error => Status::invalid_argument(error.to_string()),
@@ -610,7 +610,7 @@ impl GovernanceService for Api {
             });
             if !ran {
                 return Err(Status::failed_precondition(format!(
-                    "pin {}: revision {revision} of family {} never was active: pin agents to one that was, or roll it out",
+                    "pin {}: revision {revision} of family {} was never active: pin agents to one that was, or roll it out",
                     stored.name, stored.family
                 )));
             }
@@ -724,7 +724,7 @@ fn check_held(held: usize, what: &str, end: &str) -> Result<(), Status> {
         return Ok(());
     }
     Err(Status::resource_exhausted(format!(
-        "there are {held} {what}: end one with `{end}`, or name more agents or families in one"
+        "there are {held} {what}: end one with `{end}`, or cover more agents or families in one"
     )))
 }
 
@@ -752,7 +752,7 @@ mod tests {
         let refused = check(HELD_MAX).unwrap_err();
         assert_eq!(
             refused.message(),
-            "there are 1000 pins: end one with `muster pin remove`, or name more agents or families in one"
+            "there are 1000 pins: end one with `muster pin remove`, or cover more agents or families in one"
         );
     }
 }

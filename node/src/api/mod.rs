@@ -87,7 +87,7 @@ impl Api {
         let caller = request.extensions().get::<Actor>().cloned();
         caller.ok_or_else(|| {
             Status::unauthenticated(
-                "no operator is named in the call: give a token with --token-file",
+                "the request is not authenticated: pass a token with --token-file",
             )
         })
     }
@@ -99,7 +99,7 @@ impl Api {
         }
         if text.is_empty() {
             return Err(Status::invalid_argument(
-                "no agent is named: give a uid, the beginning of one, or a host name",
+                "no agent specified: provide a UID, UID prefix or host name",
             ));
         }
         let mut found = Vec::new();
@@ -119,7 +119,7 @@ impl Api {
                 let several: Vec<String> =
                     several.iter().take(3).map(ToString::to_string).collect();
                 Err(Status::failed_precondition(format!(
-                    "`{text}` names several agents, e.g. {}: give a uid",
+                    "`{text}` matches several agents, e.g. {}: use a UID",
                     several.join(", ")
                 )))
             }
@@ -132,21 +132,21 @@ fn not_stored(error: &ProposeError) -> Status {
     let text = chain(error);
     match error {
         ProposeError::Conflict(_) => Status::aborted(format!(
-            "somebody else changed it meanwhile: {text}; look again and repeat"
+            "the object was modified concurrently: {text}; check its state and retry"
         )),
         ProposeError::StaleEpoch(_) => Status::aborted(text),
         ProposeError::Group {
             source: raft::ProposeError::TooLarge { .. },
             ..
         } => Status::resource_exhausted(format!(
-            "{text}: nothing was stored; send less at once, and apply a source in parts with --keep-gone"
+            "{text}: nothing was stored; send a smaller request, or apply a source in parts with --keep-gone"
         )),
         ProposeError::Group {
             source: raft::ProposeError::NotLeader { .. },
             ..
-        } => Status::unavailable(format!("{text}: nothing was stored; repeat it in a moment")),
+        } => Status::unavailable(format!("{text}: nothing was stored; try again in a moment")),
         ProposeError::Group { .. } => Status::unavailable(format!(
-            "{text}; whether it happened is not known: look, then repeat with the same idempotency key"
+            "{text}; the outcome is unknown: check the result, then retry with the same idempotency key"
         )),
         ProposeError::Answer(_) => Status::internal(text),
     }
@@ -160,7 +160,7 @@ fn short(what: &str, text: &str) -> Result<(), Status> {
     match text.len() {
         0..=WORDS_BYTES_MAX => Ok(()),
         bytes => Err(Status::invalid_argument(format!(
-            "the {what} has {bytes} bytes: say it in {WORDS_BYTES_MAX}, and link the rest"
+            "the {what} has {bytes} bytes, but the limit is {WORDS_BYTES_MAX}: shorten it and link to the details"
         ))),
     }
 }

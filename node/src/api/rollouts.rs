@@ -49,8 +49,8 @@ impl Api {
         let members = self.members(&stored);
         if members.is_empty() && stored.prepared && stored.roles.iter().any(|r| r.members > 0) {
             return Err(Status::failed_precondition(format!(
-                "who was in rollout {id} is not kept since family {} had its next one: how many were where is in `muster \
-                 rollout get {id}`",
+                "the member list of rollout {id} was discarded when family {} had its next rollout: `muster rollout \
+                 get {id}` still shows the counts",
                 stored.family
             )));
         }
@@ -480,7 +480,7 @@ impl RolloutService for Api {
             let mut last = None;
             loop {
                 if !api.node.leads() {
-                    let moved = "another node leads the control group now: watch again";
+                    let moved = "the control group's leader changed: watch again";
                     let _ = send.send(Err(Status::unavailable(moved))).await;
                     return;
                 }
@@ -559,7 +559,7 @@ impl RolloutService for Api {
         short("note", &request.note)?;
         if request.note.trim().is_empty() {
             return Err(Status::invalid_argument(
-                "a review says what was found: give it with --note",
+                "a review needs a note: describe the findings with --note",
             ));
         }
         let key = once("rollout.review", &request.id, &request.idempotency_key);
@@ -570,7 +570,7 @@ impl RolloutService for Api {
             let mut next = store::Rollout::clone(&found.value);
             let Some(debt) = next.debt.as_mut().filter(|debt| is_owed(debt)) else {
                 return Err(Status::failed_precondition(format!(
-                    "rollout {} owes no review: list those that do with `muster rollout list --unreviewed`",
+                    "rollout {} has no pending review: list those that do with `muster rollout list --unreviewed`",
                     next.id
                 )));
             };

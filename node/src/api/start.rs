@@ -30,7 +30,7 @@ struct Start {
 fn check_revision(revision: &store::Revision) -> Result<(), Status> {
     if !revision.rejected.is_empty() {
         return Err(Status::failed_precondition(format!(
-            "{} revision {} was rejected {}: change it, and apply that",
+            "{} revision {} was rejected {}: apply a new revision",
             revision.family, revision.number, revision.rejected
         )));
     }
@@ -46,7 +46,7 @@ fn check_precedence(
 ) -> Result<(), Status> {
     match documents.has_precedence(&revision.family, revision.precedence) {
         Some(other) if !back => Err(Status::failed_precondition(format!(
-            "{} revision {} has precedence {}, which family {other} has now: apply it with another one",
+            "{} revision {} has precedence {}, which family {other} now uses: apply it with a different precedence",
             revision.family, revision.number, revision.precedence
         ))),
         _ => Ok(()),
@@ -234,7 +234,7 @@ impl Api {
             let documents = self.node.control.read();
             let gone = || {
                 Status::failed_precondition(format!(
-                    "there is no preview `{}` any more: make one with `{}`",
+                    "preview `{}` has expired or does not exist: create one with `{}`",
                     request.preview,
                     preview_again(request, request.revision)
                 ))
@@ -243,7 +243,7 @@ impl Api {
         };
         if before.family != request.family {
             return Err(Status::invalid_argument(format!(
-                "preview {} is of family {}, not of {}",
+                "preview {} is for family {}, not {}",
                 before.id, before.family, request.family
             )));
         }
@@ -255,7 +255,7 @@ impl Api {
             });
         }
         Err(Status::failed_precondition(format!(
-            "this is not what preview {} showed: {}; make a new one with `{}`",
+            "preview {} is stale: {}; create a new one with `{}`",
             before.id,
             differences.join("; "),
             preview_again(request, before.revision)
@@ -315,8 +315,8 @@ fn needs(
         if checks::draft_refusal(&revision.value).is_some() {
             let (family, number) = (&request.family, revision.value.number);
             needs.push(format!(
-                "it is a draft, with the errors below: fix them and apply it again, or, if their cause has gone since, let \
-                 it be checked again with `muster families validate {family} --revision {number}`"
+                "it is a draft, with the errors below: fix them and apply it again, or, if their cause is gone, \
+                 revalidate it with `muster families validate {family} --revision {number}`"
             ));
         }
         let family = documents.families.get(&request.family);
@@ -355,14 +355,14 @@ fn check(request: &api::StartRolloutRequest, bound: &Preview) -> Result<(), Stat
     // The way back is not held up by it: who lacks something is left out there.
     if let Some(lacking) = bound.blocked.as_ref().filter(|_| !request.back) {
         return Err(Status::failed_precondition(format!(
-            "family {} does not start while agents lack components: {lacking}",
+            "family {} cannot be rolled out while agents lack components: {lacking}",
             request.family
         )));
     }
     if !bound.against.is_empty() && !request.back {
         return Err(Status::failed_precondition(format!(
-            "{} revision {} is against the rules for agents that it has now: {}; apply a revision that keeps them, or \
-             make its selectors leave those agents out",
+            "{} revision {} violates policy for agents that it now matches: {}; apply a revision that complies, or \
+             exclude those agents in its selectors",
             request.family,
             shown.revision,
             bound.against.join("; ")
@@ -371,7 +371,7 @@ fn check(request: &api::StartRolloutRequest, bound: &Preview) -> Result<(), Stat
     // Nor by an agent that has come to match two of its roles since, which nobody can change any more.
     if !shown.conflicts.is_empty() && !request.back {
         return Err(Status::failed_precondition(format!(
-            "two roles match the same agent: {}; make the selectors of family {} exclude each other",
+            "two roles match the same agent: {}; make the selectors of family {} mutually exclusive",
             shown.conflicts.join("; "),
             request.family
         )));
@@ -388,8 +388,8 @@ fn check(request: &api::StartRolloutRequest, bound: &Preview) -> Result<(), Stat
         why => why.join("; "),
     };
     Err(Status::failed_precondition(format!(
-        "there is nobody to roll revision {} of family {} out to: {why}; start it when an agent has registered that its \
-         selectors match (`muster preview {1}`)",
+        "revision {} of family {} has no agents to roll out to: {why}; start it after a matching agent registers \
+         (`muster preview {1}`)",
         shown.revision, request.family
     )))
 }
@@ -409,7 +409,9 @@ impl Start {
             .ok_or_else(|| Status::not_found(format!("there is no family `{}`", request.family)))?;
         let revision = documents
             .revision(&request.family, preview.shown.revision)
-            .ok_or_else(|| Status::aborted("the revision is gone: look again"))?;
+            .ok_or_else(|| {
+                Status::aborted("the revision no longer exists: check the family and retry")
+            })?;
         check_revision(&revision.value)?;
         check_precedence(documents, &revision.value, self.request.back)?;
         match self.request.back {
@@ -642,14 +644,14 @@ mod tests {
             blocked: Some("1 agent lacks processor redaction".into()),
             ..preview()
         };
-        let why = "family web does not start while agents lack components: 1 agent lacks processor redaction";
+        let why = "family web cannot be rolled out while agents lack components: 1 agent lacks processor redaction";
         assert_eq!(said(&lacking), [why, ""]);
         let against = Preview {
             against: vec!["1 agent has no version".into()],
             ..preview()
         };
-        let why = "web revision 2 is against the rules for agents that it has now: 1 agent has no version; apply a revision that \
-                   keeps them, or make its selectors leave those agents out";
+        let why = "web revision 2 violates policy for agents that it now matches: 1 agent has no version; apply a revision that \
+                   complies, or exclude those agents in its selectors";
         assert_eq!(said(&against), [why, ""]);
     }
 
@@ -657,7 +659,7 @@ mod tests {
     fn roles_that_have_come_to_match_the_same_agent_are_named_with_the_way_out() {
         let mut overlapping = preview();
         overlapping.shown.conflicts = vec!["host-1: agent, edge".into()];
-        let why = "two roles match the same agent: host-1: agent, edge; make the selectors of family web exclude each other";
+        let why = "two roles match the same agent: host-1: agent, edge; make the selectors of family web mutually exclusive";
         assert_eq!(said(&overlapping), [why, ""]);
     }
 }

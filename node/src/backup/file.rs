@@ -210,7 +210,7 @@ impl<R: Read> Reader<R> {
         }
         match self.source.read(&mut [0]) {
             Ok(0) => Ok(()),
-            Ok(_) => Err(Error::Damaged("it goes on after its end".into())),
+            Ok(_) => Err(Error::Damaged("it has trailing data".into())),
             Err(error) => Err(Error::Read(error)),
         }
     }

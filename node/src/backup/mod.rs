@@ -44,7 +44,7 @@ pub enum Error {
     #[error("the backup cannot be written")]
     Write(#[source] std::io::Error),
     /// Something else.
-    #[error("this is not a backup of Muster")]
+    #[error("this is not a Muster backup")]
     NotOne,
     /// Of a newer version.
     #[error(
@@ -56,24 +56,24 @@ pub enum Error {
         found: u32,
     },
     /// It ends too early.
-    #[error("the backup is cut short: it cannot be used, take another one")]
+    #[error("the backup is truncated and cannot be restored: use another backup")]
     Cut,
     /// It is not what was written.
-    #[error("the backup is damaged ({0}): it cannot be used, take another one")]
+    #[error("the backup is damaged ({0}) and cannot be restored: use another backup")]
     Damaged(String),
     /// It is encrypted.
     #[error("the backup is encrypted: give its key with --key-file")]
     NeedsKey,
     /// It is not.
     #[error(
-        "the backup is not encrypted, so no key says who made it: leave --key-file out to read it all the same"
+        "the backup is not encrypted, so the key cannot authenticate it: omit --key-file to read it anyway"
     )]
     NotEncrypted,
     /// Another key.
-    #[error("the key is not the one that the backup was made with")]
+    #[error("the backup was encrypted with a different key")]
     WrongKey,
     /// A file that is no key.
-    #[error("{} holds no key: a key is 32 bytes, raw or as 64 hex digits, as `openssl rand -hex 32` prints them", path.display())]
+    #[error("{} does not contain a valid key: expected 32 bytes, raw or as 64 hex digits, e.g. from `openssl rand -hex 32`", path.display())]
     NoKey {
         /// Which.
         path: PathBuf,
@@ -111,7 +111,7 @@ pub enum Error {
         source: std::io::Error,
     },
     /// A group does not start from it.
-    #[error("what was restored does not start")]
+    #[error("the restored cluster failed to start")]
     Start(#[source] StartError),
     /// An audit chain.
     #[error("the audit log of group {group} does not verify: {why}")]
@@ -122,13 +122,13 @@ pub enum Error {
         why: String,
     },
     /// The first entry of the new cluster.
-    #[error("the restored cluster does not store its first entry")]
+    #[error("the restored cluster failed to store its first entry")]
     Store(#[source] crate::ledger::ProposeError),
     /// The new cluster's first snapshot could not be made.
     #[error("the restored control group cannot be written as a snapshot")]
     Snapshot(#[source] raft::SnapshotError),
     /// It was restored too often to be told apart from its past.
-    #[error("a cluster can be restored {} times", u16::MAX)]
+    #[error("a cluster can be restored at most {} times", u16::MAX)]
     TooOften,
 }
 
@@ -198,7 +198,7 @@ fn each_group(
             source,
         })?;
         groups.push((group, exported));
-        next = after.ok_or_else(|| Error::Damaged("a group goes on after its end".into()))?;
+        next = after.ok_or_else(|| Error::Damaged("a group has trailing data".into()))?;
     }
 }
 

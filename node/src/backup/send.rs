@@ -71,7 +71,7 @@ async fn all(
     // Its lists are in the inventory groups, which were read before: half of them may be missing.
     if let Some(id) = begun(node).difference(&begun_before).next() {
         return Err(Status::aborted(format!(
-            "rollout {id} began while the backup was made, so that not all of it is in there: make the backup again"
+            "rollout {id} started during the backup and was not fully captured: run the backup again"
         )));
     }
     Ok(())
@@ -124,9 +124,9 @@ async fn say(to: &Sender<Result<BackupPart, Status>>, part: Part) -> Result<(), 
     let part = Ok(BackupPart { part: Some(part) });
     match tokio::time::timeout(STALL, to.send(part)).await {
         Ok(Ok(())) => Ok(()),
-        Ok(Err(_)) => Err(Status::cancelled("nobody reads the backup any more")),
+        Ok(Err(_)) => Err(Status::cancelled("the client stopped reading the backup")),
         Err(_) => Err(Status::deadline_exceeded(
-            "nobody took the backup for a minute",
+            "the client read no backup data for a minute",
         )),
     }
 }
@@ -203,7 +203,7 @@ mod tests {
             let refused = ends_with(begun(true, state)).await.unwrap_err();
             assert_eq!(refused.code(), tonic::Code::Aborted);
             assert!(
-                refused.message().starts_with("rollout ro-1 began"),
+                refused.message().starts_with("rollout ro-1 started"),
                 "{refused}"
             );
         }

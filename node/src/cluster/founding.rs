@@ -43,7 +43,7 @@ pub async fn may_found(cluster: &Cluster) -> Result<(), String> {
                     if status.code() == Code::PermissionDenied && refusals.is_news(id.0, why) {
                         tracing::warn!(
                             refused = why,
-                            "founder {id} does not found a cluster with this node"
+                            "initial member {id} refused to bootstrap a cluster with this node"
                         );
                     }
                     continue;
@@ -59,7 +59,7 @@ pub async fn may_found(cluster: &Cluster) -> Result<(), String> {
                 let names: Vec<String> = others.iter().map(NodeId::to_string).collect();
                 tracing::info!(
                     waits_for = names.join(", "),
-                    "a cluster is founded by all of --founders together: start them, or found it with one node alone and let the others --join"
+                    "bootstrapping needs every node in --founders: start them all, or bootstrap with one node and have the others --join"
                 );
             }
             tokio::time::sleep(AGAIN).await;

@@ -36,7 +36,7 @@ pub enum IdentityError {
     },
     /// It says something else than the command line.
     #[error(
-        "{path} belongs to node {node} of cluster `{cluster}`: start that one on it, or give another --data-dir"
+        "{path} belongs to node {node} of cluster `{cluster}`: start it as that node, or use another --data-dir"
     )]
     Other {
         /// The data directory.
@@ -47,11 +47,11 @@ pub enum IdentityError {
         node: u64,
     },
     /// It cannot be understood.
-    #[error("{0} is damaged: it names no cluster and node")]
+    #[error("{0} is damaged: it does not identify a cluster and node")]
     Damaged(PathBuf),
     /// It was written by a newer version.
     #[error(
-        "{path} has format {found}, this version knows {FORMAT}: start the version that has written it, or a newer one"
+        "{path} has format {found}, but this version supports {FORMAT}: start the version that wrote it, or a newer one"
     )]
     Format {
         /// Which.
@@ -181,7 +181,7 @@ mod tests {
         std::fs::write(&file, text.replace("\"format\": 1", "\"format\": 2")).unwrap();
         let refused = Identity::read(dir.path()).unwrap_err().to_string();
         assert!(
-            refused.contains("has format 2, this version knows 1"),
+            refused.contains("has format 2, but this version supports 1"),
             "{refused}"
         );
     }

@@ -41,7 +41,7 @@ pub(super) fn budget(document: &Map, reader: &mut Reader) -> Option<Budget> {
     };
     if lowered && reader.mistakes.is_empty() {
         reader.mistake(format!(
-            "spec.urgent is {}, less than the {} of spec.size: give urgent rollouts at least the room of the others",
+            "spec.urgent is {}, less than the {} of spec.size: it must be at least as large",
             size_text(budget.urgent),
             size_text(budget.size)
         ));
@@ -58,7 +58,7 @@ fn share(spec: &Map, key: &str, reader: &mut Reader) -> Option<Size> {
     });
     if share.is_none() {
         reader.mistake(format!(
-            "{} is no share of a failure domain: use a count of at least 1, or more than 0 % and at most 100 %",
+            "{} is not a valid share of a failure domain: use a count of at least 1, or more than 0 % and at most 100 %",
             join("spec", key)
         ));
     }

@@ -81,13 +81,13 @@ fn precedence(spec: &Map, reader: &mut Reader) -> Option<i64> {
         Some(Value::Int(number)) => Some(*number),
         Some(other) => {
             reader.mistake(format!(
-                "spec.precedence is {}: a whole number is needed, one that no other family has",
+                "spec.precedence is {}: expected a whole number that no other family uses",
                 other.kind()
             ));
             None
         }
         None => {
-            reader.mistake("spec.precedence is missing: give a whole number that no other family has; the higher one's claim counts");
+            reader.mistake("spec.precedence is missing: set a whole number that no other family uses; the highest precedence wins when families overlap");
             None
         }
     }
@@ -103,7 +103,7 @@ fn approvals(spec: &Map, reader: &mut Reader) -> u32 {
         .filter(|count| *count <= APPROVALS_MAX)
         .unwrap_or_else(|| {
             reader.mistake(format!(
-                "spec.approvals is no whole number from 0 to {APPROVALS_MAX}: say how many others have to approve a revision"
+                "spec.approvals must be a whole number from 0 to {APPROVALS_MAX}: the number of other operators who must approve a revision"
             ));
             0
         })
@@ -116,7 +116,7 @@ fn settings(family: &str, spec: &Map, reader: &mut Reader) -> Settings {
         Some("auto") => OwnerChange::Auto,
         Some(other) => {
             reader.mistake(format!(
-                "spec.ownerChange is `{other}`: use `ask` (a person resolves it) or `auto` (agents go to who claims them)"
+                "spec.ownerChange is `{other}`: use `ask` (an operator resolves it) or `auto` (agents move to the family that claims them)"
             ));
             OwnerChange::Ask
         }
@@ -162,7 +162,7 @@ fn versions(family: &str, spec: &Map, reader: &mut Reader) -> Option<versions::P
         Some(Value::Int(count)) if u32::try_from(*count).is_ok() => Some(count.unsigned_abs()),
         Some(_) => {
             reader.mistake(
-                "spec.versions.behind is no count: say how many releases an agent may be behind the newest of the family",
+                "spec.versions.behind is not a valid count: set how many releases an agent may be behind the newest in the family",
             );
             None
         }
@@ -181,7 +181,7 @@ fn versions(family: &str, spec: &Map, reader: &mut Reader) -> Option<versions::P
 fn version(map: &Map, at: &str, key: &str, reader: &mut Reader) -> Option<Version> {
     if let Some(Value::Float(_)) = map.get(key) {
         reader.mistake(format!(
-            "{} is a number, in which 0.150 and 0.15 are the same: write the version in quotes",
+            "{} is a number, so 0.150 and 0.15 are the same: write the version in quotes",
             join(at, key)
         ));
         return None;
@@ -190,7 +190,7 @@ fn version(map: &Map, at: &str, key: &str, reader: &mut Reader) -> Option<Versio
     let version = Version::parse(&text);
     if version.is_none() {
         reader.mistake(format!(
-            "{} is `{text}`, which is no version: use one like 0.150.0",
+            "{} is `{text}`, which is not a valid version: use one like 0.150.0",
             join(at, key)
         ));
     }
@@ -287,7 +287,7 @@ fn body(
                         config.insert(name.clone(), file(text));
                     }
                     None => reader.mistake(format!(
-                        "{}.{name} is {}: the text of a config is needed (use `|`)",
+                        "{}.{name} is {}: expected the config as a string (use `|`)",
                         join(at, key),
                         value.kind()
                     )),
@@ -297,7 +297,7 @@ fn body(
         }
         (Some(other), None) => {
             reader.mistake(format!(
-                "{} is {}: the text of a config is needed (use `|`)",
+                "{} is {}: expected the config as a string (use `|`)",
                 join(at, key),
                 other.kind()
             ));
@@ -323,7 +323,7 @@ const SIGNALS: [&str; 4] = ["traces", "metrics", "logs", "profiles"];
 fn rule(map: &Map, at: &str, reader: &mut Reader) -> Option<Rule> {
     if map.contains_key("require") && map.contains_key("forbid") {
         reader.mistake(format!(
-            "{at} has both `require` and `forbid`: make two rules of it"
+            "{at} has both `require` and `forbid`: split it into two rules"
         ));
         return None;
     }
@@ -338,7 +338,7 @@ fn rule(map: &Map, at: &str, reader: &mut Reader) -> Option<Rule> {
         let pipeline = pipeline?;
         if !SIGNALS.contains(&pipeline.split('/').next().unwrap_or_default()) {
             reader.mistake(format!(
-                "{at}.pipeline is `{pipeline}`, which no pipeline is: use {}",
+                "{at}.pipeline is `{pipeline}`, which is not a valid pipeline: use {}",
                 SIGNALS.join(", ")
             ));
             return None;
@@ -367,7 +367,7 @@ fn rule(map: &Map, at: &str, reader: &mut Reader) -> Option<Rule> {
         return Some(Rule::ForbidComponent { kind, component });
     }
     reader.mistake(format!(
-        "{at} is no rule: use `require: {{pipeline, processor}}` or `forbid: {{kind, component}}`"
+        "{at} is not a valid rule: use `require: {{pipeline, processor}}` or `forbid: {{kind, component}}`"
     ));
     None
 }

@@ -120,7 +120,7 @@ pub fn parse(
     if manifests.is_empty() && mistakes.is_empty() {
         mistakes.push(mistake(
             1,
-            "there is no manifest in it: a document begins with `apiVersion: muster/v1`".to_owned(),
+            "no manifest found: each document must begin with `apiVersion: muster/v1`".to_owned(),
         ));
     }
     if mistakes.is_empty() {
@@ -144,7 +144,7 @@ fn one(
     let version = reader.text(map, "", "apiVersion")?;
     if version != "muster/v1" {
         reader.mistake(format!(
-            "apiVersion is `{version}`: this server knows `muster/v1`"
+            "apiVersion is `{version}`: this server supports `muster/v1`"
         ));
         return None;
     }

@@ -78,7 +78,7 @@ fn wave(value: &Value, at: &str, reader: &mut Reader) -> Option<WaveSpec> {
     );
     let Some(size) = map.get("size").and_then(size) else {
         reader.mistake(format!(
-            "{} is no size: use a count (1) or a percentage (10%)",
+            "{} is not a valid size: use a count (1) or a percentage (10%)",
             join(at, "size")
         ));
         return None;
@@ -118,7 +118,7 @@ fn gate(value: &Value, at: &str, reader: &mut Reader) -> Option<Gate> {
         match size(value) {
             Some(Size::Percent(percent)) if percent > 0 => gate.success = percent,
             _ => reader.mistake(format!(
-                "{} is no percentage above 0: use one like 99%",
+                "{} is not a percentage above 0: use one like 99%",
                 join(at, "success")
             )),
         }
@@ -127,14 +127,14 @@ fn gate(value: &Value, at: &str, reader: &mut Reader) -> Option<Gate> {
     match map.get("minSample") {
         None => {}
         Some(Value::Int(number)) if *number >= 0 => gate.min_sample = number.unsigned_abs(),
-        Some(_) => reader.mistake(format!("{} is no count", join(at, "minSample"))),
+        Some(_) => reader.mistake(format!("{} is not a valid count", join(at, "minSample"))),
     }
     if map.get("checks").is_some() {
         let listed = reader.list(map, at, "checks");
         let at = join(at, "checks");
         if listed.is_empty() {
             reader.mistake(format!(
-                "{at} is empty: name some, or leave it out for the usual ones"
+                "{at} is empty: add an entry, or omit it to use the defaults"
             ));
         }
         let checks = listed
@@ -157,7 +157,7 @@ fn in_flight(map: &Map, at: &str, reader: &mut Reader) -> u32 {
     };
     count.unwrap_or_else(|| {
         reader.mistake(format!(
-            "{} is no count of at least 1: leave it out for no limit",
+            "{} must be a count of at least 1: omit it for no limit",
             join(at, "maxInFlight")
         ));
         0
@@ -181,7 +181,7 @@ fn check(value: &Value, at: &str, reader: &mut Reader) -> Option<CheckSpec> {
         .collect();
     let [key] = given.as_slice() else {
         reader.mistake(format!(
-            "{at} has {} of {}: give it exactly one",
+            "{at} has {} of {}: set exactly one",
             given.len(),
             keys.join(", ")
         ));
@@ -218,7 +218,7 @@ fn word(word: &str, at: &str, reader: &mut Reader) -> Option<Check> {
         "resource regression" => Check::Resources,
         other if ASKING.contains(&other) => {
             reader.mistake(format!(
-                "{at} is `{other}`, which asks for something: write {{{other}: …}}"
+                "{at} is `{other}`, which requires a value: write {{{other}: …}}"
             ));
             return None;
         }

@@ -21,7 +21,7 @@ impl Reader {
     pub fn map<'v>(&mut self, value: &'v Value, at: &str) -> Option<&'v Map> {
         let map = value.as_map();
         if map.is_none() {
-            self.mistake(format!("{at} is {}: a map is needed", value.kind()));
+            self.mistake(format!("{at} is {}: expected a map", value.kind()));
         }
         map
     }
@@ -30,7 +30,7 @@ impl Reader {
     pub fn known(&mut self, map: &Map, at: &str, keys: &[&str]) {
         for key in map.keys().filter(|key| !keys.contains(&key.as_str())) {
             self.mistake(format!(
-                "{at} has an unknown key `{key}`: known are {}",
+                "{at} has an unknown key `{key}`: valid keys are {}",
                 keys.join(", ")
             ));
         }
@@ -63,7 +63,7 @@ impl Reader {
             Value::Int(number) => Some(number.to_string()),
             other => {
                 self.mistake(format!(
-                    "{} is {}: a text is needed",
+                    "{} is {}: expected a string",
                     join(at, key),
                     other.kind()
                 ));
@@ -76,7 +76,7 @@ impl Reader {
     pub fn word(&mut self, value: &Value, at: &str) -> Option<String> {
         let word = value.as_str().map(str::to_owned);
         if word.is_none() {
-            self.mistake(format!("{at} is {}: a text is needed", value.kind()));
+            self.mistake(format!("{at} is {}: expected a string", value.kind()));
         }
         word
     }
@@ -88,7 +88,7 @@ impl Reader {
             Some(Value::List(list)) => list,
             Some(other) => {
                 self.mistake(format!(
-                    "{} is {}: a list is needed",
+                    "{} is {}: expected a list",
                     join(at, key),
                     other.kind()
                 ));

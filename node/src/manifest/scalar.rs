@@ -11,7 +11,7 @@ pub(super) fn flag(map: &Map, at: &str, key: &str, reader: &mut Reader) -> bool 
         None => false,
         Some(Value::Bool(flag)) => *flag,
         Some(_) => {
-            reader.mistake(format!("{} is neither true nor false", join(at, key)));
+            reader.mistake(format!("{} must be true or false", join(at, key)));
             false
         }
     }
@@ -23,7 +23,7 @@ pub(super) fn limit(map: &Map, at: &str, key: &str, reader: &mut Reader) -> Opti
     let limit = size(value);
     if limit.is_none() {
         reader.mistake(format!(
-            "{} is no limit: use a count (1) or a percentage (1%)",
+            "{} is not a valid limit: use a count (1) or a percentage (1%)",
             join(at, key)
         ));
     }

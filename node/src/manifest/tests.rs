@@ -227,7 +227,7 @@ fn a_policy_may_be_about_some_agents_only_and_that_is_part_of_the_revision() {
                 "{require: {pipeline: logs, processor: redaction}}",
                 "{where: 'env = prod'}",
             ),
-            "spec.policies[0] is no rule",
+            "spec.policies[0] is not a valid rule",
         ),
     ]);
 }
@@ -238,15 +238,15 @@ fn a_setting_that_is_none_is_refused_with_what_may_stand_there() {
     refused(&[
         (
             with("approvals: 2", "approvals: 11"),
-            "spec.approvals is no whole number from 0 to 10",
+            "spec.approvals must be a whole number from 0 to 10",
         ),
         (
             with("approvals: 2", "approvals: -1"),
-            "spec.approvals is no whole number",
+            "spec.approvals must be a whole number",
         ),
         (
             with("approvals: 2", "approvals: two"),
-            "spec.approvals is no whole number",
+            "spec.approvals must be a whole number",
         ),
         (
             with("ownerChange: auto", "ownerChange: never"),
@@ -262,15 +262,15 @@ fn a_setting_that_is_none_is_refused_with_what_may_stand_there() {
         ),
         (
             with("from: '0.150'", "from: 0.150"),
-            "spec.versions.from is a number, in which 0.150 and 0.15 are the same",
+            "spec.versions.from is a number, so 0.150 and 0.15 are the same",
         ),
         (
             with("from: '0.150'", "from: latest"),
-            "spec.versions.from is `latest`, which is no version",
+            "spec.versions.from is `latest`, which is not a valid version",
         ),
         (
             with("behind: 2", "behind: -2"),
-            "spec.versions.behind is no count",
+            "spec.versions.behind is not a valid count",
         ),
         (
             with("behind: 2", "ahead: 2"),
@@ -285,7 +285,7 @@ fn a_setting_that_is_none_is_refused_with_what_may_stand_there() {
                 "versions: {from: '0.150', below: 0.160.0, behind: 2}",
                 "versions: new",
             ),
-            "spec.versions is a string: a map is needed",
+            "spec.versions is a string: expected a map",
         ),
     ]);
 }
@@ -313,7 +313,7 @@ fn a_check_that_asks_nothing_or_nobody_is_refused() {
     let cases = [
         (
             "promql",
-            "is `promql`, which asks for something: write {promql: …}",
+            "is `promql`, which requires a value: write {promql: …}",
         ),
         ("magic", "is `magic`: use one of converged, healthy"),
         ("{promql: ''}", "wave 1: check `promql` has no query"),
@@ -337,18 +337,18 @@ fn a_check_that_asks_nothing_or_nobody_is_refused() {
         ),
         (
             "{promql: up, person: sre}",
-            "has 2 of check, promql, webhook, person: give it exactly one",
+            "has 2 of check, promql, webhook, person: set exactly one",
         ),
         (
             "{observe: true}",
-            "has 0 of check, promql, webhook, person: give it exactly one",
+            "has 0 of check, promql, webhook, person: set exactly one",
         ),
         (
             "{person: sre, observe: maybe}",
-            "observe is neither true nor false",
+            "observe must be true or false",
         ),
         ("{person: sre, when: now}", "has an unknown key `when`"),
-        ("[person]", "a text is needed"),
+        ("[person]", "expected a string"),
     ];
     refused(&cases.map(|(written, expected)| (check(written), expected)));
 }
@@ -372,15 +372,15 @@ fn an_urgent_plan_has_a_canary_and_one_wave_more() {
         ),
         (
             plan("{urgent: yes please, waves: [{size: 1}, {size: 100%}]}"),
-            "spec.urgent is neither true nor false",
+            "spec.urgent must be true or false",
         ),
         (
             plan("{waves: [{size: 1, maxInFlight: 0}]}"),
-            "spec.waves[0].maxInFlight is no count of at least 1: leave it out for no limit",
+            "spec.waves[0].maxInFlight must be a count of at least 1: omit it for no limit",
         ),
         (
             plan("{waves: [{size: 1, maxInFlight: 10%}]}"),
-            "maxInFlight is no count",
+            "maxInFlight must be a count",
         ),
     ]);
 }
@@ -420,19 +420,19 @@ fn a_budget_of_nothing_is_refused() {
     refused(&[
         (
             budget("{size: 0%}"),
-            "spec.size is no share of a failure domain",
+            "spec.size is not a valid share of a failure domain",
         ),
         (
             budget("{size: 0}"),
-            "spec.size is no share of a failure domain",
+            "spec.size is not a valid share of a failure domain",
         ),
         (
             budget("{urgent: 101%}"),
-            "spec.urgent is no share of a failure domain",
+            "spec.urgent is not a valid share of a failure domain",
         ),
         (
             budget("{size: some}"),
-            "spec.size is no share of a failure domain",
+            "spec.size is not a valid share of a failure domain",
         ),
         (
             budget("{size: 60%}"),

@@ -144,7 +144,7 @@ async fn members_that_went_away_are_named_and_do_not_hold_up_the_end() {
     scene.state(&next, "completed").await;
     let said = scene.refused(&["agents", "list", "--rollout", &id]);
     assert!(
-        said.contains("is not kept since family edge had its next one"),
+        said.contains("was discarded when family edge had its next rollout"),
         "{said}"
     );
 }

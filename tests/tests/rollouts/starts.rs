@@ -106,9 +106,9 @@ async fn a_start_is_refused_when_the_preview_no_longer_holds() {
     ]);
     assert_eq!(refused.code, 4, "{refused:?}");
     for said in [
-        &format!("this is not what preview {id} showed"),
+        &format!("preview {id} is stale"),
         "3",
-        "make a new one with `muster preview edge --plan quick`",
+        "create a new one with `muster preview edge --plan quick`",
     ] {
         assert!(refused.stderr.contains(said), "{said}: {refused:?}");
     }

@@ -27,7 +27,7 @@ pub async fn label(
     }
     if agents.is_empty() == selector.is_none() {
         return Err(Failure::usage(
-            "either agents by name or --selector is needed, and not both",
+            "specify either agent names or --selector, but not both",
         ));
     }
     let selector = selector.unwrap_or_default();
@@ -62,13 +62,13 @@ pub async fn restart(chosen: Chosen, client: &Client, out: Output) -> Result<(),
             client.agents().restart_agents(request.clone()).await
         })
         .await?;
-    changed(&answer, "ordered to restart:", out)
+    changed(&answer, "restart requested:", out)
 }
 
 pub async fn retry(chosen: Chosen, client: &Client, out: Output) -> Result<(), Failure> {
     let (uids, selector) = choose(
         chosen,
-        "Offer what was refused or not answered to again, and end the conflicts, of",
+        "Retry refused or unanswered configs and resolve conflicts for",
         client,
     )
     .await?;
@@ -82,10 +82,10 @@ pub async fn retry(chosen: Chosen, client: &Client, out: Output) -> Result<(), F
             client.agents().retry_agents(request.clone()).await
         })
         .await?;
-    changed(&answer, "to be offered again:", out)?;
+    changed(&answer, "retry requested:", out)?;
     if answer.changed == 0 && !out.for_programs() {
         talk(
-            "none of them refused a config, left one unanswered, is marked duplicate or is a conflict",
+            "none of these agents has a refused or unanswered config, a duplicate UID or a conflict",
         );
     }
     Ok(())
@@ -165,7 +165,7 @@ pub fn changed(answer: &api::ChangedAgents, done: &str, out: Output) -> Result<(
     let why: Vec<String> = answer.refused.iter().map(|line| clean(line)).collect();
     Err(Failure::new(
         Code::Failed,
-        format!("left as they are: {}", plural(why.len() as u64, "agent")),
+        format!("unchanged: {}", plural(why.len() as u64, "agent")),
     )
     .hint(why.join("\n")))
 }
@@ -238,8 +238,8 @@ mod tests {
             ..Default::default()
         };
         assert_eq!(
-            told(&answer, "to be let go:"),
-            "to be let go: 3 agents\n  1 agent: goes to edge/agent\n  2 agents: what was said of base/agent is taken back; rollout ro-2 takes it over to edge/agent with its wave"
+            told(&answer, "to be transferred:"),
+            "to be transferred: 3 agents\n  1 agent: goes to edge/agent\n  2 agents: what was said of base/agent is taken back; rollout ro-2 takes it over to edge/agent with its wave"
         );
         let none = api::ChangedAgents {
             changed: 1,

@@ -189,8 +189,8 @@ async fn at(args: AtArgs, client: &Client, out: Output) -> Result<(), Failure> {
     let at_ms = args.time.at_ms(now_ms);
     if at_ms > now_ms {
         return Err(
-            Failure::usage(format!("{} has not come yet", timestamp(at_ms)))
-                .hint("times are UTC; name a date for another day: 2026-09-01T14:02:00Z"),
+            Failure::usage(format!("{} is in the future", timestamp(at_ms)))
+                .hint("times are UTC; include the date for another day: 2026-09-01T14:02:00Z"),
         );
     }
     let request = api::AgentsAtRequest {

@@ -11,8 +11,8 @@ use crate::operator::output::{Output, confirm, talk};
 pub async fn owner(args: OwnerArgs, client: &Client, out: Output) -> Result<(), Failure> {
     let keep = args.to.keep;
     let (act, done) = match keep {
-        true => ("Leave to the family that has them", "to be kept:"),
-        false => ("Let go to the family that claims them", "to be let go:"),
+        true => ("Keep the current family for", "to be kept:"),
+        false => ("Accept the ownership change for", "to be transferred:"),
     };
     let (uids, selector) = choose(args.chosen, act, client).await?;
     let request = api::ResolveOwnerRequest {
@@ -29,7 +29,7 @@ pub async fn owner(args: OwnerArgs, client: &Client, out: Output) -> Result<(), 
         .await?;
     changed(&answer, done, out)?;
     if answer.changed == 0 && !out.for_programs() {
-        talk("nothing was changed: that was said of them before");
+        talk("nothing was changed: these agents already have that ownership override");
     }
     Ok(())
 }
@@ -53,8 +53,8 @@ pub async fn stop(args: StopArgs, client: &Client, out: Output) -> Result<(), Fa
             client.agents().stop_collectors(request.clone()).await
         })
         .await?;
-    changed(&answer, "ordered to stop:", out)?;
-    talk("they run again after: muster agents start");
+    changed(&answer, "stop requested:", out)?;
+    talk("to start them again: muster agents start");
     Ok(())
 }
 
@@ -72,13 +72,13 @@ pub async fn start(args: StartArgs, client: &Client, out: Output) -> Result<(), 
             client.agents().stop_collectors(request.clone()).await
         })
         .await?;
-    changed(&answer, "to get what they should run:", out)
+    changed(&answer, "start requested:", out)
 }
 
 fn question(agents: &str) -> String {
     format!(
-        "This is the only act that stops collectors: they get an empty config, and no telemetry passes through them\n\
-         until `muster agents start`. Stop the collectors of {agents}?"
+        "The collectors will receive an empty config and process no telemetry\nuntil you run `muster agents start`. \
+         Stop the collectors of {agents}?"
     )
 }
 
@@ -92,7 +92,7 @@ mod tests {
     #[test]
     fn question_says_what_stopping_means() {
         let question = question("12 agents in `env = lab`");
-        assert!(question.contains("the only act that stops collectors"));
+        assert!(question.contains("will receive an empty config and process no telemetry"));
         assert!(question.ends_with("Stop the collectors of 12 agents in `env = lab`?"));
     }
 

@@ -67,14 +67,13 @@ fn read(name: &str, mut from: impl BufRead) -> Result<Vec<Chain>, Failure> {
             break;
         }
         if bytes as u64 == LINE_BYTES_MAX {
-            return Err(not_read("longer than any entry of an audit log"));
+            return Err(not_read("line is too long to be an audit log entry"));
         }
         if line.trim().is_empty() {
             continue;
         }
-        let (group, entry) = parse(&line).map_err(|why| {
-            not_read(&why).hint("`muster audit export` prints what can be checked")
-        })?;
+        let (group, entry) = parse(&line)
+            .map_err(|why| not_read(&why).hint("use a file created by `muster audit export`"))?;
         let reading = readings
             .entry(group)
             .or_insert_with_key(|group| Reading::begin(group, &entry));
@@ -87,8 +86,8 @@ fn read(name: &str, mut from: impl BufRead) -> Result<Vec<Chain>, Failure> {
 }
 
 fn parse(line: &str) -> Result<(String, Entry), String> {
-    let line: Line =
-        serde_json::from_str(line).map_err(|error| format!("no entry of an audit log: {error}"))?;
+    let line: Line = serde_json::from_str(line)
+        .map_err(|error| format!("not a valid audit log entry: {error}"))?;
     let digest = |key: &str, text: &str| {
         text.parse::<Digest>()
             .map_err(|error| format!("`{key}`: {error}"))
@@ -112,7 +111,7 @@ fn verdict(name: &str, chains: &[Chain]) -> Result<(), Failure> {
     if chains.is_empty() {
         return Err(Failure::new(
             Code::NotIntact,
-            format!("{name} has no entries, so nothing is proven"),
+            format!("{name} has no entries to verify"),
         ));
     }
     let broken: Vec<&str> = chains
@@ -127,7 +126,7 @@ fn verdict(name: &str, chains: &[Chain]) -> Result<(), Failure> {
         Code::NotIntact,
         format!("the audit log in {name} is not intact in {}", broken.join(", ")),
     )
-    .hint("export it again; if `muster audit verify` says that the server's is intact, the file was changed"))
+    .hint("export it again; if `muster audit verify` reports that the server's log is intact, the file was changed"))
 }
 
 // === impl Reading ===
@@ -266,7 +265,7 @@ mod tests {
     fn line_that_is_no_entry_is_named() {
         let listed = exported("control", 1)[0].replace("\"prev\"", "\"was\"");
         for (text, words) in [
-            ("{}\n", "f line 1: no entry of an audit log"),
+            ("{}\n", "f line 1: not a valid audit log entry"),
             ("\n\nnot json\n", "f line 3: no entry"),
             (
                 listed.as_str(),

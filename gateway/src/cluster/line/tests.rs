@@ -83,7 +83,7 @@ async fn a_line_of_a_gateway_that_is_behind_with_notices_is_made_anew_and_does_n
     for _ in 0..NOTICES {
         tell().unwrap();
     }
-    assert!(tell().unwrap_err().contains("is behind"));
+    assert!(tell().unwrap_err().contains("fell behind"));
 }
 
 /// Says where everything is, once, and notes from which connection it was asked.
@@ -149,7 +149,7 @@ async fn a_node_is_heard_under_the_number_of_its_certificate_and_not_once_it_has
     assert_eq!(ends_with(1).await, RENEWED);
     assert_eq!(
         ends_with(2).await,
-        "the certificate that was shown is not that of node 1"
+        "the peer certificate was not issued for node 1"
     );
     cluster.take_routes(&Routes {
         cluster_id: vec![1; 16].into(),

@@ -29,7 +29,7 @@ const HISTORY: usize = 100;
 const CHANGES: usize = 256;
 
 const NOT_OURS_TO_STOP: &str =
-    "nothing was ever delivered to it: stop it where it runs, or let a family claim it first";
+    "no config was ever delivered to it: stop it on its host, or add it to a family first";
 
 const NO_RESTARTS: &str =
     "it does not accept restart commands: set accepts_restart_command in its supervisor";
@@ -68,8 +68,8 @@ fn check_forgotten(documents: &Documents, uid: Uid, agent: &store::Agent) -> Res
     let asked = owner.map_or(0, |family| documents.asked_for(family));
     match (agent.link(), owner) {
         (Link::Connected, Some(family)) if asked > 0 => Err(Status::failed_precondition(format!(
-            "agent {uid} is connected and belongs to family {family}, which asks for {asked} approvals: forget it when it \
-             is gone, or have a rollout of another family take it over"
+            "agent {uid} is connected and belongs to family {family}, which requires {asked} approvals: forget it \
+             after it disconnects, or have a rollout of another family take it over"
         ))),
         _ => Ok(()),
     }
@@ -233,7 +233,7 @@ impl AgentService for Api {
         let request = request.into_inner();
         if request.set.is_empty() && request.remove.is_empty() {
             return Err(Status::invalid_argument(
-                "no label is set or removed: give KEY=VALUE to set and KEY- to remove",
+                "no label changes specified: use KEY=VALUE to set a label and KEY- to remove one",
             ));
         }
         let is_odd = |c: char| c.is_whitespace() || c.is_control() || ",=!()<>".contains(c);
@@ -243,7 +243,7 @@ impl AgentService for Api {
             .find(|key| key.is_empty() || key.contains(is_odd));
         if let Some(key) = odd {
             return Err(Status::invalid_argument(format!(
-                "`{key}` is no key of a label: no selector could name it; use letters, digits and . _ / -"
+                "`{key}` is not a valid label key: use letters, digits and . _ / -"
             )));
         }
         let long = request
@@ -450,7 +450,7 @@ impl AgentService for Api {
         short("reason", &request.reason)?;
         if request.reason.trim().is_empty() && !request.start {
             return Err(Status::invalid_argument(
-                "stopping collectors needs a reason: nothing is collected there until they are started again",
+                "stopping collectors needs a reason: they collect no telemetry until they are started again",
             ));
         }
         let uids = self.chosen(&request.uids, &request.selector)?;

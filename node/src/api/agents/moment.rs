@@ -268,7 +268,7 @@ fn check_number(agents: usize) -> Result<(), Status> {
         return Ok(());
     }
     Err(Status::invalid_argument(format!(
-        "{agents} agents are named, and one answer has at most {AGENTS_MAX}: narrow the selector"
+        "{agents} agents are selected, but the limit per request is {AGENTS_MAX}: narrow the selector"
     )))
 }
 
@@ -321,7 +321,7 @@ impl Api {
     ) -> Result<api::AgentsAtResponse, Status> {
         if request.at_ms == 0 {
             return Err(Status::invalid_argument(
-                "no time is named: give at_ms, milliseconds since 1970",
+                "no time specified: set at_ms, in milliseconds since the Unix epoch",
             ));
         }
         let at_ms = request.at_ms.min(now_ms());

@@ -38,8 +38,8 @@ impl Api {
         }
         let what = |family: &str| {
             format!(
-                "still without a config, since family {family} is deleted or deactivated: they run again once a rollout of a \
-                 family that matches them has come to them"
+                "still without a config, since family {family} is deleted or deactivated: they start when a rollout \
+                 of a matching family reaches them"
             )
         };
         let decided = families.into_iter().map(|(family, agents)| api::Decided {
@@ -68,7 +68,7 @@ impl Api {
             let name = partition.ledger.name();
             if unread.iter().any(|unread| unread == name) {
                 return Err(format!(
-                    "what {name} has of it cannot be read now: repeat it in a moment"
+                    "cannot read its state in {name}: try again in a moment"
                 ));
             }
             let program = partition.program();
@@ -101,7 +101,7 @@ impl Api {
     async fn look_at_lists(&self) -> Result<Vec<String>, Status> {
         self.node.control_ledger.sync().await.map_err(|error| {
             Status::unavailable(format!(
-                "who claims the agents, and which rollouts list them, cannot be read now: {}; nothing was changed, repeat it in a moment",
+                "cannot read the agents' ownership and rollout membership: {}; nothing was changed, try again in a moment",
                 chain(&error)
             ))
         })?;

@@ -270,7 +270,7 @@ impl Api {
         } else {
             let bad = |_| {
                 Status::invalid_argument(format!(
-                    "page_token `{}` is none of this server's: leave it out for the first page",
+                    "page_token `{}` is not valid for this server: omit it to get the first page",
                     request.page_token
                 ))
             };
@@ -412,7 +412,7 @@ impl Api {
     pub(super) fn chosen(&self, uids: &[String], selector_text: &str) -> Result<Vec<Uid>, Status> {
         if uids.is_empty() && selector_text.trim().is_empty() {
             return Err(Status::invalid_argument(
-                "no agents are named: give uids, or a selector (`*` for all)",
+                "no agents specified: provide UIDs or a selector (`*` for all)",
             ));
         }
         if !uids.is_empty() {

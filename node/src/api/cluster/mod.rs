@@ -63,10 +63,10 @@ impl ClusterService for Api {
                     0 => "control".to_owned(),
                     n => format!("inventory-{}", n - 1),
                 };
-                format!("{name} has no leader and is left as it is")
+                format!("{name} has no leader and is skipped")
             })
             .chain(silent.map(|(node, _)| {
-                format!("node {node} does not answer and keeps what it has: if it is lost for good, `muster cluster remove {node}`")
+                format!("node {node} is unreachable and keeps its replicas: if it is permanently lost, run `muster cluster remove {node}`")
             }))
             .chain(kept_votes(&state, &steps))
             .chain(self.too_few(&found));
@@ -91,13 +91,13 @@ impl ClusterService for Api {
         let mut others = found.iter().filter(|other| other.id != self.node.id().0);
         let (Ok(alone), false) = (alone, others.any(Found::is_arranging)) else {
             return Err(Status::resource_exhausted(
-                "another plan is being carried out: wait for its end, then look with `muster cluster plan`",
+                "another plan is being applied: wait for it to finish, then run `muster cluster plan`",
             ));
         };
         let steps = plan::plan(&members::state(&found));
         if !asked.is_empty() && asked != plan_id(&steps) {
             return Err(Status::failed_precondition(
-                "the plan is another one by now: look at it with `muster cluster plan`, then apply that",
+                "the plan has changed: review it with `muster cluster plan`, then apply it",
             ));
         }
         if !steps.is_empty() {
@@ -134,7 +134,7 @@ impl ClusterService for Api {
                 };
                 if let Err(why) = taken {
                     let why = format!(
-                        "{step}: {why}; what was done stays: look with `muster cluster plan`"
+                        "{step}: {why}; completed steps are kept: see the remaining ones with `muster cluster plan`"
                     );
                     let _gone = send.send(Err(Status::aborted(why))).await;
                     return;
@@ -186,7 +186,7 @@ impl ClusterService for Api {
         let node = self.node.clone();
         let Ok(alone) = node.backing_up.clone().try_acquire_owned() else {
             return Err(Status::resource_exhausted(
-                "another backup is being made: wait for its end",
+                "another backup is in progress: wait for it to finish",
             ));
         };
         let at_ms = now_ms();
@@ -232,8 +232,8 @@ impl Api {
         let staying = found.iter().filter(|node| !node.leaves).count();
         let few = self.node.cluster.is_some() && staying < 3;
         let remark = format!(
-            "{} left, of which one decides alone for the control group: if that is lost, nothing can be changed. Let \
-             others join until there are three (`muster node --join`), then `muster cluster apply`",
+            "{} left, and the control group has a single voter: losing it blocks all changes. Add nodes until there \
+             are three (`muster node --join`), then `muster cluster apply`",
             plural(staying as u64, "node")
         );
         few.then_some(remark).into_iter().collect()
@@ -260,7 +260,7 @@ fn kept_votes(state: &plan::Cluster, steps: &[plan::Step]) -> Vec<String> {
         let kept = groups.filter(|(group, _)| !is_moved(group)).count();
         (kept > 0).then(|| {
             format!(
-                "node {node} keeps its vote in {}: without it those that answer would be no majority; let another node join \
+                "node {node} keeps its vote in {}: without it the reachable voters would lack a quorum; add a node \
                  (`muster node --join`), then apply again",
                 plural(kept as u64, "group")
             )

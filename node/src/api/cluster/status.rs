@@ -39,14 +39,14 @@ pub(super) fn view(name: String, found: &[Found], names: &BTreeMap<u32, &str>) -
     let slow = nodes.iter().filter(|node| node.slow);
     waits_for.extend(slow.map(|node| {
         format!(
-            "the disk of node {}, whose fsyncs take more than a second: others lead, as far as theirs are quicker",
+            "the disk of node {}, whose fsyncs take more than a second: leadership moves to nodes with faster disks",
             node.id
         )
     }));
     let leaving = nodes.iter().filter(|node| node.leaves && node.replicas > 0);
     waits_for.extend(leaving.map(|node| {
         format!(
-            "node {}, which was removed, to give up what it has: `muster cluster apply`",
+            "node {}, which was removed, to hand over its replicas: `muster cluster apply`",
             node.id
         )
     }));
@@ -95,7 +95,7 @@ fn unreached(found: &[Found]) -> Vec<String> {
         pairs.extend(unheard.filter(answers).map(pair));
     }
     let told = pairs.into_iter().map(|(one, other)| {
-        format!("nodes {one} and {other} to hear each other: look at the network between them, and stop no other node until then")
+        format!("nodes {one} and {other} to reach each other: check the network between them, and stop no other node until then")
     });
     told.collect()
 }
@@ -130,12 +130,12 @@ fn misses(gateway: &ClusterGateway, found: &[Found]) -> Vec<String> {
             Some(GatewayDescription { by: 0, .. }) => return None,
             Some(GatewayDescription { by, .. }) => format!(" itself, instead of through node {by}"),
             None if says.names_gateways => {
-                ", without which it cannot answer for what is led there".to_owned()
+                ", which it needs for the groups that node leads".to_owned()
             }
             None => return None,
         };
         Some(format!(
-            "{who} to reach node {}{how}: look at the network between them",
+            "{who} to reach node {}{how}: check the network between them",
             node.id
         ))
     });
@@ -247,7 +247,7 @@ fn alone(nodes: &[ClusterNode], groups: &[ClusterGroup]) -> Option<String> {
     let few = few.count() as u64;
     (staying >= 3 && few > 0).then(|| {
         format!(
-            "{} to have three voters, so that no single disk can take it along: `muster cluster apply`",
+            "{} to have three voters, so that it survives the loss of a disk: `muster cluster apply`",
             plural(few, "group")
         )
     })
@@ -270,7 +270,7 @@ fn lacks(group: &ClusterGroup) -> Option<String> {
         let (quorum, answer) = (voters.len() / 2 + 1, voters.iter().filter(answers).count());
         if answer < quorum && !voters.is_empty() {
             return Some(format!(
-                "{} to have {quorum} of its {} voters, of which {answer} answer: nothing of it changes until then",
+                "{} to have {quorum} of its {} voters, of which {answer} are reachable: it accepts no writes until then",
                 group.name,
                 voters.len()
             ));
@@ -278,14 +278,14 @@ fn lacks(group: &ClusterGroup) -> Option<String> {
     }
     if group.leader == 0 {
         return Some(format!(
-            "{} to elect a leader, or to hear from the one that it has",
+            "{} to elect a leader, or to reach its current leader",
             group.name
         ));
     }
     if !group.voters_after.is_empty() {
         let after: Vec<String> = group.voters_after.iter().map(u64::to_string).collect();
         return Some(format!(
-            "{} to give its votes to nodes {}, which was begun and is finished by itself",
+            "{} to finish changing its voters to nodes {} (no action needed)",
             group.name,
             after.join(", ")
         ));
@@ -364,7 +364,7 @@ mod tests {
         for (node, gateway) in found.iter_mut().zip(seen) {
             node.says.as_mut().unwrap().gateways = vec![gateway];
         }
-        let waits = "gateway-7 at 10.0.0.7 to reach node 2 itself, instead of through node 1: look at the network between them";
+        let waits = "gateway-7 at 10.0.0.7 to reach node 2 itself, instead of through node 1: check the network between them";
         assert_eq!(of(&found).waits_for, [waits]);
     }
 
@@ -389,7 +389,7 @@ mod tests {
                 nodes
             }]
         );
-        let waits = "gateway-7 at 10.0.0.7 to reach node 2, without which it cannot answer for what is led there: look at the network between them";
+        let waits = "gateway-7 at 10.0.0.7 to reach node 2, which it needs for the groups that node leads: check the network between them";
         assert_eq!(cluster.waits_for, [waits]);
     }
 
@@ -407,7 +407,7 @@ mod tests {
         assert_eq!(
             alone(3),
             [
-                "1 group to have three voters, so that no single disk can take it along: `muster cluster apply`"
+                "1 group to have three voters, so that it survives the loss of a disk: `muster cluster apply`"
             ]
         );
         assert_eq!(alone(2), Vec::<String>::new(), "there are no others");
@@ -433,13 +433,13 @@ mod tests {
             let cluster = of(&[says(1, left, 7, 50), silent(2), silent(3)]);
             assert_eq!(
                 cluster.waits_for.last().unwrap(),
-                "control to have 2 of its 3 voters, of which 1 answer: nothing of it changes until then"
+                "control to have 2 of its 3 voters, of which 1 are reachable: it accepts no writes until then"
             );
         }
         let cluster = of(&[says(1, 2, 7, 50), silent(2), says(3, 2, 7, 50)]);
         assert_eq!(
             cluster.waits_for.last().unwrap(),
-            "control to elect a leader, or to hear from the one that it has"
+            "control to elect a leader, or to reach its current leader"
         );
     }
 
@@ -456,14 +456,13 @@ mod tests {
             found
         };
         let cluster = of(&[grows(1), grows(2), grows(3)]);
-        let waits =
-            "control to give its votes to nodes 1, 2, 3, which was begun and is finished by itself";
+        let waits = "control to finish changing its voters to nodes 1, 2, 3 (no action needed)";
         assert_eq!(cluster.waits_for, [waits]);
         // Two of three are there, and the one that voted before is not.
         let cluster = of(&[silent(1), grows(2), grows(3)]);
         assert_eq!(
             cluster.waits_for.last().unwrap(),
-            "control to have 1 of its 1 voters, of which 0 answer: nothing of it changes until then"
+            "control to have 1 of its 1 voters, of which 0 are reachable: it accepts no writes until then"
         );
     }
 
@@ -474,7 +473,7 @@ mod tests {
             cluster.waits_for,
             [
                 "node 2 at 127.0.0.1:2, which does not answer",
-                "control to elect a leader, or to hear from the one that it has",
+                "control to elect a leader, or to reach its current leader",
             ]
         );
         let cluster = of(&[

@@ -124,7 +124,7 @@ pub(super) fn is_fresh(documents: &Documents, family: &FamilySpec) -> bool {
 /// It was the same when its agents were looked at.
 fn overtaken(family: &FamilySpec) -> Status {
     Status::aborted(format!(
-        "somebody else has changed family {} at the same time: look at it and apply again",
+        "family {} was modified concurrently: review it and apply again",
         family.name
     ))
 }
@@ -268,7 +268,7 @@ fn twice(manifests: &[Manifest]) -> Vec<String> {
     }
     seen.into_iter()
         .filter(|(_, n)| *n > 1)
-        .map(|(name, n)| format!("{name} stands {n} times in this call: remove all but one"))
+        .map(|(name, n)| format!("{name} appears {n} times in this request: remove all but one"))
         .collect()
 }
 

@@ -130,7 +130,7 @@ impl Api {
                             };
                             let why = refused.message();
                             result.not_started =
-                                format!("{why}; a person may start it with `{by_hand}{with}`");
+                                format!("{why}; an operator can start it with `{by_hand}{with}`");
                         }
                     }
                 }

@@ -27,28 +27,30 @@ const COMMIT_CHARS_MAX: usize = 200;
 pub(super) fn check_request(request: &api::ApplyRequest) -> Result<(), Status> {
     let source = request.source.as_str();
     let mistake = if request.draft && request.activate {
-        Some(
-            "a draft is not started: leave out what starts it, or what lets it be a draft"
-                .to_owned(),
-        )
+        Some("drafts cannot be activated: omit either --activate or --draft".to_owned())
     } else if source.is_empty() {
         match (request.keep_gone, request.commit.is_empty()) {
-            (true, _) => Some("only a source has something that is gone: name it with --source, or leave out what keeps it".to_owned()),
-            (_, false) => Some(format!("commit {} is of no source: name it with --source", request.commit)),
+            (true, _) => Some(
+                "--keep-gone applies only to a source: add --source or omit --keep-gone".to_owned(),
+            ),
+            (_, false) => Some(format!(
+                "commit {} was given without a source: add --source",
+                request.commit
+            )),
             _ => None,
         }
     } else if let Err(error) = fleet::family::check_name("source", source) {
         Some(error.to_string())
     } else if request.manifests.is_empty() {
         Some(format!(
-            "there is no manifest for source {source}, so that all it owns would go: to end a source, hand what it \
-             owns back with `muster adopt`"
+            "no manifests were given for source {source}, which would remove everything it owns: to retire a source, \
+             release its objects with `muster adopt`"
         ))
     } else if request.commit.chars().count() > COMMIT_CHARS_MAX
         || request.commit.contains(char::is_control)
     {
         Some(format!(
-            "the commit of source {source} is no name of one: use at most {COMMIT_CHARS_MAX} characters on one line"
+            "the commit of source {source} is invalid: use at most {COMMIT_CHARS_MAX} characters on one line"
         ))
     } else {
         None
@@ -129,7 +131,7 @@ fn plan_in_use(documents: &Documents, name: &str) -> Option<String> {
     };
     let mut open = documents.rollouts.values().filter(|r| is_open(r));
     if let Some(open) = open.find(of_it) {
-        return Some(format!("rollout {} goes by it", open.value.id));
+        return Some(format!("rollout {} uses it", open.value.id));
     }
     let mut sources = documents.sources.values();
     let activating = sources.find(|source| source.value.plan == name);
@@ -243,8 +245,8 @@ pub(super) fn deactivation(
     let stable = family.value.stable;
     if stable == 0 {
         return Err(Status::failed_precondition(format!(
-            "family {name} is not active: it has no stable revision and claims nobody; `muster rollout start {name}` \
-             activates one"
+            "family {name} is not active: it has no stable revision and claims no agents; `muster rollout start \
+             {name}` activates one"
         )));
     }
     let mut change = Change::default();
@@ -288,14 +290,14 @@ fn family_to_end<'d>(
     })?;
     if let Some(open) = open_rollout(documents, name) {
         return Err(Status::failed_precondition(format!(
-            "family {name} is not {done} while {open}: roll it back or let it end first"
+            "family {name} cannot be {done} while {open}: roll it back or let it end first"
         )));
     }
     if lent.agents > 0 {
         return Err(Status::failed_precondition(format!(
-            "family {name} is not {done} while {}: let it end first. Where it has been rolled back, wait for those that \
-             are silent, and try those again that have refused what they had (`muster agents retry UID`), or let them \
-             stay where they are (`muster agents owner UID --keep`), or forget them (`muster agents forget UID`)",
+            "family {name} cannot be {done} while {}: let it end first. If it was rolled back, wait for unreachable \
+             agents and retry those that refused their previous config (`muster agents retry UID`), keep them in \
+             their current family (`muster agents owner UID --keep`), or forget them (`muster agents forget UID`)",
             takes(lent)
         )));
     }
@@ -324,12 +326,10 @@ pub(super) fn removal(
     } else {
         return Err(Status::not_found(match object.kind.as_str() {
             PLAN if built_in_plan(name).is_some() => {
-                format!("plan `{name}` is built in: it is always there")
+                format!("plan `{name}` is built in and cannot be deleted")
             }
             PLAN => format!("there is no plan `{name}`: list them with `muster plans list`"),
-            _ => {
-                "there is no budget: nothing limits how many agents are in work at once".to_owned()
-            }
+            _ => "there is no budget: concurrent agent updates have no fleet-wide limit".to_owned(),
         }));
     };
     let owner = Some(owner.as_str()).filter(|owner| !owner.is_empty());
@@ -339,7 +339,7 @@ pub(super) fn removal(
     if let Some(source) = sources.find(|s| object.kind == PLAN && s.value.plan == name) {
         let source = &source.value.name;
         return Err(Status::failed_precondition(format!(
-            "source {source} activates with plan {name}: have it use another one with `muster sources set {source} --plan \
+            "source {source} activates with plan {name}: change its plan with `muster sources set {source} --plan \
              PLAN` first"
         )));
     }
@@ -520,13 +520,13 @@ pub(super) fn adoption(
     }
     if !unknown.is_empty() {
         return Err(Status::not_found(format!(
-            "there is no {}: list what there is with `muster families list` and `muster plans list`",
+            "there is no {}: list the existing objects with `muster families list` and `muster plans list`",
             unknown.join(", no ")
         )));
     }
     if change.results.is_empty() {
         return Err(Status::invalid_argument(
-            "nothing is named: name the families and plans that are to be handed over",
+            "no objects specified: list the families and plans to transfer",
         ));
     }
     if !source.is_empty() && !change.writes.is_empty() && !documents.sources.contains_key(source) {
@@ -594,8 +594,8 @@ pub(super) fn check_applier(
     match appliers.filter(|appliers| !appliers.iter().any(|applier| applier == actor)) {
         None => Ok(()),
         Some(appliers) => Err(Status::permission_denied(format!(
-            "source {source} is applied by {}, not by {actor}: commit the change there; an admin says who applies it with \
-             `muster sources set {source} --by NAME`",
+            "source {source} is applied by {}, not by {actor}: commit the change there; an admin can change this \
+             with `muster sources set {source} --by NAME`",
             appliers.join(", ")
         ))),
     }
@@ -758,8 +758,8 @@ pub(super) fn due(documents: &Documents, family: &str, is_new: bool) -> Due {
             ),
         };
         return Due::Not(format!(
-            "rollout {} of family {family} {does}: look why, then replace it with `muster rollout start {family} \
-             --supersede restart`",
+            "rollout {} of family {family} {does}: check the cause, then replace it with `muster rollout start \
+             {family} --supersede restart`",
             held.value.id
         ));
     }
@@ -780,7 +780,7 @@ pub(super) fn due(documents: &Documents, family: &str, is_new: bool) -> Due {
     }
     let id = &tried.value.id;
     let became = match rollout_state(tried.value.state()) {
-        State::Aborted => format!("rollout {id} of it was given up before it began"),
+        State::Aborted => format!("rollout {id} of it was abandoned before it started"),
         state => format!("rollout {id} of it is {}", state.name()),
     };
     Due::Not(format!(

@@ -351,7 +351,7 @@ fn a_name_that_stands_twice_is_refused() {
     let fleet = Fleet::default();
     let (code, text) = fleet.refused(&[plan("p", "1m"), plan("p", "2m")], api_order());
     assert_eq!(code, Code::InvalidArgument);
-    assert!(text.contains("plan `p` stands 2 times"), "{text}");
+    assert!(text.contains("plan `p` appears 2 times"), "{text}");
 }
 
 #[test]

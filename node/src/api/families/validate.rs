@@ -63,7 +63,7 @@ fn draft(
     })?;
     if !found.value.rejected.is_empty() {
         return Err(Status::failed_precondition(format!(
-            "{name} revision {} was rejected {}: change it, and apply that",
+            "{name} revision {} was rejected {}: apply a new revision",
             found.value.number, found.value.rejected
         )));
     }

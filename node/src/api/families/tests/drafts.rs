@@ -137,7 +137,7 @@ fn a_draft_may_be_of_a_source_and_is_never_started_with_the_apply() {
         ..Default::default()
     };
     let refused = sources::check_request(&request).unwrap_err();
-    assert!(refused.message().contains("a draft is not started"));
+    assert!(refused.message().contains("drafts cannot be activated"));
 }
 
 #[test]

@@ -215,7 +215,7 @@ fn a_family_is_not_deactivated_under_a_rollout_or_a_source_or_twice() {
     assert_eq!(open.code(), Code::FailedPrecondition);
     assert!(
         open.message()
-            .contains("not deactivated while rollout ro-2 is planned"),
+            .contains("cannot be deactivated while rollout ro-2 is planned"),
         "{open}"
     );
     fleet.rollout("ro-2", "web", 1, RolloutState::Aborted);

@@ -121,7 +121,7 @@ fn what_is_in_use_is_not_pruned_and_then_nothing_changes() {
         "{text}"
     );
     assert!(
-        text.contains("plan careful is gone from source git but rollout ro-1 goes by it"),
+        text.contains("plan careful is gone from source git but rollout ro-1 uses it"),
         "{text}"
     );
     fleet.rollout("ro-1", "db", 1, RolloutState::RolledBack);
@@ -264,7 +264,7 @@ fn handing_over_names_what_there_is_not() {
     );
     assert_eq!(fleet.family("web").source, "");
     let nothing = fleet.adopt(&api::AdoptRequest::default()).err().unwrap();
-    assert!(nothing.message().starts_with("nothing is named"));
+    assert!(nothing.message().starts_with("no objects specified"));
     let bad = api::AdoptRequest {
         source: "Git Hub".to_owned(),
         ..request
@@ -317,26 +317,29 @@ fn a_call_that_makes_no_sense_for_a_source_is_refused() {
         let refused = sources::check_request(&request).unwrap_err();
         assert!(refused.message().contains(expected), "{refused}");
     };
-    with(|r| r.manifests.clear(), "so that all it owns would go");
-    with(|r| r.source.clear(), "commit c1 is of no source");
+    with(
+        |r| r.manifests.clear(),
+        "which would remove everything it owns",
+    );
+    with(|r| r.source.clear(), "commit c1 was given without a source");
     with(
         |r| r.source = "Git".to_owned(),
         "source `Git` is not a name",
     );
     with(
         |r| r.commit = "a\nb".to_owned(),
-        "the commit of source git is no name of one",
+        "the commit of source git is invalid",
     );
     with(
         |r| r.commit = "a".repeat(201),
-        "the commit of source git is no name of one",
+        "the commit of source git is invalid",
     );
     with(
         |r| {
             r.source.clear();
             r.keep_gone = true;
         },
-        "only a source has something that is gone",
+        "--keep-gone applies only to a source",
     );
 }
 
