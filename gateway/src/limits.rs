@@ -205,10 +205,13 @@ mod tests {
 
     #[test]
     fn the_manual_lists_every_limit_with_its_default() {
-        let manual = include_str!("../../docs/operations.md");
+        let manual = include_str!("../../docs/reference/settings.md");
         for limit in Limits::described() {
             let row = format!("| `{}` | {} |", limit.name, limit.default);
-            assert!(manual.contains(&row), "docs/operations.md lacks {row}");
+            assert!(
+                manual.contains(&row),
+                "docs/reference/settings.md lacks {row}"
+            );
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What a node measures, under the names that docs/metrics.md lists.
+//! What a node measures, under the names that docs/reference/metrics.md lists.
 //!
 //! Nothing is counted for this that is not there anyway: values are read from memory when somebody asks. Only what takes
 //! a look at every agent is read beforehand, by [`Metrics::refresh`]. Labels are groups, nodes and words of our own,

@@ -266,7 +266,7 @@ async fn rolling(agents: usize) -> serde_json::Value {
             holds(!now.contains(process), &now)
         })
         .await;
-        // As docs/operations.md has it: the next one when nothing is waited for.
+        // As docs/operate/upgrade.md has it: the next one when nothing is waited for.
         eventually(PATIENCE, "a cluster that waits for nothing", async || {
             let view = cluster.view().await.map_err(|status| status.to_string())?;
             holds(view.waits_for.is_empty(), &view.waits_for)

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use crate::server::get;
 
-const PAGE: &str = include_str!("../../docs/metrics.md");
+const PAGE: &str = include_str!("../../docs/reference/metrics.md");
 
 /// What a process exposes now.
 pub struct Exposed(String);
@@ -24,7 +24,7 @@ impl Exposed {
         of_name.map(|(_, _, value)| value).sum()
     }
 
-    /// Samples that docs/metrics.md does not have under this name with these labels.
+    /// Samples that docs/reference/metrics.md does not have under this name with these labels.
     pub fn unlisted(&self) -> BTreeSet<String> {
         let listed = listed();
         let unlisted = self.samples().filter(|(name, labels, _)| {
@@ -66,7 +66,7 @@ pub struct Listed {
     pub labels: BTreeSet<String>,
 }
 
-/// The rows of the tables of docs/metrics.md, by the name that samples have.
+/// The rows of the tables of docs/reference/metrics.md, by the name that samples have.
 pub fn listed() -> BTreeMap<String, Listed> {
     let quoted = |text: &str| -> Vec<String> {
         let quoted = text.split('`').skip(1).step_by(2);

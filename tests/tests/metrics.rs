@@ -1,4 +1,4 @@
-//! Is docs/metrics.md what the processes expose? It is a page for people, and this keeps it true.
+//! Is docs/reference/metrics.md what the processes expose? It is a page for people, and this keeps it true.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ use prometheus_client::registry::Registry;
 use system_tests::metrics::{labels, listed};
 use tokio_util::sync::CancellationToken;
 
-const MANUAL: &str = include_str!("../../docs/operations.md");
+const MANUAL: &str = include_str!("../../docs/operate/monitoring.md");
 
 /// What a registry prints, as every process has it before its first agent.
 fn exposed() -> String {
@@ -43,7 +43,7 @@ async fn the_manual_lists_every_metric_and_none_that_is_not_there() {
     assert_eq!(
         exposed,
         listed.collect(),
-        "left: what is exposed; right: docs/metrics.md"
+        "left: what is exposed; right: docs/reference/metrics.md"
     );
 }
 
@@ -66,6 +66,9 @@ fn alarms_are_made_of_metrics_that_exist() {
     let named: BTreeSet<&str> = words.filter(|word| word.starts_with("muster_")).collect();
     assert!(named.len() > 10, "the manual has alarms: {named:?}");
     for name in named {
-        assert!(listed.contains_key(name), "docs/operations.md names {name}");
+        assert!(
+            listed.contains_key(name),
+            "docs/operate/monitoring.md names {name}"
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! What the lines to the nodes hold, under the names that docs/metrics.md lists. Read when somebody asks.
+//! What the lines to the nodes hold, under the names that docs/reference/metrics.md lists. Read when somebody asks.
 
 use std::collections::BTreeMap;
 use std::fmt;

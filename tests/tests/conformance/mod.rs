@@ -1,4 +1,4 @@
-//! The rows of the conformance list (docs/conformance.md) that the leader decides, by raw bytes against a real server.
+//! The rows of the conformance list (docs/reference/conformance.md) that the leader decides, by raw bytes against a real server.
 
 mod bench;
 mod capabilities;
