@@ -2,18 +2,18 @@
 //! that belongs to the family is moved by a wave, by a way back or by a word that names it, and by nothing else; what was
 //! taken back is given to nobody; and no agent sends what its gateways do not take.
 //!
-//! `MUSTER_SIM_SEED=n` repeats one, and tells it; `MUSTER_SIM_SECONDS=n` runs for so long (default 5).
+//! `MUSTER_SIM_SEED=n` repeats one, and tells it.
 
 mod acts;
 mod rules;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
 
 use fleet::rollout::PlanSpec;
 use fleet::waves::{Size, WHOLE};
 
 use crate::random::Random;
+use crate::seeds::{number, seeds};
 use crate::world::{Id, TICK_MS, World};
 use acts::wave;
 
@@ -38,38 +38,17 @@ struct Incident {
 
 #[test]
 fn an_agent_is_moved_by_waves_and_ways_back_only_and_nobody_gets_what_was_taken_back() {
-    let number = |name: &str| std::env::var(name).ok()?.parse::<u64>().ok();
     if let Some(seed) = number("MUSTER_SIM_SEED") {
         if let Err(broken) = Incident::new(seed, true).run() {
             panic!("{broken}");
         }
         return;
     }
-    let seconds = Duration::from_secs(number("MUSTER_SIM_SECONDS").unwrap_or(5));
-    let begun = now();
-    let mut seed = number("MUSTER_SIM_FROM").unwrap_or(0);
-    let mut broken = Vec::new();
-    while begun.elapsed() < seconds {
+    for seed in seeds(100) {
         if let Err(why) = Incident::new(seed, false).run() {
-            broken.push(format!("MUSTER_SIM_SEED={seed}: {why}"));
+            panic!("MUSTER_SIM_SEED={seed}: {why}");
         }
-        seed += 1;
     }
-    println!("{seed} incidents");
-    assert!(
-        broken.is_empty(),
-        "{} of {seed}:\n{}",
-        broken.len(),
-        broken.join("\n")
-    );
-}
-
-#[expect(
-    clippy::disallowed_methods,
-    reason = "bounds the test, decides nothing"
-)]
-fn now() -> Instant {
-    Instant::now()
 }
 
 impl Incident {

@@ -4,5 +4,6 @@ mod incidents;
 mod random;
 mod resumed;
 mod scenarios;
+mod seeds;
 mod simulation;
 mod world;

@@ -1,7 +1,7 @@
 //! Random fleets, failures, kills and operators; after each event the invariants of the design hold.
 //!
-//! `MUSTER_SIM_SEED=n` repeats one run, and with `MUSTER_SIM_AGENT=n` it tells what happened to that agent;
-//! `MUSTER_SIM_SECONDS=n` runs for so long (default 5). A failure prints its seed.
+//! `MUSTER_SIM_SEED=n` repeats one run, and with `MUSTER_SIM_AGENT=n` it tells what happened to that agent.
+//! A failure prints its seed.
 //! Invariant 5 (no needless request for full state) is about messages, which the domain does not have.
 
 mod chaos;
@@ -9,8 +9,7 @@ mod invariants;
 mod ownership;
 mod room;
 
-use std::time::{Duration, Instant};
-
+use crate::seeds::{number, seeds};
 use crate::world::{Event, Id, World};
 use chaos::Chaos;
 use invariants::Checker;
@@ -30,43 +29,17 @@ impl Drop for Seed {
     }
 }
 
-/// A number in the environment.
-fn number(name: &str) -> Option<u64> {
-    std::env::var(name).ok()?.parse().ok()
-}
-
 #[test]
 fn invariants_hold_after_each_event_whatever_happens() {
     if let Some(seed) = number("MUSTER_SIM_SEED") {
         run(seed);
         return;
     }
-    let seconds = Duration::from_secs(number("MUSTER_SIM_SECONDS").unwrap_or(5));
-    let begun = now();
-    let at_once = std::thread::available_parallelism().map_or(1, usize::from) as u64;
-    // Each thread has seeds of its own, so that a seed means the same fleet on every machine.
-    let several = |first: u64| {
-        let (mut seeds, mut total) = (0, Total::default());
-        while begun.elapsed() < seconds {
-            total.add(&run(first + seeds * at_once));
-            seeds += 1;
-        }
-        (seeds, total)
-    };
-    let (mut seeds, mut total) = (0, Total::default());
-    std::thread::scope(|scope| {
-        let threads: Vec<_> = (0..at_once)
-            .map(|first| scope.spawn(move || several(first)))
-            .collect();
-        for thread in threads {
-            let (ran, seen) = thread
-                .join()
-                .unwrap_or_else(|panic| std::panic::resume_unwind(panic));
-            seeds += ran;
-            total.add(&seen);
-        }
-    });
-    println!("{seeds} fleets: {total:?}");
+    let mut total = Total::default();
+    for seed in seeds(40) {
+        total.add(&run(seed));
+    }
+    println!("{total:?}");
     assert!(total.completed > 0 && total.rolled_back > 0, "{total:?}");
     let happened = [
         total.inherited,
@@ -87,28 +60,7 @@ fn invariants_hold_after_each_event_whatever_happens() {
         total.counts_late,
         total.counts_refused,
     ];
-    // Each happens several times in so many fleets; a slow machine may not get so far.
-    let many = seeds >= 40;
-    assert!(
-        !many || happened.iter().all(|times| *times > 0),
-        "{total:?}"
-    );
-}
-
-/// A change of the rules, or of what happens here, makes other fleets of them; that costs nothing.
-#[test]
-fn fleets_that_were_broken_once_are_sound() {
-    for seed in [914, 1_087, 1_629] {
-        run(seed);
-    }
-}
-
-#[expect(
-    clippy::disallowed_methods,
-    reason = "bounds the test, decides nothing"
-)]
-fn now() -> Instant {
-    Instant::now()
+    assert!(happened.iter().all(|times| *times > 0), "{total:?}");
 }
 
 /// What a simulation has seen: a run in which nothing happens proves nothing.

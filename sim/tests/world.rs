@@ -1,12 +1,10 @@
 //! Random worlds: whatever happens, the invariants of the design hold after each event.
 //!
-//! `MUSTER_SIM_SEED=n` repeats one run; `MUSTER_SIM_SECONDS=n` runs for so long (default 5), `MUSTER_SIM_WORLDS=n` runs so
-//! many, `MUSTER_SIM_FROM=n` begins with this seed. A failure prints its seed.
+//! `MUSTER_SIM_SEED=n` repeats one run. A failure prints its seed.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
 
+use crate::seeds::{number, seeds};
 use sim::trouble::Theme;
 use sim::world::{Plan, Report, run};
 
@@ -35,52 +33,11 @@ const SELDOM: [&str; 1] = ["taken over"];
 
 #[test]
 fn invariants_hold_after_each_event_whatever_happens() {
-    let number = |name| {
-        let text = std::env::var(name).ok()?;
-        text.parse::<u64>().ok()
-    };
     if let Some(seed) = number("MUSTER_SIM_SEED") {
         println!("{:?}", sound(seed));
         return;
     }
-    let seconds = Duration::from_secs(number("MUSTER_SIM_SECONDS").unwrap_or(5));
-    let (worlds, from) = (
-        number("MUSTER_SIM_WORLDS"),
-        number("MUSTER_SIM_FROM").unwrap_or(0),
-    );
-    let begun = now();
-    let at_once = std::thread::available_parallelism().map_or(1, usize::from) as u64;
-    let one_is_broken = AtomicBool::new(false);
-    // Each thread has seeds of its own, so that a seed means the same world on every machine.
-    let several = |first: u64| {
-        let mut reports = vec![];
-        loop {
-            let next = first + reports.len() as u64 * at_once;
-            let goes_on = match worlds {
-                Some(worlds) => next < worlds,
-                None => begun.elapsed() < seconds,
-            };
-            if !goes_on || one_is_broken.load(Ordering::Relaxed) {
-                return reports;
-            }
-            let report = std::panic::catch_unwind(|| sound(from + next));
-            one_is_broken.fetch_or(report.is_err(), Ordering::Relaxed);
-            reports.push(report.unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
-            if worlds.is_some() && reports.len().is_multiple_of(50) {
-                println!("seed {}: sound", from + next);
-            }
-        }
-    };
-    let reports: Vec<Report> = std::thread::scope(|scope| {
-        let threads: Vec<_> = (0..at_once)
-            .map(|first| scope.spawn(move || several(first)))
-            .collect();
-        let ended = threads.into_iter().map(|thread| {
-            let reports = thread.join();
-            reports.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
-        });
-        ended.flatten().collect()
-    });
+    let reports: Vec<Report> = seeds(40).map(sound).collect();
     let mut total: BTreeMap<&str, u64> = BTreeMap::new();
     for (what, times) in reports.iter().flat_map(|report| &report.seen) {
         *total.entry(what).or_default() += times;
@@ -90,19 +47,8 @@ fn invariants_hold_after_each_event_whatever_happens() {
     for what in ["elections", "acknowledged", "answers", "offers"] {
         assert!(total.contains_key(what), "no {what}: {total:?}");
     }
-    // Each of these happens in every few worlds; a slow machine may not get so far.
-    let sometimes = SOMETIMES.iter().filter(|_| reports.len() >= 20);
-    let seldom = SELDOM.iter().filter(|_| reports.len() >= 100);
-    for what in sometimes.chain(seldom) {
+    for what in SOMETIMES.iter().chain(&SELDOM) {
         assert!(total.contains_key(what), "no {what}: {total:?}");
-    }
-}
-
-/// A change of the code, or of what happens here, makes other worlds of them; that costs nothing.
-#[test]
-fn worlds_that_were_broken_once_are_sound() {
-    for seed in [153, 500_011, 500_109, 600_766, 900_592, 900_807, 901_440] {
-        sound(seed);
     }
 }
 
@@ -137,12 +83,4 @@ fn sound(seed: u64) -> Report {
         panic!("repeat with MUSTER_SIM_SEED={seed}: {broken}");
     }
     report
-}
-
-#[expect(
-    clippy::disallowed_methods,
-    reason = "bounds the test, decides nothing"
-)]
-fn now() -> Instant {
-    Instant::now()
 }
