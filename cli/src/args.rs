@@ -70,6 +70,8 @@ pub struct Connection {
 /// What can be done.
 #[derive(Subcommand)]
 pub enum Command {
+    /// Try Muster with a temporary server and a simulated fleet
+    Demo(crate::demo::DemoArgs),
     /// Run the control plane in one process
     Serve(Box<serve::ServeArgs>),
     /// Run a cluster node, which stores and replicates state
@@ -82,6 +84,8 @@ pub enum Command {
     Restore(Box<restore::RestoreArgs>),
     #[command(flatten)]
     Operator(Operator),
+    /// Print the CLI reference, or write the man pages (offline)
+    Manual(crate::manual::ManualArgs),
 }
 
 /// Examples and exit codes, for `--help`.

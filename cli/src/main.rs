@@ -3,7 +3,9 @@
 //! Here: parse, dispatch, and the exit code. What a command does is in `operator`, how an answer looks in `render`.
 
 mod args;
+mod demo;
 mod exit;
+mod manual;
 mod observe;
 mod operator;
 mod render;
@@ -27,6 +29,8 @@ fn main() -> ExitCode {
         command,
     } = Cli::parse();
     let ended = match command {
+        Command::Demo(args) => run_server(demo::run(args)),
+        Command::Manual(args) => manual::run(&args),
         Command::Serve(args) => run_server(serve::run(*args)),
         Command::Node(args) => run_server(node::run(*args)),
         Command::Gateway(args) => run_server(gateway::run(*args)),

@@ -76,6 +76,17 @@ pub enum Command {
         #[arg(long)]
         allow_remote: bool,
     },
+    /// Print a shell completion script.
+    Completion {
+        /// Shell to generate it for.
+        shell: clap_complete::Shell,
+    },
+    /// Write the man pages.
+    Manual {
+        /// Directory to write them to.
+        #[arg(long, value_name = "DIR")]
+        man_dir: PathBuf,
+    },
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]

@@ -6,7 +6,7 @@ mod run;
 use std::process::ExitCode;
 
 use anyhow::Context;
-use clap::Parser;
+use clap::{CommandFactory, Parser};
 use muster_loadtest::bench::{self, Outcome, Plan, bare::BareServer};
 
 use cli::{Cli, Command};
@@ -26,6 +26,18 @@ async fn main() -> ExitCode {
             listen,
             allow_remote,
         } => bare(listen, allow_remote).await,
+        Command::Completion { shell } => {
+            clap_complete::generate(
+                shell,
+                &mut Cli::command(),
+                "muster-loadtest",
+                &mut std::io::stdout(),
+            );
+            Ok(())
+        }
+        Command::Manual { man_dir } => std::fs::create_dir_all(&man_dir)
+            .and_then(|()| clap_mangen::generate_to(Cli::command(), &man_dir))
+            .with_context(|| format!("cannot write man pages to {}", man_dir.display())),
     };
     match outcome {
         Ok(()) => ExitCode::SUCCESS,

@@ -24,7 +24,7 @@ use listeners::Ready;
 use options::Log;
 
 /// Set for the processes of a local cluster: they stop when what has started them is gone, also when it was killed.
-const ENDS_WITH_PARENT: &str = "MUSTER_ENDS_WITH_PARENT";
+pub const ENDS_WITH_PARENT: &str = "MUSTER_ENDS_WITH_PARENT";
 
 /// Runs with logs and telemetry until `work` has ended; SIGTERM and SIGINT tell it to.
 async fn with_telemetry<F: Future<Output = anyhow::Result<()>>>(
@@ -81,7 +81,8 @@ fn ready(node: Arc<Node>) -> Ready {
     })
 }
 
-async fn signals(stop: CancellationToken) {
+/// Cancels `stop` on SIGTERM or SIGINT.
+pub async fn signals(stop: CancellationToken) {
     use tokio::signal::unix::{SignalKind, signal};
     let (Ok(mut term), Ok(mut int)) = (
         signal(SignalKind::terminate()),

@@ -1,0 +1,144 @@
+//! `muster manual`: the CLI reference and the man pages, generated from the help texts.
+
+use std::path::PathBuf;
+
+use anyhow::Context;
+use clap::{Arg, Command, CommandFactory};
+
+use crate::args::Cli;
+use crate::exit::Failure;
+use crate::operator::output::{Format, Output};
+
+/// Options of `muster manual`.
+#[derive(clap::Args)]
+#[command(after_help = "Example:\n  muster manual --man-dir ~/.local/share/man/man1")]
+pub struct ManualArgs {
+    /// Write man pages to this directory instead of printing Markdown
+    #[arg(long, value_name = "DIR")]
+    man_dir: Option<PathBuf>,
+}
+
+pub fn run(args: &ManualArgs) -> Result<(), Failure> {
+    let Some(directory) = &args.man_dir else {
+        return Output::new(Format::Table).text(&markdown());
+    };
+    std::fs::create_dir_all(directory)
+        .and_then(|()| clap_mangen::generate_to(Cli::command(), directory))
+        .with_context(|| format!("cannot write man pages to {}", directory.display()))
+        .map_err(Failure::from)
+}
+
+fn markdown() -> String {
+    let mut root = Cli::command().disable_help_subcommand(true);
+    root.build();
+    let mut blocks = vec![
+        "# CLI reference".to_owned(),
+        "Generated from `muster --help` by `make docs`. The options of `muster` itself apply to every command.".to_owned(),
+    ];
+    describe(&root, "muster", &mut blocks);
+    blocks.join("\n\n") + "\n"
+}
+
+fn describe(command: &Command, path: &str, blocks: &mut Vec<String>) {
+    let depth = path.split(' ').count();
+    blocks.push(format!("{} {path}", "#".repeat(depth.max(2))));
+    blocks.extend(
+        command
+            .get_long_about()
+            .or(command.get_about())
+            .map(ToString::to_string),
+    );
+    blocks.push(code(command.clone().render_usage()));
+
+    let subcommands = || {
+        command
+            .get_subcommands()
+            .filter(|below| !below.is_hide_set())
+    };
+    let links = subcommands().map(|below| {
+        let name = below.get_name();
+        let about = below.get_about().map(ToString::to_string);
+        (
+            format!("[{name}](#{}-{name})", path.replace(' ', "-")),
+            about.unwrap_or_default(),
+        )
+    });
+    blocks.extend(table("Command", links));
+    let arguments = command
+        .get_arguments()
+        .filter(|arg| !arg.is_hide_set() && arg.get_id() != "help")
+        .filter(|arg| depth == 1 || !arg.is_global_set());
+    blocks.extend(table("Argument", arguments.map(argument)));
+    blocks.extend(
+        command
+            .get_after_long_help()
+            .or(command.get_after_help())
+            .map(code),
+    );
+
+    for below in subcommands() {
+        describe(below, &format!("{path} {}", below.get_name()), blocks);
+    }
+}
+
+fn argument(arg: &Arg) -> (String, String) {
+    let short = arg.get_short().filter(|_| arg.get_long().is_some());
+    let short = short
+        .map(|short| format!("`-{short}`, "))
+        .unwrap_or_default();
+    let help = arg.get_long_help().or(arg.get_help());
+    let mut text = help.map(ToString::to_string).unwrap_or_default();
+    let mut add = |label: &str, values: Vec<&str>| {
+        if values.iter().any(|value| !value.is_empty()) {
+            text = format!(
+                "{}. {label}: `{}`",
+                text.trim_end_matches('.'),
+                values.join("`, `")
+            );
+        }
+    };
+    if arg.get_action().takes_values() {
+        let possible = arg.get_possible_values();
+        add(
+            "Values",
+            possible.iter().map(|value| value.get_name()).collect(),
+        );
+        add(
+            "Default",
+            arg.get_default_values()
+                .iter()
+                .filter_map(|value| value.to_str())
+                .collect(),
+        );
+    }
+    add(
+        "Environment",
+        arg.get_env()
+            .and_then(|name| name.to_str())
+            .into_iter()
+            .collect(),
+    );
+    (format!("{short}`{arg}`"), text)
+}
+
+fn table(title: &str, rows: impl Iterator<Item = (String, String)>) -> Option<String> {
+    let cell = |text: String| text.replace('|', "\\|").replace('\n', " ");
+    let rows: Vec<_> = rows
+        .map(|(name, text)| format!("| {} | {} |", cell(name), cell(text)))
+        .collect();
+    (!rows.is_empty()).then(|| format!("| {title} | Description |\n|---|---|\n{}", rows.join("\n")))
+}
+
+fn code(text: impl std::fmt::Display) -> String {
+    format!("```text\n{text}\n```")
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_cli_reference_is_up_to_date() {
+        let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/cli.md");
+        let page = std::fs::read_to_string(page).unwrap();
+        assert!(page == super::markdown(), "run `make docs`");
+    }
+}
