@@ -9,6 +9,7 @@ mod peers;
 mod fallback;
 mod port;
 mod python;
+mod quickstart;
 mod redaction;
 mod restarts;
 mod secure;

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use muster_loadtest::fleet::Transport;
 use muster_loadtest::{Fleet, FleetConfig};
@@ -202,8 +202,23 @@ impl Crowd {
         stats.discarded + stats.undecodable + stats.error_responses
     }
 
-    /// Nobody is called lost, nor has been for a while.
+    /// No agent has ever been marked lost, and none is about to be: the heartbeats of each one arrive.
+    ///
+    /// The API shows what the control leader has seen. `make test-full` also waits until any other partition leader that
+    /// misses an agent has marked it lost.
     pub async fn assert_nobody_was_lost(&self) {
+        let since = Instant::now();
+        eventually(PATIENCE, "a new heartbeat of every agent", async || {
+            let waited_ms = since.elapsed().as_millis();
+            let agents = self.api.try_list("").await;
+            let mut silent = agents.map_err(|status| status.to_string())?;
+            silent.retain(|agent| u128::from(agent.last_seen_ms_ago) >= waited_ms);
+            holds(silent.is_empty(), silent)
+        })
+        .await;
+        if std::env::var_os("MUSTER_TEST_FULL").is_some() {
+            tokio::time::sleep_until((since + DEPOSED + LOST_AFTER).into()).await;
+        }
         let agents = self.api.list("").await;
         let mut lost = Vec::new();
         for agent in &agents {

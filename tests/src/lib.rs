@@ -14,6 +14,7 @@ pub mod disk;
 pub mod grants;
 pub mod history;
 pub mod manifest;
+pub mod manual;
 pub mod metrics;
 pub mod network;
 pub mod otlp;

@@ -11,6 +11,7 @@ mod faults;
 mod governance;
 mod linearizable;
 mod links;
+mod manual;
 mod membership;
 mod metrics;
 mod ownership;

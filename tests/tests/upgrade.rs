@@ -1,9 +1,7 @@
 //! What an older version has made is taken over by this one: a cluster process by process, while agents poll and a rollout
-//! runs, and the data of one process. `make upgrade` builds the older program (scripts/upgrade). Without one, the walk is that
-//! of a restart: every process, one by one.
+//! runs, and the data of one process. `make upgrade` builds the older program (scripts/upgrade).
 
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
 
 use system_tests::by_hand::{ByHand, node};
 use system_tests::crowd::{Crowd, NODE, PATIENCE};
@@ -17,28 +15,11 @@ const OLDER: &str = "MUSTER_OLD_BIN";
 const NODES: u64 = 3;
 const GATEWAYS: usize = 2;
 
-/// The older program, if there is one and it has this command. Loud where not: nobody should think that it was tested.
-fn older(command: &str) -> Option<PathBuf> {
-    let not_tested = |why: &str| {
-        eprintln!("!!!\n!!! NOT TESTED, the upgrade of `muster {command}`: {why}\n!!!");
-        None
-    };
-    let Some(older) = std::env::var_os(OLDER).map(PathBuf::from) else {
-        return not_tested("MUSTER_OLD_BIN names no older program; `make upgrade` builds one");
-    };
-    if has(&older, command) {
-        return Some(older);
-    }
-    not_tested(&format!("{} does not have it", older.display()))
-}
-
-fn has(program: &Path, command: &str) -> bool {
-    let mut asked = Command::new(program);
-    asked.args([command, "--help"]).stdout(Stdio::null());
-    let answered = asked.stderr(Stdio::null()).status();
-    answered
-        .unwrap_or_else(|error| panic!("{}: {error}", program.display()))
-        .success()
+fn older() -> PathBuf {
+    let older = std::env::var_os(OLDER);
+    older
+        .expect("MUSTER_OLD_BIN is not set: run `make upgrade`")
+        .into()
 }
 
 /// Goes on for as long as it takes to restart everything.
@@ -116,7 +97,7 @@ async fn walk(name: &str, program: &Path) -> (u64, ByHand) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_of_an_older_version_is_upgraded_process_by_process_while_a_rollout_runs() {
-    let Some(older) = older("node") else { return };
+    let older = older();
     let (not_retried, _cluster) = walk("upgraded", &older).await;
     assert_eq!(not_retried, 0, "messages that are not said again");
 }
@@ -129,7 +110,7 @@ async fn every_process_is_restarted_while_a_rollout_runs_and_no_agent_has_to_kno
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_data_of_an_older_server_are_opened_and_everything_goes_on() {
-    let Some(older) = older("serve") else { return };
+    let older = older();
     let mut server = Server::start_as(&older, &NODE);
     let crowd = Crowd::of(8, vec![server.http_url()], server.api).await;
     let file = server.write("edge.yaml", "");

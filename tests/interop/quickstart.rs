@@ -1,0 +1,27 @@
+//! docs/quickstart.md, as printed.
+
+use system_tests::manual::follow;
+use system_tests::network::in_own_network;
+
+use crate::peers::programs;
+
+#[test]
+fn the_quickstart_redacts_the_logs_of_a_real_collector() {
+    // Before entering the namespace, where they could not be downloaded.
+    let programs = [
+        ("opampsupervisor", programs().join("opampsupervisor")),
+        ("otelcol-contrib", programs().join("otelcol-test")),
+    ];
+    in_own_network(async {
+        let output = follow("quickstart.md", &programs);
+        let logged: Vec<_> = output
+            .lines()
+            .filter(|line| line.starts_with("login by"))
+            .collect();
+        assert_eq!(
+            logged,
+            ["login by user@example.com", "login by ****"],
+            "{output}"
+        );
+    });
+}
