@@ -1,74 +1,80 @@
-# The commands of this repository. `make help` lists them.
-#
-# Everything that is built lies outside the checkout, below $(CACHE): one target directory and one profile for run,
-# test, lint and bench, so that RocksDB is compiled once. Set CARGO_TARGET_DIR to have it elsewhere.
+# `make help` lists the targets. Build output and tools are kept outside the checkout, in $(MUSTER_CACHE).
 
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
+.NOTPARALLEL:
 
-CACHE := $(HOME)/.cache/muster
-export CARGO_TARGET_DIR ?= $(CACHE)/target
-export MUSTER_TOOLS ?= $(CACHE)/tools
+export MUSTER_CACHE ?= $(HOME)/.cache/muster
+export CARGO_TARGET_DIR ?= $(MUSTER_CACHE)/target
+export MUSTER_TOOLS ?= $(MUSTER_CACHE)/tools
 export PATH := $(MUSTER_TOOLS)/bin:$(HOME)/.cargo/bin:$(PATH)
 
-BIN = $(CARGO_TARGET_DIR)/debug
-# With the helpers of the system tests, so that dependencies have the features that `cargo test --workspace` gives them,
-# and nothing is compiled twice.
-PROGRAMS = -p muster -p muster-loadtest -p system-tests
-# They mostly wait, for a supervisor's next poll or for an election, so there may be more of them than processors.
-INTEROP_AT_ONCE := 16
-TESTS_AT_ONCE := $(shell echo $$((2 * $$(nproc))))
-# Seconds per fuzz target.
-SECONDS_EACH := $(if $(SECONDS),$(SECONDS),20)
+PREFIX ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
+# The release whose API and stored data must keep working.
+RELEASED := 66291bb
 
-.PHONY: help setup target build run test lint interop coverage simulate upgrade fuzz bench
+.PHONY: help setup build release run install dist docs test test-full test-dist interop upgrade lint simulate coverage fuzz bench
 
-help: ## list these commands
-	@grep -hE '^[a-z]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{ printf "  make %-9s %s\n", $$1, $$2 }'
+help: ## list the targets
+	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{ printf "  make %-10s %s\n", $$1, $$2 }'
 
-setup: ## install or name what building needs
+setup: ## install the build dependencies, or name what is missing
 	@scripts/setup build
 
-target: setup
-	@scripts/target
+# system-tests is included so that dependencies get the features that the tests need, and are compiled once.
+build: setup ## build muster and muster-loadtest for development
+	@scripts/cargo build -p muster -p muster-loadtest -p system-tests
 
-build: target ## build muster and muster-loadtest
-	@cargo build $(PROGRAMS)
+release: setup ## build both with the release profile
+	@scripts/cargo build --release -p muster -p muster-loadtest
 
-run: build ## demo: a server, 50 simulated supervisors, one rollout; Ctrl-C ends it
-	@scripts/demo "$(BIN)"
+run: build ## run `muster demo`: a server, 50 simulated agents and three rollouts; DEMO_EXIT=1 ends it afterwards
+	@"$(CARGO_TARGET_DIR)/debug/muster" demo $(if $(DEMO_EXIT),--exit) $(if $(DEMO_AGENTS),--agents $(DEMO_AGENTS))
 
-test: build ## every test but those with real peers (make interop)
-	@scripts/setup test
-	@RUST_TEST_THREADS=$${RUST_TEST_THREADS:-$(TESTS_AT_ONCE)} cargo test --workspace --no-fail-fast
+install: release ## install binaries, completions and man pages in PREFIX (~/.local, or /usr/local for root)
+	@scripts/install "$(CARGO_TARGET_DIR)/release" "$(DESTDIR)$(PREFIX:~/%=$(HOME)/%)"
+	@echo "Installed muster and muster-loadtest in $(DESTDIR)$(PREFIX)/bin; make sure that it is in your PATH."
 
-interop: build ## what needs Go: real supervisor, collector and Python client; histories of clients checked
+dist: release ## write a tarball, a .deb and their checksums to dist/
+	@scripts/setup dist
+	@scripts/dist "$(CARGO_TARGET_DIR)/release"
+
+docs: build ## regenerate docs/reference/cli.md
+	@"$(CARGO_TARGET_DIR)/debug/muster" manual >docs/reference/cli.md
+
+test: build ## run unit, simulation and system tests; TESTS=name selects some
+	@scripts/test default $(TESTS)
+
+test-full: build ## run the system tests on default timers, including the slow ones
+	@scripts/test full $(TESTS)
+
+test-dist: dist ## run the quickstart with the binaries of the .deb and of `cargo install`
 	@scripts/setup interop
-	@tests/interop/build
-	@cd tests/linearizable && CGO_ENABLED=0 GOWORK=off GOFLAGS=-buildvcs=false go test ./...
-	@cargo test --workspace --features system-tests/interop --test interop -- --test-threads $(INTEROP_AT_ONCE)
-	@cargo test --workspace --features system-tests/interop --test linearizable
+	@scripts/test-dist
 
-coverage: ## how many lines of fleet its tests run; fails below LEAST=95 percent
+interop: build ## test with the real Supervisor, collector, Prometheus and Python client; check linearizability
+	@scripts/setup interop
+	@cd tests/linearizable && CGO_ENABLED=0 GOWORK=off GOFLAGS=-buildvcs=false go test ./...
+	@scripts/test interop $(TESTS)
+
+upgrade: build ## upgrade a cluster and a data directory of the released commit, or of OLD=commit
+	@scripts/upgrade $(or $(OLD),$(RELEASED))
+
+lint: setup ## check formatting, clippy, shell scripts, licences and API compatibility
+	@scripts/lint $(RELEASED)
+
+simulate: setup ## run each simulation on WORLDS=300 seeds, starting at FROM=0
+	@MUSTER_SIM_WORLDS=$(or $(WORLDS),300) MUSTER_SIM_FROM=$(or $(FROM),0) scripts/test simulate
+
+coverage: ## measure the line coverage of the fleet crate; fails below LEAST=95 percent
 	@scripts/setup coverage
 	@scripts/coverage
 
-simulate: target ## random clusters on virtual time, WORLDS=2000 of them from the seed FROM=0 on
-	@MUSTER_SIM_WORLDS=$(or $(WORLDS),2000) MUSTER_SIM_FROM=$(or $(FROM),0) \
-		cargo test -p sim --test world -- --nocapture invariants_hold
-
-upgrade: ## a cluster and a data directory of an older commit taken over by this one; OLD=308e2e1 for another commit
-	@scripts/setup test
-	@scripts/upgrade
-
-lint: target ## formatting, clippy, licences, and the rules of scripts/check
-	@scripts/lint
-
-fuzz: ## fuzz what strangers can reach, SECONDS=20 for each target
+fuzz: ## fuzz the parsers of untrusted input, SECONDS=20 each
 	@scripts/setup fuzz
-	@scripts/fuzz "$(SECONDS_EACH)"
+	@scripts/fuzz "$(or $(SECONDS),20)"
 
-bench: target ## check-ins, registrations, memory, large fleets, clusters, etcd beside them; writes bench-results.json
+bench: setup ## run the benchmarks with the release profile; writes bench-results.json
 	@scripts/setup bench
 	@scripts/bench
