@@ -31,6 +31,7 @@ pub mod versions;
 
 pub mod bucket;
 pub mod budget;
+pub mod churn;
 pub mod membership;
 pub mod rollout;
 pub mod waves;

@@ -9,6 +9,7 @@ mod matrix;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use fleet::churn::Identity;
 use fleet::components;
 use fleet::digest::Digest;
 use fleet::family::Role;
@@ -192,7 +193,11 @@ pub fn make_with(
         maker.shown.findings.push(checks::warning("", message));
     }
     maker.shown.findings.extend(unanswerable(node, &plan));
-    let refusing = candidates.iter().flatten().filter(|c| c.refuses).count();
+    let refusing = candidates
+        .iter()
+        .flatten()
+        .filter(|c| c.refuses && c.reachable)
+        .count();
     if refusing > 0 {
         let message = format!(
             "{} failed with this config before, and will not be offered it again: `muster agents retry` has them try",
@@ -273,7 +278,10 @@ pub fn make_with(
         members: uids,
         takeovers: takeovers
             .iter()
-            .map(|(family, agents)| format!("{family} {agents}"))
+            .map(|(family, _)| {
+                let taken = workloads_taken(node, &candidates, family, &settings.identity);
+                format!("{family} {taken}")
+            })
             .collect(),
         // They do not hold up the way back, also where that had to wait.
         conflicts: if back {
@@ -320,12 +328,36 @@ fn without_role(node: &Node, family: &str, roles: &[Role]) -> usize {
 /// Members that another family owns now, by family. Who only changes its role is nobody's loss.
 fn takeovers(candidates: &[Vec<Candidate>]) -> Vec<(String, u64)> {
     let mut taken: BTreeMap<String, u64> = BTreeMap::new();
-    let members = candidates.iter().flatten().filter(|c| c.role.is_some());
+    let members = candidates
+        .iter()
+        .flatten()
+        .filter(|c| c.role.or(c.absent_from).is_some());
     let foreign = members.filter(|c| !c.owned);
     for (family, _) in foreign.filter_map(|c| c.taken_from.as_ref()) {
         *taken.entry(family.clone()).or_default() += 1;
     }
     taken.into_iter().collect()
+}
+
+/// How many present workloads are taken from this family. A pod and its replacement count once.
+fn workloads_taken(
+    node: &Node,
+    candidates: &[Vec<Candidate>],
+    family: &str,
+    identity: &[String],
+) -> usize {
+    let foreign = candidates
+        .iter()
+        .flatten()
+        .filter(|c| c.role.is_some() && !c.owned);
+    let taken = foreign.filter(|c| c.taken_from.as_ref().is_some_and(|from| from.0 == family));
+    let workloads = taken.map(|c| {
+        let columns = node.partition(c.uid).index().read();
+        let row = columns.rows.get(&c.uid);
+        row.and_then(|row| Identity::of(identity, &row.token, row))
+            .ok_or(c.uid)
+    });
+    workloads.collect::<BTreeSet<_>>().len().max(1)
 }
 
 struct Maker<'a> {
@@ -419,7 +451,8 @@ impl Maker<'_> {
         self.shown.members = all().filter(|c| c.role.is_some()).count() as u64;
         let changes = |c: &&Candidate| c.role.is_some() && !c.unchanged && !c.pinned;
         self.shown.changed = all().filter(changes).count() as u64;
-        self.shown.owned = all().filter(|c| c.owned).count() as u64;
+        self.shown.absent = all().filter(|c| c.absent_from.is_some()).count() as u64;
+        self.shown.owned = all().filter(|c| c.owned && c.reachable).count() as u64;
         self.shown.reach_limit = reach_limit(self.shown.owned);
     }
 }

@@ -259,6 +259,8 @@ fn agent() -> store::Agent {
         kept_from: vec![],
         reassigned_hosts: vec![],
         reassigned_ms: 0,
+        predecessor: vec![],
+        successor: vec![],
     }
 }
 
@@ -431,6 +433,8 @@ fn member_lists_are_frozen() {
         unchanged: true,
         unreachable: true,
         taken_from: Some(owner("web", "agent")),
+        absent: false,
+        succession: None,
     };
     let plain = store::Member {
         uid: vec![2; 16],
@@ -440,6 +444,40 @@ fn member_lists_are_frozen() {
         members: vec![member, plain],
     };
     frozen("member-chunk", &chunk);
+}
+
+#[test]
+fn churn_fields_are_frozen() {
+    let succession = store::Succession {
+        replaces: vec![1],
+        proven: true,
+        departures_ms: vec![2, 3],
+        vacated: true,
+        retired: true,
+    };
+    let member = store::Member {
+        absent: true,
+        succession: Some(succession),
+        ..store::Member::default()
+    };
+    frozen("member-churn", &member);
+    let agent = store::Agent {
+        predecessor: vec![1],
+        successor: vec![2],
+        ..store::Agent::default()
+    };
+    frozen("agent-churn", &agent);
+    let rollout = store::Rollout {
+        absent: 1,
+        departures_since_ms: 2,
+        ..store::Rollout::default()
+    };
+    frozen("rollout-churn", &rollout);
+    let settings = store::FamilySettings {
+        identity: texts(&["a", "b"]),
+        ..store::FamilySettings::default()
+    };
+    frozen("family-settings-identity", &settings);
 }
 
 #[test]
@@ -469,6 +507,7 @@ fn settings() -> store::FamilySettings {
             limits_behind: true,
         }),
         missing_blocks: true,
+        identity: vec![],
     }
 }
 
@@ -695,6 +734,8 @@ fn rollouts_are_frozen() {
         first_epoch: 0,
         way_back: 0,
         late: 0,
+        absent: 0,
+        departures_since_ms: 0,
     };
     frozen("rollout", &rollout);
 }

@@ -87,7 +87,7 @@ async fn agents_that_are_silent_take_no_room_from_those_that_are_there() {
     let id = scene.start("quick").await;
     let done = scene.state(&id, "completed").await;
     let total = done.total.unwrap();
-    assert_eq!((total.converged, total.not_reached), (6, 2));
+    assert_eq!((total.converged, done.absent), (6, 2));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -357,12 +357,12 @@ async fn a_start_that_waited_is_held_against_its_preview_once_more() {
     scene.apply(&edge("one", "  approvals: 1\n"));
     let id = scene.start("quick").await;
     scene.state(&id, "awaiting approval").await;
-    for _ in 0..2 {
+    for _ in 0..101 {
         scene.fleet.spawn("agent", Script::default());
     }
     eventually(SOON, "the new agents to be listed", async || {
         let agents = scene.api.list("").await.len();
-        holds(agents == 6, agents)
+        holds(agents == 105, agents)
     })
     .await;
     tokio::time::sleep(Duration::from_secs(5)).await;
@@ -372,7 +372,7 @@ async fn a_start_that_waited_is_held_against_its_preview_once_more() {
         .ok(&["approve", "edge", "--plan", "quick"]);
     let given_up = scene.state(&id, "aborted").await;
     assert!(
-        given_up.cause.contains("2 members joined"),
+        given_up.cause.contains("members grew from 4 to 105"),
         "{}",
         given_up.cause
     );

@@ -165,22 +165,17 @@ async fn who_slept_through_a_rollback_goes_back_to_its_family_by_the_next_one() 
     scene.cli.ok(&["rollout", "rollback", &taken]);
     scene.state(&taken, "rolled back").await;
 
-    // It owes the sleeper to family base, and so does the next one, which brings it something newer first.
+    // The sleeper is absent from the next rollout, and still goes back to family base.
+    let awake = scene.fleet.agent(1).uid().to_string();
+    scene.cli.ok(&["agents", "label", &awake, "team=special"]);
     scene.apply(&two_families().replace("debug/special", "debug/special2"));
-    scene
-        .cli
-        .ok(&["rollout", "start", "special", "--plan", "patient", "--yes"]);
+    scene.api.start("special", "patient").await.unwrap();
     let second = scene.api.delivery_hash("special", "agent").await;
-    eventually(PATIENCE, "the sleeper to wake and get it", async || {
-        let offered = scene.offered(&second);
-        holds(offered == [0], offered)
+    eventually(PATIENCE, "the sleeper to wake and go back", async || {
+        holds(sleeper.state().applied(&base), sleeper.state())
     })
     .await;
-    let before = scene.offered(&base).len();
-    let id = scene.api.rollout("special").await.id;
-    scene.cli.ok(&["rollout", "rollback", &id]);
-    scene.state(&id, "rolled back").await;
-    assert_eq!(scene.offered(&base).len(), before + 1);
+    assert_eq!(scene.offered(&second), [1]);
     let owner = scene.api.agent(&uid).await.agent.unwrap().family;
     assert_eq!(owner, "base");
 }
@@ -198,18 +193,11 @@ async fn who_slept_through_a_takeover_goes_over_when_it_is_back() {
     }
     scene.sleeps(0, Duration::from_secs(40)).await;
     scene.cli.ok(&[
-        "rollout", "start", "special", "--plan", "quick", "--yes", "--reach", "2",
+        "rollout", "start", "special", "--plan", "quick", "--yes", "--reach", "1",
     ]);
     let id = scene.api.rollout("special").await.id;
     scene.state(&id, "completed").await;
-    let list = [
-        "agents",
-        "list",
-        "--rollout",
-        &id,
-        "--bucket",
-        "not_reached",
-    ];
+    let list = ["agents", "list", "--rollout", &id, "--bucket", "absent"];
     let named = scene.cli.json(&list).to_string();
     assert!(named.contains(&uid), "{named}");
     eventually(PATIENCE, "the sleeper to wake and go over", async || {

@@ -47,6 +47,12 @@ pub fn account(rollout: &Rollout, look: &Look) -> Vec<String> {
             "left behind: an earlier rollout or a pin left {agents} at another revision; {way}"
         ));
     }
+    if rollout.absent > 0 {
+        let agents = plural(rollout.absent, "agent");
+        lines.push(format!(
+            "absent: {agents} left or lost at the start (not included in these counts)"
+        ));
+    }
     if rollout.late > 0 {
         let agents = plural(rollout.late, "agent");
         lines.push(format!(

@@ -29,6 +29,9 @@ use crate::preview::gate_text;
 /// How often a watched rollout is looked at.
 const WATCH: Duration = Duration::from_millis(500);
 
+/// Selects the agents that were absent when a rollout opened. They are not members, so it is no [`Bucket`].
+const ABSENT: &str = "absent";
+
 pub(super) fn unknown(id: &str) -> Status {
     Status::not_found(format!(
         "there is no rollout `{id}`: list them with `muster rollout list`"
@@ -39,8 +42,8 @@ impl Api {
     /// Members of a rollout that are in this bucket; an empty bucket is all of them.
     pub(super) fn bucketed(&self, id: &str, bucket: &str) -> Result<BTreeSet<Uid>, Status> {
         let stored = self.stored_rollout(id)?;
-        if !bucket.is_empty() && !ALL.iter().any(|b| b.name() == bucket) {
-            let words: Vec<&str> = ALL.iter().map(|b| b.name()).collect();
+        if !bucket.is_empty() && bucket != ABSENT && !ALL.iter().any(|b| b.name() == bucket) {
+            let words: Vec<&str> = ALL.iter().map(|b| b.name()).chain([ABSENT]).collect();
             return Err(Status::invalid_argument(format!(
                 "there is no bucket `{bucket}`: use one of {}",
                 words.join(", ")
@@ -53,6 +56,10 @@ impl Api {
                  get {id}` still shows the counts",
                 stored.family
             )));
+        }
+        if bucket == ABSENT {
+            let partitions = self.node.partitions.iter();
+            return Ok(partitions.flat_map(|p| p.absent(&stored.id)).collect());
         }
         let members = members.into_iter();
         let members = members.filter(|m| bucket.is_empty() || m.bucket.name() == bucket);
@@ -128,6 +135,7 @@ impl Api {
             on_stop: on_stop_word(domain.plan.on_stop).to_owned(),
             window: stored.prepared.then(|| window::view(&self.node, stored)),
             back: stored.back,
+            absent: stored.absent,
             late: match domain.state.is_final() {
                 true => stored.late,
                 false => self.node.late(&stored.id),

@@ -173,18 +173,21 @@ pub async fn let_go_of_all(node: &Node) {
     }
 }
 
-/// Members that are away, and still with whom this rollout was to take them from.
+/// Members that are away, or were absent at the start, and still with whom this rollout was to take them from.
 fn sleepers(partition: &Partition, rollout: &str) -> Vec<Missed> {
     let columns = partition.index().read();
     let members = columns
-        .lists
-        .get(rollout)
-        .into_iter()
+        .lists_with_absent(rollout)
         .flat_map(|list| list.iter());
     let asleep = members.filter_map(|(uid, member)| {
         let from = member.taken_from.as_ref()?;
         let row = columns.rows.get(uid)?;
-        let is_there = row.link != Link::Connected && row.owner() == Some((&*from.0, &*from.1));
+        let was_away = row.link != Link::Connected
+            || columns
+                .absent
+                .get(rollout)
+                .is_some_and(|list| list.get(uid).is_some());
+        let is_there = was_away && row.owner() == Some((&*from.0, &*from.1));
         is_there.then(|| Missed {
             uid: *uid,
             from: (from.0.to_string(), from.1.to_string()),

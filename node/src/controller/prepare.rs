@@ -370,9 +370,10 @@ async fn is_unbound(node: &Arc<Node>, stored: &store::Rollout) -> Option<String>
 
 /// Gives each role its waves and its number of members.
 fn enter(stored: &mut store::Rollout, revision: &store::Revision, drawn: &Drawn) {
+    stored.absent = drawn.lists.iter().flatten().filter(|m| m.absent).count() as u64;
     for role in &mut stored.roles {
         let index = revision.roles.iter().position(|r| r.name == role.role);
-        let members = drawn.lists.iter().flatten();
+        let members = drawn.lists.iter().flatten().filter(|m| !m.absent);
         role.members = members.filter(|m| Some(m.role as usize) == index).count() as u64;
         let planned = drawn.rollout.roles.iter().find(|r| r.name == role.role);
         if let Some(planned) = planned {
@@ -446,12 +447,15 @@ async fn drop_old_lists(node: &Node, stored: &store::Rollout) -> Result<(), Prop
 
 /// Members that do not change count with the last wave: they are nobody's canary.
 fn member(candidate: &Candidate, assignment: &Assignment) -> Option<Member> {
-    let role = assignment.roles.get(candidate.role? as usize);
+    let index = candidate.role.or(candidate.absent_from)?;
+    let role = assignment.roles.get(index as usize);
     let waves = role.map_or(0, |role| role.ends.len());
     let last = u32::try_from(waves.saturating_sub(1)).unwrap_or(0);
     Some(Member {
         uid: candidate.uid.as_bytes().to_vec(),
-        role: candidate.role?,
+        role: index,
+        absent: candidate.absent_from.is_some(),
+        succession: None,
         wave: assignment
             .placed
             .get(&candidate.uid)

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use fleet::churn::IDENTITY_KEYS_MAX;
 use fleet::family::{self, ConfigFile, ConfigMap, Role};
 use fleet::program::OwnerChange;
 use fleet::selector::{Selector, Version};
@@ -39,6 +40,7 @@ pub(super) fn family(
         "drift",
         "versions",
         "missingComponents",
+        "identity",
     ];
     reader.known(spec, "spec", &keys);
     let name = reader.text(metadata, "metadata", "name")?;
@@ -150,7 +152,29 @@ fn settings(family: &str, spec: &Map, reader: &mut Reader) -> Settings {
         drift,
         versions: versions(family, spec, reader).unwrap_or_default(),
         missing,
+        identity: identity(spec, reader),
     }
+}
+
+fn identity(spec: &Map, reader: &mut Reader) -> Vec<String> {
+    let list = reader.list(spec, "spec", "identity").iter();
+    let mut keys: Vec<String> = list
+        .filter_map(|key| reader.word(key, "an entry of spec.identity"))
+        .collect();
+    keys.sort();
+    keys.dedup();
+    if keys.len() > IDENTITY_KEYS_MAX {
+        reader.mistake(format!(
+            "spec.identity has {} attributes: use at most {IDENTITY_KEYS_MAX}",
+            keys.len()
+        ));
+    }
+    if keys.iter().any(|key| key.trim().is_empty()) {
+        reader.mistake(
+            "spec.identity has an empty entry: use attribute names, such as k8s.deployment.name",
+        );
+    }
+    keys
 }
 
 fn versions(family: &str, spec: &Map, reader: &mut Reader) -> Option<versions::Policy> {

@@ -44,28 +44,38 @@ pub fn versions_text(policy: &versions::Policy) -> String {
     parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
 }
 
-fn parts(settings: &Settings) -> [(&'static str, String); 4] {
+fn parts(settings: &Settings) -> [(&'static str, String); 5] {
     let Settings {
         owner_change,
         drift,
         versions,
         missing,
+        identity,
     } = settings;
     let versions = match versions_text(versions) {
         any if any.is_empty() => "any".to_owned(),
         some => some,
+    };
+    let identity = match identity.as_slice() {
+        [] => "default".to_owned(),
+        keys => format!("{keys:?}"),
     };
     [
         ("owner change", owner_change_word(*owner_change).to_owned()),
         ("drift", drift_word(*drift).to_owned()),
         ("missing components", missing_word(*missing).to_owned()),
         ("versions", versions),
+        ("identity", identity),
     ]
 }
 
 /// Equal for equal settings only. Revision hashes cover it: see the test before a word is changed.
 pub fn settings_text(settings: &Settings) -> String {
-    let parts = parts(settings).map(|(key, value)| format!("{key} {value}"));
+    // The default identity is omitted, so that revisions that predate the setting keep their hashes.
+    let parts = parts(settings)
+        .into_iter()
+        .filter(|(key, _)| *key != "identity" || !settings.identity.is_empty());
+    let parts: Vec<_> = parts.map(|(key, value)| format!("{key} {value}")).collect();
     parts.join(", ")
 }
 
@@ -94,6 +104,7 @@ mod tests {
                 behind_max: Some(2),
             },
             missing: components::Policy::Block,
+            identity: vec![],
         };
         assert_eq!(
             settings_text(&all),

@@ -178,6 +178,7 @@ fn a_familys_settings_and_approvals_are_read() {
             behind_max: Some(2),
         },
         missing: components::Policy::Block,
+        identity: vec![],
     };
     assert_eq!((spec.approvals, spec.settings), (2, expected));
     let plain = family(FAMILY);

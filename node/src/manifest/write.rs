@@ -99,6 +99,7 @@ fn settings_fields(settings: &Settings) -> Map {
         drift,
         versions,
         missing,
+        identity,
     } = settings;
     let mut fields = Map::new();
     if *owner_change == OwnerChange::Auto {
@@ -109,6 +110,10 @@ fn settings_fields(settings: &Settings) -> Map {
     }
     if *missing == components::Policy::Block {
         fields.insert("missingComponents".to_owned(), text("block"));
+    }
+    if !identity.is_empty() {
+        let keys = identity.iter().map(|key| text(key)).collect();
+        fields.insert("identity".to_owned(), Value::List(keys));
     }
     let mut range = Map::new();
     let ends = [("from", &versions.from), ("below", &versions.below)];

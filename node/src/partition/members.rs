@@ -21,7 +21,7 @@ use state::partition::stand::verdicts::{Pace, Verdicts};
 
 use super::{Partition, desired_of};
 use crate::control::{failures_since, needs, role, rollout_state};
-use crate::inventory::{Build, List, Row, chunk};
+use crate::inventory::{Build, Columns, List, Row, chunk};
 use crate::ledger::{ProposeError, delete_any, entry, now_ms, put_any, table};
 
 /// Members in one chunk: about 400 KiB.
@@ -36,6 +36,10 @@ pub struct Candidate {
     pub role: Option<u32>,
     /// Why it is left out.
     pub left_out: Option<String>,
+    /// The role that it would have if it were not left or lost.
+    pub absent_from: Option<u32>,
+    /// Family, role and revision of the config that it is about to run, if it has only just joined.
+    pub joining: Option<(String, String, u64)>,
     /// The components that its build lacks and the config of its role needs; none: it has all, or nobody has looked.
     pub lacks: Option<String>,
     /// Roles it matches, if more than one.
@@ -96,6 +100,7 @@ impl Partition {
         family: &str,
         precedence: i64,
         revision: &store::Revision,
+        among: impl Fn(&Columns, &Row) -> bool,
     ) -> Vec<Candidate> {
         let program = self.program();
         let roles: Vec<_> = revision.roles.iter().filter_map(role).collect();
@@ -117,12 +122,22 @@ impl Partition {
             open.map(|open| failures_since(&open.value))
         };
         let columns = self.index.read();
-        let live = columns.rows.values().filter(|row| !row.alias);
+        let live = columns
+            .rows
+            .values()
+            .filter(|row| !row.alias && among(&columns, row));
         // A completed one is not named any more.
         let last = program.family(family).and_then(|f| f.rollout.as_ref());
-        let last = last.and_then(|rollout| Some((rollout.opened, columns.lists.get(&rollout.id)?)));
+        let last = |row: &Row| {
+            let mut lists = columns.lists_with_absent(&last?.id);
+            Some((
+                last?.opened,
+                lists.find(|list| list.get(&row.uid).is_some())?,
+            ))
+        };
         let of = (family, precedence);
-        let candidate = |row| candidate(row, &program, of, &program_roles, (last, broken_since));
+        let candidate =
+            |row| candidate(row, &program, of, &program_roles, (last(row), broken_since));
         live.filter_map(candidate).collect()
     }
 
@@ -147,12 +162,10 @@ impl Partition {
 
     /// Removes this partition's list of a rollout.
     pub async fn drop_list(&self, rollout: &str) -> Result<(), ProposeError> {
-        let members = self.index.read().lists.get(rollout).map_or(0, List::len);
-        if members == 0 {
+        let Some(chunks) = self.index.read().chunks.get(rollout).copied() else {
             return Ok(());
-        }
-        let chunks = members.div_ceil(CHUNK);
-        let keys = (0..chunks).map(|i| chunk(rollout, u32::try_from(i).unwrap_or(u32::MAX)));
+        };
+        let keys = (0..chunks).map(|number| chunk(rollout, number));
         self.ledger
             .propose(entry(
                 keys.map(|key| delete_any(table::MEMBERS, key)).collect(),
@@ -160,6 +173,13 @@ impl Partition {
             ))
             .await
             .map(|_| ())
+    }
+
+    /// Agents that were absent when the rollout opened.
+    pub fn absent(&self, rollout: &str) -> Vec<Uid> {
+        let columns = self.index.read();
+        let absent = columns.absent.get(rollout).into_iter().flat_map(List::iter);
+        absent.map(|(uid, _)| *uid).collect()
     }
 
     /// Where every member stands, in uid order.
@@ -217,6 +237,13 @@ impl Partition {
         }
         let columns = self.index.read();
         let is_late = |row: &&Row| {
+            if columns
+                .absent
+                .get(rollout)
+                .is_some_and(|list| list.get(&row.uid).is_some())
+            {
+                return row.link == Link::Connected;
+            }
             let listed = columns.lists.get(rollout);
             !row.alias
                 && listed.is_none_or(|list| list.get(&row.uid).is_none())
@@ -332,6 +359,8 @@ fn candidate(
         uid: row.uid,
         role: None,
         left_out: None,
+        absent_from: None,
+        joining: joining(row, program),
         lacks: None,
         conflict: None,
         unchanged: false,
@@ -412,6 +441,28 @@ fn candidate(
         }
     }
     Some(candidate)
+}
+
+/// See [`Candidate::joining`]. Under churn some pod is always between its registration and its first config. Comparing
+/// with what it runs in that moment would add a diff group to a preview.
+fn joining(row: &Row, program: &Program) -> Option<(String, String, u64)> {
+    let Some(delivery) = &row.delivery else {
+        let desired = desired_of(row, None, program);
+        let (family, role) = desired.owner.filter(|_| desired.offerable)?;
+        return Some((family, role, desired.revision?.0));
+    };
+    let in_flight = matches!(
+        delivery.state,
+        State::Offered | State::Applying | State::Withdrawn
+    );
+    let is_first = row.reported.is_none_or(|(hash, _)| hash == delivery.hash);
+    (in_flight && is_first && delivery.rollout.is_empty()).then(|| {
+        (
+            delivery.family.to_string(),
+            delivery.role.to_string(),
+            delivery.revision,
+        )
+    })
 }
 
 impl Candidate {
@@ -543,6 +594,7 @@ mod tests {
             wave: 0,
             unchanged: false,
             taken_from: Some(Box::new(("db".into(), "agent".into()))),
+            succession: None,
         };
         let mut last = List::default();
         last.insert(uid(), member, 1);

@@ -228,6 +228,8 @@ mod tests {
             uid: Uid::from_wire(&[number; 16]).unwrap(),
             role: Some(role),
             left_out: None,
+            absent_from: None,
+            joining: None,
             lacks: None,
             conflict: None,
             unchanged: false,

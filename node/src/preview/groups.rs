@@ -159,6 +159,9 @@ impl<'a> Comparer<'a> {
 
     /// What an agent runs now: what it said it applied, unless it has drifted from that, else what it reports to run.
     fn base(&mut self, candidate: &Candidate) -> Result<Base, Error> {
+        if let Some((family, role, revision)) = candidate.joining.clone() {
+            return Ok(Base::Delivered((family, role, revision, String::new())));
+        }
         let bodies = (
             self.node.partition_index(candidate.uid),
             candidate.effective.clone(),

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use fleet::membership::reach_limit;
 use fleet::wording::plural;
 use proto::store;
 
@@ -120,21 +121,11 @@ pub fn differences(before: &store::Preview, now: &store::Preview) -> Vec<String>
             .into_iter()
             .map(|c| format!("new role conflict: {c}")),
     );
-    let gone = before
-        .members
-        .iter()
-        .filter(|uid| now.members.binary_search(uid).is_err())
-        .count();
-    let joined = now
-        .members
-        .iter()
-        .filter(|uid| before.members.binary_search(uid).is_err())
-        .count();
-    if gone + joined > (before.members.len() / 100).max(1) {
+    let (shown, members) = (before.members.len() as u64, now.members.len() as u64);
+    let limit = reach_limit(shown);
+    if members > limit {
         differences.push(format!(
-            "{} joined and {gone} left, of {}",
-            plural(joined as u64, "member"),
-            before.members.len()
+            "members grew from {shown} to {members}, past the reach limit of {limit}"
         ));
     }
     differences
@@ -210,15 +201,16 @@ mod tests {
     }
 
     #[test]
-    fn one_percent_of_the_members_may_join_or_leave_and_one_in_any_case() {
+    fn members_may_change_until_they_grow_past_the_reach_limit() {
         let moved = |before: std::ops::Range<u16>, now| differences(&shown(before), &shown(now));
-        assert_eq!(moved(0..200, 2..200), Vec::<String>::new());
-        assert_eq!(moved(0..200, 1..201), Vec::<String>::new());
+        for now in [200..400, 0..1, 0..400] {
+            assert_eq!(moved(0..200, now), Vec::<String>::new());
+        }
         assert_eq!(
-            moved(0..200, 1..202),
-            ["2 members joined and 1 left, of 200"]
+            moved(0..200, 0..401),
+            ["members grew from 200 to 401, past the reach limit of 400"]
         );
-        assert_eq!(moved(0..3, 0..4), Vec::<String>::new());
-        assert_eq!(moved(0..3, 0..5), ["2 members joined and 0 left, of 3"]);
+        assert_eq!(moved(0..3, 0..103), Vec::<String>::new());
+        assert_eq!(moved(0..3, 0..104).len(), 1);
     }
 }

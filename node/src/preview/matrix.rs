@@ -13,6 +13,8 @@ use crate::inventory::Build;
 use crate::local::Node;
 use crate::partition::Candidate;
 
+const ABSENT: &str = "absent (left or lost): in no wave; an agent that returns is a late joiner";
+
 /// Everyone the revision touches, by partition, and how many of them do not report their components.
 ///
 /// The component matrix is part of it: agents whose build lacks what the config needs are left out by name.
@@ -31,10 +33,15 @@ pub fn candidates(
     let mut all = Vec::new();
     for partition in node.partitions.iter() {
         partition.read_components()?;
-        let mut candidates = partition.candidates(family, precedence, revision);
+        let mut candidates = partition.candidates(family, precedence, revision, |_, _| true);
         // By build and role: agents share few of both.
         let mut known: BTreeMap<(*const Build, u32), Option<String>> = BTreeMap::new();
         for candidate in &mut candidates {
+            if !candidate.reachable {
+                candidate.absent_from = candidate.role.take();
+                candidate.conflict = None;
+                candidate.left_out.get_or_insert_with(|| ABSENT.to_owned());
+            }
             let Some(role) = candidate.role else {
                 continue;
             };

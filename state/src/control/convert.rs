@@ -30,6 +30,8 @@ pub struct Settings {
     pub versions: versions::Policy,
     /// What follows from agents whose build lacks a component.
     pub missing: components::Policy,
+    /// Attributes that identify a workload, sorted. Empty for the default.
+    pub identity: Vec<String>,
 }
 
 /// Names of the plans that are always there and that nobody can change.
@@ -162,6 +164,7 @@ pub fn settings(stored: Option<&store::FamilySettings>) -> Settings {
         drift_re_offer,
         versions,
         missing_blocks,
+        identity,
     }) = stored
     else {
         return Settings::default();
@@ -180,6 +183,7 @@ pub fn settings(stored: Option<&store::FamilySettings>) -> Settings {
             true => components::Policy::Block,
             false => components::Policy::Exclude,
         },
+        identity: identity.clone(),
     }
 }
 
@@ -205,12 +209,14 @@ pub fn settings_to_store(settings: &Settings) -> Option<store::FamilySettings> {
         drift,
         versions,
         missing,
+        identity,
     } = settings;
     (*settings != Settings::default()).then(|| store::FamilySettings {
         owner_change_auto: *owner_change == OwnerChange::Auto,
         drift_re_offer: *drift == drift::Policy::ReOffer,
         versions: version_policy_to_store(versions),
         missing_blocks: *missing == components::Policy::Block,
+        identity: identity.clone(),
     })
 }
 
@@ -654,6 +660,7 @@ mod tests {
                 behind_max: Some(0),
             },
             missing: components::Policy::Block,
+            identity: vec!["k8s.pod.name".to_owned()],
         };
         assert_eq!(settings(settings_to_store(&all).as_ref()), all);
         assert_eq!(settings_to_store(&Settings::default()), None);

@@ -119,6 +119,7 @@ mod tests {
             wave,
             unchanged: false,
             taken_from: None,
+            succession: None,
         }
     }
 

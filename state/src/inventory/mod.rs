@@ -37,6 +37,8 @@ pub struct Member {
     pub unchanged: bool,
     /// Family and role that the rollout takes it over from; also another role of its own family.
     pub taken_from: Option<Owner>,
+    /// What churn has changed; none for most members.
+    pub succession: Option<Box<store::Succession>>,
 }
 
 /// Family and role.
@@ -49,6 +51,11 @@ pub struct Columns {
     pub rows: BTreeMap<Uid, Row>,
     /// Member lists by rollout.
     pub lists: HashMap<String, List>,
+    /// By rollout, the agents that were absent when it opened. These lists decide no offers: an agent that returns is a late
+    /// joiner. They keep the names, and the owners that the agents are taken from.
+    pub absent: HashMap<String, List>,
+    /// By rollout, how many chunks its list is stored in.
+    pub chunks: HashMap<String, u32>,
     /// The open rollouts an agent is listed by.
     pub listed: HashMap<Uid, Vec<Arc<str>>>,
     /// Component lists by hash as reported that some agent has told in full.
@@ -77,7 +84,7 @@ pub struct IndexMirror {
 
 enum Staged {
     Agent(Uid, Option<Box<(Row, Option<Told>)>>),
-    Chunk(String, Option<MemberChunk>),
+    Chunk((String, u32), Option<MemberChunk>),
 }
 
 // === impl Index ===
@@ -198,6 +205,14 @@ impl Mirror for IndexMirror {
 }
 
 impl Columns {
+    /// A rollout's list of members, then its list of absent agents.
+    pub fn lists_with_absent(&self, rollout: &str) -> impl Iterator<Item = &List> + use<'_> {
+        self.lists
+            .get(rollout)
+            .into_iter()
+            .chain(self.absent.get(rollout))
+    }
+
     /// Component lists that no agent names any more. Whoever names one again is asked for it again.
     fn forget_components(&mut self) {
         let builds = self.rows.values().filter_map(|row| row.build.as_ref());
@@ -233,9 +248,12 @@ impl Columns {
                 self.rows.remove(&uid);
                 self.touch(&uid);
             }
-            Staged::Chunk(rollout, Some(chunk)) => {
+            Staged::Chunk((rollout, number), Some(chunk)) => {
+                let chunks = self.chunks.entry(rollout.clone()).or_default();
+                *chunks = number.saturating_add(1).max(*chunks);
                 self.lists_changed = self.moment;
                 let id: Arc<str> = rollout.as_str().into();
+                let absent = self.absent.entry(rollout.clone()).or_default();
                 let list = self.lists.entry(rollout).or_default();
                 // Few families lose agents to one rollout: their names are kept once.
                 let mut owners = Interner::default();
@@ -243,25 +261,29 @@ impl Columns {
                     let Ok(uid) = Uid::from_wire(&member.uid) else {
                         continue;
                     };
-                    list.insert(
-                        uid,
-                        Member {
-                            role: member.role,
-                            wave: member.wave,
-                            unchanged: member.unchanged,
-                            taken_from: row::owner(member.taken_from.as_ref(), &mut owners),
-                        },
-                        self.moment,
-                    );
+                    let entry = Member {
+                        role: member.role,
+                        wave: member.wave,
+                        unchanged: member.unchanged,
+                        taken_from: row::owner(member.taken_from.as_ref(), &mut owners),
+                        succession: member.succession.map(Box::new),
+                    };
+                    if member.absent {
+                        absent.insert(uid, entry, self.moment);
+                        continue;
+                    }
+                    list.insert(uid, entry, self.moment);
                     let listed = self.listed.entry(uid).or_default();
                     if !listed.contains(&id) {
                         listed.push(Arc::clone(&id));
                     }
                 }
             }
-            Staged::Chunk(rollout, None) => {
+            Staged::Chunk((rollout, _), None) => {
+                self.chunks.remove(&rollout);
                 self.lists_changed = self.moment;
                 // Lists go as a whole: every chunk of a rollout is removed in one entry.
+                self.absent.remove(&rollout);
                 let list = self.lists.remove(&rollout).unwrap_or_default();
                 for (uid, _) in list.iter() {
                     if let Some(listed) = self.listed.get_mut(uid) {
@@ -284,8 +306,9 @@ pub fn chunk(rollout: &str, number: u32) -> Vec<u8> {
     key
 }
 
-/// The rollout that a chunk belongs to.
-fn chunk_key(key: &[u8]) -> Option<String> {
-    let rollout = key.get(..key.len().checked_sub(5)?)?;
-    String::from_utf8(rollout.to_vec()).ok()
+/// The rollout that a chunk belongs to, and the chunk's number.
+fn chunk_key(key: &[u8]) -> Option<(String, u32)> {
+    let (rest, number) = key.split_last_chunk()?;
+    let rollout = String::from_utf8(rest.split_last()?.1.to_vec()).ok()?;
+    Some((rollout, u32::from_be_bytes(*number)))
 }

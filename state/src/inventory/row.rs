@@ -116,6 +116,12 @@ pub struct Row {
     pub link: Link,
     /// Since when, wall clock.
     pub link_since_ms: u64,
+    /// When it registered, wall clock.
+    pub first_seen_ms: u64,
+    /// It has operator labels or refusals that no successor has inherited.
+    pub inheritable: bool,
+    /// It has inherited from a predecessor.
+    pub inherited: bool,
     /// Last reported health; agents that do not report health count as healthy.
     pub healthy: bool,
     /// Since when, wall clock.
@@ -216,6 +222,10 @@ impl Row {
             capabilities: agent.capabilities,
             link: agent.link(),
             link_since_ms: agent.link_since_ms,
+            first_seen_ms: agent.first_seen_ms,
+            inheritable: agent.successor.is_empty()
+                && !(agent.operator_labels.is_empty() && agent.refused.is_empty()),
+            inherited: !agent.predecessor.is_empty(),
             healthy: is_healthy(agent),
             health_since_ms: health.map_or(agent.first_seen_ms, |h| h.since_ms),
             health_status: interner.get(health.map_or("", |h| h.status.as_str())),

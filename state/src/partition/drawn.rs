@@ -240,5 +240,6 @@ pub(super) fn member(draw: &mut Draw) -> Member {
         taken_from: draw
             .one_in(6)
             .then(|| Box::new(("db".into(), draw.of(&ROLES).into()))),
+        succession: None,
     }
 }

@@ -193,15 +193,10 @@ async fn agents_that_are_asleep_are_named_and_hold_nothing_up() {
     let id = scene.start("quick").await;
     let rollout = scene.state(&id, "completed").await;
     let total = rollout.total.unwrap();
-    assert_eq!((total.converged, total.not_reached), (19, 1), "{total:?}");
-    let named = scene.cli.json(&[
-        "agents",
-        "list",
-        "--rollout",
-        &id,
-        "--bucket",
-        "not_reached",
-    ]);
+    assert_eq!((total.converged, rollout.absent), (19, 1), "{total:?}");
+    let named = scene
+        .cli
+        .json(&["agents", "list", "--rollout", &id, "--bucket", "absent"]);
     assert!(
         named.to_string().contains(&asleep.uid().to_string()),
         "{named}"

@@ -91,8 +91,9 @@ async fn a_start_is_refused_when_the_preview_no_longer_holds() {
     ];
     cli.apply(&server.write("edge.yaml", &manifests.join("---\n")));
     let preview = cli.json(&["preview", "edge", "--plan", "quick"]);
-    for name in ["late-1", "late-2", "late-3"] {
-        http.ask(&raw::Script::new(name).full()).await;
+    for i in 0..101 {
+        http.ask(&raw::Script::new(&format!("late-{i}")).full())
+            .await;
     }
     let id = preview["id"].as_str().unwrap();
     let refused = cli.run(&[
@@ -107,7 +108,7 @@ async fn a_start_is_refused_when_the_preview_no_longer_holds() {
     assert_eq!(refused.code, 4, "{refused:?}");
     for said in [
         &format!("preview {id} is stale"),
-        "3",
+        "members grew from 10 to 111",
         "create a new one with `muster preview edge --plan quick`",
     ] {
         assert!(refused.stderr.contains(said), "{said}: {refused:?}");

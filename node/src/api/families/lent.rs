@@ -100,10 +100,12 @@ fn takers(documents: &Documents, family: &str) -> Vec<Taker> {
 }
 
 fn lent_in(columns: &Columns, takers: &[Taker], family: &str, lent: &mut Lent) {
-    for taker in takers {
-        let Some(list) = columns.lists.get(&taker.id) else {
-            continue;
-        };
+    let lists = takers.iter().flat_map(|taker| {
+        columns
+            .lists_with_absent(&taker.id)
+            .map(move |list| (taker, list))
+    });
+    for (taker, list) in lists {
         for (uid, member) in list.iter() {
             let from = member.taken_from.as_ref();
             if from.is_none_or(|from| *from.0 != *family) {

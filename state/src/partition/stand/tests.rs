@@ -240,6 +240,7 @@ fn who_has_gone_to_another_role_of_its_family_is_excluded_and_not_waited_for() {
         wave: 0,
         unchanged: false,
         taken_from: None,
+        succession: None,
     };
     let stands = |role: &str| {
         let agent = labelled(role, None);
@@ -333,6 +334,7 @@ fn who_slept_through_a_takeover_is_not_reached_and_not_somebody_elses() {
         wave: 0,
         unchanged: false,
         taken_from: Some(Box::new(("db".into(), "agent".into()))),
+        succession: None,
     };
     let stands = |link: Link| {
         let agent = store::Agent {
@@ -357,6 +359,7 @@ fn who_was_relabelled_and_refuses_what_its_next_family_has_for_it_stays_converge
         wave: 0,
         unchanged: false,
         taken_from: None,
+        succession: None,
     };
     let stands = |refuses: &str| {
         let has = store::Delivery {

@@ -1,0 +1,85 @@
+//! What stays the same when a pod is replaced.
+
+use crate::digest::Digest;
+use crate::selector::Facts;
+
+/// Most attributes that a family's `identity` can name.
+pub const IDENTITY_KEYS_MAX: usize = 8;
+
+/// An enrolment token and the values of the identifying attributes. Several live agents can share one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Identity(Digest);
+
+impl Identity {
+    /// The identity by a family's `keys`, or by the default if there are none: cluster and node name where a node name is
+    /// reported, else the host name. An agent that lacks one of the attributes has no identity, and so no successor.
+    pub fn of(keys: &[String], token: &str, facts: &(impl Facts + ?Sized)) -> Option<Self> {
+        let get = |key: &str| facts.get(key).filter(|value| !value.is_empty());
+        let mut parts = vec![token];
+        match (keys, get("k8s.node.name")) {
+            ([], Some(node)) => {
+                let cluster = get("k8s.cluster.name").or_else(|| get("k8s.cluster.uid"));
+                parts.extend([
+                    "k8s.cluster.name",
+                    cluster.unwrap_or(""),
+                    "k8s.node.name",
+                    node,
+                ]);
+            }
+            ([], None) => parts.extend(["host.name", get("host.name")?]),
+            _ => {
+                for key in keys {
+                    parts.extend([key, get(key)?]);
+                }
+            }
+        }
+        let parts: Vec<&[u8]> = parts.into_iter().map(str::as_bytes).collect();
+        Some(Identity(Digest::of("muster.identity.v1", &parts)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    struct Pairs<'a>(&'a str);
+
+    impl Facts for Pairs<'_> {
+        fn get(&self, key: &str) -> Option<&str> {
+            self.0
+                .split(' ')
+                .find_map(|pair| pair.strip_prefix(key)?.strip_prefix('='))
+        }
+    }
+
+    #[test]
+    fn the_default_is_cluster_and_node_else_host() {
+        let of = |facts| Identity::of(&[], "prod", &Pairs(facts));
+        assert_eq!(
+            of("k8s.node.name=n host.name=a"),
+            of("k8s.node.name=n host.name=b")
+        );
+        assert_ne!(
+            of("k8s.node.name=n k8s.cluster.name=eu"),
+            of("k8s.node.name=n k8s.cluster.name=us")
+        );
+        assert_ne!(of("host.name=a"), of("host.name=b"));
+        assert_ne!(
+            of("host.name=a"),
+            Identity::of(&[], "dev", &Pairs("host.name=a"))
+        );
+        assert_eq!(of("host.name="), None);
+    }
+
+    #[test]
+    fn every_named_attribute_is_required() {
+        let keys = ["app".to_owned(), "zone".to_owned()];
+        let of = |facts| Identity::of(&keys, "", &Pairs(facts));
+        assert_eq!(
+            of("app=a zone=1 host.name=x"),
+            of("app=a zone=1 host.name=y")
+        );
+        assert_ne!(of("app=a zone=1"), of("app=a zone=2"));
+        assert_eq!(of("app=a host.name=x"), None);
+    }
+}
