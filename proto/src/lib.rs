@@ -63,10 +63,14 @@ pub use generated::muster::v1 as api;
 /// OpAMP v0.20.
 pub use generated::opamp::proto::v1 as opamp;
 
+/// The duration grammar, for crates that do not depend on `fleet`.
+pub use fleet::duration;
+
 pub mod batch;
 pub mod cluster_id;
 pub mod protocol;
 pub mod sequence;
+pub mod text;
 pub mod token;
 pub mod uid;
 pub mod yaml;

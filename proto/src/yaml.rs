@@ -32,7 +32,7 @@ const DOCUMENTS_MAX: usize = 1024;
 /// The text cannot be read. No message quotes a value.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    #[error("the text has {bytes} bytes, at most {TEXT_BYTES_MAX} are read: split it")]
+    #[error("the text has {bytes} bytes, over the limit of {TEXT_BYTES_MAX}: split it")]
     TooLarge { bytes: usize },
     /// Line and column count from 1.
     #[error("line {line}, column {column}: {message}")]
@@ -106,7 +106,7 @@ fn options() -> Options {
 
 impl Error {
     fn of(error: &serde_saphyr::Error) -> Self {
-        let message = error.without_snippet().to_string();
+        let message = reword(error.without_snippet().to_string());
         let Some(place) = error.location().filter(|place| place.line() > 0) else {
             return Self::Nowhere { message };
         };
@@ -120,6 +120,27 @@ impl Error {
                 .unwrap_or(&message)
                 .to_owned(),
         }
+    }
+}
+
+/// Replaces the parser's messages that name its own options and types.
+fn reword(message: String) -> String {
+    if let Some((start, _)) = message.split_once(", set DuplicateKeyPolicy") {
+        return match start.split_once("duplicate mapping key: ") {
+            Some((_, key)) => format!("duplicate key `{key}`: remove one or merge the two"),
+            None => "duplicate key: remove one or merge the two".to_owned(),
+        };
+    }
+    let has = |marks: &[&str]| marks.iter().any(|mark| message.contains(mark));
+    if has(&["breached: Depth", "recursion limit"]) {
+        format!("lists and maps are nested more than {DEPTH_MAX} levels deep: flatten them")
+    } else if has(&["breached: Documents"]) {
+        format!("the file has more than {DOCUMENTS_MAX} documents: split it")
+    } else if has(&["budget breached", "alias replay", "alias expansion"]) {
+        "anchors and aliases expand to too much data: use fewer of them, or split the file"
+            .to_owned()
+    } else {
+        message
     }
 }
 
@@ -195,7 +216,7 @@ impl<'de> Visitor<'de> for NodeVisitor {
             let Node(value) = entries.next_value()?;
             if map.insert(key, value).is_some() {
                 return Err(A::Error::custom(
-                    "a key comes twice in this map (once perhaps as another type): remove one",
+                    "duplicate key (quoted and unquoted spellings are the same key): remove one",
                 ));
             }
         }
@@ -378,5 +399,24 @@ mod tests {
         let value =
             parse("a: [1.0, 1e300, .inf, null, \"null\", {b c: /d}, \"\\u0001\\\\\"]").unwrap();
         assert_eq!(parse(&value.to_string()).unwrap(), value);
+    }
+
+    #[test]
+    fn limit_errors_name_the_cause_in_plain_words() {
+        let block: String = (0..70)
+            .map(|depth| format!("{}a:\n", " ".repeat(depth)))
+            .collect();
+        for (text, expected) in [
+            (
+                "a: 1\na: 2".to_owned(),
+                "line 2, column 1: duplicate key `a`",
+            ),
+            (block, "more than 64 levels"),
+            ("[".repeat(70) + &"]".repeat(70), "more than 64 levels"),
+            ("a: 1\n---\n".repeat(1_100), "more than 1024 documents"),
+        ] {
+            let error = parse_all(&text).unwrap_err().to_string();
+            assert!(error.contains(expected), "{error}");
+        }
     }
 }

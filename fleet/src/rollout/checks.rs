@@ -10,6 +10,9 @@ pub const RESTART_LOOP: (usize, u64) = (3, 10 * 60_000);
 /// An answer from outside of the fleet that is older than this decides nothing; two looks of a slow query may fail.
 pub(super) const ANSWER_AGE_MS_MAX: u64 = 120_000;
 
+/// Why a check or wave selector that a newer release stored is inconclusive.
+pub(super) const UNREADABLE: &str = "this version of Muster cannot read it; upgrade every node";
+
 /// What is looked at.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Check {
@@ -29,6 +32,13 @@ pub enum Check {
     Webhook(String),
     /// Somebody who says yes.
     Person(String),
+    /// Stored by a newer release. Always inconclusive.
+    Unknown {
+        /// The stored kind.
+        kind: String,
+        /// The stored argument.
+        text: String,
+    },
 }
 
 /// A check as a gate uses it.
@@ -110,6 +120,7 @@ impl Check {
             Check::PromQl(_) => "promql",
             Check::Webhook(_) => "webhook",
             Check::Person(_) => "person",
+            Check::Unknown { .. } => "unknown",
         }
     }
 
@@ -127,6 +138,7 @@ impl Check {
             let why = match self {
                 Check::Flow | Check::Resources => "no evidence source".to_owned(),
                 Check::Person(who) => format!("{who} has not answered"),
+                Check::Unknown { .. } => UNREADABLE.to_owned(),
                 _ => "not asked yet".to_owned(),
             };
             return Answer::Inconclusive(why);
@@ -147,6 +159,7 @@ impl fmt::Display for Check {
             Check::PromQl(text) | Check::Webhook(text) | Check::Person(text) => {
                 write!(f, " `{text}`")
             }
+            Check::Unknown { kind, .. } => write!(f, " `{kind}`"),
             _ => Ok(()),
         }
     }

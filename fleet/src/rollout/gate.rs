@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::checks::{Answer, Check, CheckSpec, Finding, Signs};
+use super::checks::{Answer, Check, CheckSpec, Finding, Signs, UNREADABLE};
 use super::spec::WaveSpec;
 use super::{EVIDENCE_AGE_MS_MAX, Forgiven};
 use crate::bucket::{self, Bucket, Counts};
@@ -301,6 +301,9 @@ impl WaveSpec {
                     cause: Cause::Check { check, why },
                 };
             }
+        }
+        if let Some(selector) = self.selector.as_ref().filter(|s| s.is_unreadable()) {
+            return no_evidence(format!("wave selector `{selector}`: {UNREADABLE}"));
         }
         self.judge_members(wave, &answers)
             .or_else(|| judge_external(&answers))

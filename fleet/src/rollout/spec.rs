@@ -74,7 +74,7 @@ pub enum Error {
     Size(#[from] waves::Error),
     /// A gate that everything passes.
     #[error(
-        "wave {wave}: success is {} %: use more than 0 % and at most 100 %; to gate on other signs, let `converged` only observe",
+        "wave {wave}: success is {} %: use more than 0 % and at most 100 %; to gate on other checks alone, set `observe: true` on `converged`",
         f64::from(*percent) / 1000.0
     )]
     Success {
@@ -85,14 +85,14 @@ pub enum Error {
     },
     /// A failure limit that nothing can keep.
     #[error(
-        "wave {wave}: maxFailures is 0, which the rollout would stop at before it begins: use at least 1"
+        "wave {wave}: maxFailures is 0, which would stop the rollout before any failure: use 1 to stop at the first one"
     )]
     NoFailures {
         /// Number from 1.
         wave: usize,
     },
     /// A check that asks nothing.
-    #[error("wave {wave}: check `{check}` has no {what}: write it behind the check's name")]
+    #[error("wave {wave}: check `{check}` has no {what}: write it after the check's name")]
     EmptyCheck {
         /// Number from 1.
         wave: usize,
@@ -103,7 +103,7 @@ pub enum Error {
     },
     /// A gate without a check that counts.
     #[error(
-        "wave {wave}: every check only observes, so that anything would pass: let one of them gate"
+        "wave {wave}: every check has `observe: true`, so the gate would always pass: remove it from at least one"
     )]
     OnlyObserves {
         /// Number from 1.
@@ -111,7 +111,7 @@ pub enum Error {
     },
     /// A wave cannot soak longer than it may take.
     #[error(
-        "wave {wave}: its deadline of {deadline_s} s is over before its soak of {soak_s} s: raise the deadline"
+        "wave {wave}: the deadline ({deadline_s} s) must be longer than the soak ({soak_s} s): raise the deadline"
     )]
     Deadline {
         /// Number from 1.
@@ -122,11 +122,11 @@ pub enum Error {
         soak_s: u64,
     },
     /// An urgent plan without a canary.
-    #[error("an urgent plan has {0} waves: give it a canary wave and one for everything else")]
+    #[error("an urgent plan needs exactly 2 waves, not {0}: a canary wave and one for the rest")]
     Urgent(usize),
     /// An urgent plan whose first wave is none.
     #[error(
-        "an urgent plan begins with a canary: give its first wave a number of agents or at most 10 %, and a soak, however short"
+        "an urgent plan must start with a canary: give the first wave an agent count or at most 10 %, and a soak, however short"
     )]
     UrgentCanary,
 }
@@ -362,7 +362,7 @@ mod tests {
             assert_eq!(
                 messages(&urgent(size, soak_ms)),
                 [
-                    "an urgent plan begins with a canary: give its first wave a number of agents or at most 10 %, and a soak, \
+                    "an urgent plan must start with a canary: give the first wave an agent count or at most 10 %, and a soak, \
                      however short"
                 ]
             );
@@ -401,12 +401,12 @@ mod tests {
             messages(&plan),
             [
                 "wave 1: 0 % is no share of a fleet: use more than 0 % and at most 100 %",
-                "an urgent plan has 1 waves: give it a canary wave and one for everything else",
-                "wave 1: success is 0 %: use more than 0 % and at most 100 %; to gate on other signs, let `converged` only observe",
-                "wave 1: maxFailures is 0, which the rollout would stop at before it begins: use at least 1",
-                "wave 1: every check only observes, so that anything would pass: let one of them gate",
-                "wave 1: check `promql` has no query: write it behind the check's name",
-                "wave 1: its deadline of 5 s is over before its soak of 60 s: raise the deadline",
+                "an urgent plan needs exactly 2 waves, not 1: a canary wave and one for the rest",
+                "wave 1: success is 0 %: use more than 0 % and at most 100 %; to gate on other checks alone, set `observe: true` on `converged`",
+                "wave 1: maxFailures is 0, which would stop the rollout before any failure: use 1 to stop at the first one",
+                "wave 1: every check has `observe: true`, so the gate would always pass: remove it from at least one",
+                "wave 1: check `promql` has no query: write it after the check's name",
+                "wave 1: the deadline (5 s) must be longer than the soak (60 s): raise the deadline",
             ]
         );
     }

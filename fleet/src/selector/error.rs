@@ -4,6 +4,8 @@ use std::fmt;
 
 /// How much of the text a message shows.
 const SHOWN_CHARS: usize = 80;
+/// How much of the text after the error a message shows.
+const NEAR_CHARS: usize = 16;
 
 /// The text is no selector. `Display` is one line with the position and the way out.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -24,15 +26,19 @@ impl fmt::Display for Error {
         } else {
             ""
         };
-        write!(f, "selector {shown:?}{more}: at byte {}, ", self.at)?;
-        match self
-            .text
-            .get(self.at..)
-            .and_then(|rest| rest.chars().next())
-        {
-            Some(found) => write!(f, "{found:?}: ")?,
-            None => f.write_str("the end: ")?,
+        write!(f, "invalid selector `{}{more}`", one_line(&shown))?;
+        match self.text.get(self.at..).filter(|_| self.at > 0) {
+            None => f.write_str(": ")?,
+            Some("") => f.write_str(" at the end: ")?,
+            Some(rest) => {
+                let near: String = rest.chars().take(NEAR_CHARS).collect();
+                write!(f, " near `{}`: ", one_line(&near))?;
+            }
         }
         f.write_str(&self.expected)
     }
+}
+
+fn one_line(text: &str) -> String {
+    text.replace(char::is_control, " ")
 }

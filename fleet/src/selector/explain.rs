@@ -78,7 +78,7 @@ impl fmt::Display for Reason {
             None => f.write_str("not set")?,
         }
         f.write_str(if *not_a_version {
-            ", which is no version"
+            ", which is not a version"
         } else {
             ""
         })

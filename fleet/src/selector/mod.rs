@@ -1,6 +1,6 @@
 //! Selectors: which agents something is meant for.
 //!
-//! What it is not: a query language. No "or", no patterns, no recursion: a list of terms, all of which must hold.
+//! What it is not: a query language. No "or", no recursion: a list of terms, all of which must hold.
 //!
 //! ```text
 //! role = gateway, env in (prod, staging), !canary, service.version >= 0.150, < 0.160
@@ -14,10 +14,13 @@
 //! | `k notin (a, b)` | has another value, **or no `k` at all** |
 //! | `k`, `!k` | has `k`, has no `k` |
 //! | `k >= 1.2`, `<=`, `>`, `<` | has `k`, its value is a version, and the comparison holds ([`Version`]) |
+//! | `k = web-*`, `k in (a-?, b*)` | has `k`, and an unquoted glob matches the whole value |
+//! | `k =~ "re"`, `k !~ "re"` | has `k` and the regular expression matches the whole value; the opposite |
+//! | `label:k …` | passes the test by its labels alone, whatever it reports itself |
 //! | `*` | is any agent; only by itself |
 //!
 //! A term that begins with `<`, `<=`, `>` or `>=` is about the key of the term before. Keys are ASCII letters, digits
-//! and `._/-`; values those and `:@+`, or anything in double quotes (`\"` and `\\` inside). An empty selector is an
+//! and `._/-`; values those and `:@+`, or anything in quotes (`\"` and `\\` inside). An empty selector is an
 //! error, since what it would mean differs between the systems people know.
 //!
 //! Invariants: `Display` is canonical text that parses back to an equal selector; [`Selector::explain`] says *matched*
@@ -29,12 +32,15 @@ use std::str::FromStr;
 
 pub use error::Error;
 pub use explain::{Explanation, Reason};
+pub use pattern::Pattern;
 pub use term::{Order, Term, Test};
 pub use version::Version;
 
 mod error;
 mod explain;
 mod parse;
+mod pattern;
+mod spellings;
 mod term;
 mod version;
 
@@ -48,6 +54,11 @@ pub const VALUES_MAX: usize = 256;
 /// What is known of one agent. Who implements it lets labels win over attributes of the same key.
 pub trait Facts {
     fn get(&self, key: &str) -> Option<&str>;
+
+    /// The value that a token or an operator has set. Never one that the agent reported.
+    fn label(&self, _key: &str) -> Option<&str> {
+        None
+    }
 }
 
 /// A parsed selector; no terms means `*`, every agent. Terms are kept in the order in which they were written.
@@ -71,11 +82,27 @@ impl Selector {
         parse::selector(text)
     }
 
-    /// True if all terms hold for an agent with these facts.
-    pub fn matches(&self, facts: &(impl Facts + ?Sized)) -> bool {
+    /// Reads a stored selector. Text that only a newer release can parse is kept as it is and matches no agent.
+    pub fn from_stored(text: &str) -> Self {
+        Self::parse(text).unwrap_or_else(|_| Self {
+            terms: vec![Term {
+                key: String::new(),
+                labels_only: false,
+                test: Test::Unreadable(text.to_owned()),
+            }],
+        })
+    }
+
+    /// True if [`Selector::from_stored`] could not parse it.
+    pub fn is_unreadable(&self) -> bool {
         self.terms
             .iter()
-            .all(|term| term.holds(facts.get(&term.key)))
+            .any(|term| matches!(term.test, Test::Unreadable(_)))
+    }
+
+    /// True if all terms hold for an agent with these facts.
+    pub fn matches(&self, facts: &(impl Facts + ?Sized)) -> bool {
+        self.terms.iter().all(|term| term.holds(term.value(facts)))
     }
 
     /// Why an agent with these facts is matched or not, term by term.
@@ -83,7 +110,7 @@ impl Selector {
         Explanation::new(
             self.terms
                 .iter()
-                .map(|term| term.explain(facts.get(&term.key)))
+                .map(|term| term.explain(term.value(facts)))
                 .collect(),
         )
     }

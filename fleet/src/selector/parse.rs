@@ -1,12 +1,15 @@
 //! Reads the text of a selector, left to right, one character ahead, without recursion.
 
-use super::term::{Order, Term, Test, is_key_char, is_value_char};
+use super::pattern::{Operand, Pattern};
+use super::term::{LABEL_PREFIX, Order, Term, Test, is_key_char, is_value_char};
 use super::{Error, Selector, TERMS_MAX, TEXT_BYTES_MAX, VALUES_MAX, Version};
 use std::collections::BTreeSet;
 
 const KEY: &str = "expected a key (letters, digits and ._/-)";
-const VALUE: &str = "expected a value: letters, digits and ._/:@+- or a text in double quotes";
-const OPERATOR: &str = "expected =, !=, in, notin, <, <=, >, >= or a comma before the next term";
+const VALUE: &str =
+    "expected a value; quote it if it has characters other than letters, digits and ._/:@+-";
+const OPERATOR: &str =
+    "expected =, !=, =~, !~, in, notin, <, <=, >, >= or a comma before the next term";
 
 pub(super) fn selector(text: &str) -> Result<Selector, Error> {
     let mut reader = Reader { text, at: 0 };
@@ -14,7 +17,7 @@ pub(super) fn selector(text: &str) -> Result<Selector, Error> {
         return Err(reader.error_at(
             0,
             format!(
-                "expected at most {TEXT_BYTES_MAX} bytes, this has {}",
+                "expected at most {TEXT_BYTES_MAX} bytes, found {}",
                 text.len()
             ),
         ));
@@ -25,8 +28,7 @@ pub(super) fn selector(text: &str) -> Result<Selector, Error> {
     }
     if reader.take("*") {
         reader.skip_space();
-        let rest = reader
-            .error("expected nothing after *, which matches every agent: remove it or the rest");
+        let rest = reader.error("* matches every agent and cannot be combined with other terms");
         return if reader.is_at_end() {
             Ok(Selector::all())
         } else {
@@ -39,11 +41,27 @@ pub(super) fn selector(text: &str) -> Result<Selector, Error> {
     let canonical = selector.to_string().len();
     if canonical > TEXT_BYTES_MAX {
         let expected = format!(
-            "expected at most {TEXT_BYTES_MAX} bytes, written out in full this has {canonical}"
+            "expected at most {TEXT_BYTES_MAX} bytes, found {canonical} when written out in full"
         );
         return Err(reader.error_at(0, expected));
     }
     Ok(selector)
+}
+
+/// The fix for unexpected text after a term. `bare`: the term is only a key so far.
+fn advice(rest: &str, bare: bool) -> &'static str {
+    let word = rest.split_whitespace().next().unwrap_or_default();
+    if word.eq_ignore_ascii_case("and") || word.starts_with(['&', ';']) {
+        "separate terms with a comma, as in `env = prod, role = agent`"
+    } else if word.eq_ignore_ascii_case("or") || word.starts_with('|') {
+        "write alternatives as a list, as in `env in (prod, staging)`"
+    } else if bare && word.starts_with(':') {
+        "write `key = value`"
+    } else if bare {
+        OPERATOR
+    } else {
+        "expected a comma before the next term; quote a value that has spaces or special characters"
+    }
 }
 
 struct Reader<'a> {
@@ -53,60 +71,59 @@ struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     fn terms(&mut self) -> Result<Vec<Term>, Error> {
+        let braced = self.take("{");
         let mut terms: Vec<Term> = Vec::new();
         loop {
             self.skip_space();
             if terms.len() == TERMS_MAX {
                 return Err(self.error(format!("expected at most {TERMS_MAX} terms")));
             }
-            let term = self.term(terms.last().map(|term| term.key.as_str()))?;
+            let term = self.term(terms.last())?;
             let bare = term.test == Test::Exists;
             terms.push(term);
             self.skip_space();
-            if self.is_at_end() {
-                return Ok(terms);
-            }
-            if !self.take(",") {
-                return Err(self.error(if bare {
-                    OPERATOR
-                } else {
-                    "expected a comma before the next term, or the end"
-                }));
+            match self.text[self.at..].trim_end() {
+                "}" if braced => return Ok(terms),
+                "" if braced => return Err(self.error("expected a closing }")),
+                "" => return Ok(terms),
+                _ if self.take(",") => {}
+                rest => return Err(self.error(advice(rest, bare))),
             }
         }
     }
 
-    fn term(&mut self, previous: Option<&str>) -> Result<Term, Error> {
+    fn term(&mut self, previous: Option<&Term>) -> Result<Term, Error> {
         if self.text[self.at..].starts_with(['<', '>']) {
-            let key = previous
-                .ok_or_else(|| self.error(format!("{KEY} before the comparison")))?
-                .to_owned();
+            let previous =
+                previous.ok_or_else(|| self.error(format!("{KEY} before the comparison")))?;
             return Ok(Term {
-                key,
                 test: self.test()?,
+                ..previous.clone()
             });
         }
-        if self.take("!") {
-            self.skip_space();
-            return Ok(Term {
-                key: self.key()?,
-                test: Test::Missing,
-            });
-        }
+        let missing = self.take("!");
+        self.skip_space();
         Ok(Term {
+            labels_only: self.take(LABEL_PREFIX),
             key: self.key()?,
-            test: self.test()?,
+            test: if missing { Test::Missing } else { self.test()? },
         })
     }
 
     /// What comes behind the key; nothing asks whether the key exists.
     fn test(&mut self) -> Result<Test, Error> {
         self.skip_space();
+        if self.take("=~") {
+            return self.regex().map(Test::Matches);
+        }
+        if self.take("!~") {
+            return self.regex().map(Test::NotMatches);
+        }
         if self.take("!=") {
-            return Ok(Test::NotEqual(self.value()?));
+            return self.one(Test::NotEqual, Test::NotMatches);
         }
         if self.take("==") || self.take("=") {
-            return Ok(Test::Equal(self.value()?));
+            return self.one(Test::Equal, Test::Matches);
         }
         for (sign, order) in [
             ("<=", Order::LessOrEqual),
@@ -119,41 +136,88 @@ impl<'a> Reader<'a> {
             }
         }
         let start = self.at;
-        match self.word(is_key_char) {
-            "in" => Ok(Test::In(self.set()?)),
-            "notin" => Ok(Test::NotIn(self.set()?)),
-            "" => Ok(Test::Exists),
-            _ => Err(self.error_at(start, OPERATOR)),
+        let mut operator = self.word(is_key_char).to_ascii_lowercase();
+        if operator == "not" {
+            self.skip_space();
+            operator += &self.word(is_key_char).to_ascii_lowercase();
         }
+        match operator.as_str() {
+            "in" => self.several(Test::In, Test::Matches),
+            "notin" => self.several(Test::NotIn, Test::NotMatches),
+            "" => Ok(Test::Exists),
+            _ => Err(self.error_at(start, advice(&self.text[start..], true))),
+        }
+    }
+
+    fn one(
+        &mut self,
+        literal: fn(String) -> Test,
+        glob: fn(Pattern) -> Test,
+    ) -> Result<Test, Error> {
+        let start = self.at;
+        match self.operand()? {
+            Operand::Literal(value) => Ok(literal(value)),
+            operand => Pattern::any_of([operand].into())
+                .map(glob)
+                .map_err(|why| self.error_at(start, why)),
+        }
+    }
+
+    fn several(
+        &mut self,
+        literal: fn(BTreeSet<String>) -> Test,
+        glob: fn(Pattern) -> Test,
+    ) -> Result<Test, Error> {
+        let start = self.at;
+        let operands = self.set()?;
+        match operands.iter().map(Operand::literal).collect() {
+            Some(values) => Ok(literal(values)),
+            None => Pattern::any_of(operands)
+                .map(glob)
+                .map_err(|why| self.error_at(start, why)),
+        }
+    }
+
+    fn regex(&mut self) -> Result<Pattern, Error> {
+        self.skip_space();
+        let start = self.at;
+        let text = match self.opening_quote() {
+            Some(quote) => self.quoted(quote, true)?,
+            None => match self.word(|c| c.is_ascii_graphic() && !",{}`".contains(c)) {
+                "" => return Err(self.error("expected a regular expression in quotes")),
+                bare => bare.to_owned(),
+            },
+        };
+        Pattern::regex(text).map_err(|why| self.error_at(start, why))
     }
 
     fn key(&mut self) -> Result<String, Error> {
         match self.word(is_key_char) {
             "" if self.text[self.at..].starts_with('*') => {
-                Err(self.error("expected * by itself: it matches every agent, so no other term can stand beside it"))
+                Err(self.error("* matches every agent and cannot be combined with other terms"))
             }
             "" => Err(self.error(KEY)),
             key => Ok(key.to_owned()),
         }
     }
 
-    fn set(&mut self) -> Result<BTreeSet<String>, Error> {
+    fn set(&mut self) -> Result<BTreeSet<Operand>, Error> {
         self.skip_space();
         if !self.take("(") {
-            return Err(self.error("expected ( and the values, e.g. (prod, staging)"));
+            return Err(self.error("expected a list in parentheses, such as (prod, staging)"));
         }
         let mut values = BTreeSet::new();
         loop {
             if values.len() == VALUES_MAX {
                 return Err(self.error(format!("expected at most {VALUES_MAX} values")));
             }
-            values.insert(self.value()?);
+            values.insert(self.operand()?);
             self.skip_space();
             if self.take(")") {
                 return Ok(values);
             }
             if !self.take(",") {
-                return Err(self.error("expected a comma and the next value, or ) to end them"));
+                return Err(self.error("expected a comma or a closing )"));
             }
         }
     }
@@ -161,46 +225,59 @@ impl<'a> Reader<'a> {
     fn version(&mut self) -> Result<Version, Error> {
         self.skip_space();
         let start = self.at;
-        let value = self.value()?;
+        let value = self.operand()?.literal().unwrap_or_default();
         let expected = "expected a version such as 0.150, v1.2.3 or 0.150.0-rc1; < and > compare versions only";
         Version::parse(&value).ok_or_else(|| self.error_at(start, expected))
     }
 
-    fn value(&mut self) -> Result<String, Error> {
+    fn operand(&mut self) -> Result<Operand, Error> {
         self.skip_space();
-        if self.take("\"") {
-            return self.quoted();
+        if let Some(quote) = self.opening_quote() {
+            return self.quoted(quote, false).map(Operand::Literal);
         }
-        match self.word(is_value_char) {
+        match self.word(|c| is_value_char(c) || "*?".contains(c)) {
             "" => Err(self.error(VALUE)),
-            value => Ok(value.to_owned()),
+            glob if glob.contains(['*', '?']) => Ok(Operand::Glob(glob.to_owned())),
+            value => Ok(Operand::Literal(value.to_owned())),
         }
     }
 
-    /// The rest of a quoted value, behind its opening quote.
-    fn quoted(&mut self) -> Result<String, Error> {
+    fn opening_quote(&mut self) -> Option<char> {
+        let quote = self.text[self.at..]
+            .chars()
+            .next()
+            .filter(|c| matches!(c, '"' | '\''))?;
+        self.at += 1;
+        Some(quote)
+    }
+
+    /// The rest of a quoted value. A regular expression keeps escapes such as `\d`.
+    fn quoted(&mut self, quote: char, is_regex: bool) -> Result<String, Error> {
         let start = self.at - 1;
         let mut value = String::new();
         let mut chars = self.text[self.at..].char_indices();
         while let Some((offset, c)) = chars.next() {
             match c {
-                '"' => {
+                c if c == quote => {
                     self.at += offset + 1;
                     return Ok(value);
                 }
                 '\\' => match chars.next() {
-                    Some((_, escaped @ ('"' | '\\'))) => value.push(escaped),
+                    Some((_, escaped)) if escaped == quote || escaped == '\\' => {
+                        value.push(escaped)
+                    }
+                    Some((_, escaped)) if is_regex => value.extend(['\\', escaped]),
                     _ => {
                         return Err(self.error_at(
                             self.at + offset,
-                            "expected \\\" or \\\\: a \\ stands only before \" or \\",
+                            r"unknown escape; write \\ for a backslash",
                         ));
                     }
                 },
                 c => value.push(c),
             }
         }
-        Err(self.error_at(start, "expected a closing \" for this one"))
+        Err(self.error_at(start, format!("the closing {quote} is missing")))
     }
 
     fn word(&mut self, belongs: fn(char) -> bool) -> &'a str {

@@ -1,13 +1,17 @@
 //! One term of a selector: a key and a test of its value.
 
-use super::Version;
 use super::explain::Reason;
+use super::{Facts, Pattern, Version};
 use std::collections::BTreeSet;
 use std::fmt;
+
+/// Before a key: the term ignores what the agent reports.
+pub(super) const LABEL_PREFIX: &str = "label:";
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Term {
     pub(super) key: String,
+    pub(super) labels_only: bool,
     pub(super) test: Test,
 }
 
@@ -23,6 +27,10 @@ pub enum Test {
     /// Never empty.
     NotIn(BTreeSet<String>),
     Version(Order, Version),
+    Matches(Pattern),
+    NotMatches(Pattern),
+    /// The text of a selector that a newer release stored. Never holds.
+    Unreadable(String),
 }
 
 /// How a version has to stand to the one in the term.
@@ -43,6 +51,18 @@ impl Term {
         &self.test
     }
 
+    pub(super) fn value<'f>(&self, facts: &'f (impl Facts + ?Sized)) -> Option<&'f str> {
+        match self.labels_only {
+            true => facts.label(&self.key),
+            false => facts.get(&self.key),
+        }
+    }
+
+    fn written_key(&self) -> String {
+        let prefix = if self.labels_only { LABEL_PREFIX } else { "" };
+        format!("{prefix}{}", self.key)
+    }
+
     /// True if the term holds for an agent whose value of the key is `value`.
     pub fn holds(&self, value: Option<&str>) -> bool {
         match (&self.test, value) {
@@ -52,6 +72,11 @@ impl Term {
             (Test::NotEqual(unwanted), value) => value != Some(unwanted),
             (Test::In(wanted), value) => value.is_some_and(|value| wanted.contains(value)),
             (Test::NotIn(unwanted), value) => !value.is_some_and(|value| unwanted.contains(value)),
+            (Test::Matches(pattern), value) => value.is_some_and(|value| pattern.matches(value)),
+            (Test::NotMatches(pattern), value) => {
+                !value.is_some_and(|value| pattern.matches(value))
+            }
+            (Test::Unreadable(_), _) => false,
             (Test::Version(order, bound), value) => value
                 .and_then(Version::parse)
                 .is_some_and(|version| order.holds(&version, bound)),
@@ -60,26 +85,25 @@ impl Term {
 
     /// True if `other` holds wherever this term does.
     pub(super) fn implies(&self, other: &Term) -> bool {
+        // A label hides the attribute of the same key, so a term that requires the label decides both.
+        let same_value =
+            self.labels_only == other.labels_only || (self.labels_only && self.has_key());
+        if self.key != other.key || !same_value {
+            return false;
+        }
         let mut values = match &self.test {
             Test::Equal(value) => vec![Some(value.as_str())],
             Test::In(values) => values.iter().map(|value| Some(value.as_str())).collect(),
             Test::Missing => vec![None],
             // Which values they leave open is not known.
-            _ => return self == other || (self.has_key() && *other == self.exists()),
+            _ => return self.test == other.test || (self.has_key() && other.test == Test::Exists),
         }
         .into_iter();
-        self.key == other.key && values.all(|value| other.holds(value))
+        values.all(|value| other.holds(value))
     }
 
     fn has_key(&self) -> bool {
-        matches!(self.test, Test::Exists | Test::Version(..))
-    }
-
-    fn exists(&self) -> Term {
-        Term {
-            key: self.key.clone(),
-            test: Test::Exists,
-        }
+        !self.holds(None)
     }
 
     pub(super) fn explain(&self, value: Option<&str>) -> Reason {
@@ -87,7 +111,7 @@ impl Term {
         Reason {
             term: self.to_string(),
             holds: self.holds(value),
-            key: self.key.clone(),
+            key: self.written_key(),
             value: value.map(str::to_owned),
             not_a_version: is_version && value.is_some_and(|value| Version::parse(value).is_none()),
         }
@@ -116,7 +140,7 @@ impl Order {
 
 impl fmt::Display for Term {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let key = &self.key;
+        let key = &self.written_key();
         match &self.test {
             Test::Exists => f.write_str(key),
             Test::Missing => write!(f, "!{key}"),
@@ -125,6 +149,9 @@ impl fmt::Display for Term {
             Test::In(values) => write_set(f, key, "in", values),
             Test::NotIn(values) => write_set(f, key, "notin", values),
             Test::Version(order, bound) => write!(f, "{key} {} {bound}", order.sign()),
+            Test::Matches(pattern) => write!(f, "{key} {}", pattern.text(false)),
+            Test::NotMatches(pattern) => write!(f, "{key} {}", pattern.text(true)),
+            Test::Unreadable(text) => f.write_str(text),
         }
     }
 }
@@ -150,6 +177,15 @@ impl fmt::Display for Shown<'_> {
         if !self.0.is_empty() && self.0.chars().all(is_value_char) {
             return f.write_str(self.0);
         }
+        Quoted(self.0).fmt(f)
+    }
+}
+
+/// A value in double quotes.
+pub(super) struct Quoted<'a>(pub(super) &'a str);
+
+impl fmt::Display for Quoted<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
             "\"{}\"",

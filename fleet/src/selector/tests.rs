@@ -77,14 +77,14 @@ fn the_star_matches_everything_and_stands_alone() {
     assert!(matches("*", []));
     assert_eq!(parse(" * "), Selector::all());
     assert_eq!(error("*, a").0, 1);
-    assert!(error("a, *").1.contains("expected * by itself"));
+    assert!(error("a, *").1.contains("cannot be combined"));
 }
 
 #[test]
 fn an_empty_selector_says_how_to_match_everything() {
     assert_eq!(
         error("").1,
-        "selector \"\": at byte 0, the end: expected a term; to match every agent write *"
+        "invalid selector ``: expected a term; to match every agent write *"
     );
     assert!(error("  ").1.ends_with("write *"));
 }
@@ -107,17 +107,23 @@ fn words_of_the_grammar_are_keys_and_values_too() {
 #[test]
 fn errors_name_the_place_and_the_way_out() {
     for (text, at, expected) in [
-        ("env in prod", 7, "expected ( and the values"),
-        ("env in (prod", 12, "or ) to end them"),
+        ("env in prod", 7, "a list in parentheses"),
+        ("env in (prod", 12, "a closing )"),
         ("env in ()", 8, "expected a value"),
-        ("env prod", 4, "expected =, !=, in"),
+        ("env prod", 4, "expected =, !=, =~"),
         ("a = b c = d", 6, "expected a comma"),
         ("a = b,", 6, "expected a key"),
         ("< 1", 0, "expected a key"),
         ("a >= new", 5, "expected a version"),
         ("a = \"x", 4, "closing"),
-        ("a = \"\\n\"", 5, "stands only before"),
+        ("a = \"\\n\"", 5, "unknown escape"),
         ("a = ö", 4, "expected a value"),
+        ("a = b AND c = d", 6, "near `AND c = d`: separate terms"),
+        ("a = b|c", 5, "env in (prod, staging)"),
+        ("env: prod", 3, "key = value"),
+        ("{a = b", 6, "closing }"),
+        ("a =~ 'x)|(y'", 5, "invalid regular expression"),
+        ("a =~ '(x{999}){999}'", 5, "too complex"),
         ("ö", 0, "expected a key"),
         ("a != b, != c", 9, "expected a key"),
     ] {
@@ -171,7 +177,7 @@ fn an_explanation_names_what_decided() {
             ("service.version", "latest")
         ]),
         "not matched because `env in (prod, staging)` does not hold: env is dev; \
-         `service.version >= 0.150.0` does not hold: service.version is latest, which is no version"
+         `service.version >= 0.150.0` does not hold: service.version is latest, which is not a version"
     );
     assert_eq!(
         parse("a = b, !c").explain(&facts([("a", "b")])).to_string(),
@@ -214,8 +220,16 @@ fn any_test() -> impl Strategy<Value = Test> {
 }
 
 fn any_selector() -> impl Strategy<Value = Selector> {
-    let term = ("[a-c]|service\\.version|in|notin|x/y-z", any_test())
-        .prop_map(|(key, test)| Term { key, test });
+    let term = (
+        "[a-c]|service\\.version|in|notin|x/y-z",
+        any::<bool>(),
+        any_test(),
+    )
+        .prop_map(|(key, labels_only, test)| Term {
+            key,
+            labels_only,
+            test,
+        });
     prop::collection::vec(term, 0..6).prop_map(|terms| Selector { terms })
 }
 
@@ -234,7 +248,7 @@ proptest! {
     }
 
     #[test]
-    fn no_text_makes_it_panic(text in "[abin ()=!<>,*\"\\\\.0-9ö]{0,24}") {
+    fn no_text_makes_it_panic(text in "[abin ()=!<>,~?'{}|*\"\\\\.0-9ö]{0,24}") {
         match Selector::parse(&text) {
             Ok(selector) => prop_assert_eq!(Selector::parse(&selector.to_string()), Ok(selector)),
             Err(error) => prop_assert!(text.is_char_boundary(error.at), "{}", error),
@@ -257,6 +271,8 @@ fn a_selector_implies_what_follows_from_its_own_terms() {
         ("env != dev", "env != dev"),
         ("service.version >= 0.150", "service.version"),
         ("role = agent", "*"),
+        ("label:env = prod", "env = prod"),
+        ("env = prod", "env = pr*"),
     ] {
         assert!(implies(narrow, wide), "{narrow} implies {wide}");
     }
@@ -267,7 +283,81 @@ fn a_selector_implies_what_follows_from_its_own_terms() {
         ("env != dev", "env = prod"),
         ("env = dev", "env != dev"),
         ("*", "env = prod"),
+        ("env = prod", "label:env = prod"),
+        ("!label:env", "!env"),
     ] {
         assert!(!implies(narrow, wide), "{narrow} does not imply {wide}");
     }
+}
+
+#[test]
+fn other_notations_have_one_canonical_form() {
+    for (written, canonical) in [
+        ("env='prod'", "env = prod"),
+        ("env not in (a)", "env notin (a)"),
+        ("env NOT IN ('b', \"a\")", "env notin (a, b)"),
+        (r#"{env="prod", os!="mac"}"#, "env = prod, os != mac"),
+        ("env=~a|b", r#"env =~ "a|b""#),
+        (r"{h!~'w-\d+'}", r#"h !~ "w-\\d+""#),
+        ("h in (web-*)", "h = web-*"),
+        ("h notin (web-*, 'a*')", r#"h notin ("a*", web-*)"#),
+        (
+            "!label:a,label:v>1,<2",
+            "!label:a, label:v > 1.0.0, label:v < 2.0.0",
+        ),
+    ] {
+        assert_eq!(parse(written).to_string(), canonical);
+        assert_eq!(parse(canonical), parse(written));
+    }
+}
+
+#[test]
+fn patterns_match_the_whole_value() {
+    for (text, hit, miss) in [
+        ("h = web-*", "web-1", "my-web-1"),
+        ("h = *.eu", "a.eu", "a-eu"),
+        ("h = w?", "wö", "w12"),
+        ("h != web-*", "db", "web-"),
+        ("h in (db-*, 'ö*')", "ö*", "öl"),
+        ("h =~ 'a|b'", "b", "ab"),
+        ("h =~ a", "a", "a\n"),
+        (r"h =~ '(?i)w-\d{2}'", "W-12", "w-123"),
+        ("h !~ 'a.*'", "ba", "ab"),
+        (r#"h = "web-*""#, "web-*", "web-1"),
+    ] {
+        assert!(matches(text, [("h", hit)]), "{text}");
+        assert!(!matches(text, [("h", miss)]), "{text}");
+    }
+    assert!(!matches("h = *", []) && matches("h !~ a", []));
+}
+
+#[test]
+fn a_label_term_ignores_reported_attributes() {
+    assert_eq!(
+        parse("label:env = prod")
+            .explain(&facts([("env", "prod")]))
+            .to_string(),
+        "not matched because `label:env = prod` does not hold: label:env is not set"
+    );
+}
+
+#[test]
+fn version_spellings_are_listed_and_stored_text_stays_literal() {
+    for (written, expanded) in [
+        (
+            "service.version != v0.150.0",
+            "service.version notin (0.150.0, v0.150.0)",
+        ),
+        ("version = 1.2", "version in (1.2, 1.2.0, v1.2, v1.2.0)"),
+        (
+            "app_version in (1.2.3-rc1, dev)",
+            "app_version in (1.2.3-rc1, dev, v1.2.3-rc1)",
+        ),
+        ("version = v2, ip = 10.0.0.1", "version = v2, ip = 10.0.0.1"),
+    ] {
+        let once = parse(written).with_version_spellings();
+        assert_eq!(once.to_string(), expanded);
+        assert_eq!(once.with_version_spellings(), once);
+    }
+    assert!(!matches("version = v1.2.3", [("version", "1.2.3")]));
 }

@@ -319,7 +319,7 @@ pub fn plan_spec(stored: &store::Plan) -> PlanSpec {
     }
 }
 
-fn check(stored: &store::Check) -> Option<CheckSpec> {
+fn check(stored: &store::Check) -> CheckSpec {
     let text = || stored.text.clone();
     let check = match stored.kind.as_str() {
         "converged" => Check::Converged,
@@ -330,21 +330,26 @@ fn check(stored: &store::Check) -> Option<CheckSpec> {
         "promql" => Check::PromQl(text()),
         "webhook" => Check::Webhook(text()),
         "person" => Check::Person(text()),
-        _ => return None,
+        kind => Check::Unknown {
+            kind: kind.to_owned(),
+            text: text(),
+        },
     };
-    Some(CheckSpec {
+    CheckSpec {
         check,
         observe: stored.observe,
-    })
+    }
 }
 
 fn check_to_store(spec: &CheckSpec) -> store::Check {
-    let text = match &spec.check {
-        Check::PromQl(text) | Check::Webhook(text) | Check::Person(text) => text.clone(),
-        _ => String::new(),
+    let name = spec.check.name();
+    let (kind, text) = match &spec.check {
+        Check::PromQl(text) | Check::Webhook(text) | Check::Person(text) => (name, text.clone()),
+        Check::Unknown { kind, text } => (kind.as_str(), text.clone()),
+        _ => (name, String::new()),
     };
     store::Check {
-        kind: spec.check.name().to_owned(),
+        kind: kind.to_owned(),
         text,
         observe: spec.observe,
     }
@@ -368,15 +373,12 @@ fn wave(stored: &store::Wave) -> WaveSpec {
         min_sample: g.min_sample.into(),
         checks: match g.checks.as_slice() {
             [] => Gate::default().checks,
-            checks => checks.iter().filter_map(check).collect(),
+            checks => checks.iter().map(check).collect(),
         },
     });
     WaveSpec {
         size: size(stored_size.as_ref()).unwrap_or(Size::Percent(WHOLE)),
-        // Parsed before it was stored; one of a newer version takes nobody by itself.
-        selector: Selector::parse(selector)
-            .ok()
-            .filter(|_| !selector.is_empty()),
+        selector: (!selector.is_empty()).then(|| Selector::from_stored(selector)),
         zone: Some(zone.clone()).filter(|zone| !zone.is_empty()),
         soak_ms: *soak_ms,
         max_in_flight: *max_in_flight,

@@ -177,13 +177,15 @@ pub fn state_word_stored(stored: DeliveryState) -> &'static str {
 }
 
 impl Facts for RecordFacts<'_> {
+    fn label(&self, key: &str) -> Option<&str> {
+        let label = self.0.operator_labels.get(key);
+        label
+            .or_else(|| self.0.token_labels.get(key))
+            .map(String::as_str)
+    }
+
     fn get(&self, key: &str) -> Option<&str> {
-        let labels = self
-            .0
-            .operator_labels
-            .get(key)
-            .or_else(|| self.0.token_labels.get(key));
-        labels.map(String::as_str).or_else(|| {
+        self.label(key).or_else(|| {
             self.0
                 .attributes
                 .iter()

@@ -346,6 +346,11 @@ impl Facts for Row {
         let at = self.facts.binary_search_by(|(k, _)| (**k).cmp(key)).ok()?;
         Some(&self.facts[at].1)
     }
+
+    fn label(&self, key: &str) -> Option<&str> {
+        let mut labels = self.labels.iter().map(|at| &self.facts[usize::from(*at)]);
+        labels.find(|(k, _)| **k == *key).map(|(_, value)| &**value)
+    }
 }
 
 /// Each hash that it refuses, with the program by which it was offered and how it failed.

@@ -43,6 +43,30 @@ fn found(check: Check, answer: Answer) -> Finding {
 }
 
 #[test]
+fn a_check_or_selector_of_a_newer_release_is_inconclusive() {
+    let mut by_check = WaveSpec::default();
+    assert_eq!(by_check.judge(&good(&[])), Verdict::Pass);
+    let (kind, text) = ("slo".to_owned(), "checkout".to_owned());
+    by_check
+        .gate
+        .checks
+        .push(CheckSpec::gate(Check::Unknown { kind, text }));
+    let by_selector = WaveSpec {
+        selector: Some(crate::selector::Selector::from_stored("ip within 10/8")),
+        ..WaveSpec::default()
+    };
+    for wave in [by_check, by_selector] {
+        let Verdict::Inconclusive {
+            why: Inconclusive::NoEvidence(why),
+        } = wave.judge(&good(&[]))
+        else {
+            panic!("{wave:?} was decided");
+        };
+        assert!(why.ends_with("upgrade every node"), "{why}");
+    }
+}
+
+#[test]
 fn a_failed_check_stops_and_one_that_observes_is_only_shown() {
     let query = Check::PromQl("up".into());
     let findings = [found(query.clone(), Answer::Fail("3 % lost".into()))];
