@@ -135,8 +135,7 @@ impl Failure {
         }
     }
 
-    /// The exit code, for claims about it.
-    #[cfg(test)]
+    /// The exit code.
     pub fn code(&self) -> Code {
         self.code
     }

@@ -13,7 +13,7 @@ mod server;
 
 use std::process::ExitCode;
 
-use clap::Parser;
+use clap::{CommandFactory, FromArgMatches};
 
 use args::{Cli, Command};
 use exit::{Code, Failure};
@@ -27,7 +27,8 @@ fn main() -> ExitCode {
     let Cli {
         connection,
         command,
-    } = Cli::parse();
+    } = Cli::from_arg_matches(&ignore_empty_env(Cli::command()).get_matches())
+        .unwrap_or_else(|error| error.exit());
     let ended = match command {
         Command::Demo(args) => run_server(demo::run(args)),
         Command::Manual(args) => manual::run(&args),
@@ -44,6 +45,15 @@ fn main() -> ExitCode {
         Ok(()) => Code::Ok.into(),
         Err(failure) => failure.report().into(),
     }
+}
+
+/// Treats an empty environment variable as unset, which is what templates mean by it.
+fn ignore_empty_env(command: clap::Command) -> clap::Command {
+    let command = command.mut_args(|arg| match arg.get_env().and_then(std::env::var_os) {
+        Some(value) if value.is_empty() => arg.env(None),
+        _ => arg,
+    });
+    command.mut_subcommands(ignore_empty_env)
 }
 
 fn run_server(server: impl Future<Output = anyhow::Result<()>>) -> Result<(), Failure> {

@@ -114,13 +114,13 @@ pub struct Run {
     #[arg(long, value_name = "N")]
     pub pool: Option<NonZeroU16>,
     /// Poll or heartbeat interval, until the server sets another.
-    #[arg(long, value_parser = humantime::parse_duration, default_value = "30s")]
+    #[arg(long, value_parser = proto::duration::parse, default_value = "30s")]
     pub interval: Duration,
     /// Period over which agent start-up is spread.
-    #[arg(long, value_parser = humantime::parse_duration, default_value = "10s")]
+    #[arg(long, value_parser = proto::duration::parse, default_value = "10s")]
     pub ramp: Duration,
     /// Duration of the run.
-    #[arg(long, value_parser = humantime::parse_duration, default_value = "60s")]
+    #[arg(long, value_parser = proto::duration::parse, default_value = "60s")]
     pub duration: Duration,
     /// Number of agents per role, e.g. gateway=2,cluster=3,agent=45.
     #[arg(long, value_name = "ROLE=N,...", value_delimiter = ',', value_parser = role)]
@@ -138,7 +138,7 @@ pub struct Run {
     #[arg(long, value_name = "FILE")]
     pub ca: Option<PathBuf>,
     /// How long a config must run before it counts as applied.
-    #[arg(long, value_parser = humantime::parse_duration, default_value = "5s")]
+    #[arg(long, value_parser = proto::duration::parse, default_value = "5s")]
     pub apply_timeout: Duration,
     /// Simulate agents that only check in and do not accept remote config.
     #[arg(long)]
@@ -175,7 +175,7 @@ pub struct Bench {
     #[arg(long, value_name = "C", default_value_t = 64)]
     pub connections: usize,
     /// Duration of the measurement; an upper bound for bench-register, and for bench-change after registration.
-    #[arg(long, value_parser = humantime::parse_duration, default_value = "10s")]
+    #[arg(long, value_parser = proto::duration::parse, default_value = "10s")]
     pub duration: Duration,
     /// Enrolment token, sent as `Authorization: Bearer`.
     #[arg(long, env = "MUSTER_LOADTEST_TOKEN", hide_env_values = true)]

@@ -216,7 +216,7 @@ mod duration {
 
     pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Duration, D::Error> {
         let text = String::deserialize(from)?;
-        humantime::parse_duration(&text).map_err(D::Error::custom)
+        proto::duration::parse(&text).map_err(D::Error::custom)
     }
 }
 

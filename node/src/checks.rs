@@ -1,6 +1,8 @@
 //! Every check that a revision has to pass: what is wrong with a family as it is written, and with the agents that there
 //! are now. All findings at once; a revision is validated if no error is among them.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use fleet::census::Census;
 use fleet::family::{ConfigMap, Role, check_precedence};
 use fleet::program::OwnerChange;
@@ -114,14 +116,9 @@ pub fn checked(revision: &store::Revision, findings: &[Finding]) -> store::Revis
 }
 
 /// What is to be said of a family without asking its agents: precedence, configs, and rules that count for every role.
-/// `all` is sent with it, `gone` goes with it.
-pub fn by_itself(
-    documents: &Documents,
-    all: &[Manifest],
-    gone: &[&Object],
-    family: &FamilySpec,
-) -> Vec<Finding> {
-    let mut findings: Vec<Finding> = same_precedence(documents, all, gone, family)
+pub fn by_itself(precedences: &Precedences, family: &FamilySpec) -> Vec<Finding> {
+    let mut findings: Vec<Finding> = precedences
+        .conflict(family)
         .map(|message| error("", message))
         .into_iter()
         .collect();
@@ -161,37 +158,49 @@ fn told(role: &Role, found: Vec<validate::Finding>) -> Vec<Finding> {
     found.into_iter().map(told).collect()
 }
 
-/// Against the families of this call as they are sent, and the others as they are and as their latest revision will have
-/// them. A draft claims nothing.
-fn same_precedence(
-    documents: &Documents,
-    all: &[Manifest],
-    gone: &[&Object],
-    family: &FamilySpec,
-) -> Option<String> {
-    let sent = all.iter().filter_map(|manifest| match manifest {
-        Manifest::Family(other) => Some((other.name.as_str(), other.precedence)),
-        _ => None,
-    });
-    let is_out = |name: &str| {
-        sent.clone().any(|(other, _)| other == name)
-            || gone.iter().any(|o| o.kind == "family" && o.name == name)
-    };
-    let stored = documents.families.values().flat_map(|found| {
-        let name = found.value.name.as_str();
-        let all = (name.to_owned(), 0)..=(name.to_owned(), u64::MAX);
-        let newest_first = documents.revisions.range(all).rev().map(|(_, r)| &r.value);
-        let latest = newest_first
-            .into_iter()
-            .find(|r| !is_draft(r) && r.rejected.is_empty());
-        // Without any that has passed, what is in force is a draft's, too.
-        let both = latest.map(|latest| [found.value.precedence, latest.precedence]);
-        both.into_iter().flatten().map(move |number| (name, number))
-    });
-    let stored = stored.filter(|(name, _)| !is_out(name));
-    let others = stored.chain(sent.clone());
-    let checked = check_precedence(&family.name, family.precedence, others);
-    checked.err().map(|error| error.to_string())
+/// The families that use each precedence once an apply is stored. Drafts use none.
+pub struct Precedences(BTreeMap<i64, Vec<String>>);
+
+impl Precedences {
+    /// `all` are the manifests of the apply, and `gone` is what it prunes.
+    pub fn new(documents: &Documents, all: &[Manifest], gone: &[&Object]) -> Self {
+        let sent = all.iter().filter_map(|manifest| match manifest {
+            Manifest::Family(other) => Some((other.name.as_str(), other.precedence)),
+            _ => None,
+        });
+        let pruned = gone
+            .iter()
+            .filter(|object| object.kind == "family")
+            .map(|object| object.name.as_str());
+        let replaced: BTreeSet<&str> = sent.clone().map(|(name, _)| name).chain(pruned).collect();
+        let stored = documents.families.values().flat_map(|found| {
+            let name = found.value.name.as_str();
+            let all = (name.to_owned(), 0)..=(name.to_owned(), u64::MAX);
+            let newest_first = documents.revisions.range(all).rev().map(|(_, r)| &r.value);
+            let latest = newest_first
+                .into_iter()
+                .find(|r| !is_draft(r) && r.rejected.is_empty());
+            // Without any that has passed, what is in force is a draft's, too.
+            let both = latest.map(|latest| [found.value.precedence, latest.precedence]);
+            both.into_iter().flatten().map(move |number| (name, number))
+        });
+        let stored = stored.filter(|(name, _)| !replaced.contains(name));
+        let mut users: BTreeMap<i64, Vec<String>> = BTreeMap::new();
+        for (name, precedence) in stored.chain(sent) {
+            users.entry(precedence).or_default().push(name.to_owned());
+        }
+        Precedences(users)
+    }
+
+    fn conflict(&self, family: &FamilySpec) -> Option<String> {
+        let others = self
+            .0
+            .get(&family.precedence)?
+            .iter()
+            .map(|name| (name.as_str(), family.precedence));
+        let checked = check_precedence(&family.name, family.precedence, others);
+        checked.err().map(|error| error.to_string())
+    }
 }
 
 fn config(what: &str, config: &ConfigMap, policies: &[Policy]) -> Vec<validate::Finding> {

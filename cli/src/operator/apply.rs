@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use proto::api;
+use tonic::Status;
 
 use crate::exit::{Code, Failure};
 use crate::operator::client::{Client, idempotency_key};
@@ -13,7 +14,8 @@ use crate::render::applied as render;
 use crate::render::text::{clean, plural};
 
 const EXAMPLES: &str = "\
-For a directory, the *.yaml and *.yml files are read in sorted order; subdirectories are skipped.
+For a directory, the *.yaml, *.yml and *.json files are read in sorted order. Subdirectories are not
+read. Files that are not manifests, such as kustomization.yaml, are skipped with a note.
 Files that a manifest references (configFile, baselineFile) must be in or below its directory.
 
 The command fails if a revision fails validation. With --draft, the revision is stored as a draft
@@ -111,7 +113,10 @@ pub async fn run(
     };
     let answer = client
         .call("apply the manifests", async || {
-            client.families().apply(request.clone()).await
+            match client.families().apply(request.clone()).await {
+                Err(status) => Err(in_full(status, &request, client).await),
+                applied => applied,
+            }
         })
         .await?;
     out.show(&answer, render::applied)?;
@@ -123,6 +128,28 @@ pub async fn run(
         talk(next);
     }
     verdict(&answer)
+}
+
+/// Fetches the errors and the patch that did not fit into the status.
+async fn in_full(status: Status, request: &api::ApplyRequest, client: &Client) -> Status {
+    if !status
+        .metadata()
+        .contains_key(node::api::long_errors::TRUNCATED_HEADER)
+    {
+        return status;
+    }
+    match client
+        .families()
+        .explain_apply(request.clone())
+        .await
+        .map(tonic::Response::into_inner)
+    {
+        Ok(full) if !full.errors.is_empty() => Status::new(
+            status.code(),
+            format!("{}\n{}", full.errors.join("\n"), full.patch),
+        ),
+        _ => status,
+    }
 }
 
 /// Changes that make a revision, or make something of one.

@@ -153,6 +153,7 @@ async fn export(
     {
         entries += 1;
         lines += &serde_json::to_string(&entry)
+            .map(|line| crate::render::text::escape_controls(&line))
             .map_err(|error| Failure::new(Code::Failed, format!("cannot {doing}: {error}")))?;
         lines.push('\n');
         if lines.len() >= WRITE_BYTES {

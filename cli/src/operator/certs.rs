@@ -27,7 +27,7 @@ pub enum Command {
         #[arg(long, value_name = "DIR")]
         dir: PathBuf,
         /// Validity period of the CA certificate
-        #[arg(long, default_value = AUTHORITY_LIFE, value_name = "DURATION", value_parser = humantime::parse_duration)]
+        #[arg(long, default_value = AUTHORITY_LIFE, value_name = "DURATION", value_parser = proto::duration::parse)]
         expires_in: Duration,
     },
     /// Issue a certificate for a node or for gateways
@@ -51,7 +51,7 @@ pub enum Command {
         #[arg(long, value_name = "DIR")]
         out: PathBuf,
         /// Validity period of the certificate
-        #[arg(long, default_value = LIFE, value_name = "DURATION", value_parser = humantime::parse_duration)]
+        #[arg(long, default_value = LIFE, value_name = "DURATION", value_parser = proto::duration::parse)]
         expires_in: Duration,
     },
 }

@@ -1,13 +1,18 @@
 //! `muster cluster`: is it healthy, and what is it waiting for.
 
+use std::time::{Duration, Instant};
+
 use clap::Subcommand;
 use proto::api;
 
-use crate::exit::Failure;
+use crate::exit::{Code, Failure};
 use crate::operator::client::{Client, idempotency_key};
 use crate::operator::output::{Output, confirm, talk};
 use crate::render::cluster as render;
 use crate::render::text::plural;
+
+/// Time between two requests of `status --wait`.
+const POLL: Duration = Duration::from_millis(500);
 
 #[derive(Subcommand)]
 pub enum Command {
@@ -15,7 +20,14 @@ pub enum Command {
     #[command(
         after_help = "Examples:\n  muster cluster status\n  muster cluster status -o wide   # include each group's replicas"
     )]
-    Status,
+    Status {
+        /// Exit with code 4 unless the cluster is healthy
+        #[arg(long)]
+        check: bool,
+        /// Wait up to this long for the cluster to become healthy; implies --check
+        #[arg(long, value_name = "DURATION", value_parser = proto::duration::parse)]
+        wait: Option<Duration>,
+    },
     /// Show the steps needed to rebalance the Raft groups, without changing anything
     #[command(after_help = "Example:\n  muster cluster plan")]
     Plan,
@@ -50,16 +62,13 @@ pub enum Command {
 /// Runs one of them.
 pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), Failure> {
     match command {
-        Command::Status => {
-            let answer = client
-                .call("read the cluster status", async || {
-                    client
-                        .cluster()
-                        .get_cluster(api::GetClusterRequest {})
-                        .await
-                })
-                .await?;
-            out.show(&answer, render::status)
+        Command::Status { check, wait } => {
+            let cluster = status(client, wait.unwrap_or_default()).await?;
+            out.show(&cluster, render::status)?;
+            if (check || wait.is_some()) && !cluster.waits_for.is_empty() {
+                return Err(Failure::new(Code::Conflict, "the cluster is not healthy"));
+            }
+            Ok(())
         }
         Command::Plan => out.show(&plan(client).await?, render::plan),
         Command::Apply { plan: id, yes } => apply(id, yes, client, out).await,
@@ -80,6 +89,29 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
                 .await?;
             out.show(&answer, |answer, _| render::removed(node, answer))
         }
+    }
+}
+
+/// Polls until the cluster is healthy or `wait` is over, and returns the last result.
+async fn status(client: &Client, wait: Duration) -> Result<api::Cluster, Failure> {
+    let started = Instant::now();
+    loop {
+        let result = client
+            .call("read the cluster status", async || {
+                client
+                    .cluster()
+                    .get_cluster(api::GetClusterRequest {})
+                    .await
+            })
+            .await;
+        let settled = match &result {
+            Ok(cluster) => cluster.waits_for.is_empty(),
+            Err(failure) => failure.code() != Code::Unreachable,
+        };
+        if settled || started.elapsed() >= wait {
+            return result;
+        }
+        tokio::time::sleep(POLL).await;
     }
 }
 

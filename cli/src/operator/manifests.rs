@@ -2,7 +2,7 @@
 //!
 //! A manifest is sent as it was written. It may name files of its own directory and below only, links followed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;
 use std::path::{Component, Path, PathBuf};
 
@@ -10,7 +10,8 @@ use proto::api::Manifest;
 use serde_json::Value;
 
 use crate::exit::Failure;
-use crate::render::text::clean_lines;
+use crate::operator::output::talk;
+use crate::render::text::{clean, clean_lines};
 
 /// Largest file that is read; configs of collectors are a hundredth of it.
 const FILE_BYTES_MAX: u64 = 4 << 20;
@@ -54,35 +55,84 @@ fn files_of(directory: &Path) -> Result<Vec<PathBuf>, Failure> {
         let hidden = path
             .file_name()
             .is_some_and(|name| name.as_encoded_bytes().starts_with(b"."));
-        let yaml = path
-            .extension()
-            .is_some_and(|extension| extension == "yaml" || extension == "yml");
+        let yaml = path.extension().is_some_and(|extension| {
+            ["yaml", "yml", "json"]
+                .iter()
+                .any(|known| extension.eq_ignore_ascii_case(known))
+        });
         if yaml && !hidden && path.is_file() {
             files.push(path);
         }
     }
     files.sort();
     // A config beside its manifest is no manifest.
-    let mut named = Vec::new();
+    let (mut named, mut skipped) = (BTreeSet::new(), BTreeMap::new());
     for file in &files {
-        named.extend(
-            references(&file.display().to_string(), &read_file(file)?)?
-                .into_iter()
-                .map(|name| directory.join(name)),
-        );
+        // An unreadable file is reported when it is read as a manifest or a config.
+        let Ok(text) = read_file(file) else { continue };
+        match skip_reason(file, &text) {
+            Some(reason) => {
+                skipped.insert(file.clone(), reason);
+            }
+            None => {
+                let names = references("", &text).unwrap_or_default();
+                named.extend(
+                    names
+                        .iter()
+                        .filter_map(|name| directory.join(name).canonicalize().ok()),
+                );
+            }
+        }
     }
-    files.retain(|file| !named.iter().any(|name| same(name, file)));
+    files.retain(|file| !file.canonicalize().is_ok_and(|file| named.contains(&file)));
+    for file in files.extract_if(.., |file| skipped.contains_key(file)) {
+        talk(clean(&format!(
+            "skipped {}: {}",
+            file.display(),
+            skipped[&file]
+        )));
+    }
     if files.is_empty() {
         return Err(Failure::usage(format!(
-            "{} has no *.yaml or *.yml manifests",
+            "{} has no *.yaml, *.yml or *.json manifests",
             directory.display()
         )));
     }
     Ok(files)
 }
 
-fn same(a: &Path, b: &Path) -> bool {
-    matches!((a.canonicalize(), b.canonicalize()), (Ok(a), Ok(b)) if a == b)
+/// Why a file in a directory is not a manifest. Anything that might be a broken manifest is sent and refused instead,
+/// because skipping it would make `--source` prune its objects.
+fn skip_reason(path: &Path, text: &str) -> Option<&'static str> {
+    const FOREIGN: &str = "it is not a Muster manifest";
+    let mentions_muster = text.to_ascii_lowercase().contains("muster/v");
+    let Ok(documents) = parse(text) else {
+        // Editors and build tools keep JSON with comments, which is not YAML.
+        let is_json = path
+            .extension()
+            .is_some_and(|extension| extension.eq_ignore_ascii_case("json"));
+        return (is_json && !mentions_muster && !text.contains("apiVersion")).then_some(FOREIGN);
+    };
+    let is_foreign = |document: &Value| {
+        let field = |key: &str| document[key].as_str().map(str::to_ascii_lowercase);
+        match (field("apiVersion"), field("kind").as_deref()) {
+            (_, Some("kustomization")) => true,
+            (_, Some("family" | "plan" | "budget")) => false,
+            _ if mentions_muster => false,
+            (Some(version), _) => !version.contains("muster"),
+            (None, _) => ["kind", "metadata", "spec"]
+                .iter()
+                .all(|key| document.get(key).is_none()),
+        }
+    };
+    if documents.iter().all(Value::is_null) {
+        return Some("it is empty or has only comments");
+    }
+    documents.iter().all(is_foreign).then_some(FOREIGN)
+}
+
+fn parse(text: &str) -> Result<Vec<Value>, String> {
+    serde_saphyr::from_multiple(text).map_err(|error| error.to_string())
 }
 
 fn manifest(path: &str, yaml: String, directory: &Path) -> Result<Manifest, Failure> {
@@ -125,8 +175,7 @@ fn inside(manifest: &str, directory: &Path, name: &str) -> Result<PathBuf, Failu
 }
 
 fn references(path: &str, yaml: &str) -> Result<Vec<String>, Failure> {
-    let documents: Vec<Value> =
-        serde_saphyr::from_multiple(yaml).map_err(|error| not_yaml(path, &error.to_string()))?;
+    let documents: Vec<Value> = parse(yaml).map_err(|error| not_yaml(path, yaml, &error))?;
     let mut names = Vec::new();
     // A collector config may hold such a key with another meaning; only manifests name files.
     for document in documents
@@ -141,17 +190,32 @@ fn references(path: &str, yaml: &str) -> Result<Vec<String>, Failure> {
 }
 
 /// The parser's words: what and where in the first line, a picture of the place below.
-fn not_yaml(path: &str, error: &str) -> Failure {
+fn not_yaml(path: &str, yaml: &str, error: &str) -> Failure {
     let error = clean_lines(error);
     let mut lines = error.lines().map(str::trim_end);
     let what = lines.next().unwrap_or_default();
     let what = what.strip_prefix("error: ").unwrap_or(what);
+    // The server's reader words the parser's limits for users.
+    let what = proto::yaml::parse_all(yaml)
+        .err()
+        .map_or_else(|| what.to_owned(), |error| clean(&error.to_string()));
     let failure = Failure::usage(format!("{path} is not YAML: {what}"));
-    let picture: Vec<&str> = lines.filter(|line| !line.contains("-->")).collect();
+    let picture: Vec<&str> = lines
+        .filter(|line| !line.contains("-->"))
+        .map(without_caption)
+        .collect();
     if picture.is_empty() {
         failure
     } else {
         failure.hint(picture.join("\n"))
+    }
+}
+
+/// The line that points at the error repeats the parser's own message after the caret.
+fn without_caption(line: &str) -> &str {
+    match line.find('^') {
+        Some(at) if line[..at].trim() == "|" => &line[..=at],
+        _ => line,
     }
 }
 
@@ -163,8 +227,8 @@ fn collect(value: &Value, names: &mut Vec<String>) {
                     Value::String(name) if REFERENCES.contains(&key.as_str()) => {
                         names.push(name.clone())
                     }
-                    // An inline body is the collector's, whatever its keys.
-                    _ if key == "config" || key == "baseline" => {}
+                    // An inline body is the collector's, whatever its keys, and labels are free text.
+                    _ if key == "config" || key == "baseline" || key == "metadata" => {}
                     _ => collect(value, names),
                 }
             }
@@ -182,14 +246,13 @@ fn read_file(path: &Path) -> Result<String, Failure> {
 }
 
 fn read_limited(reader: impl Read, name: &str) -> Result<String, Failure> {
-    let mut text = String::new();
-    let read = reader.take(FILE_BYTES_MAX + 1).read_to_string(&mut text);
-    match read {
-        // A cut in the middle of a character is no fault of the file.
-        _ if text.len() as u64 > FILE_BYTES_MAX => Err(too_large(name)),
-        Ok(_) => Ok(text),
-        Err(error) => Err(Failure::usage(format!("cannot read {name}: {error}"))),
+    let failed = |why: String| Failure::usage(format!("cannot read {name}: {why}"));
+    let mut bytes = Vec::new();
+    let read = reader.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes);
+    if read.map_err(|error| failed(error.to_string()))? as u64 > FILE_BYTES_MAX {
+        return Err(too_large(name));
     }
+    proto::text::decode(bytes).map_err(|error| failed(error.to_string()))
 }
 
 fn too_large(name: &str) -> Failure {
@@ -307,5 +370,32 @@ mod tests {
         let yaml =
             "kind: Family\nspec: {roles: [{name: a, config: {x: {configFile: /etc/shadow}}}]}";
         assert!(references("f", yaml).unwrap().is_empty());
+    }
+
+    #[test]
+    fn foreign_files_are_skipped_but_broken_manifests_are_not() {
+        for (name, text, skipped) in [
+            ("a.yaml", "# apiVersion: muster/v1\n---\n", true),
+            ("kustomization.yaml", "resources: [a.yaml]", true),
+            ("Chart.yaml", "apiVersion: v2\nname: x", true),
+            (
+                "a.yaml",
+                "apiVersion: apps/v1\nkind: Deployment\nspec: {}",
+                true,
+            ),
+            ("package.json", r#"{"name": "x"}"#, true),
+            ("a.yaml", "apiVersion: v1\nkind: Family", false),
+            ("a.yaml", "apiversion: muster/v1\nKind: Family", false),
+            ("a.yaml", "spec: {precedence: 1}", false),
+            ("a.json", r#"[{"apiVersion": "muster/v1"}]"#, false),
+            ("a.json", r#"{"apiVersion": "mus"#, false),
+            ("a.yaml", "a: [", false),
+        ] {
+            assert_eq!(
+                skip_reason(Path::new(name), text).is_some(),
+                skipped,
+                "{text}"
+            );
+        }
     }
 }

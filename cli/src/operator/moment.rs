@@ -1,4 +1,4 @@
-//! Points in time and revisions, as people name them on the command line. All times are UTC.
+//! Points in time and revisions, as people name them on the command line. Times without an offset are UTC.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -14,8 +14,8 @@ const DAY_MS: u64 = 24 * 3_600_000;
 pub enum Point {
     /// In ms since 1970.
     At(u64),
-    /// So many ms after the midnight with which today began.
-    Today(u64),
+    /// So many ms after the midnight with which today began, in the zone that is `offset_ms` ahead of UTC.
+    Today { ms: u64, offset_ms: i64 },
 }
 
 /// A moment that is over, which may also be named by how long ago it was.
@@ -29,11 +29,11 @@ pub enum Moment {
 #[derive(Args, Clone, Copy, Debug)]
 #[group(required = true, multiple = false)]
 pub struct Ends {
-    /// End time, in UTC
+    /// End time, in UTC unless it has an offset
     #[arg(long, value_name = "TIME", value_parser = Point::parse)]
     until: Option<Point>,
     /// Duration, e.g. 2h or 30d
-    #[arg(long = "for", value_name = "DURATION", value_parser = humantime::parse_duration)]
+    #[arg(long = "for", value_name = "DURATION", value_parser = proto::duration::parse)]
     lasts: Option<Duration>,
 }
 
@@ -53,21 +53,20 @@ impl Ends {
 impl Point {
     /// Reads `14:02`, `2026-09-01`, `2026-09-01T14:02Z`.
     pub fn parse(text: &str) -> Result<Point, String> {
-        if humantime::parse_duration(text).is_ok() {
+        if proto::duration::parse(text).is_ok() {
             return Err("expected a point in time, not a duration".to_owned());
         }
-        let on_a_day = |clock: &str| rfc3339(&format!("1970-01-01T{clock}"));
-        let today = on_a_day(text).or_else(|| on_a_day(&format!("{text}:00")));
-        if let Some(ms) = today {
-            return Ok(Point::Today(ms));
+        let text = text.trim().to_ascii_uppercase();
+        let (local, offset_ms) = split_offset(&text).ok_or(NO_TIME)?;
+        let complete = |start: &str| {
+            ["", ":00", "T00:00:00"]
+                .iter()
+                .find_map(|end| rfc3339(&format!("{start}{local}{end}")))
+        };
+        if let Some(ms) = complete("1970-01-01T") {
+            return Ok(Point::Today { ms, offset_ms });
         }
-        let date = text.trim_end_matches('Z');
-        let spelled = [
-            text.to_owned(),
-            format!("{date}:00Z"),
-            format!("{date}T00:00:00Z"),
-        ];
-        let at = spelled.iter().find_map(|text| rfc3339(text));
+        let at = complete("").and_then(|ms| ms.checked_add_signed(-offset_ms));
         at.map(Point::At).ok_or_else(|| NO_TIME.to_owned())
     }
 
@@ -75,7 +74,9 @@ impl Point {
     pub fn at_ms(self, now_ms: u64) -> u64 {
         match self {
             Point::At(at_ms) => at_ms,
-            Point::Today(ms) => now_ms - now_ms % DAY_MS + ms,
+            Point::Today { ms, offset_ms } => {
+                (now_ms + ms).saturating_sub(now_ms.saturating_add_signed(offset_ms) % DAY_MS)
+            }
         }
     }
 }
@@ -85,8 +86,9 @@ impl Point {
 impl Moment {
     /// Reads what [`Point::parse`] reads, and `2h` for two hours ago.
     pub fn parse(text: &str) -> Result<Moment, String> {
-        match humantime::parse_duration(text) {
+        match proto::duration::parse(text) {
             Ok(ago) => Ok(Moment::Ago(ago)),
+            Err(error @ proto::duration::Error::AmbiguousUnit) => Err(error.to_string()),
             Err(_) => match Point::parse(text) {
                 Ok(point) => Ok(Moment::Point(point)),
                 Err(_) => Err(format!("{NO_TIME}, or a duration (2h)")),
@@ -114,6 +116,29 @@ pub fn revision(text: &str) -> Result<u64, String> {
     number.map_err(|_| "expected a revision number, such as 4 or r4".to_owned())
 }
 
+/// Splits off `Z`, `UTC`, `+01:00`, `+0100` or `-05`, and returns the offset from UTC in ms.
+fn split_offset(text: &str) -> Option<(&str, i64)> {
+    if let Some(local) = text.strip_suffix('Z').or_else(|| text.strip_suffix("UTC")) {
+        return Some((local.trim_end(), 0));
+    }
+    // A dash before the time of day belongs to the date.
+    let Some(at) = text
+        .rfind(['+', '-'])
+        .filter(|at| text[..*at].contains(':'))
+    else {
+        return Some((text, 0));
+    };
+    let (hours, minutes) = text[at + 1..].split_at_checked(2)?;
+    let minutes = if minutes.is_empty() {
+        "00"
+    } else {
+        minutes.strip_prefix(':').unwrap_or(minutes)
+    };
+    let offset = i64::try_from(rfc3339(&format!("1970-01-01T{hours}:{minutes}:00"))?).ok()?;
+    let sign = if text[at..].starts_with('-') { -1 } else { 1 };
+    Some((text[..at].trim_end(), sign * offset))
+}
+
 fn rfc3339(text: &str) -> Option<u64> {
     let at = humantime::parse_rfc3339_weak(text).ok()?;
     Some(millis(at.duration_since(UNIX_EPOCH).ok()?))
@@ -139,6 +164,13 @@ mod tests {
             "2026-09-01 14:02:00",
             "2026-09-01T14:02Z",
             "2026-09-01 14:02",
+            "2026-09-01T15:02:00+01:00",
+            "2026-09-01t09:02-05",
+            "2026-09-01 19:32:00.000 +0530",
+            "2026-09-02T03:02:00+13:00",
+            "2026-09-01 14:02 UTC",
+            "03:02+13:00",
+            "14:02Z",
         ] {
             assert_eq!(at(same), NOON + 7_320_000, "{same}");
         }
@@ -148,7 +180,17 @@ mod tests {
 
     #[test]
     fn what_is_no_time_is_refused_with_what_would_be() {
-        for text in ["yesterday", "25:00", "2026-13-01", "", "14", "Z"] {
+        for text in [
+            "yesterday",
+            "25:00",
+            "2026-13-01",
+            "",
+            "14",
+            "Z",
+            "14:02+25:00",
+            "14:02+1",
+            "01/02/2027",
+        ] {
             let refused = Moment::parse(text).unwrap_err();
             assert!(refused.contains("14:02, UTC"), "{text}: {refused}");
         }

@@ -9,6 +9,7 @@ use serde::Serialize;
 use crate::exit::{Code, Failure};
 use crate::render::Look;
 use crate::render::names::Names;
+use crate::render::text::escape_controls;
 
 /// How data is printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -87,21 +88,18 @@ impl Output {
                 };
                 self.text(&text(data, &look))
             }
-            Format::Json => {
-                self.text(&serde_json::to_string_pretty(data).map_err(|e| unprintable(&e))?)
-            }
-            Format::Yaml => self.text(&serde_saphyr::to_string(data).map_err(|e| unprintable(&e))?),
+            Format::Json => self.text(&json(data)?),
+            Format::Yaml => self.text(&yaml(data)?),
         }
     }
 
     /// Prints `data` as one item of a stream: a line of JSON, or a YAML document.
     pub fn item<T: Serialize>(self, data: &T) -> Result<(), Failure> {
         match self.format {
-            Format::Yaml => self.text(&format!(
-                "---\n{}",
-                serde_saphyr::to_string(data).map_err(|e| unprintable(&e))?
+            Format::Yaml => self.text(&format!("---\n{}", yaml(data)?)),
+            _ => self.text(&escape_controls(
+                &serde_json::to_string(data).map_err(|e| unprintable(&e))?,
             )),
-            _ => self.text(&serde_json::to_string(data).map_err(|e| unprintable(&e))?),
         }
     }
 
@@ -123,6 +121,20 @@ impl Output {
             names: Names::default(),
         }
     }
+}
+
+fn json(data: &impl Serialize) -> Result<String, Failure> {
+    let text = serde_json::to_string_pretty(data).map_err(|e| unprintable(&e))?;
+    Ok(escape_controls(&text))
+}
+
+fn yaml(data: &impl Serialize) -> Result<String, Failure> {
+    let text = serde_saphyr::to_string(data).map_err(|e| unprintable(&e))?;
+    if escape_controls(&text) == text {
+        return Ok(text);
+    }
+    // YAML has escapes only in double quotes, and the serializer cannot be made to use them. JSON is valid YAML.
+    json(data)
 }
 
 /// Whether colours may be used: on a terminal that has them, unless the person wants none (no-color.org).

@@ -101,7 +101,7 @@ pub enum Command {
 #[derive(Args, Clone, Copy)]
 pub struct Until {
     /// Stop waiting and exit with 7 after this long, e.g. 90s or 2h; the rollout continues
-    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", value_parser = proto::duration::parse)]
     pub timeout: Option<Duration>,
     /// Keep watching if the rollout halts
     #[arg(long)]

@@ -32,7 +32,7 @@ pub enum Command {
         #[arg(long = "label", value_name = "KEY=VALUE", value_parser = key_value)]
         labels: Vec<(String, String)>,
         /// Validity period, e.g. 12h or 90d [default: no expiry]
-        #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+        #[arg(long, value_name = "DURATION", value_parser = proto::duration::parse)]
         expires_in: Option<Duration>,
         /// Role of an operator token (required with --kind operator)
         #[arg(long, value_enum, required_if_eq("kind", "operator"))]

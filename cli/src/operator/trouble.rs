@@ -82,6 +82,13 @@ pub fn refused(doing: &str, status: &Status, server: &str, with_token: bool) -> 
     if let Some(source) = std::error::Error::source(status) {
         return broken(doing, source, server);
     }
+    if let Some(http) = proxy_failure(status) {
+        return Failure::new(
+            Code::Unreachable,
+            format!("cannot {doing}: the server at {server} is unavailable (HTTP {http})"),
+        )
+        .hint("check that Muster is running and that the proxy or load balancer can reach it");
+    }
     if is_foreign(status) {
         return Failure::new(
             Code::Unreachable,
@@ -154,6 +161,21 @@ fn broken(doing: &str, source: &dyn std::error::Error, server: &str) -> Failure 
         )),
         None => failure.hint("is the server still running? try again in a moment"),
     }
+}
+
+/// The HTTP status of a proxy that could not reach the server. tonic only reports it in the message.
+fn proxy_failure(status: &Status) -> Option<u16> {
+    let marks = [
+        "mapped from HTTP status code ",
+        "while receiving response with status: ",
+    ];
+    let (_, rest) = marks
+        .iter()
+        .find_map(|mark| status.message().split_once(mark))?;
+    rest.get(..3)?
+        .parse()
+        .ok()
+        .filter(|http| (502..=504).contains(http))
 }
 
 /// Whether something else than a gRPC server answered, e.g. a web server or the OpAMP port.

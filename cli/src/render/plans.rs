@@ -18,7 +18,8 @@ pub fn plans(answer: &api::ListPlansResponse, look: &Look) -> String {
     table(
         &headers,
         answer.plans.iter().map(|plan| {
-            let waves: Vec<String> = plan.waves.iter().map(|wave| clean(wave)).collect();
+            let mut waves: Vec<String> = plan.waves.iter().map(|wave| clean(wave)).collect();
+            waves.extend(plan.implicit_last_wave.then(|| "rest".to_owned()));
             let mut row = vec![
                 clean(&plan.name),
                 or_dash(&waves.join(" → ")),
@@ -44,6 +45,13 @@ pub fn plan(plan: &api::Plan, look: &Look) -> String {
         let gate = plan.gates.get(index).map(|gate| clean(gate));
         let gate = gate.unwrap_or_default();
         text += &format!("  wave {}: {}; {gate}\n", index + 1, clean(wave));
+    }
+    if plan.implicit_last_wave {
+        let last = plan.waves.len();
+        text += &format!(
+            "  wave {}: all remaining agents, with the settings of wave {last}\n",
+            last + 1
+        );
     }
     text + &format!("when a gate fails: {}\n", clean(&plan.on_stop))
 }

@@ -2,6 +2,7 @@
 //! (`local-cluster`). `restore` makes the data that they start with of a backup.
 
 mod access;
+mod gates;
 pub mod gateway;
 mod link;
 mod listeners;
@@ -64,7 +65,15 @@ fn raise_descriptors() {
 /// The operators' services of a node, without reflection and health.
 fn operators(node: &Arc<Node>) -> axum::Router {
     let routes = ::node::api::Api::new(node.clone()).routes();
-    routes.prepare().into_axum_router()
+    routes
+        .prepare()
+        .into_axum_router()
+        .layer(axum::middleware::map_response(limit_error))
+}
+
+async fn limit_error(mut response: axum::response::Response) -> axum::response::Response {
+    ::node::api::long_errors::limit(response.headers_mut());
+    response
 }
 
 /// Has every group a leader of which this node has a replica, as far as it knows?

@@ -88,7 +88,7 @@ pub struct NodeArgs {
 
     /// Interval between replica consistency checks of the groups this node leads; each replica reads all its data for a
     /// check
-    #[arg(long, default_value = "1h", value_name = "DURATION", value_parser = humantime::parse_duration)]
+    #[arg(long, default_value = "1h", value_name = "DURATION", value_parser = proto::duration::parse)]
     compare_every: Duration,
 
     /// Create the first admin token. The control group's leader writes it once, to admin.token in its data directory
@@ -109,6 +109,7 @@ pub struct NodeArgs {
 
 /// Runs until SIGTERM or SIGINT, then drains.
 pub async fn run(args: NodeArgs) -> anyhow::Result<()> {
+    args.state.fleet.gates.validate()?;
     let log = args.log.clone();
     with_telemetry(&log, |stop| serve(args, stop)).await
 }

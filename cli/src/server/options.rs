@@ -7,7 +7,6 @@ use std::time::Duration;
 use anyhow::Context;
 use gateway::{Limits, Listener, TlsFiles};
 use node::cluster::Cluster;
-use node::controller::ask;
 use node::{Config, otelcol, partition};
 
 use crate::observe;
@@ -32,7 +31,7 @@ pub struct State {
 const LEAST: Duration = Duration::from_millis(100);
 
 fn some_time(text: &str) -> Result<Duration, String> {
-    let time = humantime::parse_duration(text).map_err(|error| error.to_string())?;
+    let time = proto::duration::parse(text).map_err(|error| error.to_string())?;
     match time < LEAST {
         true => Err("must be at least 100ms".to_owned()),
         false => Ok(time),
@@ -55,16 +54,11 @@ pub struct Fleet {
     pub offer_timeout: Duration,
 
     /// Retention period of each agent's state history
-    #[arg(long, default_value = "30d", value_name = "DURATION", value_parser = humantime::parse_duration)]
+    #[arg(long, default_value = "30d", value_name = "DURATION", value_parser = proto::duration::parse)]
     pub keep_history: Duration,
 
-    /// Prometheus server for PromQL gate checks, e.g. http://prometheus:9090
-    #[arg(long, env = "MUSTER_PROMETHEUS", value_name = "URL")]
-    pub prometheus: Option<ask::Prometheus>,
-
-    /// Comma-separated allowlist of hosts (HOST or HOST:PORT) for webhook gate checks
-    #[arg(long, value_delimiter = ',', value_name = "HOST")]
-    pub webhook_hosts: Vec<ask::Host>,
+    #[command(flatten)]
+    pub gates: super::gates::Gates,
 
     /// Collector binary whose `validate` command checks configs before they are stored (repeatable). DISTRIBUTION
     /// selects agents by service.name; a bare PATH covers all others
@@ -199,10 +193,7 @@ impl State {
                 history: fleet.keep_history,
             },
             group: self.group(),
-            ask: ask::Config {
-                prometheus: fleet.prometheus.clone(),
-                webhook_hosts: fleet.webhook_hosts.clone(),
-            },
+            ask: fleet.gates.config(),
             otelcol: fleet.otelcol.clone(),
             cluster,
         }

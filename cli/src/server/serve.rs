@@ -35,6 +35,7 @@ pub struct ServeArgs {
 
 /// Runs until SIGTERM or SIGINT, then drains.
 pub async fn run(args: ServeArgs) -> anyhow::Result<()> {
+    args.state.fleet.gates.validate()?;
     let log = args.log.clone();
     with_telemetry(&log, |stop| serve(args, stop)).await
 }

@@ -11,7 +11,7 @@ pub const RESTART_LOOP: (usize, u64) = (3, 10 * 60_000);
 pub(super) const ANSWER_AGE_MS_MAX: u64 = 120_000;
 
 /// Why a check or wave selector that a newer release stored is inconclusive.
-pub(super) const UNREADABLE: &str = "this version of Muster cannot read it; upgrade every node";
+pub const UNREADABLE: &str = "this version of Muster cannot read it; upgrade every node";
 
 /// What is looked at.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

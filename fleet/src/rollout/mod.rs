@@ -28,7 +28,7 @@ use crate::bucket::{Bucket, Counts};
 use crate::program::{RollBack, Scope};
 
 pub use apply::Transition;
-pub use checks::{Answer, Check, CheckSpec, Finding, RESTART_LOOP, Signs, loops_until};
+pub use checks::{Answer, Check, CheckSpec, Finding, RESTART_LOOP, Signs, UNREADABLE, loops_until};
 pub use complete::Outstanding;
 pub use gate::{Cause, Gate, Inconclusive, Verdict, WaveView};
 pub use go_back::{Return, went_back};

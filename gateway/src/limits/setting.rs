@@ -81,7 +81,7 @@ impl Kind {
         let read = match self {
             Kind::Bytes => bytes(text),
             Kind::Count => number(text),
-            Kind::Time => humantime::parse_duration(text)
+            Kind::Time => proto::duration::parse(text)
                 .ok()
                 .and_then(|time| u64::try_from(time.as_millis()).ok()),
         };

@@ -6,6 +6,8 @@ mod answers;
 mod cluster;
 mod families;
 pub mod governance;
+mod heavy;
+pub mod long_errors;
 mod rollouts;
 pub mod start;
 
@@ -176,6 +178,6 @@ fn selector(text: &str) -> Result<Option<fleet::selector::Selector>, Status> {
     }
     let parsed = fleet::selector::Selector::parse(text);
     parsed
-        .map(Some)
-        .map_err(|error| Status::invalid_argument(format!("selector `{text}`: {error}")))
+        .map(|selector| Some(selector.with_version_spellings()))
+        .map_err(|error| Status::invalid_argument(error.to_string()))
 }

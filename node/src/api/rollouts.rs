@@ -89,7 +89,7 @@ impl Api {
         } else {
             as_ended(stored)
         };
-        observed.findings = self.node.asker.findings(stored);
+        observed.findings = self.node.asker.shown_findings(stored, &domain);
         let mut total = Counts::default();
         for counts in observed.roles.values().flatten() {
             total.merge(counts);

@@ -6,18 +6,23 @@
 //! that who resumes it is not stopped by an answer from before. What was well before a wave's members had the config says
 //! nothing of it: once they have converged it is asked anew.
 
+mod credentials;
 mod http;
+mod preflight;
 mod prometheus;
+mod promql;
 mod webhook;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-use fleet::rollout::{Answer, Check, Finding, Observed, Rollout, State};
+use fleet::rollout::{Answer, Cause, Check, Finding, Observed, Rollout, State};
 use proto::store;
 use tokio::sync::Semaphore;
 
+pub use credentials::{Credentials, HeadersFile};
+pub use preflight::validate;
 pub use prometheus::{NotPrometheus, Prometheus};
 pub use webhook::{Host, NotHost};
 
@@ -42,6 +47,10 @@ pub struct Config {
     pub prometheus: Option<Prometheus>,
     /// Of webhooks. Default none: they are inconclusive.
     pub webhook_hosts: Vec<Host>,
+    /// For requests to Prometheus.
+    pub prometheus_credentials: Credentials,
+    /// For requests to webhooks.
+    pub webhook_credentials: Credentials,
 }
 
 /// Asks, and keeps what it was told.
@@ -50,9 +59,12 @@ pub struct Asker(Arc<Inner>);
 
 struct Inner {
     config: Config,
-    http: http::Http,
+    prometheus: Arc<http::Http>,
+    webhooks: Arc<http::Http>,
     turns: Semaphore,
     told: Mutex<BTreeMap<Key, Told>>,
+    /// The last answer of each check of an open rollout. Only for display.
+    last: Mutex<BTreeMap<Key, Answer>>,
 }
 
 /// One check of one wave.
@@ -96,10 +108,12 @@ impl Asker {
     /// Nobody is asked until the first look.
     pub fn new(config: Config) -> Self {
         Asker(Arc::new(Inner {
+            prometheus: http::Http::new(config.prometheus_credentials.clone()),
+            webhooks: http::Http::new(config.webhook_credentials.clone()),
             config,
-            http: http::Http::default(),
             turns: Semaphore::new(ASKS_MAX),
             told: Mutex::default(),
+            last: Mutex::default(),
         }))
     }
 
@@ -169,6 +183,33 @@ impl Asker {
         findings
     }
 
+    /// [`Asker::findings`] for display. A rollout that is not running shows the last answers it got.
+    pub fn shown_findings(
+        &self,
+        stored: &store::Rollout,
+        rollout: &Rollout,
+    ) -> BTreeMap<(String, u32), Vec<Finding>> {
+        let mut findings = self.findings(stored);
+        if rollout.state == State::Running {
+            return findings;
+        }
+        for key in judged_checks(&stored.id, rollout) {
+            let last = self.last().get(&key).cloned();
+            if let Some(answer) = last.or_else(|| recorded_failure(stored, &key)) {
+                let finding = Finding {
+                    check: key.check,
+                    answer,
+                    age_ms: 0,
+                };
+                findings
+                    .entry((key.role, key.wave))
+                    .or_default()
+                    .push(finding);
+            }
+        }
+        findings
+    }
+
     /// How many asks are under way now. More wait for their turn.
     pub fn under_way(&self) -> usize {
         ASKS_MAX.saturating_sub(self.0.turns.available_permits())
@@ -192,22 +233,25 @@ impl Asker {
     /// Forgets what belongs to rollouts that are not open any more.
     pub fn keep(&self, open: &[String]) {
         self.told().retain(|key, _| open.contains(&key.rollout));
+        self.last().retain(|key, _| open.contains(&key.rollout));
     }
 
     async fn ask(self, key: Key, question: Question, asked: Instant) {
-        let answer = async {
-            let _turn = self.0.turns.acquire().await;
-            self.0.ask(&question).await
-        };
-        let late = || Answer::Inconclusive(format!("no answer within {} s", PATIENCE.as_secs()));
-        let answer = tokio::time::timeout(PATIENCE, answer).await;
-        let answer = shortened(answer.unwrap_or_else(|_| late()));
+        let answer = self.0.ask_in_time(&question, &self.0.turns).await;
         // Forgotten or asked anew meanwhile: this answer is one to a question that nobody has.
         if let Some(told) = self.told().get_mut(&key)
             && told.asked == Some(asked)
         {
-            told.answer = Some((answer, asked));
+            told.answer = Some((answer.clone(), asked));
+            self.last().insert(key, answer);
         }
+    }
+
+    fn last(&self) -> MutexGuard<'_, BTreeMap<Key, Answer>> {
+        self.0
+            .last
+            .lock()
+            .unwrap_or_else(std::sync::PoisonError::into_inner)
     }
 
     fn told(&self) -> MutexGuard<'_, BTreeMap<Key, Told>> {
@@ -219,14 +263,23 @@ impl Asker {
 }
 
 impl Inner {
+    async fn ask_in_time(&self, question: &Question, permits: &Semaphore) -> Answer {
+        let answer = tokio::time::timeout(PATIENCE, async {
+            let _permit = permits.acquire().await;
+            self.ask(question).await
+        });
+        let late = || Answer::Inconclusive(format!("no response within {} s", PATIENCE.as_secs()));
+        shortened(answer.await.unwrap_or_else(|_| late()))
+    }
+
     async fn ask(&self, question: &Question) -> Answer {
         let asked = match question {
             Question::Expression(expression) => {
                 let prometheus = self.config.prometheus.as_ref();
-                prometheus::ask(&self.http, prometheus, expression).await
+                prometheus::ask(&self.prometheus, prometheus, expression).await
             }
             Question::Webhook { url, body } => {
-                webhook::ask(&self.http, &self.config.webhook_hosts, url, body).await
+                webhook::ask(&self.webhooks, &self.config.webhook_hosts, url, body).await
             }
         };
         asked.unwrap_or_else(Answer::Inconclusive)
@@ -268,6 +321,22 @@ fn wanted(id: &str, rollout: &Rollout) -> Vec<Key> {
     if rollout.state != State::Running {
         return vec![];
     }
+    judged_checks(id, rollout)
+}
+
+/// The answer that stopped a rollout. After a restart or failover only the stored cause has it.
+fn recorded_failure(stored: &store::Rollout, key: &Key) -> Option<Answer> {
+    let cause = Cause::Check {
+        check: key.check.clone(),
+        why: String::new(),
+    };
+    let why = stored
+        .cause
+        .strip_prefix(&format!("{} wave {}: {cause}", key.role, key.wave + 1))?;
+    Some(Answer::Fail(why.to_owned()))
+}
+
+fn judged_checks(id: &str, rollout: &Rollout) -> Vec<Key> {
     let waves = rollout
         .roles
         .iter()

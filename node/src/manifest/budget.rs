@@ -13,7 +13,7 @@ pub(super) fn budget(document: &Map, reader: &mut Reader) -> Option<Budget> {
     let metadata = reader.field(document, "", "metadata");
     let spec = reader.field(document, "", "spec")?;
     let metadata = metadata?;
-    reader.known(metadata, "metadata", &["name"]);
+    reader.metadata(metadata, &["name"]);
     reader.known(spec, "spec", &["label", "size", "urgent"]);
     let name = reader.text(metadata, "metadata", "name")?;
     if name != BUDGET_KEY {

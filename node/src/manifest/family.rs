@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 use fleet::churn::IDENTITY_KEYS_MAX;
 use fleet::family::{self, ConfigFile, ConfigMap, Role};
 use fleet::program::OwnerChange;
-use fleet::selector::{Selector, Version};
+use fleet::selector::Version;
 use fleet::validate::{Policy, Rule};
 use fleet::value::{Map, Value};
 use fleet::{components, drift, versions};
 
 use super::FamilySpec;
 use super::reader::{Reader, join};
+use super::scalar::{integer, selector};
 use crate::control::Settings;
 
 /// Most approvals that a family may ask for: more people than that do not look.
@@ -30,7 +31,7 @@ pub(super) fn family(
     let metadata = reader.field(document, "", "metadata");
     let spec = reader.field(document, "", "spec")?;
     let metadata = metadata?;
-    reader.known(metadata, "metadata", &["name", "owner"]);
+    reader.metadata(metadata, &["name", "owner"]);
     let keys = [
         "precedence",
         "roles",
@@ -80,7 +81,7 @@ pub(super) fn family(
 
 fn precedence(spec: &Map, reader: &mut Reader) -> Option<i64> {
     match spec.get("precedence") {
-        Some(Value::Int(number)) => Some(*number),
+        Some(value) if let Some(number) = integer(value) => Some(number),
         Some(other) => {
             reader.mistake(format!(
                 "spec.precedence is {}: expected a whole number that no other family uses",
@@ -98,8 +99,7 @@ fn precedence(spec: &Map, reader: &mut Reader) -> Option<i64> {
 fn approvals(spec: &Map, reader: &mut Reader) -> u32 {
     let count = match spec.get("approvals") {
         None => Some(0),
-        Some(Value::Int(count)) => u32::try_from(*count).ok(),
-        Some(_) => None,
+        Some(value) => integer(value),
     };
     count
         .filter(|count| *count <= APPROVALS_MAX)
@@ -181,9 +181,9 @@ fn versions(family: &str, spec: &Map, reader: &mut Reader) -> Option<versions::P
     let at = "spec.versions";
     let map = reader.map(spec.get("versions")?, at)?;
     reader.known(map, at, &["from", "below", "behind"]);
-    let behind_max = match map.get("behind") {
+    let behind_max = match map.get("behind").map(integer::<u32>) {
         None => None,
-        Some(Value::Int(count)) if u32::try_from(*count).is_ok() => Some(count.unsigned_abs()),
+        Some(Some(count)) => Some(u64::from(count)),
         Some(_) => {
             reader.mistake(
                 "spec.versions.behind is not a valid count: set how many releases an agent may be behind the newest in the family",
@@ -243,7 +243,7 @@ fn role(
     let after = reader
         .list(map, at, "after")
         .iter()
-        .filter_map(|v| v.as_str().map(str::to_owned))
+        .filter_map(|value| reader.word(value, &format!("an entry of {at}.after")))
         .collect();
     let config = body(map, at, "config", files, reader);
     let baseline = body(map, at, "baseline", files, reader);
@@ -259,17 +259,6 @@ fn role(
         config: config?,
         baseline: baseline.unwrap_or_default(),
     })
-}
-
-fn selector(map: &Map, at: &str, key: &str, reader: &mut Reader) -> Option<Selector> {
-    let text = reader.text(map, at, key)?;
-    match Selector::parse(&text) {
-        Ok(selector) => Some(selector),
-        Err(error) => {
-            reader.mistake(format!("{} `{text}`: {error}", join(at, key)));
-            None
-        }
-    }
 }
 
 /// `config: |` text, `config: {name: text}`, or `configFile: path`.

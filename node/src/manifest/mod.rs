@@ -6,6 +6,7 @@ mod plan;
 mod reader;
 mod scalar;
 mod settings;
+pub mod text_diff;
 mod write;
 
 use std::collections::BTreeMap;
@@ -98,7 +99,7 @@ pub fn parse(
     files: &BTreeMap<String, String>,
 ) -> Result<Vec<Manifest>, Vec<Mistake>> {
     let mistake = |document: usize, message: String| Mistake {
-        path: path.to_owned(),
+        path: if path.is_empty() { "manifest" } else { path }.to_owned(),
         document,
         message,
     };

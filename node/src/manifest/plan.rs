@@ -2,13 +2,12 @@
 
 use fleet::family::check_name;
 use fleet::rollout::{Check, CheckSpec, Gate, OnStop, PlanSpec, WaveSpec};
-use fleet::selector::Selector;
 use fleet::value::{Map, Value};
 use fleet::waves::Size;
 
 use super::Manifest;
 use super::reader::{Reader, join};
-use super::scalar::{duration, flag, limit, size};
+use super::scalar::{duration, flag, integer, limit, selector, size};
 use crate::control::BUILT_IN_PLANS;
 
 /// Keys of a check that asks somebody or something, with what is asked.
@@ -18,7 +17,7 @@ pub(super) fn plan(document: &Map, reader: &mut Reader) -> Option<Manifest> {
     let metadata = reader.field(document, "", "metadata");
     let spec = reader.field(document, "", "spec")?;
     let metadata = metadata?;
-    reader.known(metadata, "metadata", &["name"]);
+    reader.metadata(metadata, &["name"]);
     reader.known(spec, "spec", &["waves", "onStop", "interleave", "urgent"]);
     let name = reader.text(metadata, "metadata", "name")?;
     if let Err(error) = check_name("plan", &name) {
@@ -83,15 +82,9 @@ fn wave(value: &Value, at: &str, reader: &mut Reader) -> Option<WaveSpec> {
         ));
         return None;
     };
-    let selector = match reader.optional(map, at, "selector") {
-        None => None,
-        Some(text) => match Selector::parse(&text) {
-            Ok(selector) => Some(selector),
-            Err(error) => {
-                reader.mistake(format!("{}: {error}", join(at, "selector")));
-                return None;
-            }
-        },
+    let selector = match map.contains_key("selector") {
+        true => Some(selector(map, at, "selector", reader)?),
+        false => None,
     };
     let gate = match map.get("gate") {
         None => Gate::default(),
@@ -124,9 +117,9 @@ fn gate(value: &Value, at: &str, reader: &mut Reader) -> Option<Gate> {
         }
     }
     gate.max_failures = limit(map, at, "maxFailures", reader);
-    match map.get("minSample") {
+    match map.get("minSample").map(integer) {
         None => {}
-        Some(Value::Int(number)) if *number >= 0 => gate.min_sample = number.unsigned_abs(),
+        Some(Some(count)) => gate.min_sample = count,
         Some(_) => reader.mistake(format!("{} is not a valid count", join(at, "minSample"))),
     }
     if map.get("checks").is_some() {
@@ -151,10 +144,7 @@ fn in_flight(map: &Map, at: &str, reader: &mut Reader) -> u32 {
     let Some(value) = map.get("maxInFlight") else {
         return 0;
     };
-    let count = match value {
-        Value::Int(count) => u32::try_from(*count).ok().filter(|count| *count > 0),
-        _ => None,
-    };
+    let count = integer::<u32>(value).filter(|count| *count > 0);
     count.unwrap_or_else(|| {
         reader.mistake(format!(
             "{} must be a count of at least 1: omit it for no limit",

@@ -36,6 +36,15 @@ impl Reader {
         }
     }
 
+    /// Checks the keys of `metadata`. Labels and annotations, which Kustomize and Helm add, are accepted and not stored.
+    pub fn metadata(&mut self, metadata: &Map, keys: &[&str]) {
+        self.known(
+            metadata,
+            "metadata",
+            &[keys, &["labels", "annotations"]].concat(),
+        );
+    }
+
     /// A map under a key.
     pub fn field<'v>(&mut self, map: &'v Map, at: &str, key: &str) -> Option<&'v Map> {
         match map.get(key) {

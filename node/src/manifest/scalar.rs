@@ -1,5 +1,6 @@
 //! Sizes, durations and flags as people write them.
 
+use fleet::selector::Selector;
 use fleet::value::{Map, Value};
 use fleet::waves::Size;
 
@@ -10,6 +11,8 @@ pub(super) fn flag(map: &Map, at: &str, key: &str, reader: &mut Reader) -> bool 
     match map.get(key) {
         None => false,
         Some(Value::Bool(flag)) => *flag,
+        Some(Value::String(text)) if text.eq_ignore_ascii_case("true") => true,
+        Some(Value::String(text)) if text.eq_ignore_ascii_case("false") => false,
         Some(_) => {
             reader.mistake(format!("{} must be true or false", join(at, key)));
             false
@@ -33,21 +36,19 @@ pub(super) fn limit(map: &Map, at: &str, key: &str, reader: &mut Reader) -> Opti
 /// Milliseconds; none: it is not given, or a mistake, which refuses the manifest in the end.
 pub(super) fn duration(map: &Map, at: &str, key: &str, reader: &mut Reader) -> Option<u64> {
     let text = reader.optional(map, at, key)?;
-    let ms = duration_ms(&text);
-    if ms.is_none() {
-        reader.mistake(format!(
-            "{} is `{text}`: use a duration like 30s, 10m or 2h",
-            join(at, key)
-        ));
+    match fleet::duration::parse(&text) {
+        Ok(duration) => u64::try_from(duration.as_nanos().div_ceil(1_000_000)).ok(),
+        Err(error) => {
+            reader.mistake(format!("{} is `{text}`: {error}", join(at, key)));
+            None
+        }
     }
-    ms
 }
 
 /// `1` or `10%`.
 pub(super) fn size(value: &Value) -> Option<Size> {
     match value {
-        Value::Int(count) => u64::try_from(*count).ok().map(Size::Count),
-        Value::String(text) => {
+        Value::String(text) if text.contains('%') => {
             let percent: f64 = text.trim().strip_suffix('%')?.trim().parse().ok()?;
             let milli = (percent * 1000.0).round();
             // The check of sizes refuses 0 and more than 100 % by name.
@@ -55,34 +56,31 @@ pub(super) fn size(value: &Value) -> Option<Size> {
                 .contains(&milli)
                 .then_some(Size::Percent(milli as u32))
         }
-        _ => None,
+        count => integer(count).map(Size::Count),
     }
 }
 
-/// `90s`, `10m`, `2h`, `500ms`, `1h30m`; a bare number is refused.
-fn duration_ms(text: &str) -> Option<u64> {
-    let mut total = 0u64;
-    let mut rest = text.trim();
-    if rest.is_empty() {
-        return None;
-    }
-    while !rest.is_empty() {
-        let digits = rest.find(|c: char| !c.is_ascii_digit())?;
-        let number: u64 = rest[..digits].parse().ok()?;
-        rest = &rest[digits..];
-        let unit = rest
-            .find(|c: char| c.is_ascii_digit())
-            .unwrap_or(rest.len());
-        let factor = match &rest[..unit] {
-            "ms" => 1,
-            "s" => 1_000,
-            "m" => 60_000,
-            "h" => 3_600_000,
-            "d" => 86_400_000,
-            _ => return None,
-        };
-        total = total.checked_add(number.checked_mul(factor)?)?;
-        rest = &rest[unit..];
-    }
-    Some(total)
+/// A whole number, also in quotes or as `10.0`, which is how templates and JSON tools write it.
+pub(super) fn integer<T: TryFrom<i64>>(value: &Value) -> Option<T> {
+    let number = match value {
+        Value::Int(number) => *number,
+        Value::String(text) => text.trim().parse().ok()?,
+        Value::Float(_) => value.to_string().strip_suffix(".0")?.parse().ok()?,
+        _ => return None,
+    };
+    T::try_from(number).ok()
+}
+
+/// A required selector.
+pub(super) fn selector(map: &Map, at: &str, key: &str, reader: &mut Reader) -> Option<Selector> {
+    let parsed = match map.get(key) {
+        Some(Value::Map(_) | Value::List(_)) => Err(
+            "write the selector as one quoted string, such as 'env = prod, role = agent'"
+                .to_owned(),
+        ),
+        _ => Selector::parse(&reader.text(map, at, key)?).map_err(|error| error.to_string()),
+    };
+    parsed
+        .map_err(|why| reader.mistake(format!("{}: {why}", join(at, key))))
+        .ok()
 }

@@ -3,6 +3,7 @@
 //! What it is not: the author's text. Keys are sorted, comments are gone, and keys that say the default are left out.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
 
 use fleet::budget::Budget;
 use fleet::components;
@@ -19,8 +20,8 @@ use super::plan::size_text;
 use super::{FamilySpec, Manifest, duration_text};
 use crate::control::{BUDGET_KEY, Settings};
 
-/// Lines of a patch around a change.
-const CONTEXT: usize = 3;
+/// How long the search for a small patch of one object may take.
+const DIFF_TIME: Duration = Duration::from_millis(200);
 
 /// By relative path: the manifest, and the configs that it names.
 pub fn files(manifest: &Manifest) -> BTreeMap<String, String> {
@@ -54,15 +55,14 @@ pub fn patch(before: &Manifest, after: &Manifest) -> String {
     let (before, after) = (files(before), files(after));
     let paths: BTreeSet<&String> = before.keys().chain(after.keys()).collect();
     let mut patch = String::new();
+    let deadline = Instant::now() + DIFF_TIME;
     for path in paths {
         let body = |files: &BTreeMap<String, String>| files.get(path).cloned().unwrap_or_default();
         let (old, new) = (body(&before), body(&after));
-        let diff = similar::TextDiff::from_lines(&old, &new)
-            .unified_diff()
-            .context_radius(CONTEXT)
-            .header(&format!("a/{path}"), &format!("b/{path}"))
-            .to_string();
-        patch.push_str(&diff);
+        if old != new {
+            let hunks = super::text_diff::unified(&old, &new, deadline);
+            patch.push_str(&format!("--- a/{path}\n+++ b/{path}\n{hunks}"));
+        }
     }
     patch
 }
@@ -280,6 +280,7 @@ fn check(spec: &CheckSpec) -> Value {
         Check::PromQl(asked) | Check::Webhook(asked) | Check::Person(asked) => {
             (check.name(), asked.as_str())
         }
+        Check::Unknown { kind, text } => (kind.as_str(), text.as_str()),
         word if !observe => return text(word.name()),
         word => ("check", word.name()),
     };

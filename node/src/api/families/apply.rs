@@ -13,7 +13,7 @@ use proto::store;
 use tonic::Status;
 
 use super::lent::Lent;
-use super::sources;
+use super::{input, sources};
 use crate::checks;
 use crate::control::BUDGET_KEY;
 use crate::control::{
@@ -78,6 +78,7 @@ pub(super) fn change(
     };
     let gone: Vec<&Object> = fates.iter().flatten().filter_map(pruned).collect();
     let mut mistakes = twice(manifests);
+    let precedences = checks::Precedences::new(documents, manifests, &gone);
     let mut change = Change::default();
     for manifest in manifests {
         let object = object_of(manifest);
@@ -85,11 +86,17 @@ pub(super) fn change(
         // With a refusal nothing is stored: what is found on the way are the other mistakes.
         let fate = *fate.unwrap_or(&source::Change::Keep);
         match manifest {
-            Manifest::Plan { name, spec } => change.plan(documents, name, spec, fate, order),
+            Manifest::Plan { name, spec } => {
+                if fate != source::Change::Keep {
+                    mistakes.extend(input::plan_errors(name, spec, true));
+                }
+                change.plan(documents, name, spec, fate, order);
+            }
             Manifest::Budget(budget) => change.budget(documents, budget, fate, order),
             Manifest::Family(family) => {
-                let mut findings = checks::by_itself(documents, manifests, &gone, family);
+                let mut findings = checks::by_itself(&precedences, family);
                 if is_fresh(documents, family) {
+                    findings.extend(input::line_ending_warnings(documents, family));
                     let seen = seen.findings.get(&family.name);
                     findings.extend(seen.ok_or_else(|| overtaken(family))?.iter().cloned());
                 }
@@ -197,7 +204,7 @@ fn is_same(documents: &Documents, family: &FamilySpec) -> bool {
 }
 
 /// A stored object as a manifest; none: there is none, or it is one of a newer version.
-fn stored_manifest(documents: &Documents, object: &Object) -> Option<Manifest> {
+pub(super) fn stored_manifest(documents: &Documents, object: &Object) -> Option<Manifest> {
     match object.kind.as_str() {
         FAMILY => {
             let family = &documents.families.get(&object.name)?.value;

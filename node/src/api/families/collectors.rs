@@ -54,9 +54,14 @@ impl Api {
         &self,
         mut families: Vec<FamilySpec>,
     ) -> Result<BTreeMap<String, Vec<api::Finding>>, Status> {
+        if self.node.otelcol.is_empty() {
+            return Ok(BTreeMap::new());
+        }
         // Nobody is asked about what is wrong by itself.
-        families.retain(|family| !checks::configs(family).iter().any(checks::is_error));
-        if self.node.otelcol.is_empty() || families.is_empty() {
+        super::heavy::run(|| {
+            families.retain(|family| !checks::configs(family).iter().any(checks::is_error))
+        });
+        if families.is_empty() {
             return Ok(BTreeMap::new());
         }
         let roles: Vec<(&FamilySpec, &Role)> = families

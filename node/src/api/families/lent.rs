@@ -16,6 +16,7 @@ use super::super::Api;
 /// A rollout of another family whose list counts.
 struct Taker {
     id: String,
+    family: String,
     opened: Epoch,
     /// It may still take what it lists. One that has been rolled back owes a way back to those only that have slept through
     /// it.
@@ -37,10 +38,14 @@ pub(super) const NAMED: usize = 3;
 impl Api {
     /// Which agents of this family are lent.
     pub(super) fn lent(&self, family: &str) -> Lent {
-        let takers = takers(&self.node.control.read(), family);
+        let takers = takers(&self.node.control.read());
+        self.lent_to(&takers, family)
+    }
+
+    fn lent_to(&self, takers: &[Taker], family: &str) -> Lent {
         let mut lent = Lent::default();
         for partition in self.node.partitions.iter() {
-            lent_in(&partition.index().read(), &takers, family, &mut lent);
+            lent_in(&partition.index().read(), takers, family, &mut lent);
         }
         lent
     }
@@ -49,8 +54,9 @@ impl Api {
     pub(super) fn lent_by(&self, documents: &Documents, source: &str) -> BTreeMap<String, Lent> {
         let families = documents.families.values().map(|family| &family.value);
         let of_it = families.filter(|family| family.source == source);
+        let takers = takers(&self.node.control.read());
         of_it
-            .map(|family| (family.name.clone(), self.lent(&family.name)))
+            .map(|family| (family.name.clone(), self.lent_to(&takers, &family.name)))
             .collect()
     }
 }
@@ -79,11 +85,8 @@ impl fmt::Display for Lent {
     }
 }
 
-/// Its own rollouts only move agents from role to role.
-fn takers(documents: &Documents, family: &str) -> Vec<Taker> {
-    let others = documents.rollouts.values();
-    let others = others.filter(|rollout| rollout.value.family != family);
-    let takers = others.filter_map(|rollout| {
+fn takers(documents: &Documents) -> Vec<Taker> {
+    let takers = documents.rollouts.values().filter_map(|rollout| {
         let rollout = &rollout.value;
         let state = rollout_state(rollout.state());
         // Its list decides for its agents as long as its family names it.
@@ -92,6 +95,7 @@ fn takers(documents: &Documents, family: &str) -> Vec<Taker> {
         let open = !state.is_final();
         (open || named && state == State::RolledBack).then(|| Taker {
             id: rollout.id.clone(),
+            family: rollout.family.clone(),
             opened: Epoch(rollout.opening_epoch),
             open,
         })
@@ -100,7 +104,9 @@ fn takers(documents: &Documents, family: &str) -> Vec<Taker> {
 }
 
 fn lent_in(columns: &Columns, takers: &[Taker], family: &str, lent: &mut Lent) {
-    let lists = takers.iter().flat_map(|taker| {
+    // Its own rollouts only move agents from role to role.
+    let others = takers.iter().filter(|taker| taker.family != family);
+    let lists = others.flat_map(|taker| {
         columns
             .lists_with_absent(&taker.id)
             .map(move |list| (taker, list))
@@ -188,7 +194,7 @@ mod tests {
         let list = store::MemberChunk { members }.encode_to_vec();
         mirror.put(table::MEMBERS, &chunk("ro-1", 0), 1, &list);
         mirror.publish();
-        let takers = takers(&control.read(), "a");
+        let takers = takers(&control.read());
         let mut lent = Lent::default();
         lent_in(&index.read(), &takers, "a", &mut lent);
         assert_eq!(lent.named.len() as u64, lent.agents);

@@ -2,6 +2,7 @@
 
 mod apply;
 mod collectors;
+mod input;
 mod lent;
 mod show;
 mod sources;
@@ -11,6 +12,7 @@ use std::collections::BTreeMap;
 
 use fleet::governance::actor::{self, Act};
 use fleet::source::check_activation;
+use prost::Message;
 use proto::api::family_service_server::FamilyService;
 use proto::api::{self, apply_response};
 use proto::store;
@@ -18,7 +20,7 @@ use tonic::{Request, Response, Status};
 
 use super::governance::as_it_counts;
 use super::start::{check_goes_back, how, take_way_back};
-use super::{Actor, Api, broken, not_stored};
+use super::{Actor, Api, broken, heavy, long_errors, not_stored};
 use crate::control::{BUDGET_KEY, Documents};
 use crate::ledger::{ProposeError, entry, once};
 use crate::manifest::{FamilySpec, Manifest, parse};
@@ -35,7 +37,7 @@ const TRIES: usize = 5;
 impl Api {
     /// Families that get a new revision by an apply of these.
     fn fresh(&self, manifests: &[Manifest]) -> Vec<FamilySpec> {
-        let documents = self.node.control.read();
+        let documents = self.node.control.read().clone();
         let families = manifests.iter().filter_map(|manifest| match manifest {
             Manifest::Family(family) => Some(family),
             _ => None,
@@ -70,7 +72,9 @@ impl Api {
             seen.owned = self.owned();
             seen.lent = self.lent_by(&documents, source);
         }
-        apply::change(&documents, manifests, &order, &seen)
+        let change = apply::change(&documents, manifests, &order, &seen)?;
+        check_size(&change)?;
+        Ok(change)
     }
 
     /// Starts what follows from an apply. A start that is refused undoes nothing: its result says why.
@@ -220,6 +224,13 @@ impl Api {
         &self,
         asked: api::PreviewRequest,
     ) -> Result<preview::Preview, Status> {
+        let plan = preview::plan_of(&self.node.control.read(), &asked.plan);
+        if let Ok(plan) = plan {
+            let errors = heavy::run(|| input::plan_errors(&asked.plan, &plan, false));
+            if !errors.is_empty() {
+                return Err(Status::failed_precondition(errors.join("\n")));
+            }
+        }
         let node = self.node.clone();
         let made = tokio::task::spawn_blocking(move || preview::make(&node, &asked)).await;
         let made = made.map_err(|error| Status::internal(error.to_string()))?;
@@ -244,6 +255,22 @@ fn preview_status(error: &preview::Error) -> Status {
         preview::Error::Read(_) => Status::internal(text),
         preview::Error::Store(_) => Status::unavailable(text),
     }
+}
+
+/// An apply is atomic because it is one log entry. Checking its size here gives a dry run the same result.
+fn check_size(change: &Change) -> Result<(), Status> {
+    /// For the entry's timestamp and idempotency key.
+    const ENVELOPE_BYTES: usize = 1 << 10;
+    let bytes = entry(change.writes.clone(), change.acts.clone()).encoded_len() + ENVELOPE_BYTES;
+    if bytes <= raft::ENTRY_BYTES_MAX {
+        return Ok(());
+    }
+    Err(Status::resource_exhausted(format!(
+        "the changes are too large for one apply ({} KiB, limit {} KiB): nothing was stored; apply them in parts, with \
+         --keep-gone for a source. Unchanged objects do not count",
+        bytes.div_ceil(1024),
+        raft::ENTRY_BYTES_MAX / 1024
+    )))
 }
 
 /// Everything that was sent, or all mistakes in it.
@@ -277,11 +304,18 @@ impl FamilyService for Api {
         }
         sources::check_request(&request)?;
         sources::check_applier(&self.node.control.read(), &request.source, &actor)?;
-        let manifests = read(&request.manifests)?;
-        let findings = self.look(self.fresh(&manifests)).await?;
+        let permit = heavy::APPLIES.acquire().await;
+        let (fresh, manifests) = heavy::run(|| {
+            let mut manifests = read(&request.manifests)?;
+            let documents = self.node.control.read().clone();
+            input::expand_versions(&documents, &mut manifests);
+            Ok::<_, Status>((self.fresh(&manifests), manifests))
+        })?;
+        let findings = self.look(fresh).await?;
         let key = once("apply", "", &request.idempotency_key);
         let plan = || {
-            let mut change = self.plan_apply(&manifests, &request, &actor, &findings)?;
+            let mut change =
+                heavy::run(|| self.plan_apply(&manifests, &request, &actor, &findings))?;
             if request.dry_run {
                 change.writes.clear();
             }
@@ -289,10 +323,30 @@ impl FamilyService for Api {
             Ok((change, results))
         };
         let mut results = self.store(&key, plan).await?;
+        drop(permit);
         if request.activate {
             self.activate(&request, &caller, &mut results).await;
         }
         Ok(Response::new(api::ApplyResponse { results }))
+    }
+
+    async fn explain_apply(
+        &self,
+        mut request: Request<api::ApplyRequest>,
+    ) -> Result<Response<api::ExplainApplyResponse>, Status> {
+        request.get_mut().dry_run = true;
+        request.get_mut().idempotency_key.clear();
+        match self.apply(request).await {
+            Ok(_) => Ok(Response::new(api::ExplainApplyResponse::default())),
+            Err(status) => match status.code() {
+                tonic::Code::InvalidArgument | tonic::Code::FailedPrecondition => {
+                    Ok(Response::new(heavy::run(|| {
+                        long_errors::in_full(status.message())
+                    })))
+                }
+                _ => Err(status),
+            },
+        }
     }
 
     async fn validate_revision(
@@ -317,7 +371,7 @@ impl FamilyService for Api {
             .values()
             .map(|f| f.value.clone())
             .collect();
-        let families = stored.iter().map(|f| self.family_view(f)).collect();
+        let families = heavy::run(|| stored.iter().map(|f| self.family_view(f)).collect());
         Ok(Response::new(api::ListFamiliesResponse { families }))
     }
 
@@ -372,8 +426,10 @@ impl FamilyService for Api {
         request: Request<api::DiffRevisionsRequest>,
     ) -> Result<Response<api::DiffRevisionsResponse>, Status> {
         self.actor(&request, Act::Read)?;
-        let documents = self.node.control.read();
-        let diff = show::revision_diff(&documents, request.get_ref())?;
+        let _permit = heavy::DIFFS.acquire().await;
+        // A copy, so that the control group is not locked while the diff runs.
+        let documents = self.node.control.read().clone();
+        let diff = heavy::run(|| show::revision_diff(&documents, request.get_ref()))?;
         Ok(Response::new(diff))
     }
 
@@ -395,6 +451,16 @@ impl FamilyService for Api {
         }
         self.keep_preview(&made.kept).await?;
         let mut shown = made.shown;
+        let warnings = self
+            .node
+            .asker
+            .preflight(&shown.family, shown.revision, &made.rollout)
+            .await;
+        shown.findings.extend(
+            warnings
+                .into_iter()
+                .map(|warning| crate::checks::warning("", warning)),
+        );
         self.complete(&request, &made.rollout, &made.takeovers, &mut shown);
         if !request.back {
             shown.needs.extend(made.against);

@@ -1,9 +1,11 @@
 //! Families, revisions and plans as people see them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
 
 use fleet::family::delivery_hash;
 use fleet::program::OwnerChange;
+use fleet::waves::{Size, WHOLE};
 use proto::api;
 use proto::store::{self, RevisionState};
 use proto::uid::Uid;
@@ -18,6 +20,7 @@ use crate::control::{
 };
 use crate::inventory::{List, Row};
 use crate::ledger::now_ms;
+use crate::manifest::text_diff::{self, invisible_change, normalized};
 use crate::manifest::{
     drift_word, duration_text, missing_word, owner_change_word, policy_text, settings_text,
     size_text, versions_text,
@@ -285,6 +288,9 @@ fn plan_view(name: &str, plan: &fleet::rollout::PlanSpec, source: &str) -> api::
         urgent: plan.urgent,
         source: source.to_owned(),
         hash: plan.hash().to_hex(),
+        implicit_last_wave: !plan.waves.iter().any(|wave| {
+            wave.size == Size::Percent(WHOLE) && wave.selector.is_none() && wave.zone.is_none()
+        }),
         gates: (plan.waves.iter().enumerate())
             .map(|(at, wave)| crate::preview::gate_text(wave, at == 0))
             .collect(),
@@ -302,6 +308,9 @@ pub(in crate::api) fn on_stop_word(on_stop: fleet::rollout::OnStop) -> &'static 
         fleet::rollout::OnStop::RollBackAll => "roll back all",
     }
 }
+
+/// How long the search for the smallest diff may take, for all roles together.
+const DIFF_TIME: Duration = Duration::from_millis(500);
 
 /// What differs between two revisions of a family, role by role.
 pub(super) fn revision_diff(
@@ -331,9 +340,10 @@ pub(super) fn revision_diff(
         roles_of(documents, family, to)?,
     );
     let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
+    let time = DIFF_TIME / u32::try_from(names.len().max(1)).unwrap_or(u32::MAX);
     let roles = names
         .into_iter()
-        .map(|name| role_diff(name, old.get(name), new.get(name)))
+        .map(|name| role_diff(name, old.get(name), new.get(name), time))
         .collect();
     Ok(api::DiffRevisionsResponse { from, to, roles })
 }
@@ -372,6 +382,7 @@ fn role_diff(
     name: &str,
     before: Option<&store::Role>,
     after: Option<&store::Role>,
+    time: Duration,
 ) -> api::diff_revisions_response::RoleDiff {
     let text = |role: Option<&store::Role>| {
         let Some(role) = role else {
@@ -391,10 +402,7 @@ fn role_diff(
         text
     };
     let (old, new) = (text(before), text(after));
-    let unified = similar::TextDiff::from_lines(&old, &new)
-        .unified_diff()
-        .context_radius(3)
-        .to_string();
+    let unified = text_diff::unified(&normalized(&old), &normalized(&new), Instant::now() + time);
     let value = |role: Option<&store::Role>| {
         role.and_then(|r| merged_config(&crate::control::config_map(&r.config)))
             .unwrap_or(fleet::value::Value::Null)
@@ -403,6 +411,7 @@ fn role_diff(
         .changes()
         .iter()
         .map(ToString::to_string)
+        .chain(invisible_change(&old, &new))
         .collect();
     api::diff_revisions_response::RoleDiff {
         role: name.to_owned(),

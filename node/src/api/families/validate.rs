@@ -27,7 +27,8 @@ impl Api {
         let name = &request.family;
         let mut seen = self.look(vec![family.clone()]).await?;
         let all = [Manifest::Family(family.clone())];
-        let mut findings = checks::by_itself(&self.node.control.read(), &all, &[], &family);
+        let precedences = checks::Precedences::new(&self.node.control.read(), &all, &[]);
+        let mut findings = super::heavy::run(|| checks::by_itself(&precedences, &family));
         findings.extend(seen.remove(name).unwrap_or_default());
         let (write, act) = check_again(&found, &findings, actor);
         let checked = checks::checked(&found.value, &findings);

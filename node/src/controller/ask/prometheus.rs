@@ -1,10 +1,8 @@
-//! A PromQL check: an instant query that has to hold.
-//!
-//! Comparisons drop what does not satisfy them, so that an empty vector is a no; with `bool` they give 0 and 1, so that
-//! a zero is one, too. What is no number proves nothing.
+//! Runs the queries of a PromQL check against the Prometheus HTTP API.
 
 use std::fmt::Write;
 use std::str::FromStr;
+use std::sync::Arc;
 
 use ::http::{Request, StatusCode, Uri};
 use bytes::Bytes;
@@ -13,34 +11,67 @@ use http_body_util::Full;
 use serde_json::Value;
 
 use super::http::Http;
+use super::promql::{Assertion, Sample};
 use super::{PATIENCE, Wave};
 
 /// Of an answer: some thousand series. An expression that gives more wants an aggregation.
 const ANSWER_BYTES_MAX: usize = 1 << 20;
 
-/// Bytes that are shown of a series.
-const SERIES_BYTES_MAX: usize = 120;
-
 /// A Prometheus, or what speaks its HTTP API, by its URL without `/api/v1`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Prometheus(String);
 
-/// No URL of a Prometheus.
+/// An invalid Prometheus URL. It is not quoted, because it may contain a password.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "`{0}` is no URL of a Prometheus: use one like http://prometheus:9090, without user, password and query"
+    "expected a URL like http://prometheus:9090, without user, password or query; put credentials in --prometheus-headers-file"
 )]
-pub struct NotPrometheus(String);
+pub struct NotPrometheus;
+
+/// The result of one instant query.
+#[derive(Debug)]
+struct QueryResult {
+    samples: Vec<Sample>,
+    /// Evaluation time by the server's clock, in seconds. An empty result has none.
+    time: Option<f64>,
+}
 
 pub(super) async fn ask(
-    http: &Http,
+    http: &Arc<Http>,
     prometheus: Option<&Prometheus>,
     expression: &str,
 ) -> Result<Answer, String> {
-    let prometheus = prometheus
-        .ok_or("no Prometheus is configured: start the server with --prometheus URL")?
-        .query(expression)?;
-    let request = Request::get(prometheus)
+    let prometheus =
+        prometheus.ok_or("no Prometheus is configured: start the server with --prometheus URL")?;
+    let expression = expression.to_owned();
+    // Parsing compiles the expression's regular expressions.
+    let parsed = tokio::task::spawn_blocking(move || Assertion::parse(&expression)).await;
+    let assertion = parsed.map_err(|error| error.to_string())??;
+    let (first, others) = assertion
+        .queries
+        .split_first()
+        .ok_or("the expression is empty")?;
+    // The other operands are read at the same instant, so that a scrape cannot fall between them.
+    let first = run(http, prometheus, first, None).await?;
+    let others = others
+        .iter()
+        .map(|query| run(http, prometheus, query, first.time));
+    let others = futures::future::try_join_all(others).await?;
+    let samples: Vec<_> = [first]
+        .into_iter()
+        .chain(others)
+        .map(|result| result.samples)
+        .collect();
+    Ok(assertion.evaluate(&samples))
+}
+
+async fn run(
+    http: &Arc<Http>,
+    prometheus: &Prometheus,
+    query: &str,
+    time: Option<f64>,
+) -> Result<QueryResult, String> {
+    let request = Request::get(prometheus.query(query, time)?)
         .header("user-agent", "muster")
         .header("accept", "application/json")
         .body(Full::new(Bytes::new()))
@@ -89,88 +120,64 @@ fn escape(text: &str, into: &mut String) {
     }
 }
 
-/// What an answer of the API says.
-fn read(status: StatusCode, body: &[u8]) -> Result<Answer, String> {
-    let parsed: Option<Value> = serde_json::from_slice(body).ok();
-    let text = |key: &str| Some(parsed.as_ref()?.get(key)?.as_str()?.to_owned());
-    if !status.is_success() || text("status").as_deref() != Some("success") {
-        let why = match (text("errorType"), text("error")) {
-            (Some(kind), Some(error)) => format!("{kind}: {error}"),
-            _ if status.is_success() => "the answer is none of its API".to_owned(),
-            _ => "is this the URL of its API?".to_owned(),
+fn read(status: StatusCode, body: &[u8]) -> Result<QueryResult, String> {
+    let body: Value = serde_json::from_slice(body).unwrap_or_default();
+    if !status.is_success() || body["status"] != "success" {
+        let why = match (status.as_u16(), body["error"].as_str()) {
+            (401 | 403, _) => "check --prometheus-headers-file or --prometheus-token-file",
+            (_, Some(error)) => error,
+            (429 | 500.., None) => "it is unavailable",
+            _ => "not an API response; check that --prometheus is the URL without /api/v1",
         };
-        return Err(format!("Prometheus answers {}: {why}", status.as_u16()));
+        return Err(format!("Prometheus returned {}: {why}", status.as_u16()));
     }
-    let data = parsed.as_ref().and_then(|parsed| parsed.get("data"));
-    let kind = data.and_then(|data| data.get("resultType")?.as_str());
-    let result = data.and_then(|data| data.get("result"));
-    let malformed = || "Prometheus answers something that is no result".to_owned();
-    match (kind, result) {
-        (Some("vector"), Some(Value::Array(series))) => vector(series),
-        (Some("scalar"), Some(sample)) => Ok(match number(sample).ok_or_else(malformed)? {
-            value if value.is_nan() => return Err("the expression is not a number".to_owned()),
-            0.0 => Answer::Fail("it is 0".to_owned()),
-            _ => Answer::Pass,
+    // Some releases list style hints, such as a counter's name lacking `_total`, among the warnings.
+    let warnings = body["warnings"].as_array().into_iter().flatten();
+    let warning = warnings
+        .filter_map(Value::as_str)
+        .find(|text| !text.starts_with("PromQL info:"));
+    // VictoriaMetrics sets a flag instead.
+    if let Some(warning) = warning.or((body["isPartial"] == true).then_some("isPartial is set")) {
+        return Err(format!(
+            "Prometheus may have returned partial data: {warning}"
+        ));
+    }
+    let result = &body["data"]["result"];
+    match (body["data"]["resultType"].as_str(), result.as_array()) {
+        (Some("vector"), Some(series)) => Ok(QueryResult {
+            samples: series
+                .iter()
+                .map(|one| sample(&one["metric"], &one["value"]))
+                .collect(),
+            time: result[0]["value"][0].as_f64(),
         }),
-        (Some(kind @ ("matrix" | "string")), _) => Err(format!(
-            "the expression gives a {kind}: write one that gives an instant vector or a scalar"
-        )),
-        _ => Err(malformed()),
+        (Some("scalar"), Some(_)) => Ok(QueryResult {
+            samples: vec![sample(&Value::Null, result)],
+            time: result[0].as_f64(),
+        }),
+        _ => Err("Prometheus returned neither an instant vector nor a scalar".to_owned()),
     }
 }
 
-fn vector(series: &[Value]) -> Result<Answer, String> {
-    if series.is_empty() {
-        return Ok(Answer::Fail("no series satisfies it".to_owned()));
+/// `point` is `[time, "value"]`.
+fn sample(metric: &Value, point: &Value) -> Sample {
+    let labels = metric.as_object().into_iter().flatten();
+    Sample {
+        labels: labels
+            .filter_map(|(key, value)| Some((key.clone(), value.as_str()?.to_owned())))
+            .collect(),
+        value: point[1]
+            .as_str()
+            .and_then(|text| text.parse().ok())
+            .unwrap_or(f64::NAN),
     }
-    let mut zero = Vec::new();
-    let mut unknown = Vec::new();
-    for one in series {
-        match one.get("value").and_then(number) {
-            Some(0.0) => zero.push(one),
-            Some(value) if !value.is_nan() => {}
-            _ => unknown.push(one),
-        }
-    }
-    let of = series.len();
-    match (zero.first(), unknown.first()) {
-        (Some(first), _) => {
-            let why = format!("{} of {of} series are 0, e.g. {}", zero.len(), name(first));
-            Ok(Answer::Fail(why))
-        }
-        (None, Some(first)) => Err(format!(
-            "{} of {of} series are not a number, e.g. {}",
-            unknown.len(),
-            name(first)
-        )),
-        (None, None) => Ok(Answer::Pass),
-    }
-}
-
-/// The value of `[time, "value"]`.
-fn number(sample: &Value) -> Option<f64> {
-    let text = sample.get(1)?.as_str()?;
-    match text {
-        "+Inf" => Some(f64::INFINITY),
-        "-Inf" => Some(f64::NEG_INFINITY),
-        text => text.parse().ok(),
-    }
-}
-
-/// `{job="x"}`, shortened.
-fn name(series: &Value) -> String {
-    let labels = series.get("metric").and_then(Value::as_object);
-    let pairs = labels.into_iter().flatten();
-    let pairs: Vec<String> = pairs.map(|(key, value)| format!("{key}={value}")).collect();
-    let name = format!("{{{}}}", pairs.join(","));
-    name[..name.floor_char_boundary(SERIES_BYTES_MAX)].to_owned()
 }
 
 // === impl Prometheus ===
 
 impl Prometheus {
     /// The URL of an instant query, which the server gives up on when nobody waits for it any more.
-    fn query(&self, expression: &str) -> Result<Uri, String> {
+    fn query(&self, expression: &str, time: Option<f64>) -> Result<Uri, String> {
         let mut url = format!("{}/api/v1/query?query=", self.0);
         for byte in expression.bytes() {
             match byte {
@@ -183,6 +190,9 @@ impl Prometheus {
             }
         }
         let _ = write!(url, "&timeout={}s", PATIENCE.as_secs());
+        if let Some(time) = time {
+            let _ = write!(url, "&time={time}");
+        }
         Uri::try_from(url).map_err(|_| "the expression is too long for a URL".to_owned())
     }
 }
@@ -191,12 +201,11 @@ impl FromStr for Prometheus {
     type Err = NotPrometheus;
 
     fn from_str(text: &str) -> Result<Self, NotPrometheus> {
-        let refused = || NotPrometheus(text.to_owned());
-        let uri: Uri = text.trim().parse().map_err(|_| refused())?;
+        let uri: Uri = text.trim().parse().map_err(|_| NotPrometheus)?;
         let is_http = matches!(uri.scheme_str(), Some("http" | "https"));
         let plain = |authority: &::http::uri::Authority| !authority.as_str().contains('@');
         if !is_http || !uri.authority().is_some_and(plain) || uri.query().is_some() {
-            return Err(refused());
+            return Err(NotPrometheus);
         }
         Ok(Prometheus(text.trim().trim_end_matches('/').to_owned()))
     }
@@ -214,73 +223,45 @@ mod tests {
         number: 2,
     };
 
-    fn answer(body: &str) -> String {
-        match read(StatusCode::OK, body.as_bytes()) {
-            Ok(answer) => answer.to_string(),
-            Err(why) => format!("inconclusive: {why}"),
-        }
-    }
-
-    fn vector_of(values: &[&str]) -> String {
-        let one = |value: &&str| format!(r#"{{"metric":{{"job":"x"}},"value":[1.5,"{value}"]}}"#);
-        let all: Vec<String> = values.iter().map(one).collect();
-        let all = all.join(",");
-        format!(r#"{{"status":"success","data":{{"resultType":"vector","result":[{all}]}}}}"#)
-    }
-
     #[test]
-    fn an_expression_holds_when_every_series_is_there_and_not_zero() {
-        assert_eq!(answer(&vector_of(&["1", "0.25", "+Inf"])), "pass");
-        assert_eq!(answer(&vector_of(&[])), "fail: no series satisfies it");
-        assert_eq!(
-            answer(&vector_of(&["1", "0"])),
-            r#"fail: 1 of 2 series are 0, e.g. {job="x"}"#
-        );
-    }
-
-    #[test]
-    fn a_division_by_nothing_proves_nothing_and_a_zero_beside_it_counts() {
-        assert_eq!(
-            answer(&vector_of(&["1", "NaN"])),
-            r#"inconclusive: 1 of 2 series are not a number, e.g. {job="x"}"#
-        );
-        assert!(answer(&vector_of(&["0", "NaN"])).starts_with("fail"));
-    }
-
-    #[test]
-    fn a_scalar_holds_unless_it_is_zero() {
-        let scalar = |value: &str| {
-            let data = format!(r#"{{"resultType":"scalar","result":[1,"{value}"]}}"#);
-            answer(&format!(r#"{{"status":"success","data":{data}}}"#))
+    fn partial_results_are_errors_but_style_hints_are_not() {
+        let with = |extra: &str| {
+            let data = r#""data":{"resultType":"vector","result":[{"value":[1.5,"+Inf"]},{"histogram":[1.5,{}]}]}"#;
+            read(
+                StatusCode::OK,
+                format!(r#"{{"status":"success",{extra},{data}}}"#).as_bytes(),
+            )
         };
-        assert_eq!(scalar("0.5"), "pass");
-        assert_eq!(scalar("0"), "fail: it is 0");
+        let hinted = with(r#""warnings":["PromQL info: metric might not be a counter"]"#).unwrap();
         assert_eq!(
-            scalar("NaN"),
-            "inconclusive: the expression is not a number"
+            (hinted.samples[0].value, hinted.time),
+            (f64::INFINITY, Some(1.5))
         );
+        assert!(hinted.samples[1].value.is_nan());
+        assert!(
+            with(r#""warnings":["store down"]"#)
+                .unwrap_err()
+                .ends_with("partial data: store down")
+        );
+        assert!(with(r#""isPartial":true"#).is_err());
     }
 
     #[test]
-    fn whatever_is_no_result_is_inconclusive_and_says_why() {
-        let matrix = r#"{"status":"success","data":{"resultType":"matrix","result":[]}}"#;
-        assert!(answer(matrix).contains("gives a matrix"));
-        let histogram = r#"{"metric":{},"histogram":[1,{}]}"#;
-        let data = format!(r#"{{"resultType":"vector","result":[{histogram}]}}"#);
-        let histogram = format!(r#"{{"status":"success","data":{data}}}"#);
-        assert!(answer(&histogram).starts_with("inconclusive: 1 of 1"));
-        assert!(answer("<html>").contains("none of its API"));
-        assert!(answer(r#"{"status":"success"}"#).contains("no result"));
-        let error = br#"{"status":"error","errorType":"bad_data","error":"parse error"}"#;
-        assert_eq!(
-            read(StatusCode::BAD_REQUEST, error).unwrap_err(),
-            "Prometheus answers 400: bad_data: parse error"
-        );
-        assert!(
-            read(StatusCode::NOT_FOUND, b"")
-                .unwrap_err()
-                .contains("URL")
-        );
+    fn a_response_without_a_result_names_the_cause() {
+        for (status, body, expected) in [
+            (200, "<html>", "not an API response"),
+            (200, r#"{"status":"success"}"#, "neither"),
+            (
+                400,
+                r#"{"status":"error","error":"parse error"}"#,
+                "400: parse error",
+            ),
+            (401, "", "--prometheus-headers-file"),
+            (502, "", "unavailable"),
+        ] {
+            let error = read(StatusCode::from_u16(status).unwrap(), body.as_bytes()).unwrap_err();
+            assert!(error.contains(expected), "{error}");
+        }
     }
 
     #[test]
@@ -303,12 +284,12 @@ mod tests {
     #[test]
     fn a_query_is_one_parameter_of_the_url() {
         let prometheus: Prometheus = "http://p:9090/prom/".parse().unwrap();
-        let url = prometheus.query("a{b=\"c\"} > 1 & 2").unwrap();
+        let url = prometheus.query("a{b=\"c\"} > 1 & 2", Some(1.5)).unwrap();
         assert_eq!(
             url.to_string(),
-            "http://p:9090/prom/api/v1/query?query=a%7Bb%3D%22c%22%7D%20%3E%201%20%26%202&timeout=5s"
+            "http://p:9090/prom/api/v1/query?query=a%7Bb%3D%22c%22%7D%20%3E%201%20%26%202&timeout=5s&time=1.5"
         );
-        assert!(prometheus.query(&"x".repeat(70_000)).is_err());
+        assert!(prometheus.query(&"x".repeat(70_000), None).is_err());
     }
 
     #[test]

@@ -104,6 +104,7 @@ async fn answers_of_a_prometheus_and_of_a_webhook_become_findings() {
     let asker = Asker::new(Config {
         prometheus: Some(server(HOLDS).await.parse().unwrap()),
         webhook_hosts: vec!["127.0.0.1".parse().unwrap()],
+        ..Config::default()
     });
     let checks = [
         query(),
@@ -125,7 +126,7 @@ async fn answers_of_a_prometheus_and_of_a_webhook_become_findings() {
 async fn a_server_that_is_not_there_is_no_answer() {
     let asker = Asker::new(Config {
         prometheus: Some("http://127.0.0.1:1".parse().unwrap()),
-        webhook_hosts: vec![],
+        ..Config::default()
     });
     let found = told(&asker, &rollout(State::Running, 1, &[query()]), 0, 1).await;
     assert!(
@@ -232,7 +233,7 @@ fn a_reason_from_outside_is_kept_short() {
 async fn what_was_well_before_the_members_had_the_config_is_asked_anew_once_they_have_converged() {
     let asker = Asker::new(Config {
         prometheus: Some(server(HOLDS).await.parse().unwrap()),
-        webhook_hosts: vec![],
+        ..Config::default()
     });
     let rollout = rollout(State::Running, 1, &[query()]);
     told(&asker, &rollout, 0, 1).await;

@@ -4,6 +4,7 @@
 //! plan cannot make the server knock at doors inside of its network.
 
 use std::str::FromStr;
+use std::sync::Arc;
 
 use ::http::uri::Authority;
 use ::http::{Request, StatusCode, Uri};
@@ -25,11 +26,13 @@ pub struct Host(Authority);
 
 /// No host.
 #[derive(Debug, thiserror::Error)]
-#[error("`{0}` is no host: use a name or address with or without a port, like hooks.example.com")]
+#[error(
+    "`{0}` is not a valid host: use a name or address with or without a port, like hooks.example.com"
+)]
 pub struct NotHost(String);
 
 pub(super) async fn ask(
-    http: &Http,
+    http: &Arc<Http>,
     hosts: &[Host],
     url: &str,
     body: &[u8],
@@ -49,7 +52,7 @@ fn allowed(hosts: &[Host], url: &str) -> Result<Uri, String> {
     let uri: Option<Uri> = url.trim().parse().ok();
     let uri = uri.filter(|uri| matches!(uri.scheme_str(), Some("http" | "https")));
     let Some((uri, host)) = uri.and_then(|uri| Some((uri.clone(), uri.host()?.to_owned()))) else {
-        return Err("it is no http or https URL".to_owned());
+        return Err("the URL must start with http:// or https://".to_owned());
     };
     match hosts.iter().any(|allowed| allowed.is_of(&uri)) {
         true => Ok(uri),
@@ -81,21 +84,28 @@ pub(super) fn body(wave: &Wave<'_>, state: State, counts: &Counts) -> Vec<u8> {
 
 fn read(status: StatusCode, body: &[u8]) -> Result<Answer, String> {
     if status.is_redirection() {
-        return Err(format!("it answers {status}; redirects are not followed"));
+        return Err(format!(
+            "the webhook returned {status}; redirects are not followed"
+        ));
+    }
+    if matches!(status.as_u16(), 401 | 403) {
+        return Err(format!(
+            "the webhook returned {status}; check --webhook-headers-file"
+        ));
     }
     if status != StatusCode::OK {
-        return Err(format!("it answers {status}"));
+        return Err(format!("the webhook returned {status}"));
     }
     let answer: Option<Value> = serde_json::from_slice(body).ok();
     let text = |key: &str| Some(answer.as_ref()?.get(key)?.as_str()?.to_owned());
     let reason = text("reason").filter(|reason| !reason.is_empty());
-    let reason = reason.unwrap_or_else(|| "it gives no reason".to_owned());
+    let reason = reason.unwrap_or_else(|| "no reason given".to_owned());
     match text("answer").as_deref() {
         Some("pass") => Ok(Answer::Pass),
         Some("fail") => Ok(Answer::Fail(reason)),
         Some("inconclusive") => Ok(Answer::Inconclusive(reason)),
         _ => Err(
-            r#"its answer is not {"answer": "pass" | "fail" | "inconclusive", "reason": "…"}"#
+            r#"the response is not {"answer": "pass" | "fail" | "inconclusive", "reason": "…"}"#
                 .to_owned(),
         ),
     }
@@ -104,7 +114,7 @@ fn read(status: StatusCode, body: &[u8]) -> Result<Answer, String> {
 // === impl Host ===
 
 impl Host {
-    fn is_of(&self, uri: &Uri) -> bool {
+    pub(super) fn is_of(&self, uri: &Uri) -> bool {
         let usual = match uri.scheme_str() {
             Some("https") => 443,
             _ => 80,
@@ -213,7 +223,7 @@ mod tests {
         );
         assert_eq!(
             ok(r#"{"answer":"inconclusive"}"#),
-            Ok(Answer::Inconclusive("it gives no reason".to_owned()))
+            Ok(Answer::Inconclusive("no reason given".to_owned()))
         );
         for body in [
             "",
@@ -225,8 +235,14 @@ mod tests {
             assert!(ok(body).is_err(), "{body}");
         }
         let moved = read(StatusCode::FOUND, b"").unwrap_err();
-        assert_eq!(moved, "it answers 302 Found; redirects are not followed");
+        assert_eq!(
+            moved,
+            "the webhook returned 302 Found; redirects are not followed"
+        );
         let busy = read(StatusCode::SERVICE_UNAVAILABLE, br#"{"answer":"pass"}"#);
-        assert_eq!(busy.unwrap_err(), "it answers 503 Service Unavailable");
+        assert_eq!(
+            busy.unwrap_err(),
+            "the webhook returned 503 Service Unavailable"
+        );
     }
 }

@@ -1,0 +1,292 @@
+//! Splits a PromQL expression into conditions and the queries that they need.
+
+use promql_parser::parser::token::{
+    T_COUNT, T_GTE, T_GTR, T_LAND, T_LOR, T_LSS, T_LTE, T_NEQ, T_SUM, TokenType,
+};
+use promql_parser::parser::value::ValueType;
+use promql_parser::parser::{self, BinaryExpr, Expr, LabelModifier, VectorMatchCardinality};
+
+use super::{Assertion, Bound, Condition, Matching};
+
+const TEXT_BYTES_MAX: usize = 16 << 10;
+/// Bounds the depth of the syntax tree, which the parser and this module walk recursively.
+const OPERATORS_MAX: usize = 200;
+/// Requests to Prometheus for one evaluation.
+const QUERIES_MAX: usize = 16;
+
+impl Assertion {
+    /// Rejects invalid PromQL, and expressions whose comparison would not decide the result.
+    pub fn parse(text: &str) -> Result<Self, String> {
+        if text.len() > TEXT_BYTES_MAX || operators(text) > OPERATORS_MAX {
+            return Err(format!(
+                "the expression has more than {TEXT_BYTES_MAX} bytes or {OPERATORS_MAX} operators: split it into several checks"
+            ));
+        }
+        let expr = parser::parse(text).map_err(|why| format!("invalid PromQL: {why}"))?;
+        if !matches!(expr.value_type(), ValueType::Vector | ValueType::Scalar) {
+            return Err(
+                "the expression must return an instant vector or a scalar, as in `rate(x[5m]) < 1`"
+                    .to_owned(),
+            );
+        }
+        let mut queries = Queries::default();
+        let condition = queries.condition(&expr)?;
+        if queries.0.len() > QUERIES_MAX {
+            return Err(format!(
+                "the expression needs more than {QUERIES_MAX} queries: split it into several checks"
+            ));
+        }
+        Ok(Assertion {
+            queries: queries.0,
+            condition,
+        })
+    }
+}
+
+/// An upper bound that needs no parsing: characters inside strings count too.
+fn operators(text: &str) -> usize {
+    let lower = text.to_ascii_lowercase();
+    let words = lower.split(|c: char| !c.is_ascii_alphabetic());
+    words
+        .filter(|word| ["and", "or", "unless", "atan"].contains(word))
+        .count()
+        + text.matches(|c| "(+-*/%^<>=".contains(c)).count()
+}
+
+#[derive(Default)]
+struct Queries(Vec<String>);
+
+impl Queries {
+    fn add(&mut self, expr: &Expr) -> usize {
+        let text = unwrapped(expr).to_string();
+        self.0
+            .iter()
+            .position(|known| *known == text)
+            .unwrap_or_else(|| {
+                self.0.push(text);
+                self.0.len() - 1
+            })
+    }
+
+    fn operand(&mut self, expr: &Expr) -> usize {
+        let mut expr = expr.clone();
+        count_from_zero(&mut expr);
+        self.add(&expr)
+    }
+
+    fn condition(&mut self, expr: &Expr) -> Result<Condition, String> {
+        match unwrapped(expr) {
+            Expr::Binary(binary) if binary.op.is_comparison_operator() => Ok(self.comparison(binary).0),
+            Expr::Binary(binary) if is_condition(expr) => self.combination(binary),
+            _ if is_absent(expr) => Ok(Condition::Absent(self.add(expr))),
+            _ if has_filter(expr) => Err(
+                "a nested comparison only filters series, so violations would go unnoticed: compare the result, as in \
+                 `count(up == 0) < 1`".to_owned(),
+            ),
+            _ => Ok(Condition::Compare { subject: self.add(expr), operator: TokenType::new(T_NEQ), bound: Bound::Number(0.0) }),
+        }
+    }
+
+    /// Also returns the operand whose series are tested, for chains such as `0 < x < 10`.
+    fn comparison<'e>(&mut self, binary: &'e BinaryExpr) -> (Condition, &'e Expr) {
+        let (earlier, left) = match &*binary.lhs {
+            Expr::Binary(inner) if is_filter(inner) => {
+                let (condition, subject) = self.comparison(inner);
+                (Some(condition), subject)
+            }
+            left => (None, left),
+        };
+        let right = &*binary.rhs;
+        let cardinality = binary.modifier.as_ref().map(|modifier| &modifier.card);
+        let group_right = matches!(cardinality, Some(VectorMatchCardinality::OneToMany(_)));
+        let (subject, operator, bound) = match group_right || (is_scalar(left) && !is_scalar(right))
+        {
+            true => (right, mirrored(binary.op), left),
+            false => (left, binary.op, right),
+        };
+        let compare = Condition::Compare {
+            subject: self.operand(subject),
+            operator,
+            bound: match unwrapped(bound) {
+                Expr::NumberLiteral(number) => Bound::Number(number.val),
+                _ if is_scalar(bound) => {
+                    Bound::Query(self.operand(bound), Some(LabelModifier::include(vec![])))
+                }
+                _ => Bound::Query(self.operand(bound), matching(binary)),
+            },
+        };
+        match earlier {
+            Some(earlier) => (Condition::And(earlier.into(), compare.into()), subject),
+            None => (compare, subject),
+        }
+    }
+
+    fn combination(&mut self, binary: &BinaryExpr) -> Result<Condition, String> {
+        let BinaryExpr { op, lhs, rhs, .. } = binary;
+        let uncompared = |side: &str| {
+            format!(
+                "the {side} side of `{op}` has no comparison: add one, or use parentheses, as in `(a {op} b) < 1`"
+            )
+        };
+        if !is_condition(lhs) {
+            return Err(uncompared("left"));
+        }
+        let left = Box::new(self.condition(lhs)?);
+        Ok(match op.id() {
+            T_LOR if is_constant(rhs) => Condition::Fallback(left, self.condition(rhs)?.into()),
+            T_LOR if is_condition(rhs) => {
+                Condition::Or(left, self.condition(rhs)?.into(), matching(binary))
+            }
+            T_LOR => return Err(uncompared("right")),
+            T_LAND if is_condition(rhs) => Condition::And(left, self.condition(rhs)?.into()),
+            id => Condition::Scope {
+                condition: left,
+                query: self.add(rhs),
+                matching: matching(binary),
+                keep_matched: id == T_LAND,
+            },
+        })
+    }
+}
+
+/// Rewrites `count(up == 0)`, which is empty when every target is up, to `sum(up == bool 0)`, which is 0.
+fn count_from_zero(expr: &mut Expr) {
+    match expr {
+        Expr::Paren(paren) => count_from_zero(&mut paren.expr),
+        Expr::Binary(binary) if !binary.op.is_set_operator() => {
+            count_from_zero(&mut binary.lhs);
+            count_from_zero(&mut binary.rhs);
+        }
+        Expr::Aggregate(count) if count.op.id() == T_COUNT => {
+            if let Expr::Binary(filter) = &mut *count.expr
+                && is_filter(filter)
+            {
+                filter.modifier.get_or_insert_default().return_bool = true;
+                count.op = TokenType::new(T_SUM);
+            }
+        }
+        _ => {}
+    }
+}
+
+fn unwrapped(mut expr: &Expr) -> &Expr {
+    while let Expr::Paren(paren) = expr {
+        expr = &paren.expr;
+    }
+    expr
+}
+
+fn is_condition(expr: &Expr) -> bool {
+    match unwrapped(expr) {
+        Expr::Binary(binary) if binary.op.is_set_operator() => {
+            is_condition(&binary.lhs) || is_condition(&binary.rhs)
+        }
+        Expr::Binary(binary) => binary.op.is_comparison_operator(),
+        other => is_absent(other),
+    }
+}
+
+fn is_absent(expr: &Expr) -> bool {
+    matches!(unwrapped(expr), Expr::Call(call) if matches!(call.func.name, "absent" | "absent_over_time"))
+}
+
+/// `vector(1)` or `vector(0) < 1`. As an alternative it would pass every check, so it can only mean a default.
+fn is_constant(expr: &Expr) -> bool {
+    match unwrapped(expr) {
+        Expr::NumberLiteral(_) => true,
+        Expr::Call(call) => {
+            call.func.name == "vector" && call.args.args.iter().all(|arg| is_constant(arg))
+        }
+        Expr::Binary(binary) => is_constant(&binary.lhs) && is_constant(&binary.rhs),
+        _ => false,
+    }
+}
+
+fn is_scalar(expr: &Expr) -> bool {
+    expr.value_type() == ValueType::Scalar
+}
+
+fn is_filter(binary: &BinaryExpr) -> bool {
+    binary.op.is_comparison_operator() && !binary.return_bool()
+}
+
+/// True if a filter decides the value. One below a `bool` comparison only selects what is compared.
+fn has_filter(expr: &Expr) -> bool {
+    match unwrapped(expr) {
+        Expr::Binary(binary) if binary.op.is_comparison_operator() => is_filter(binary),
+        Expr::Binary(binary) => has_filter(&binary.lhs) || has_filter(&binary.rhs),
+        Expr::Aggregate(aggregate) => has_filter(&aggregate.expr),
+        Expr::Unary(unary) => has_filter(&unary.expr),
+        Expr::Subquery(subquery) => has_filter(&subquery.expr),
+        Expr::Call(call) => call.args.args.iter().any(|arg| has_filter(arg)),
+        _ => false,
+    }
+}
+
+fn matching(binary: &BinaryExpr) -> Matching {
+    binary.modifier.as_ref()?.matching.clone()
+}
+
+fn mirrored(operator: TokenType) -> TokenType {
+    TokenType::new(match operator.id() {
+        T_LSS => T_GTR,
+        T_LTE => T_GTE,
+        T_GTR => T_LSS,
+        T_GTE => T_LTE,
+        symmetric => symmetric,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_operands_are_sent_to_prometheus() {
+        for (text, queries) in [
+            ("sum(rate(x[5m])) < 1", &["sum(rate(x[5m]))"][..]),
+            ("0 < x < 10", &["x"]),
+            ("a / (b > 0) < bool c", &["a / (b > 0)", "c"]),
+            ("count(up == 0) < 1", &["sum(up == bool 0)"]),
+        ] {
+            assert_eq!(Assertion::parse(text).unwrap().queries, queries);
+        }
+    }
+
+    #[test]
+    fn misleading_expressions_are_rejected_with_the_fix() {
+        for (text, expected) in [
+            ("sum(rate(x[5m]) < 1", "invalid PromQL"),
+            ("x[5m]", "instant vector"),
+            ("sum(x) or vector(0) < 1", "`(a or b) < 1`"),
+            ("x < 1 or up", "right side of `or`"),
+            ("up unless up == 0", "left side of `unless`"),
+            ("min(up == 1)", "only filters"),
+        ] {
+            let error = Assertion::parse(text).unwrap_err();
+            assert!(error.contains(expected), "{text}: {error}");
+        }
+    }
+
+    #[test]
+    fn the_deepest_allowed_expression_fits_the_stack() {
+        for (open, close) in [
+            ("(", ")"),
+            ("abs(", ")"),
+            ("-", ""),
+            ("x + ", ""),
+            ("x > ", ""),
+            ("x or ", ""),
+        ] {
+            let nested = |depth| format!("{}x{}", open.repeat(depth), close.repeat(depth));
+            let deepest = Assertion::parse(&nested(OPERATORS_MAX)).unwrap();
+            assert!(
+                deepest
+                    .evaluate(&[vec![]])
+                    .to_string()
+                    .starts_with("inconclusive")
+            );
+            assert!(Assertion::parse(&nested(OPERATORS_MAX + 1)).is_err());
+        }
+    }
+}
