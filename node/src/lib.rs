@@ -12,7 +12,7 @@ mod trace;
 
 pub mod control;
 
-pub use fleet::wording;
+pub use fleet::{selector, wording};
 pub use state::inventory;
 
 pub mod partition;

@@ -8,6 +8,7 @@ mod peers;
 
 mod fallback;
 mod port;
+mod prometheus;
 mod python;
 mod quickstart;
 mod redaction;

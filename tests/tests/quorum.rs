@@ -301,8 +301,8 @@ fn a_cluster_is_not_healthy_while_two_nodes_that_answer_do_not_hear_each_other()
         cut.cut();
         let named = format!("nodes {} and {} to reach each other", others[0], others[1]);
         eventually(PATIENCE, "both to be named", async || {
-            let status = scene.cli.run(&["cluster", "status"]);
-            holds(status.stdout.contains(&named), &status)
+            let status = scene.cli.run(&["cluster", "status", "--check"]);
+            holds(status.code == 4 && status.stdout.contains(&named), &status)
         })
         .await;
         cut.heal();

@@ -418,7 +418,7 @@ fn vector(values: &[&str]) -> Value {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_wave_passes_only_when_its_promql_expression_holds() {
-    let outside = Outside::start(vector(&[])).await;
+    let outside = Outside::start(vector(&["500"])).await;
     let url = format!("http://{}", outside.address);
     let scene = Scene::at(4, &["--prometheus", &url]).await;
     let hash = scene.store("one").await;

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use clap::Subcommand;
 use proto::api;
 
+use crate::args::Connection;
 use crate::exit::{Code, Failure};
 use crate::operator::client::{Client, idempotency_key};
 use crate::operator::output::{Output, confirm, talk};
@@ -60,19 +61,21 @@ pub enum Command {
 }
 
 /// Runs one of them.
-pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), Failure> {
+pub async fn run(command: Command, connection: &Connection, out: Output) -> Result<(), Failure> {
+    let connect = || Client::connect(connection);
     match command {
         Command::Status { check, wait } => {
-            let cluster = status(client, wait.unwrap_or_default()).await?;
+            let cluster = status(connection, wait.unwrap_or_default()).await?;
             out.show(&cluster, render::status)?;
             if (check || wait.is_some()) && !cluster.waits_for.is_empty() {
                 return Err(Failure::new(Code::Conflict, "the cluster is not healthy"));
             }
             Ok(())
         }
-        Command::Plan => out.show(&plan(client).await?, render::plan),
-        Command::Apply { plan: id, yes } => apply(id, yes, client, out).await,
+        Command::Plan => out.show(&plan(&connect().await?).await?, render::plan),
+        Command::Apply { plan: id, yes } => apply(id, yes, &connect().await?, out).await,
         Command::Remove { node, reason, yes } => {
+            let client = connect().await?;
             confirm(
                 yes,
                 &format!("Permanently remove node {node} from the cluster?"),
@@ -93,17 +96,21 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
 }
 
 /// Polls until the cluster is healthy or `wait` is over, and returns the last result.
-async fn status(client: &Client, wait: Duration) -> Result<api::Cluster, Failure> {
+async fn status(connection: &Connection, wait: Duration) -> Result<api::Cluster, Failure> {
     let started = Instant::now();
     loop {
-        let result = client
-            .call("read the cluster status", async || {
-                client
-                    .cluster()
-                    .get_cluster(api::GetClusterRequest {})
-                    .await
-            })
-            .await;
+        let result = async {
+            let client = Client::connect(connection).await?;
+            client
+                .call("read the cluster status", async || {
+                    client
+                        .cluster()
+                        .get_cluster(api::GetClusterRequest {})
+                        .await
+                })
+                .await
+        }
+        .await;
         let settled = match &result {
             Ok(cluster) => cluster.waits_for.is_empty(),
             Err(failure) => failure.code() != Code::Unreachable,

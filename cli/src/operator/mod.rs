@@ -191,9 +191,7 @@ pub async fn run(command: Operator, connection: &Connection) -> Result<(), Failu
         Operator::Tokens(command) => {
             tokens::run(command, &Client::connect(connection).await?, out).await
         }
-        Operator::Cluster(command) => {
-            cluster::run(command, &Client::connect(connection).await?, out).await
-        }
+        Operator::Cluster(command) => cluster::run(command, connection, out).await,
         Operator::Backup(backup::BackupArgs {
             command: Some(backup::Command::Verify { file, key_file }),
             ..

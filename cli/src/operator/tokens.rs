@@ -84,6 +84,12 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
                 "token {} created; its secret is not shown again",
                 request.name
             ));
+            if let Some(token) = answer.token.as_ref().filter(|token| token.expires_ms > 0) {
+                talk(format_args!(
+                    "it expires at {}",
+                    crate::render::text::timestamp(token.expires_ms)
+                ));
+            }
             out.show(&answer, |answer, _| answer.secret.clone())
         }
         Command::List => {

@@ -2,6 +2,7 @@
 
 mod acts;
 mod args;
+mod hints;
 mod orders;
 
 use indicatif::{ProgressBar, ProgressStyle};
@@ -86,6 +87,9 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
                 })
                 .await?;
             out.show(&answer, |answer, _| groups::counts(answer, &request.by))?;
+            if answer.total == 0 {
+                hints::no_match(&request.selector);
+            }
             if !out.for_programs() && groups::without_values(&answer) {
                 let key = clean(&request.by);
                 talk(format_args!(
@@ -158,6 +162,9 @@ async fn list(args: ListArgs, client: &Client, out: Output) -> Result<(), Failur
             render::list(all, look)
         }
     })?;
+    if all.agents.is_empty() {
+        hints::no_match(&request.selector);
+    }
     if let Some(note) = render::list_note(&all) {
         talk(note);
     }
