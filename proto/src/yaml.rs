@@ -70,7 +70,7 @@ pub fn parse_all(text: &str) -> Result<Vec<Value>, Error> {
         return Err(Error::TooLarge { bytes: text.len() });
     }
     let documents: Vec<Node> = serde_saphyr::from_multiple_with_options(text, options())
-        .map_err(|error| Error::of(&error))?;
+        .map_err(|error| Error::of(&error, text))?;
     Ok(documents.into_iter().map(|Node(value)| value).collect())
 }
 
@@ -105,7 +105,7 @@ fn options() -> Options {
 }
 
 impl Error {
-    fn of(error: &serde_saphyr::Error) -> Self {
+    fn of(error: &serde_saphyr::Error, text: &str) -> Self {
         let message = reword(error.without_snippet().to_string());
         let Some(place) = error.location().filter(|place| place.line() > 0) else {
             return Self::Nowhere { message };
@@ -118,9 +118,36 @@ impl Error {
             message: message
                 .strip_suffix(&repeated)
                 .unwrap_or(&message)
-                .to_owned(),
+                .to_owned()
+                + &paste_mistake(text)
+                    .map(|hint| format!("; {hint}"))
+                    .unwrap_or_default(),
         }
     }
+}
+
+/// Finds what copying from a web page or chat leaves behind. A no-break space after a key is even valid YAML: it turns
+/// the key and its value into one string.
+pub fn paste_mistake(text: &str) -> Option<String> {
+    (1..).zip(text.lines()).find_map(|(number, line)| {
+        let is_syntax = |(before, _): (&str, &str)| {
+            let key = before.trim_start_matches([' ', '-']);
+            key.is_empty() || (key.ends_with(':') && !key.contains([' ', '#', '"', '\'']))
+        };
+        let mistake = if line
+            .split_once(['\u{a0}', '\u{202f}'])
+            .is_some_and(is_syntax)
+        {
+            "a no-break space, which YAML reads as text: replace it with a normal space"
+        } else if line.starts_with("```") {
+            "a Markdown code fence: remove it"
+        } else if line.starts_with("//") {
+            "a // comment: remove it, or start it with #"
+        } else {
+            return None;
+        };
+        Some(format!("line {number} has {mistake}"))
+    })
 }
 
 /// Replaces the parser's messages that name its own options and types.
@@ -410,6 +437,14 @@ mod tests {
             (
                 "a: 1\na: 2".to_owned(),
                 "line 2, column 1: duplicate key `a`",
+            ),
+            (
+                "```yaml\na: 1\n```".to_owned(),
+                "line 1 has a Markdown code fence",
+            ),
+            (
+                "a: 1\nb:\u{a0}2\nc: 3".to_owned(),
+                "line 2 has a no-break space",
             ),
             (block, "more than 64 levels"),
             ("[".repeat(70) + &"]".repeat(70), "more than 64 levels"),

@@ -159,6 +159,15 @@ fn a_directory_is_read_as_people_keep_it() {
         assert!(shown.contains(wave), "{shown}");
     }
 
+    put(
+        "agent.yaml",
+        &(config("a") + "extensions:\n  zpages:\n    expvar:\n      enabled:\u{a0}true\n"),
+    );
+    assert!(
+        cli.ok(&[&apply[..], &["--dry-run"]].concat())
+            .contains("line 8 has a no-break space")
+    );
+
     put("agent.yaml", &config("a").replace('\n', "\r\n"));
     assert!(cli.ok(&apply).contains("only line endings differ"));
     let diff = cli.ok(&["families", "diff", "web"]);

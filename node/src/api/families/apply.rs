@@ -97,6 +97,7 @@ pub(super) fn change(
                 let mut findings = checks::by_itself(&precedences, family);
                 if is_fresh(documents, family) {
                     findings.extend(input::line_ending_warnings(documents, family));
+                    findings.extend(input::paste_warnings(family));
                     let seen = seen.findings.get(&family.name);
                     findings.extend(seen.ok_or_else(|| overtaken(family))?.iter().cloned());
                 }

@@ -103,6 +103,23 @@ pub(super) fn line_ending_warnings(documents: &Documents, family: &FamilySpec) -
     warnings.collect()
 }
 
+/// Warns of configs that parse, but not as they look.
+pub(super) fn paste_warnings(family: &FamilySpec) -> Vec<Finding> {
+    let warnings = family.roles.iter().flat_map(|role| {
+        role.config
+            .iter()
+            .chain(&role.baseline)
+            .filter_map(|(name, file)| {
+                let mistake = proto::yaml::paste_mistake(&file.body)?;
+                Some(checks::warning(
+                    &role.name,
+                    format!("config `{name}`: {mistake}"),
+                ))
+            })
+    });
+    warnings.collect()
+}
+
 #[cfg(test)]
 mod tests {
     use fleet::rollout::{WaveSpec, default_plan};

@@ -17,12 +17,13 @@ const QUERIES_MAX: usize = 16;
 impl Assertion {
     /// Rejects invalid PromQL, and expressions whose comparison would not decide the result.
     pub fn parse(text: &str) -> Result<Self, String> {
-        if text.len() > TEXT_BYTES_MAX || operators(text) > OPERATORS_MAX {
+        let (quoted, code) = scan(text);
+        if text.len() > TEXT_BYTES_MAX || operators(&code) > OPERATORS_MAX {
             return Err(format!(
                 "the expression has more than {TEXT_BYTES_MAX} bytes or {OPERATORS_MAX} operators: split it into several checks"
             ));
         }
-        let expr = parser::parse(text).map_err(|why| format!("invalid PromQL: {why}"))?;
+        let expr = parser::parse(&quoted).map_err(|why| format!("invalid PromQL: {why}"))?;
         if !matches!(expr.value_type(), ValueType::Vector | ValueType::Scalar) {
             return Err(
                 "the expression must return an instant vector or a scalar, as in `rate(x[5m]) < 1`"
@@ -43,7 +44,30 @@ impl Assertion {
     }
 }
 
-/// An upper bound that needs no parsing: characters inside strings count too.
+/// Returns the text with backtick strings in double quotes, because the parser wrongly reads escapes in them, and the
+/// text outside of strings. Comments are removed from both.
+fn scan(text: &str) -> (String, String) {
+    let (mut quoted, mut code) = (String::new(), String::new());
+    let mut open = None;
+    let mut chars = text.chars();
+    while let Some(c) = chars.next() {
+        match (open, c) {
+            (None, '#') => open = Some('#'),
+            (Some('#'), c) if c != '\n' && c != '\r' => {}
+            (Some('`'), '\\' | '"' | '\n') => quoted.extend(c.escape_default()),
+            (Some(_), '\\') => quoted.extend([Some(c), chars.next()].into_iter().flatten()),
+            (Some(quote), c) if quote != c && quote != '#' => quoted.push(c),
+            _ => {
+                open = (open.is_none() && "\"'`".contains(c)).then_some(c);
+                quoted.push(if c == '`' { '"' } else { c });
+                code.push(c);
+            }
+        }
+    }
+    (quoted, code)
+}
+
+/// An upper bound that needs no parsing.
 fn operators(text: &str) -> usize {
     let lower = text.to_ascii_lowercase();
     let words = lower.split(|c: char| !c.is_ascii_alphabetic());
@@ -246,6 +270,7 @@ mod tests {
         for (text, queries) in [
             ("sum(rate(x[5m])) < 1", &["sum(rate(x[5m]))"][..]),
             ("0 < x < 10", &["x"]),
+            ("# it's\nx{a=`#\\d\"`} < 1", &[r##"x{a="#\\d\""}"##]),
             ("a / (b > 0) < bool c", &["a / (b > 0)", "c"]),
             ("count(up == 0) < 1", &["sum(up == bool 0)"]),
         ] {
