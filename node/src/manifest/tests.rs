@@ -221,7 +221,7 @@ fn a_policy_may_be_about_some_agents_only_and_that_is_part_of_the_revision() {
     refused(&[
         (
             FAMILY.replace("redaction}}", "redaction}, where: 'env =='}"),
-            "spec.policies[0].where `env ==`",
+            "spec.policies[0].where: invalid selector `env ==`",
         ),
         (
             FAMILY.replace(
@@ -369,7 +369,7 @@ fn an_urgent_plan_has_a_canary_and_one_wave_more() {
     refused(&[
         (
             plan("{urgent: true, waves: [{size: 100%}]}"),
-            "an urgent plan has 1 waves: give it a canary wave and one for everything else",
+            "an urgent plan needs exactly 2 waves, not 1: a canary wave and one for the rest",
         ),
         (
             plan("{urgent: yes please, waves: [{size: 1}, {size: 100%}]}"),

@@ -408,7 +408,7 @@ fn an_apply_starts_what_is_new_or_was_never_tried_and_repeats_nothing() {
     let whys = [
         (
             held(false, true),
-            "rollout ro-3 of family web was halted by a person: look why",
+            "rollout ro-3 of family web was halted by a person: check the cause",
         ),
         (
             held(true, false),

@@ -81,7 +81,7 @@ fn one_person_alone_hands_no_agents_to_a_revision_with_fewer_approvals_than_thei
     );
     assert_eq!(
         said(&fleet, "web", "mine").unwrap_err(),
-        "its family web asks for 2 approvals, and mine revision 1 has 0: roll out a revision of mine with `approvals: 2` first"
+        "its family web requires 2 approvals, and mine revision 1 has 0: roll out a revision of mine with `approvals: 2` first"
     );
     change_revision(&mut fleet, "mine", 1, |revision| {
         let hash = revision.hash.clone();
