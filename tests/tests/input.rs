@@ -110,7 +110,7 @@ fn a_diff_of_50_000_changed_lines_finishes() {
             .cli()
             .apply(&server.write("f.yaml", &numbered(1, &(config("a") + &lines))));
     }
-    let diff = server.cli().ok(&["families", "diff", "f1"]);
+    let diff = server.cli().ok(&["families", "diff", "f1", "--from", "1"]);
     assert_eq!(
         ["\n-#a", "\n+#b"].map(|start| diff.matches(start).count()),
         [50_000; 2]
@@ -170,7 +170,7 @@ fn a_directory_is_read_as_people_keep_it() {
 
     put("agent.yaml", &config("a").replace('\n', "\r\n"));
     assert!(cli.ok(&apply).contains("only line endings differ"));
-    let diff = cli.ok(&["families", "diff", "web"]);
+    let diff = cli.ok(&["families", "diff", "web", "--from", "1"]);
     assert!(
         diff.contains("only line endings differ: LF → CRLF") && !diff.contains("@@"),
         "{diff}"

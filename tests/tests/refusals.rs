@@ -452,7 +452,7 @@ fn manifests() -> Vec<(String, &'static [&'static str])> {
         (spec("versions: {from: 0.160.0, below: 0.150.0}"), &["allows nothing", "0.160.0 is not below 0.150.0"]),
         (good().replace("batch]", "batch, nosuch]"), &["nosuch"]),
         (good().replace("    config: |", "    config: 1\n      ignored: |"), &["config"]),
-        (good().replace("    config: |", "    configFile: other.yaml\n      config: |"), &["names `other.yaml`, which cannot be read"]),
+        (good().replace("    config: |", "    configFile: other.yaml\n      config: |"), &["references `other.yaml`, which cannot be read"]),
         (with("extensions: {opamp: {}}"), &["would replace the supervisor's own opamp extension", "remove it"]),
         (with("extensions: {opamp/own: {}}"), &["extensions.opamp/own would replace"]),
         (whole("''"), &["role `agent` of family `new` has an empty config, which would stop its collectors", "give it a body"]),
@@ -653,7 +653,7 @@ async fn what_only_a_client_of_the_api_can_get_wrong_is_refused_as_clearly() {
         ),
         (
             refusal(admin.create_token(token()).await),
-            "token `twice` exists: revoke it first, or choose another name",
+            "token `twice` already exists: revoke it first, or choose another name",
         ),
         (
             refusal(agents.label_agents(unlabelled).await),
