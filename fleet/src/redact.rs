@@ -11,6 +11,8 @@
 //! - **by value** (`shapes`, `pairs`), under any key: private keys in PEM, AWS access key ids, JWTs, tokens with a
 //!   vendor's prefix, `Bearer …`, `Basic …`, the password in a URL or DSN, `password=…` in connection strings, queries,
 //!   headers and arguments; and long random tokens under keys that end with `key`.
+//! - **by position** (`paths`, `arguments`): generated tokens in URL paths, and the argument after a flag such as
+//!   `--password`.
 //! - **what stays**: references (`${env:X}`, not the default in `${env:X:-default}`), names of files, types, ids and
 //!   the like (`key_file`, `token_url`, `secret_name`), component ids, `auth: {authenticator: x}`, and the rules of
 //!   the `redaction` processor, which name secrets but are none.
@@ -22,13 +24,18 @@ use crate::value::{Map, Value};
 use keys::Class;
 use place::Place;
 
+mod arguments;
+mod authored;
 mod hide;
 mod keys;
 mod pairs;
+mod paths;
 mod place;
+mod prose;
 mod shapes;
 mod text;
 
+pub use authored::{literal_secrets, redact_changes};
 pub use text::redact_text;
 
 /// What stands in the place of a secret; the collector's own `configopaque` writes the same.
@@ -92,13 +99,28 @@ fn visible(text: &str) -> (&str, &str) {
 fn walk(node: &Value, place: &Place) -> Value {
     match node {
         Value::Map(map) => walk_map(map, place),
-        Value::List(list) => {
-            Value::List(list.iter().map(|item| walk(item, &place.item())).collect())
-        }
+        Value::List(list) => walk_list(list, &place.item()),
         Value::String(text) => Value::String(redact_string(text, place.class())),
         Value::Int(_) | Value::Float(_) if place.hides_numbers() => Value::from(REDACTED),
         other => other.clone(),
     }
+}
+
+fn walk_list(list: &[Value], place: &Place) -> Value {
+    let mut redacted: Vec<Value> = Vec::with_capacity(list.len());
+    for item in list {
+        let flag = redacted.last().and_then(Value::as_str).unwrap_or_default();
+        redacted.push(match item {
+            Value::String(text) if arguments::is_secret(flag, text) => {
+                Value::String(hide::hide(text))
+            }
+            Value::Int(_) | Value::Float(_) if arguments::is_secret(flag, "") => {
+                Value::from(REDACTED)
+            }
+            other => walk(other, place),
+        });
+    }
+    Value::List(redacted)
 }
 
 fn walk_map(map: &Map, place: &Place) -> Value {

@@ -29,6 +29,20 @@ const STRONG: Words = Words(
     creds htpasswd apikey apikeys apitoken accesstoken authtoken authkey accesskey secretkey \
     privatekey sharedkey licensekey clientsecret bearer cookie jwt",
 );
+/// Endings of names written without separators, such as `PGPASSWORD`.
+const GLUED: [&str; 11] = [
+    "password",
+    "passwd",
+    "passphrase",
+    "secret",
+    "token",
+    "apikey",
+    "accesskey",
+    "secretkey",
+    "sshpass",
+    "storepass",
+    "dbpass",
+];
 /// At the end of a key these make it secret.
 const LAST: Words =
     Words("token tokens pass sig signature sas authorization community cookies psk hmac otp");
@@ -93,16 +107,18 @@ pub(super) fn classify(words: &[String]) -> (Class, bool) {
     if EXACT.contains(&all.as_str()) {
         return (Class::Secret, true);
     }
-    if CONNECTIONS
-        .iter()
-        .any(|ending| all == *ending || all.ends_with(&format!(" {ending}")))
-    {
+    if CONNECTIONS.iter().any(|ending| {
+        all.strip_suffix(ending)
+            .is_some_and(|rest| rest.is_empty() || rest.ends_with(' '))
+    }) {
         return (Class::Connection, false);
     }
     if is_about(words) {
         return (Class::Plain, false);
     }
-    if words.iter().any(|word| STRONG.contains(word)) {
+    let is_glued =
+        |word: &String| word != "token" && GLUED.iter().any(|ending| word.ends_with(ending));
+    if words.iter().any(|word| STRONG.contains(word)) || words.last().is_some_and(is_glued) {
         return (Class::Secret, true);
     }
     let fillers = words

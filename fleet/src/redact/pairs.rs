@@ -1,8 +1,8 @@
 //! Secrets that stand behind their name in a text: `password=x`, `?sig=x`, `AccountKey=x;`, `X-API-Key: x`,
 //! `"token":"x"`.
 
-use super::hide;
 use super::keys::{self, Class};
+use super::{hide, prose};
 use std::ops::Range;
 
 /// What the text is.
@@ -62,21 +62,29 @@ struct Name<'a> {
 
 impl Name<'_> {
     fn may_be_secret(&self) -> bool {
-        self.in_query || keys::class_of(self.text) == Class::Secret
+        match keys::class_of(self.text) {
+            Class::Secret => true,
+            Class::Material => self.in_query,
+            _ => {
+                self.in_query
+                    && QUERY_NAMES
+                        .iter()
+                        .any(|name| self.text.eq_ignore_ascii_case(name))
+            }
+        }
     }
 
     fn is_secret(&self, value: &str) -> bool {
-        if value.is_empty() || PATTERNS.iter().any(|pattern| value.starts_with(pattern)) {
-            return false;
-        }
-        match keys::class_of(self.text) {
-            Class::Secret => true,
-            Class::Material => value.len() >= QUERY_KEY_MIN,
-            _ => QUERY_NAMES
-                .iter()
-                .any(|name| self.text.eq_ignore_ascii_case(name)),
-        }
+        let shortest = match keys::class_of(self.text) {
+            Class::Material => QUERY_KEY_MIN,
+            _ => 1,
+        };
+        value.len() >= shortest && !is_pattern(value)
     }
+}
+
+fn is_pattern(value: &str) -> bool {
+    PATTERNS.iter().any(|pattern| value.starts_with(pattern))
 }
 
 fn name_before(line: &str, sign: usize, semicolons: bool) -> Name<'_> {
@@ -113,6 +121,10 @@ fn value_behind(line: &str, sign: usize, name: &Name<'_>, mode: Mode) -> Option<
         .unwrap_or(&line[sign + 1..]);
     let value = rest.trim_start_matches([' ', '\t']);
     let (spaced, start) = (value.len() < rest.len(), line.len() - value.len());
+    // Decided before the value is scanned: `find` does not skip a value that stays, so the scan would repeat.
+    if is_pattern(value) || colon && spaced && prose::is_cause(&line[..sign], value, name.first) {
+        return None;
+    }
     if colon && spaced && name.first {
         return Some(start..start + value.trim_end().len());
     }
@@ -145,7 +157,7 @@ fn value_behind(line: &str, sign: usize, name: &Name<'_>, mode: Mode) -> Option<
 }
 
 /// Where the quoted text ends: before the closing quote, or with the text.
-fn closing(inner: &str, quote: &str) -> usize {
+pub(super) fn closing(inner: &str, quote: &str) -> usize {
     let mut at = 0;
     while let Some(end) = inner[at..].find(quote).map(|offset| at + offset) {
         let slashes = inner[..end].len() - inner[..end].trim_end_matches('\\').len();

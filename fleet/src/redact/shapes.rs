@@ -3,7 +3,7 @@
 //! Each search steps forward past what it found, so that a hostile line costs a few passes, not their square.
 
 use super::keys::Class;
-use super::{hide, settle};
+use super::{arguments, hide, paths, prose, settle};
 use std::ops::Range;
 
 /// Prefixes of tokens, with the fewest bytes that follow them.
@@ -32,6 +32,7 @@ const PREFIXES: &[(&str, usize)] = &[
     ("SG.", 40),     // SendGrid
     ("dop_v1_", 30), // DigitalOcean
     ("npm_", 30),
+    ("muster_", 64),
 ];
 /// Words that follow `Bearer` and `Basic` in prose.
 const PROSE: &[&str] = &[
@@ -64,6 +65,8 @@ pub(super) fn find(line: &str, dsn: bool) -> Vec<Range<usize>> {
     schemes(line, &mut found);
     urls(line, dsn, &mut found);
     accounts(line, dsn, &mut found);
+    paths::find(line, &mut found);
+    arguments::find(line, &mut found);
     found
 }
 
@@ -99,12 +102,12 @@ fn is_material(text: &str) -> bool {
         && (is_uuid(text) || has_random_run(text))
 }
 
-fn is_uuid(text: &str) -> bool {
+pub(super) fn is_uuid(text: &str) -> bool {
     let lengths: Vec<usize> = text.split('-').map(str::len).collect();
     lengths == [8, 4, 4, 4, 12] && text.chars().all(|c| c.is_ascii_hexdigit() || c == '-')
 }
 
-fn has_random_run(text: &str) -> bool {
+pub(super) fn has_random_run(text: &str) -> bool {
     text.split(['-', '_', '.', '/', ':', '~']).any(|run| {
         let distinct: std::collections::BTreeSet<char> = run.chars().collect();
         let mixed = run.contains(|c: char| c.is_ascii_digit())
@@ -198,6 +201,10 @@ fn schemes(line: &str, found: &mut Vec<Range<usize>>) {
         let spaced = line[at + scheme.len()..start]
             .chars()
             .all(|c| c == ' ' || c == '\t');
+        // Checked before the scan below, which would otherwise repeat for each `key=` of `key=key=…`.
+        if !spaced {
+            continue;
+        }
         let rest = &line[start..];
         let end = start
             + rest
@@ -206,7 +213,7 @@ fn schemes(line: &str, found: &mut Vec<Range<usize>>) {
         let token = &line[start..end];
         let whole = at == 0 && end == line.len();
         let secret = if scheme.eq_ignore_ascii_case("bearer") {
-            !PROSE.contains(&first)
+            !PROSE.iter().any(|word| word.eq_ignore_ascii_case(first))
         } else if scheme.eq_ignore_ascii_case("basic") {
             token.len() >= 6
                 && token
@@ -214,7 +221,7 @@ fn schemes(line: &str, found: &mut Vec<Range<usize>>) {
         } else {
             whole && token.len() >= 8 && token.contains(|c: char| c.is_ascii_digit())
         };
-        if spaced && secret {
+        if secret && !prose::is_error_word(token) {
             found.push(start..end);
         }
     }

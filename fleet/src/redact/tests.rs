@@ -282,9 +282,127 @@ fn error_texts_keep_what_explains_them() {
     }
 }
 
+/// A token of letters and digits, different for each seed.
+fn generated(seed: u8, length: usize) -> String {
+    let alphabet: Vec<char> = ('a'..='z').chain('A'..='Z').chain('0'..='9').collect();
+    let digest = crate::digest::Digest::of("test", &[&[seed]]);
+    let bytes = digest.as_bytes().iter().take(length);
+    bytes
+        .map(|byte| alphabet[usize::from(*byte) % alphabet.len()])
+        .collect()
+}
+
 #[test]
-fn hostile_lines_cost_no_square() {
+fn tokens_in_url_paths_are_hidden() {
+    for seed in 0..100 {
+        for template in [
+            "https://collection.example.com/receiver/v1/otlp/SECRET",
+            "Post \"https://hooks.example.com/services/T000/B000/SECRET\": EOF",
+            "request to https://example.com/SECRET/v1/logs?a=b: timeout",
+        ] {
+            let line = template.replace("SECRET", &generated(seed, 24));
+            let expected = template.replace("SECRET", REDACTED);
+            assert_eq!(text(&line), expected);
+            assert_eq!(redact(&line.into()), expected.into());
+        }
+    }
+    assert_eq!(
+        text("https://h/token/Pl4nted0/x"),
+        "https://h/token/[REDACTED]/x"
+    );
+    assert_eq!(
+        text("https://h/webhook/00000000-0000-4000-8000-000000000001"),
+        "https://h/webhook/[REDACTED]"
+    );
+}
+
+#[test]
+fn ordinary_paths_flags_and_error_causes_stay() {
+    for line in [
+        "https://h/opentelemetry.proto.collector.trace.v1.TraceService/ExportTraceServiceV1Request",
+        "https://h/workspaces/ws-0b61e05a-8a4f-4b8e-9d1f-0123456789ab/api/v1/remote_write",
+        "https://h/0b61e05a-8a4f-4b8e-9d1f-0123456789ab/oauth2/v2.0/token",
+        "https://h/logs-production-2026.01.05/_bulk",
+        "https://h/services/${env:HOOK_PATH_2026_01_05}",
+        "run --password-file /run/pw -p 5432 --user 1000:1000 --no-password db --token ${env:T}",
+        "flag --password is required",
+        "failed to get token: connection refused",
+        "failed to load credentials: permission denied",
+        "credentials: permission denied",
+        "open /var/run/secrets/token: no such file or directory",
+        "failed to get security token: oauth2: cannot fetch token: 401 Unauthorized",
+        "error retrieving credentials: NoCredentialProviders: no valid providers in chain",
+        "could not refresh token: metadata server is down",
+        "Basic Authentication failed",
+    ] {
+        assert_eq!(text(line), line);
+    }
+}
+
+#[test]
+fn secrets_in_error_texts_and_command_lines_are_hidden() {
+    for (template, secret) in [
+        ("failed to get token: SECRET was refused", PLANTED),
+        ("invalid password: SECRET for user bob", "swordfish"),
+        (
+            "failed to get rows with password: SECRET is wrong",
+            "swordfish",
+        ),
+        ("password: SECRET", "open sesame"),
+        ("psql --password SECRET -h db", "a,Pl4nted"),
+        ("psql --password 'SECRET' -h db", "two Pl4nted"),
+        ("exec \"tool -api-key SECRET\": failed", PLANTED),
+        (r#"["tool","--token","SECRET","-v"]"#, PLANTED),
+        ("curl -u SECRET h", "bob:Pl4nted"),
+        ("PGPASSWORD=SECRET psql", PLANTED),
+    ] {
+        assert_eq!(
+            text(&template.replace("SECRET", secret)),
+            template.replace("SECRET", REDACTED)
+        );
+    }
+    assert_redacted(
+        r#"{args: ["--password", Pl4nted, "--token", 1234, "--port", 1], env: {PGPASSWORD: Pl4nted}}"#,
+        r#"{args: ["--password", "[REDACTED]", "--token", "[REDACTED]", "--port", 1], env: {PGPASSWORD: "[REDACTED]"}}"#,
+    );
+}
+
+#[test]
+fn a_changed_secret_shows_as_a_change_without_its_value() {
+    let before = flow(r#"{env: [{name: API_KEY, value: Pl4nted1}], token: "${env:T}"}"#);
+    let after = flow(r#"{env: [{name: API_KEY, value: Pl4nted2}], token: "${env:T}"}"#);
+    let changes = redact_changes(
+        crate::diff::diff(&before, &after).changes(),
+        &before,
+        &after,
+    );
+    let hidden = Some(Value::from(REDACTED));
+    assert_eq!((&changes[0].before, &changes[0].after), (&hidden, &hidden));
+    assert_eq!(literal_secrets(&after), [changes[0].path.clone()]);
+}
+
+/// User CPU time of this thread in milliseconds. Unlike wall time, it does not grow on a loaded machine.
+#[cfg(target_os = "linux")]
+fn cpu_ms() -> usize {
+    let stat = std::fs::read_to_string("/proc/thread-self/stat").unwrap();
+    let (_, fields) = stat.rsplit_once(") ").unwrap();
+    fields.split(' ').nth(11).unwrap().parse::<usize>().unwrap() * 10
+}
+
+/// A scan that restarts at each repetition takes billions of steps on these inputs, and exceeds the budget.
+#[test]
+#[cfg(target_os = "linux")]
+fn repetitive_input_stays_within_a_cpu_budget() {
+    const BYTES: usize = 128 << 10;
+    const BUDGET_MS: usize = 4_000;
     for part in [
+        "key=",
+        "?a=",
+        "pwd=[^",
+        "--token ",
+        "-u,",
+        "://a/",
+        "x token: no ",
         "password=",
         "://",
         "a:b@",
@@ -306,11 +424,18 @@ fn hostile_lines_cost_no_square() {
         "'",
         "password: |\n",
     ] {
-        let line = format!("password: |\n{}", part.repeat(300_000 / part.len()));
-        redact_text(&line);
-        let line = part.repeat(300_000 / part.len());
-        redact_text(&line);
-        redact(&Value::String(line));
+        let line = part.repeat(BYTES / part.len());
+        let block = format!("password: |\n{line}");
+        let runs: [&dyn Fn() -> String; 3] =
+            [&|| redact_text(&block), &|| redact_text(&line), &|| {
+                redact_string(&line, Class::Plain)
+            }];
+        for run in runs {
+            let started = cpu_ms();
+            std::hint::black_box(run());
+            let used = cpu_ms() - started;
+            assert!(used <= BUDGET_MS, "{part:?} took {used} ms of CPU");
+        }
     }
 }
 
@@ -357,6 +482,9 @@ fn any_text() -> impl Strategy<Value = String> {
             "AKIAIOSFODNN7EXAMPLE",
             "eyJhbGciOi.eyJzdWIi.c2lnbmF0dXJl",
             "tcp(",
+            "--",
+            " ",
+            "denied",
             "[",
             "]",
             "é",
