@@ -19,6 +19,7 @@ use crate::limits::Limits;
 use crate::link::{Access, Operator, Role};
 use crate::listen::{Connection, Shared, Socket};
 use crate::metrics::Metrics;
+use crate::revocation;
 
 /// Names the person where no tokens are needed.
 const USER_HEADER: &str = "muster-user";
@@ -133,10 +134,10 @@ impl<A: Access> Api<A> {
         request
             .extensions_mut()
             .insert(axum::extract::ConnectInfo(connection.peer));
-        let api = self.clone();
+        let (api, peer) = (self.clone(), connection.peer);
         let inner = tower::service_fn(move |request| {
             let api = api.clone();
-            async move { Ok::<_, std::convert::Infallible>(api.admitted(request).await) }
+            async move { Ok::<_, std::convert::Infallible>(api.admitted(peer, request).await) }
         });
         match self.cors.layer(inner).oneshot(request).await {
             Ok(answer) => answer,
@@ -144,7 +145,11 @@ impl<A: Access> Api<A> {
         }
     }
 
-    async fn admitted(&self, mut request: Request<Body>) -> Response<Body> {
+    async fn admitted(
+        self: &Arc<Self>,
+        peer: SocketAddr,
+        mut request: Request<Body>,
+    ) -> Response<Body> {
         match (request.method(), request.uri().path()) {
             (&Method::GET, "/healthz") => return plain(StatusCode::OK, "ok\n"),
             (&Method::GET, "/readyz") => return self.ready(),
@@ -156,12 +161,21 @@ impl<A: Access> Api<A> {
             }
             None if self.is_open(request.uri().path()) => {}
             None if !self.access.is_known() => return unknown(request.headers()),
-            None => return unauthenticated(request.headers()),
+            None => {
+                self.access.denied("api", peer.ip());
+                return unauthenticated(request.headers());
+            }
         }
         if request.method() == Method::GET && request.uri().path() == "/metrics" {
             return self.metrics();
         }
-        let router = self.services.router.clone();
+        let (api, headers) = (self.clone(), request.headers().clone());
+        let is_watched = is_grpc(&headers) && request.extensions().get::<Operator>().is_some();
+        let watch = move |response| match is_watched {
+            true => revocation::while_valid(response, move || api.operator(&headers).is_some()),
+            false => response,
+        };
+        let router = ServiceExt::<Request<Body>>::map_response(self.services.router.clone(), watch);
         if !is_grpc_web(request.headers()) {
             return router
                 .oneshot(request)

@@ -63,6 +63,7 @@ impl Gateway {
             },
             guard: Guard::new(&config.listener, socket.address, tokens_required),
             access,
+            revocations: Default::default(),
             path: config.path,
             budget: Budget::new(limits.in_flight_bytes, metrics.in_flight_bytes.clone()),
         };
@@ -109,6 +110,10 @@ impl<L: Link, A: Access> Bound<L, A> {
             stop.clone()
                 .run_until_cancelled_owned(notices(edge.clone(), moved)),
         );
+        let watched = edge.clone();
+        tokio::spawn(stop.clone().run_until_cancelled_owned(async move {
+            watched.revocations.run(&watched.access).await
+        }));
         tokio::spawn(stop.run_until_cancelled_owned(sweep(edge.clone())));
         let handle = {
             let edge = edge.clone();

@@ -15,6 +15,7 @@ mod gateway;
 mod guard;
 mod listen;
 mod opamp;
+mod revocation;
 mod session;
 mod stream;
 mod tls;

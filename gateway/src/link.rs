@@ -88,6 +88,11 @@ pub trait Access: Send + Sync + 'static {
     fn is_known(&self) -> bool {
         true
     }
+
+    /// Reports for the audit log that a request had no valid token. Must not block.
+    fn denied(&self, listener: &'static str, peer: std::net::IpAddr) {
+        let _ = (listener, peer);
+    }
 }
 
 /// An operator who was let in; a request extension for the services behind the operator listener.

@@ -13,7 +13,7 @@ use proto::edge::BY_NODE_HEADER;
 use proto::edge::edge_server::{Edge, EdgeServer};
 use proto::edge::{
     Answered, Answers, Ask, Closed, Downward, Hello, Notice, Notices, Presences, Refused, Route,
-    Routes, Token, Tokens, Upward, answered, downward, refused, upward,
+    Routes, Upward, answered, downward, refused, upward,
 };
 use proto::protocol::{self, Spoken};
 use proto::uid::Uid;
@@ -246,6 +246,10 @@ impl Conversation {
                 }
                 Some(upward::What::Presences(presences)) => self.heard(&presences),
                 Some(upward::What::Closed(closed)) => self.closed(&closed),
+                Some(upward::What::Denials(denials)) => {
+                    self.node
+                        .audit_unauthenticated(&denials.listener, &denials.peer, denials.count)
+                }
                 Some(upward::What::Hello(_)) | None => {}
             }
         }
@@ -275,6 +279,12 @@ impl Conversation {
             let _full_or_gone = self.answers.try_send(rejected);
             return;
         };
+        if let Err(why) = self.node.admit_report(&report) {
+            let _full_or_gone = self
+                .answers
+                .try_send(answer(refuse(refused::Kind::Rejected, why)));
+            return;
+        }
         let Ok(place) = self.places.clone().try_acquire_owned() else {
             self.node.gateways.shed.fetch_add(1, Ordering::Relaxed);
             let shed = answer(refuse(refused::Kind::Overloaded, String::new()));
@@ -498,29 +508,6 @@ impl Node {
             groups,
             gone: gone.map(|known| known.value.id).collect(),
             cluster_id: id.map(ClusterId::bytes).unwrap_or_default(),
-            incarnation: id.map_or(0, ClusterId::incarnation),
-        }
-    }
-
-    fn tokens(&self) -> Tokens {
-        let documents = self.control.read();
-        let valid = documents
-            .tokens
-            .values()
-            .filter(|t| t.value.revoked_ms == 0);
-        let token = |token: &crate::control::Doc<proto::store::Token>| Token {
-            name: token.value.name.clone(),
-            kind: token.value.kind.clone(),
-            role: token.value.role.clone(),
-            secret_hash: token.value.secret_hash.clone().into(),
-            expires_ms: token.value.expires_ms,
-        };
-        // Nothing removes tokens, so that the newest of them says when the list changed last: also when one was revoked.
-        let changed = documents.tokens.values().map(|t| t.version).max();
-        let id = documents.cluster_id();
-        Tokens {
-            tokens: valid.map(token).collect(),
-            changed: Some(changed.unwrap_or(0)),
             incarnation: id.map_or(0, ClusterId::incarnation),
         }
     }

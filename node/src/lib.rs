@@ -29,8 +29,10 @@ pub mod manifest;
 pub mod otelcol;
 pub mod preview;
 
+mod access;
 pub mod api;
 pub mod backup;
+mod denials;
 pub mod metrics;
 
 mod local;

@@ -59,6 +59,8 @@ pub struct Config {
     pub store: Store,
     /// Of the partition leaders.
     pub partition: partition::Config,
+    /// How long the records of lost and left agents are kept; none: forever.
+    pub keep_absent: Option<Duration>,
     /// Of the groups.
     pub group: GroupConfig,
     /// Whom gates may ask.
@@ -134,6 +136,8 @@ pub struct Node {
     pub(crate) backing_up: Arc<tokio::sync::Semaphore>,
     /// One plan of the cluster at a time.
     pub(crate) arranging: Arc<tokio::sync::Semaphore>,
+    pub(crate) denials: std::sync::Mutex<fleet::governance::denials::Window>,
+    keep_absent: Option<Duration>,
     started: Instant,
     /// Since when the program could not be confirmed, in milliseconds since `started`; 0: it was the last time.
     unconfirmed_ms: AtomicU64,
@@ -184,6 +188,7 @@ impl Node {
             group: GroupConfig::default(),
             ask: ask::Config::default(),
             otelcol: vec![],
+            keep_absent: None,
         };
         Node::start(config).await.unwrap()
     }
@@ -222,6 +227,8 @@ impl Node {
             tally: crate::controller::tally::Tally::default(),
             asker: ask::Asker::new(config.ask),
             otelcol: Otelcol::new(config.otelcol),
+            denials: Default::default(),
+            keep_absent: config.keep_absent,
             control_ledger,
             control,
             partitions: partitions.into(),

@@ -524,6 +524,7 @@ fn families_are_frozen() {
         created_ms: 1_700_000_000_000,
         settings: Some(settings()),
         source: text("git"),
+        deletion_approvals: vec![],
     };
     frozen("family", &family);
     let gone = store::GoneFamily {
@@ -814,9 +815,43 @@ fn tokens_are_frozen() {
         expires_ms: 72,
         revoked_ms: 73,
         created_by: text("ana"),
-        created_once: String::new(),
+        ..store::Token::default()
     };
     frozen("token", &token);
+}
+
+#[test]
+fn rotations_bindings_and_deletion_approvals_are_frozen() {
+    let token = store::Token {
+        retired: vec![store::RetiredSecret {
+            hash: vec![7],
+            expires_ms: 2,
+        }],
+        rotated_ms: 3,
+        rotated_once: text("k"),
+        ..store::Token::default()
+    };
+    frozen("token-rotated", &token);
+    frozen(
+        "request-binding",
+        &store::RequestBinding {
+            fingerprint: vec![7],
+        },
+    );
+    let family = store::Family {
+        deletion_approvals: vec![store::DeletionApproval {
+            by: text("a"),
+            revision: 2,
+            expires_ms: 3,
+        }],
+        ..store::Family::default()
+    };
+    frozen("family-deletion-approvals", &family);
+    let node = store::ClusterNode {
+        requires_tokens: true,
+        ..store::ClusterNode::default()
+    };
+    frozen("cluster-node-requires-tokens", &node);
 }
 
 #[test]
@@ -903,6 +938,7 @@ fn nodes_of_a_cluster_are_frozen() {
         gone: false,
         differs: vec![],
         disputed: vec![],
+        requires_tokens: false,
     };
     frozen("cluster-node", &node);
     let gone = store::ClusterNode { gone: true, ..node };

@@ -68,6 +68,7 @@ fn family(control: &Ledger, name: &str, precedence: i64) -> ProgramFamily {
     ProgramFamily {
         name: name.to_owned(),
         precedence,
+        approvals: Default::default(),
         stable: family.stable.map(RevisionNumber),
         revisions: needed.map(roles).collect(),
         owner_change: family.owner_change,

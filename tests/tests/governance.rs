@@ -116,7 +116,9 @@ async fn a_rollout_waits_for_the_approval_of_somebody_else_than_the_author() {
 
     let own = scene.refused(&["approve", "edge", "--plan", "quick"]);
     assert!(
-        own.contains("wrote edge revision 1 and cannot approve it: ask somebody else"),
+        own.contains(
+            "wrote edge revision 1 and cannot approve it: another operator must approve it"
+        ),
         "{own}"
     );
     let bob = scene.cli.as_user("bob");
@@ -197,7 +199,7 @@ async fn glass_is_broken_with_an_urgent_plan_and_a_reason_and_leaves_a_review_to
         "cards leak",
     ]);
     assert!(
-        careful.contains("only an urgent plan starts without its approvals"),
+        careful.contains("only an urgent plan can skip approvals"),
         "{careful}"
     );
     scene.cli.ok(&[
@@ -542,7 +544,7 @@ async fn a_pinned_agent_stays_where_it_is_is_named_and_follows_when_the_pin_ends
         "400d",
     ]);
     assert!(
-        said.contains("has to end between now and 90 days from now"),
+        said.contains("must expire within the next 90 days"),
         "{said}"
     );
     scene.cli.ok(&[

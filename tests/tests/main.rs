@@ -9,6 +9,7 @@ mod conformance;
 mod disks;
 mod faults;
 mod governance;
+mod guards;
 mod input;
 mod linearizable;
 mod links;

@@ -304,7 +304,7 @@ async fn what_one_process_has_goes_on_as_a_cluster_that_it_founds_alone() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_joins_with_the_certificate_of_its_own_number_and_is_told_which_one_that_is() {
+async fn a_node_joins_with_the_certificate_of_any_unused_id() {
     let mut cluster = ByHand::new("sealed");
     let cli = Cli::new("http://127.0.0.1:1".to_owned());
     let text = |name: &str| cluster.path(name).display().to_string();
@@ -326,21 +326,29 @@ async fn a_node_joins_with_the_certificate_of_its_own_number_and_is_told_which_o
     cluster.start_node(&node(1), &binary(), at, &[&founds[..], &first].concat());
     cluster.has_logged(&node(1), PATIENCE, &["the node runs"]);
     let join = [format!("--join={at}")];
-    let wrong = [&join[..], &seventh].concat();
+    let wrong = [&join[..], &first].concat();
     cluster.start_node("wrong", &binary(), free_address(), &wrong);
     cluster.fails("wrong");
     let told = [
-        "this node will have number 2",
+        "does not name an unused node ID",
         "muster certs issue --node 2",
     ];
     cluster.has_logged("wrong", PATIENCE, &told);
+    cluster.start_node(
+        "early",
+        &binary(),
+        free_address(),
+        &[&join[..], &seventh].concat(),
+    );
+    cluster.has_logged("early", PATIENCE, &["node=7"]);
     let right = [&join[..], &second].concat();
     cluster.start_node("right", &binary(), free_address(), &right);
     cluster.has_logged("right", PATIENCE, &["the node runs", "node=2"]);
 
     // A certificate says who speaks, and nobody speaks for others.
-    let not_a_gateway = ["the certificate that was shown is not that of a gateway"];
+    let not_a_gateway = ["--peer-cert lacks the DNS name gateway.sealed.muster"];
     cluster.start_gateway("gateway", &binary(), &[at], &second);
+    cluster.fails("gateway");
     cluster.has_logged("gateway", PATIENCE, &not_a_gateway);
     let shown = |name: &str| cluster.path("certificate-2").join(name);
     let files = tls::MutualFiles {
@@ -357,6 +365,9 @@ async fn a_node_joins_with_the_certificate_of_its_own_number_and_is_told_which_o
     let refused = agents.list_agents(ListAgentsRequest::default()).await;
     let refused = refused.unwrap_err();
     assert_eq!(refused.message(), "operators connect to a gateway");
+    let mut edge = proto::edge::edge_client::EdgeClient::new(channels.calls(NodeId(1)).unwrap());
+    let as_gateway = edge.converse(futures::stream::empty()).await.unwrap_err();
+    assert_eq!(as_gateway.code(), tonic::Code::PermissionDenied);
     let mut peer = PeerClient::new(channels.calls(NodeId(1)).unwrap());
     for (says, is_believed) in [(2_u64, true), (7, false)] {
         let caller = Some(Caller {

@@ -329,7 +329,7 @@ async fn a_person_keeps_an_agent_from_a_wave_that_has_not_begun_and_may_take_tha
     assert!(said.contains(&stays), "{said}");
     let said = scene.cli.ok(&["agents", "owner", &back, "--accept"]);
     let taken_back = format!(
-        "what was said of base/agent is taken back; rollout {id} takes it over to special/agent with its wave"
+        "ownership override for base/agent is removed; rollout {id} takes it over to special/agent with its wave"
     );
     assert!(said.contains(&taken_back), "{said}");
     let agreed = scene.refused(&["agents", "owner", &uid(2), "--accept"]);

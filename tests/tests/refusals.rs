@@ -282,7 +282,7 @@ const COMMANDS: &[Refusal] = &[
             "--for",
             "99d",
         ],
-        says: &["pin p has to end between now and 90 days from now"],
+        says: &["pin p must expire within the next 90 days"],
     },
     Refusal {
         args: &[

@@ -312,7 +312,9 @@ async fn who_has_written_a_revision_cannot_approve_it_by_calling_himself_otherwi
     let refused = editor.run(&["approve", "f"]);
     assert_eq!(refused.code, 6, "{refused:?}");
     assert!(
-        refused.stderr.contains("emil is editor and may not"),
+        refused
+            .stderr
+            .contains("emil has the editor role and may not"),
         "{refused:?}"
     );
 

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use hyper_util::rt::TokioIo;
 use rustls::server::WebPkiClientVerifier;
 use rustls::{ClientConfig, ServerConfig};
-use rustls_pki_types::{CertificateDer, ServerName};
+use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::task::AbortHandle;
@@ -69,6 +69,9 @@ struct Said(Mutex<HashMap<IpAddr, Instant>>);
 
 struct Configs {
     own: Peer,
+    /// Extended key usages that the certificate rules out.
+    lacks_client_auth: bool,
+    lacks_server_auth: bool,
     client: Arc<ClientConfig>,
     server: Arc<ServerConfig>,
 }
@@ -102,6 +105,30 @@ impl Mutual {
     /// Does this process show that it is this? Nobody hears it under another name.
     pub fn shows(&self, name: Name) -> bool {
         self.configs.current().own.is(name, &self.cluster)
+    }
+
+    /// The names and key usages that this process's certificate lacks for a node or gateway.
+    pub fn missing(&self, holder: Name) -> Vec<String> {
+        let (configs, cluster) = (self.configs.current(), &self.cluster);
+        let is_node = holder != Name::Gateway;
+        let checks = [
+            (
+                !self.shows(holder),
+                format!("the DNS name {}", holder.dns(cluster)),
+            ),
+            (
+                configs.lacks_client_auth,
+                "the extended key usage clientAuth".to_owned(),
+            ),
+            (
+                is_node && configs.lacks_server_auth,
+                "the extended key usage serverAuth".to_owned(),
+            ),
+        ];
+        checks
+            .into_iter()
+            .filter_map(|(lacks, what)| lacks.then_some(what))
+            .collect()
     }
 
     /// A connector for gRPC, to whoever shows this name.
@@ -202,6 +229,29 @@ impl Configs {
         let own = Peer::of(Some(&chain));
         let roots = Arc::new(roots(&files.authority)?);
         let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let lacks = |usage| {
+            let leaf = chain
+                .first()
+                .and_then(|leaf| webpki::EndEntityCert::try_from(leaf).ok());
+            leaf.is_some_and(|leaf| {
+                let (algorithms, now) = (
+                    provider.signature_verification_algorithms.all,
+                    UnixTime::now(),
+                );
+                let verified = leaf.verify_for_usage(
+                    algorithms,
+                    &roots.roots,
+                    &chain[1..],
+                    now,
+                    usage,
+                    None,
+                    None,
+                );
+                matches!(verified, Err(webpki::Error::RequiredEkuNotFoundContext(_)))
+            })
+        };
+        let lacks_client_auth = lacks(webpki::KeyUsage::client_auth());
+        let lacks_server_auth = lacks(webpki::KeyUsage::server_auth());
         let wrong = |error: rustls::Error| TlsError::of(&files.own.certificate, error);
         let mut client = ClientConfig::builder_with_provider(provider.clone())
             .with_safe_default_protocol_versions()
@@ -221,6 +271,8 @@ impl Configs {
         server.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         Ok(Configs {
             own,
+            lacks_client_auth,
+            lacks_server_auth,
             client: Arc::new(client),
             server: Arc::new(server),
         })
@@ -302,6 +354,20 @@ impl Peer {
                 .and_then(|all| all.first())
                 .map(|first| first.clone().into_owned()),
         )
+    }
+
+    /// The node ID that its certificate names.
+    pub fn node_id(&self, cluster: &str) -> Option<u64> {
+        let parsed = webpki::EndEntityCert::try_from(self.0.as_ref()?).ok()?;
+        parsed.valid_dns_names().find_map(|name| {
+            let id = name
+                .strip_prefix("node-")?
+                .split('.')
+                .next()?
+                .parse()
+                .ok()?;
+            (id > 0 && self.is(Name::Node(id), cluster)).then_some(id)
+        })
     }
 
     /// Does its certificate say that it is this?

@@ -38,6 +38,9 @@ pub struct ApproveArgs {
         hide_default_value = true
     )]
     hash: String,
+    /// Approve deleting or deactivating the family instead; valid for 24 hours
+    #[arg(long, conflicts_with_all = ["revision", "plan", "hash"])]
+    deletion: bool,
     /// Reason to store with the approval
     #[arg(long, default_value = "", hide_default_value = true)]
     reason: String,
@@ -65,8 +68,12 @@ pub async fn approve(args: ApproveArgs, client: &Client, out: Output) -> Result<
         revision,
         plan,
         hash,
+        deletion,
         reason,
     } = args;
+    if deletion {
+        return approve_deletion(family, reason, client, out).await;
+    }
     let doing = format!("approve family {family}");
     let mut request = api::ApproveRequest {
         family,
@@ -86,6 +93,32 @@ pub async fn approve(args: ApproveArgs, client: &Client, out: Output) -> Result<
         .await?;
     out.show(&answer, |answer, look| {
         render::approved(&request.family, answer, look)
+    })
+}
+
+async fn approve_deletion(
+    family: String,
+    reason: String,
+    client: &Client,
+    out: Output,
+) -> Result<(), Failure> {
+    let what = format!("deletion of family {family}");
+    let request = api::ApproveDeletionRequest {
+        family,
+        reason,
+        idempotency_key: idempotency_key(),
+    };
+    let answer = client
+        .call(&format!("approve {what}"), async || {
+            client.governance().approve_deletion(request.clone()).await
+        })
+        .await?;
+    out.show(&answer, |answer, _| {
+        format!(
+            "{what} has {} of {} approvals",
+            answer.approvers.len(),
+            answer.needed
+        )
     })
 }
 

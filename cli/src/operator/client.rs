@@ -145,10 +145,13 @@ impl Client {
 impl Credentials {
     fn read(connection: &Connection) -> Result<Self, Failure> {
         let token = match &connection.token_file {
-            Some(path) => Some(read(path, "token file")?.trim().to_owned()),
+            Some(path) => Some(read(path, "token file")?),
             None => connection.token.clone(),
         };
+        // Editors add byte order marks, and secret stores add newlines.
         let authorization = token
+            .as_deref()
+            .map(|token| token.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}'))
             .filter(|token| !token.is_empty())
             .map(|token| format!("Bearer {token}").parse())
             .transpose()

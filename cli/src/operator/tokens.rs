@@ -41,6 +41,20 @@ pub enum Command {
     /// List tokens, without their secrets
     #[command(visible_alias = "ls", after_help = "Example:\n  muster tokens list")]
     List,
+    /// Give a token a new secret and print it once; the old secret works until the overlap ends
+    #[command(
+        after_help = "Examples:\n  muster tokens rotate prod-edge --overlap 7d > token\n  muster tokens rotate ci --overlap 0s"
+    )]
+    Rotate {
+        /// Name of the token
+        name: String,
+        /// How long earlier secrets keep working
+        #[arg(long, default_value = "24h", value_name = "DURATION", value_parser = proto::duration::parse)]
+        overlap: Duration,
+        /// Lifetime of the new secret [default: the same as the old one had]
+        #[arg(long, value_name = "DURATION", value_parser = proto::duration::parse)]
+        expires_in: Option<Duration>,
+    },
     /// Revoke a token
     #[command(after_help = "Example:\n  muster tokens revoke prod-edge")]
     Revoke {
@@ -100,6 +114,28 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
                 .await?;
             out.show(&answer, render::tokens)
         }
+        Command::Rotate {
+            name,
+            overlap,
+            expires_in,
+        } => {
+            let doing = format!("rotate token {name}");
+            let request = api::RotateTokenRequest {
+                name,
+                overlap_s: Some(overlap.as_secs()),
+                expires_in_s: expires_in.map_or(0, |expires| expires.as_secs().max(1)),
+                idempotency_key: idempotency_key(),
+            };
+            let answer = client
+                .call(&doing, async || {
+                    client.admin().rotate_token(request.clone()).await
+                })
+                .await?;
+            if let Some(token) = &answer.token {
+                talk(render::rotated(token));
+            }
+            out.show(&answer, |answer, _| answer.secret.clone())
+        }
         Command::Revoke { name } => {
             let doing = format!("revoke token {name}");
             let request = api::RevokeTokenRequest {
@@ -111,6 +147,11 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
                     client.admin().revoke_token(request.clone()).await
                 })
                 .await?;
+            if answer.last_admin {
+                talk(
+                    "warning: no valid admin token remains; restart the server, or every node, with --require-tokens to write a new one to admin.token in the data directory",
+                );
+            }
             out.show(&answer, |token, _| format!("token {} revoked", token.name))
         }
     }

@@ -36,6 +36,22 @@ pub fn tokens(answer: &api::ListTokensResponse, look: &Look) -> String {
     )
 }
 
+/// What `tokens rotate` says beside the new secret.
+pub fn rotated(token: &api::Token) -> String {
+    let new = match token.expires_ms {
+        0 => "does not expire".to_owned(),
+        end => format!("expires at {}", timestamp(end)),
+    };
+    let old = match token.overlap_until_ms {
+        0 => "no longer works".to_owned(),
+        end => format!("works until {}", timestamp(end)),
+    };
+    format!(
+        "token {} rotated; the new secret {new}, and the old one {old}",
+        clean(&token.name)
+    )
+}
+
 fn token_state(token: &api::Token, look: &Look) -> (Tone, String) {
     if token.revoked_ms != 0 {
         (
@@ -44,6 +60,14 @@ fn token_state(token: &api::Token, look: &Look) -> (Tone, String) {
         )
     } else if token.expires_ms != 0 && token.expires_ms <= look.now_ms {
         (Tone::Quiet, "expired".to_owned())
+    } else if token.overlap_until_ms != 0 {
+        (
+            Tone::Good,
+            format!(
+                "valid (old secret until {})",
+                timestamp(token.overlap_until_ms)
+            ),
+        )
     } else {
         (Tone::Good, "valid".to_owned())
     }

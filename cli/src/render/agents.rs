@@ -67,6 +67,7 @@ pub fn list_note(answer: &api::ListAgentsResponse) -> Option<String> {
 /// The health of an agent in a word, and its tone.
 pub fn health(agent: &api::Agent) -> (Tone, String) {
     match (agent.healthy, agent.health_status.is_empty()) {
+        _ if matches!(agent.link.as_str(), "lost" | "left") => (Tone::Quiet, "unknown".to_owned()),
         (true, _) => (Tone::Good, "healthy".to_owned()),
         (false, true) => (Tone::Bad, "unhealthy".to_owned()),
         (false, false) => (

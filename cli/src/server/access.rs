@@ -1,16 +1,17 @@
 //! Who may speak, by the tokens that the control group keeps.
 
+use std::collections::HashMap;
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use anyhow::Context;
 use gateway::{Access, Denied, Operator, Role};
 use node::Node;
 use node::api::admin::new_secret;
 use node::api::{Actor, Role as Allowed};
-use node::control::Control;
+use node::control::tokens::accepts;
 use node::ledger::{act, entry, now_ms, put, table};
 use proto::store;
 use proto::token::secret_hash;
@@ -21,26 +22,35 @@ const FIRST: &str = "first-admin";
 /// Tokens of the control group.
 #[derive(Clone)]
 pub struct Tokens {
-    control: Control,
+    node: Arc<Node>,
+    /// Token names by the hashes of secrets that were accepted, which saves a scan of all tokens.
+    names: Arc<Mutex<HashMap<[u8; 32], String>>>,
     required: bool,
 }
 
 impl Tokens {
     /// `required`: nobody speaks without one.
-    pub fn new(control: Control, required: bool) -> Self {
-        Tokens { control, required }
+    pub fn new(node: Arc<Node>, required: bool) -> Self {
+        Tokens {
+            node,
+            names: Arc::default(),
+            required,
+        }
     }
 
     fn find(&self, kind: &str, bearer: &str) -> Option<Arc<store::Token>> {
         let hash = secret_hash(bearer);
-        let documents = self.control.read();
+        let documents = self.node.control.read();
         // The hash of a secret is no secret to the one who knows the secret; comparing it leaks nothing of another.
-        let found = documents
-            .tokens
-            .values()
-            .find(|t| t.value.secret_hash == hash)?;
-        let token = found.value.clone();
-        (is_valid(&token) && token.kind == kind).then_some(token)
+        let mut names = self.names.lock().unwrap_or_else(PoisonError::into_inner);
+        let (known, now_ms) = (names.remove(&hash), now_ms());
+        let likely = known.as_ref().and_then(|name| documents.tokens.get(name));
+        let mut candidates = likely.into_iter().chain(documents.tokens.values());
+        let token = &candidates
+            .find(|token| accepts(&token.value, &hash, now_ms))?
+            .value;
+        names.insert(hash, known.unwrap_or_else(|| token.name.clone()));
+        (token.kind == kind).then(|| token.clone())
     }
 }
 
@@ -69,10 +79,11 @@ impl Access for Tokens {
     fn tokens_required(&self) -> bool {
         self.required
     }
-}
 
-fn is_valid(token: &store::Token) -> bool {
-    token.revoked_ms == 0 && (token.expires_ms == 0 || token.expires_ms > now_ms())
+    fn denied(&self, listener: &'static str, peer: std::net::IpAddr) {
+        self.node
+            .audit_unauthenticated(listener, &peer.to_string(), 1);
+    }
 }
 
 /// Tells the services who calls, in their words.
@@ -94,15 +105,13 @@ pub async fn name_actor(mut request: axum::extract::Request) -> axum::extract::R
 
 /// Makes the first admin token where there is no valid one, and writes its secret where only the owner can read it.
 pub async fn first_admin(node: &Arc<Node>, data_dir: &Path) -> anyhow::Result<()> {
-    let (version, has_admin) = {
-        let documents = node.control.read();
-        let valid = documents
-            .tokens
-            .values()
-            .any(|t| t.value.role == "admin" && is_valid(&t.value));
-        (documents.tokens.get(FIRST).map_or(0, |t| t.version), valid)
-    };
-    if has_admin {
+    let version = node
+        .control
+        .read()
+        .tokens
+        .get(FIRST)
+        .map_or(0, |t| t.version);
+    if node.has_admin() {
         return Ok(());
     }
     let secret = new_secret();

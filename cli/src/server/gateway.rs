@@ -50,7 +50,7 @@ async fn serve(args: GatewayArgs, stop: CancellationToken) -> anyhow::Result<()>
         name: name.clone(),
         cluster: args.cluster.clone(),
         nodes: args.nodes.clone(),
-        certificates: args.certificates.load(&args.cluster)?,
+        certificates: args.certificates.load(&args.cluster, tls::Name::Gateway)?,
     };
     // The last word to the leaders is said while draining, so the lines end after it.
     let ended = CancellationToken::new();

@@ -34,6 +34,9 @@ impl Link for Embedded {
     async fn report(&self, report: edge::Report) -> Result<edge::Answer, LinkError> {
         let uid = Uid::from_wire(&report.instance_uid)
             .map_err(|error| LinkError::Rejected(error.to_string()))?;
+        self.node
+            .admit_report(&report)
+            .map_err(LinkError::Rejected)?;
         let begun = Instant::now();
         loop {
             let attempt = Instant::now();

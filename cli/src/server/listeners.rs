@@ -77,7 +77,7 @@ pub async fn listen<L: Link, A: Access + Clone>(
     tracing::info!(opamp = %bound.address(), api = %api.address(), "muster is ready");
     if !options.require_tokens {
         tracing::warn!(
-            "no tokens are required: anyone who can connect has full access; use --require-tokens to enable authentication"
+            "no tokens are required by this process: unless a cluster node requires them, anyone who can connect has full access; use --require-tokens to enable authentication"
         );
     }
     tokio::join!(bound.run(stop.clone()), api.run(stop.clone()));

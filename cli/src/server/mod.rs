@@ -7,6 +7,7 @@ pub mod gateway;
 mod link;
 mod listeners;
 pub mod local_cluster;
+mod middleware;
 pub mod node;
 mod options;
 mod passing;
@@ -17,6 +18,7 @@ pub mod serve;
 use std::sync::Arc;
 
 use ::node::Node;
+use axum::middleware::from_fn_with_state;
 use tokio_util::sync::CancellationToken;
 
 use crate::observe;
@@ -68,6 +70,8 @@ fn operators(node: &Arc<Node>) -> axum::Router {
     routes
         .prepare()
         .into_axum_router()
+        .layer(from_fn_with_state(node.clone(), middleware::bind_keys))
+        .layer(from_fn_with_state(node.clone(), middleware::audit_denials))
         .layer(axum::middleware::map_response(limit_error))
 }
 

@@ -91,7 +91,7 @@ pub struct NodeArgs {
     #[arg(long, default_value = "1h", value_name = "DURATION", value_parser = proto::duration::parse)]
     compare_every: Duration,
 
-    /// Create the first admin token. The control group's leader writes it once, to admin.token in its data directory
+    /// Require tokens on every gateway of the cluster. The control leader writes the first admin token to DIR/admin.token
     #[arg(long)]
     require_tokens: bool,
 
@@ -120,7 +120,7 @@ async fn serve(args: NodeArgs, stop: CancellationToken) -> anyhow::Result<()> {
     let listener = tokio::net::TcpListener::bind(args.listen)
         .await
         .with_context(|| format!("cannot listen on {}", args.listen))?;
-    let certificates = args.certificates.load(&args.cluster)?;
+    let certificates = args.certificates.load(&args.cluster, tls::Name::AnyNode)?;
     let store = node::open(&args.state.data_dir, true).await?;
     let fresh = Identity::read(&args.state.data_dir)?.is_none();
     // From a server or a backup, of which nobody else has anything.
@@ -235,6 +235,19 @@ impl NodeArgs {
             "{} is not a loopback address, and without certificates anyone who can connect has full access: pass --peer-cert, --peer-key and --peer-ca (`muster certs` creates them), listen on 127.0.0.1, or pass --insecure-public if this network is trusted",
             self.listen
         );
+        let joins_as = (!self.join.is_empty()).then(|| {
+            self.advertise
+                .clone()
+                .unwrap_or_else(|| self.listen.to_string())
+        });
+        if let Some(address) = joins_as {
+            anyhow::ensure!(
+                !address
+                    .parse::<SocketAddr>()
+                    .is_ok_and(|address| address.ip().is_unspecified() || address.port() == 0),
+                "this node would advertise {address}, which peers cannot connect to: pass --advertise HOST:PORT with a reachable address"
+            );
+        }
         Ok(())
     }
 
@@ -313,6 +326,7 @@ impl NodeArgs {
             disk,
             compare_every: self.compare_every,
             resume_above: RESUME_ABOVE,
+            requires_tokens: self.require_tokens,
         };
         Ok((config, identity))
     }
@@ -438,7 +452,7 @@ impl Operators {
             return elsewhere();
         }
         let services = self.services.get_or_init(|| operators(node)).clone();
-        match services.oneshot(name_actor(request)).await {
+        match services.oneshot(name_actor(node, request)).await {
             Ok(answer) => answer,
             Err(never) => match never {},
         }
@@ -455,8 +469,8 @@ pub fn elsewhere() -> Response {
     answer
 }
 
-/// The operator that the gateway has let in.
-fn name_actor(mut request: Request) -> Request {
+/// The operator that the gateway has let in, if this node agrees. Calls without one are refused as unauthenticated.
+fn name_actor(node: &Arc<Node>, mut request: Request) -> Request {
     let text = |name: &str| {
         request
             .headers()
@@ -467,7 +481,12 @@ fn name_actor(mut request: Request) -> Request {
     };
     if let (Some(name), Some(role)) = (text(ACTOR_HEADER), text(ROLE_HEADER)) {
         let role = Role::parse(&role).unwrap_or(Role::Viewer);
-        request.extensions_mut().insert(Actor { name, role });
+        match node.admit_operator(Actor { name, role }) {
+            Some(actor) => {
+                request.extensions_mut().insert(actor);
+            }
+            None => node.audit_unauthenticated("api", "a gateway", 1),
+        }
     }
     request
 }

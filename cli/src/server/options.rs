@@ -57,6 +57,10 @@ pub struct Fleet {
     #[arg(long, default_value = "30d", value_name = "DURATION", value_parser = proto::duration::parse)]
     pub keep_history: Duration,
 
+    /// Remove lost and left agents from the inventory after this time [default: keep them]
+    #[arg(long, env = "MUSTER_KEEP_ABSENT", value_name = "DURATION", value_parser = some_time)]
+    pub keep_absent: Option<Duration>,
+
     #[command(flatten)]
     pub gates: super::gates::Gates,
 
@@ -139,7 +143,11 @@ pub struct Certificates {
 
 impl Certificates {
     /// Reads them; none: connections between the processes of the cluster are not encrypted.
-    pub fn load(&self, cluster: &str) -> anyhow::Result<Option<std::sync::Arc<tls::Mutual>>> {
+    pub fn load(
+        &self,
+        cluster: &str,
+        holder: tls::Name,
+    ) -> anyhow::Result<Option<std::sync::Arc<tls::Mutual>>> {
         let own = self.peer_cert.clone().zip(self.peer_key.clone());
         let Some(((certificate, key), authority)) = own.zip(self.peer_ca.clone()) else {
             return Ok(None);
@@ -149,9 +157,14 @@ impl Certificates {
             own: TlsFiles { certificate, key },
             authority,
         };
-        Ok(Some(std::sync::Arc::new(tls::Mutual::load(
-            cluster, files,
-        )?)))
+        let mutual = tls::Mutual::load(cluster, files)?;
+        let missing = mutual.missing(holder);
+        anyhow::ensure!(
+            missing.is_empty(),
+            "--peer-cert lacks {}, so peers would reject it: reissue it, for example with `muster certs issue`",
+            missing.join(" and ")
+        );
+        Ok(Some(std::sync::Arc::new(mutual)))
     }
 }
 
@@ -192,6 +205,7 @@ impl State {
                 offer_timeout: fleet.offer_timeout,
                 history: fleet.keep_history,
             },
+            keep_absent: fleet.keep_absent,
             group: self.group(),
             ask: fleet.gates.config(),
             otelcol: fleet.otelcol.clone(),

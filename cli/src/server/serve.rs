@@ -63,7 +63,7 @@ async fn serve(args: ServeArgs, stop: CancellationToken) -> anyhow::Result<()> {
     let behind = Behind {
         name: NAME.to_owned(),
         link: Arc::new(link::Embedded::new(node.clone())),
-        access: access::Tokens::new(node.control.clone(), required),
+        access: access::Tokens::new(node.clone(), required),
         api: operators(&node).layer(axum::middleware::map_request(access::name_actor)),
         registry,
         ready: ready(node.clone()),

@@ -21,6 +21,8 @@ pub enum Role {
 pub enum Act {
     /// Any list, preview, audit or export.
     Read,
+    /// See literal secrets in configs and plans.
+    ReadSecrets,
     /// Families, revisions, plans.
     Edit,
     /// Start, pause, resume, halt, roll back, supersede; pass a gate that asks a person.
@@ -45,7 +47,7 @@ pub enum Act {
 
 /// Not allowed. Names who has asked, what, and who may.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{actor} is {role} and may not {act}: ask {needed}")]
+#[error("{actor} has the {role} role and may not {act}: ask {needed}")]
 pub struct Refused {
     /// Who.
     pub actor: String,
@@ -85,11 +87,16 @@ impl Role {
             Role::Viewer => act == Act::Read,
             Role::Editor => matches!(
                 act,
-                Act::Read | Act::Edit | Act::MoveRollout | Act::ManageAgents | Act::Pin
+                Act::Read
+                    | Act::ReadSecrets
+                    | Act::Edit
+                    | Act::MoveRollout
+                    | Act::ManageAgents
+                    | Act::Pin
             ),
             Role::Approver => matches!(
                 act,
-                Act::Read | Act::Approve | Act::MoveRollout | Act::Freeze
+                Act::Read | Act::ReadSecrets | Act::Approve | Act::MoveRollout | Act::Freeze
             ),
             Role::Admin => true,
         }
@@ -100,7 +107,8 @@ impl Act {
     /// What is not allowed, in words.
     pub fn words(self) -> &'static str {
         match self {
-            Act::Read => "look",
+            Act::Read => "read fleet data",
+            Act::ReadSecrets => "read literal secrets",
             Act::Edit => "edit families and plans",
             Act::MoveRollout => "start or move rollouts",
             Act::Approve => "approve revisions",
@@ -127,6 +135,14 @@ impl fmt::Display for Act {
     }
 }
 
+/// Whether Muster writes its own audit events under this name.
+pub fn is_reserved(name: &str) -> bool {
+    let is_node = name
+        .strip_prefix("node-")
+        .is_some_and(|id| id.parse::<u64>().is_ok());
+    is_node || ["controller", "partition", "agent", "restore"].contains(&name)
+}
+
 /// May this actor do that?
 pub fn check(actor: &str, role: Role, act: Act) -> Result<(), Refused> {
     if role.may(act) {
@@ -150,6 +166,7 @@ mod tests {
     fn the_table_of_who_may_what() {
         let acts = [
             (Act::Read, "viewer editor approver admin"),
+            (Act::ReadSecrets, "editor approver admin"),
             (Act::Edit, "editor admin"),
             (Act::MoveRollout, "editor approver admin"),
             (Act::Approve, "approver admin"),
@@ -173,7 +190,7 @@ mod tests {
         let refused = check("ci-token", Role::Viewer, Act::Edit).unwrap_err();
         assert_eq!(
             refused.to_string(),
-            "ci-token is viewer and may not edit families and plans: ask an editor or an admin"
+            "ci-token has the viewer role and may not edit families and plans: ask an editor or an admin"
         );
         assert_eq!(check("anna", Role::Admin, Act::StopCollectors), Ok(()));
         assert_eq!(Role::parse("approver"), Some(Role::Approver));

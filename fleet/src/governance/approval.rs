@@ -40,7 +40,7 @@ pub enum Refused {
         what: String,
     },
     /// Nobody approves what he wrote.
-    #[error("{by} wrote {what} and cannot approve it: ask somebody else")]
+    #[error("{by} wrote {what} and cannot approve it: another operator must approve it")]
     OwnWork {
         /// Who.
         by: String,
@@ -48,7 +48,7 @@ pub enum Refused {
         what: String,
     },
     /// Once each.
-    #[error("{by} has approved {what} already: another person has to")]
+    #[error("{by} has approved {what} already: further approvals must come from other operators")]
     Twice {
         /// Who.
         by: String,
@@ -57,7 +57,7 @@ pub enum Refused {
     },
     /// The approver saw something else.
     #[error(
-        "{what} is not what {by} looked at: it was edited since; look again and approve {revision} with plan {plan}"
+        "{what} changed after {by} reviewed it: review it again and approve {revision} with plan {plan}"
     )]
     Edited {
         /// Who.
@@ -70,7 +70,7 @@ pub enum Refused {
         plan: Digest,
     },
     /// Too few that count.
-    #[error("{what} has {found} of {needed} approvals{}: ask for more with `muster approve`", if *void > 0 { format!(" ({void} void since it was edited or its plan changed)") } else { String::new() })]
+    #[error("{what} has {found} of {needed} approvals{}: ask an approver to run `muster approve`", if *void > 0 { format!(" ({void} invalidated by a change to the revision or plan)") } else { String::new() })]
     Missing {
         /// What.
         what: String,
@@ -167,11 +167,11 @@ mod tests {
         let request = request();
         assert_eq!(
             said(request.add(&[], &by("anna"))),
-            "anna wrote pii revision 7 and cannot approve it: ask somebody else"
+            "anna wrote pii revision 7 and cannot approve it: another operator must approve it"
         );
         assert_eq!(
             said(request.add(&[by("bob")], &by("bob"))),
-            "bob has approved pii revision 7 already: another person has to"
+            "bob has approved pii revision 7 already: further approvals must come from other operators"
         );
         assert_eq!(request.add(&[by("bob")], &by("carl")), Ok(()));
     }
@@ -184,11 +184,12 @@ mod tests {
             ..by("bob")
         };
         assert!(
-            said(request.add(&[], &old)).starts_with("pii revision 7 is not what bob looked at")
+            said(request.add(&[], &old))
+                .starts_with("pii revision 7 changed after bob reviewed it")
         );
         assert_eq!(
             said(request.check(&[old, by("carl"), by("carl"), by("anna")])),
-            "pii revision 7 has 1 of 2 approvals (1 void since it was edited or its plan changed): ask for more with `muster approve`"
+            "pii revision 7 has 1 of 2 approvals (1 invalidated by a change to the revision or plan): ask an approver to run `muster approve`"
         );
         assert_eq!(request.check(&[by("bob"), by("carl")]), Ok(()));
         let free = Request {

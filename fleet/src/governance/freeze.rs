@@ -24,25 +24,27 @@ pub struct Freeze {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// It has no length.
-    #[error("freeze {name} ends before it begins: give it an end after its beginning")]
+    #[error("freeze {name} ends before it begins: set an end time after the start time")]
     Empty {
         /// Name.
         name: String,
     },
     /// It is over.
-    #[error("freeze {name} is over already: give it an end in the future")]
+    #[error("freeze {name} ends in the past: set an end time in the future")]
     Past {
         /// Name.
         name: String,
     },
     /// It would hold until everybody has forgotten it.
-    #[error("freeze {name} ends in more than a year: give it an end within one, and set it again")]
+    #[error(
+        "freeze {name} ends in more than a year: set an end time within a year, and extend the freeze later"
+    )]
     TooLong {
         /// Name.
         name: String,
     },
     /// Nobody will know why.
-    #[error("freeze {name} has no reason: say why, for those who wait for its end")]
+    #[error("freeze {name} has no reason: pass --reason, which blocked rollouts display")]
     NoReason {
         /// Name.
         name: String,
@@ -132,7 +134,7 @@ mod tests {
         };
         assert_eq!(
             forever.check(0).unwrap_err().to_string(),
-            "freeze black-friday ends in more than a year: give it an end within one, and set it again"
+            "freeze black-friday ends in more than a year: set an end time within a year, and extend the freeze later"
         );
     }
 
@@ -165,11 +167,11 @@ mod tests {
         };
         assert_eq!(
             said(empty, 0),
-            "freeze black-friday ends before it begins: give it an end after its beginning"
+            "freeze black-friday ends before it begins: set an end time after the start time"
         );
         assert_eq!(
             said(freeze(), 90_000),
-            "freeze black-friday is over already: give it an end in the future"
+            "freeze black-friday ends in the past: set an end time in the future"
         );
         let mute = Freeze {
             reason: " ".into(),
@@ -177,7 +179,7 @@ mod tests {
         };
         assert_eq!(
             said(mute, 0),
-            "freeze black-friday has no reason: say why, for those who wait for its end"
+            "freeze black-friday has no reason: pass --reason, which blocked rollouts display"
         );
     }
 }

@@ -2,6 +2,7 @@
 
 pub mod actor;
 pub mod approval;
+pub mod denials;
 pub mod freeze;
 pub mod pin;
 pub mod supersede;

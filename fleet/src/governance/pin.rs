@@ -28,7 +28,7 @@ pub struct Pin {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// Reason or owner is missing.
-    #[error("pin {name} has no {what}: give it one, somebody will ask")]
+    #[error("pin {name} has no {what}: every pin must state one")]
     Missing {
         /// Name.
         name: String,
@@ -37,7 +37,7 @@ pub enum Error {
     },
     /// It would never hold, or too long.
     #[error(
-        "pin {name} has to end between now and 90 days from now: give it such an expiry, and renew it when it ends"
+        "pin {name} must expire within the next 90 days: set an expiry in that range, and renew the pin if needed"
     )]
     Expiry {
         /// Name.
@@ -133,11 +133,11 @@ mod tests {
         };
         assert_eq!(
             said(nobody, 0),
-            "pin legacy has no owner: give it one, somebody will ask"
+            "pin legacy has no owner: every pin must state one"
         );
         assert_eq!(
             said(pin(), 1_000),
-            "pin legacy has to end between now and 90 days from now: give it such an expiry, and renew it when it ends"
+            "pin legacy must expire within the next 90 days: set an expiry in that range, and renew the pin if needed"
         );
         assert_eq!(
             pin().check(0, &[]).unwrap_err().to_string(),

@@ -48,13 +48,11 @@ pub enum Refused {
     #[error(transparent)]
     Actor(#[from] actor::Refused),
     /// Breaking the glass is for urgent plans.
-    #[error(
-        "only an urgent plan starts without its approvals: use plan `urgent`, or ask for the approvals"
-    )]
+    #[error("only an urgent plan can skip approvals: use plan `urgent`, or get the approvals")]
     NotUrgent,
     /// Nobody will know why.
     #[error(
-        "starting without approvals needs a reason: say it with --break-glass REASON, it is reviewed afterwards"
+        "starting without approvals needs a reason: pass --break-glass REASON; another operator reviews it afterwards"
     )]
     NoReason,
 }
@@ -131,7 +129,7 @@ mod tests {
             debt.review("anna", "carl", "rollout ro-1")
                 .unwrap_err()
                 .to_string(),
-            "anna wrote rollout ro-1 and cannot approve it: ask somebody else"
+            "anna wrote rollout ro-1 and cannot approve it: another operator must approve it"
         );
         assert_eq!(debt.review("bob", "carl", "rollout ro-1"), Ok(()));
         let author = debt.review("carl", "carl", "rollout ro-1");
@@ -144,7 +142,7 @@ mod tests {
         let said = |start| check(start).unwrap_err().to_string();
         assert_eq!(
             said(start(&careful)),
-            "only an urgent plan starts without its approvals: use plan `urgent`, or ask for the approvals"
+            "only an urgent plan can skip approvals: use plan `urgent`, or get the approvals"
         );
         let editor = Start {
             role: Role::Editor,
@@ -152,7 +150,7 @@ mod tests {
         };
         assert_eq!(
             said(editor),
-            "anna is editor and may not start a rollout without its approvals: ask an admin"
+            "anna has the editor role and may not start a rollout without its approvals: ask an admin"
         );
         let mute = Start {
             break_glass: Some(""),
@@ -160,7 +158,7 @@ mod tests {
         };
         assert_eq!(
             said(mute),
-            "starting without approvals needs a reason: say it with --break-glass REASON, it is reviewed afterwards"
+            "starting without approvals needs a reason: pass --break-glass REASON; another operator reviews it afterwards"
         );
     }
 

@@ -52,6 +52,8 @@ pub enum LeftOut {
     Stopped,
     /// A family of higher precedence claims it.
     Shadowed(String),
+    /// It has no owner yet, and a family that requires more approvals claims it.
+    Reserved(String),
     /// A family of higher precedence owns it.
     OwnedByHigher(String),
     /// Its owner has no stable revision, so that a rollback could not give it back.
@@ -97,6 +99,16 @@ pub fn enlist<'a>(
     {
         return Err(LeftOut::Shadowed(claim.family.to_owned()));
     }
+    // Listing an unowned agent is no takeover, so the rollout would not need that family's approvals.
+    let required = |name| program.approvals(name).required;
+    if agent.owner.is_none()
+        && let Some(claim) = agent
+            .claims
+            .iter()
+            .find(|claim| required(claim.family) > required(family))
+    {
+        return Err(LeftOut::Reserved(claim.family.to_owned()));
+    }
     // Who was let go to this family comes by itself, and to stay.
     let comes = agent.granted == Some((family, role));
     let taken_from = agent
@@ -136,6 +148,10 @@ impl fmt::Display for LeftOut {
                 f,
                 "shadowed by family {family}, which has a higher precedence"
             ),
+            LeftOut::Reserved(family) => write!(
+                f,
+                "it is about to join family {family}, which requires more approvals"
+            ),
             LeftOut::OwnedByHigher(family) => write!(
                 f,
                 "it is owned by family {family}, which has a higher precedence"
@@ -159,6 +175,7 @@ mod tests {
         let family = |(name, precedence, stable): (&str, i64, Option<u64>)| ProgramFamily {
             name: name.into(),
             precedence,
+            approvals: Default::default(),
             stable: stable.map(RevisionNumber),
             revisions: BTreeMap::new(),
             owner_change: OwnerChange::Ask,
@@ -192,6 +209,26 @@ mod tests {
 
     fn of_web(agent: &Applicant<'static>) -> Result<Listed<'static>, LeftOut> {
         enlist("web", 5, agent, &program())
+    }
+
+    #[test]
+    fn an_unowned_agent_is_left_to_a_family_that_requires_more_approvals() {
+        let mut program = program();
+        program.families[2].approvals.required = 1;
+        let agent = Applicant {
+            owner: None,
+            claims: vec![Claim {
+                family: "low",
+                roles: vec!["agent"],
+            }],
+            roles: vec!["agent"],
+            accepts: true,
+            ..Applicant::default()
+        };
+        assert_eq!(
+            enlist("web", 5, &agent, &program),
+            Err(LeftOut::Reserved("low".into()))
+        );
     }
 
     #[test]

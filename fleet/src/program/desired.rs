@@ -263,7 +263,8 @@ fn desired_at_stable<'a, F: Facts>(
     if let Some(back) = made_good(subject, program, None) {
         return back;
     }
-    let claims = program.claims(subject.facts);
+    let mut claims = program.claims(subject.facts);
+    program.prefer_approved(&mut claims, subject.whose());
     let mut conditions: Vec<Condition> = claims
         .iter()
         .skip(1)

@@ -3,6 +3,7 @@
 //! The same function sets pending bits, authorises offers, previews and simulates. It never says *when*: whether an
 //! offer may be written now is [`crate::offer`]'s question.
 
+mod approvals;
 mod back;
 mod desired;
 mod join;
@@ -12,6 +13,7 @@ pub mod word;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+pub use approvals::Approvals;
 pub use desired::{claimed_beside, desired, desired_borrowed, desired_placed};
 
 use crate::components::{Available, Used, lacking};
@@ -90,6 +92,8 @@ pub struct ProgramFamily {
     pub name: String,
     /// Unique; the higher one's claim counts.
     pub precedence: i64,
+    /// Can outweigh precedence for new agents.
+    pub approvals: Approvals,
     /// The revision for which a rollout is complete; none before the first one.
     pub stable: Option<RevisionNumber>,
     /// The revisions that decisions need: stable, the one before, both ends of the rollout, and what was taken back.

@@ -36,6 +36,7 @@ fn family(name: &str, precedence: i64, selector: &str) -> ProgramFamily {
     ProgramFamily {
         name: name.into(),
         precedence,
+        approvals: Default::default(),
         stable: Some(RevisionNumber(1)),
         revisions: revisions.into(),
         owner_change: OwnerChange::Ask,

@@ -57,16 +57,16 @@ pub enum Contest<'a> {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unsaid {
     /// It has no owner.
-    #[error("nobody owns it: it goes to who claims it by itself")]
+    #[error("agent has no owner; it joins a matching family automatically")]
     Unowned,
     /// Its owner claims it, no list has it elsewhere, and nothing was said before.
     #[error(
-        "{0} owns it and claims it, and no open rollout takes it over: there is nothing to resolve until one does"
+        "{0} owns and still matches the agent, and no open rollout takes it over: there is nothing to resolve"
     )]
     Uncontested(String),
     /// A list has it go where it would go, or its owner claims it; and nobody has said that the list may not have it.
     #[error(
-        "{owner} owns it, and {contest}: there is nothing to resolve, unless it is to --keep its owner"
+        "{owner} owns the agent, and {contest}: there is nothing to resolve; pass --keep to keep the current owner"
     )]
     Agreed {
         /// Whose it is.
@@ -75,10 +75,14 @@ pub enum Unsaid {
         contest: String,
     },
     /// There is nobody whom it could go to.
-    #[error("nobody claims it: label it, or let it --keep its owner")]
+    #[error(
+        "no family matches the agent: change its labels, or pass --keep to keep the current owner"
+    )]
     Unclaimed,
     /// It could go to several roles.
-    #[error("it matches {roles} of {family}: make the selectors exclude each other")]
+    #[error(
+        "agent matches roles {roles} of family {family}: make their selectors mutually exclusive"
+    )]
     Ambiguous {
         /// The family.
         family: String,
@@ -215,7 +219,7 @@ impl fmt::Display for Word<'_> {
             }
             Word::Goes { to } => write!(f, "goes to {}", named(*to)),
             Word::TakenBack { earlier, leaves } => {
-                write!(f, "what was said of {} is taken back", named(*earlier))?;
+                write!(f, "ownership override for {} is removed", named(*earlier))?;
                 match leaves {
                     None => Ok(()),
                     Some(contest) => write!(f, "; {contest}"),

@@ -83,6 +83,7 @@ impl World {
         ProgramFamily {
             name: name.to_owned(),
             precedence: family.precedence,
+            approvals: Default::default(),
             stable: family.stable.map(RevisionNumber),
             revisions: self
                 .needed(name, family)

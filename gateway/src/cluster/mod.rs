@@ -64,6 +64,8 @@ pub struct Cluster {
     /// Every group was reached at some time.
     was_ready: AtomicBool,
     tokens: ArcSwap<tokens::Valid>,
+    /// Not yet reported, by listener.
+    denials: Mutex<BTreeMap<&'static str, edge::Denials>>,
     notices: mpsc::Sender<Vec<edge::Notice>>,
     heard: Mutex<Option<mpsc::Receiver<Vec<edge::Notice>>>>,
     /// Reports that had to wait for a leader, and those that were sent more than once.
@@ -87,11 +89,16 @@ impl Cluster {
             changed: watch::channel(0).0,
             was_ready: AtomicBool::new(false),
             tokens: ArcSwap::default(),
+            denials: Mutex::default(),
             notices,
             heard: Mutex::new(Some(heard)),
             held: AtomicU64::new(0),
             asked_again: AtomicU64::new(0),
         });
+        tokio::spawn(
+            stop.clone()
+                .run_until_cancelled_owned(cluster.clone().report_denials()),
+        );
         let keeping = cluster.clone();
         tokio::spawn(stop.clone().run_until_cancelled_owned(async move {
             loop {

@@ -1,7 +1,7 @@
 //! Who may speak, by the tokens that the nodes tell of.
 
 use std::collections::HashMap;
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use proto::edge;
@@ -19,6 +19,8 @@ pub struct Valid {
     by_hash: HashMap<Vec<u8>, edge::Token>,
     /// Some node has told.
     is_told: bool,
+    /// Whether the cluster requires tokens; none if no node has said.
+    required: Option<bool>,
 }
 
 impl Valid {
@@ -29,7 +31,9 @@ impl Valid {
             Some(changed) => (tokens.incarnation, changed),
             None => self.at,
         };
-        if at < self.at {
+        // At the same index, an older node's list lacks rotated secrets, and a node may not yet know that another one
+        // requires tokens.
+        if (at, tokens.required) < (self.at, self.required) && tokens.changed.is_some() {
             return None;
         }
         let by_hash = tokens
@@ -41,6 +45,7 @@ impl Valid {
             at,
             by_hash,
             is_told: true,
+            required: tokens.required.or(self.required),
         })
     }
 }
@@ -58,6 +63,21 @@ impl Cluster {
         Tokens {
             cluster: self.clone(),
             required,
+        }
+    }
+
+    /// Sends the counts of denied requests to the control leader, until dropped.
+    pub(super) async fn report_denials(self: Arc<Self>) {
+        loop {
+            tokio::time::sleep(super::LOOK).await;
+            let Some(leader) = self.line_to_leader(0) else {
+                continue;
+            };
+            let denials =
+                std::mem::take(&mut *self.denials.lock().unwrap_or_else(PoisonError::into_inner));
+            for denials in denials.into_values() {
+                leader.tell(edge::upward::What::Denials(denials)).await;
+            }
         }
     }
 
@@ -83,7 +103,7 @@ impl Access for Tokens {
     fn agent(&self, bearer: Option<&str>) -> Result<String, Denied> {
         match bearer {
             Some(bearer) => self.find("agent", bearer).map(|t| t.name).ok_or(Denied),
-            None if self.required => Err(Denied),
+            None if self.tokens_required() => Err(Denied),
             None => Ok(String::new()),
         }
     }
@@ -98,7 +118,21 @@ impl Access for Tokens {
     }
 
     fn tokens_required(&self) -> bool {
-        self.required
+        self.required || self.cluster.tokens.load().required == Some(true)
+    }
+
+    fn denied(&self, listener: &'static str, peer: std::net::IpAddr) {
+        let mut denials = self
+            .cluster
+            .denials
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        let first = || edge::Denials {
+            listener: listener.to_owned(),
+            peer: peer.to_string(),
+            count: 0,
+        };
+        denials.entry(listener).or_insert_with(first).count += 1;
     }
 
     fn is_known(&self) -> bool {
@@ -129,6 +163,7 @@ mod tests {
             tokens: names.iter().map(token).collect(),
             changed,
             incarnation,
+            required: None,
         }
     }
 
@@ -141,6 +176,22 @@ mod tests {
         let mut names: Vec<String> = valid.by_hash.into_values().map(|t| t.name).collect();
         names.sort();
         names
+    }
+
+    #[test]
+    fn only_a_newer_list_that_says_so_ends_the_token_requirement() {
+        let says = |changed, required| edge::Tokens {
+            required,
+            ..list(0, Some(changed), &[])
+        };
+        let known = Valid::default().told(says(7, Some(true))).unwrap();
+        assert!(known.told(says(7, Some(false))).is_none());
+        assert!(known.told(says(7, None)).is_none());
+        assert_eq!(known.told(says(8, None)).unwrap().required, Some(true));
+        assert_eq!(
+            known.told(says(8, Some(false))).unwrap().required,
+            Some(false)
+        );
     }
 
     #[test]

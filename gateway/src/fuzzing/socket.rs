@@ -60,7 +60,15 @@ pub fn converse(input: &[u8]) {
         written: written.clone(),
     };
     let drain = CancellationToken::new();
-    let talk = ws::converse(&exchange, &budget, &source, pipe, ear, drain);
+    let talk = ws::converse(
+        &exchange,
+        &budget,
+        &source,
+        pipe,
+        ear,
+        drain,
+        CancellationToken::new(),
+    );
     runtime().block_on(talk);
     assert_eq!(gauge.get(), 0, "the budget came back");
     let written = written.lock().unwrap_or_else(PoisonError::into_inner);

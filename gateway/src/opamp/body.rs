@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use http::HeaderMap;
 use http_body_util::BodyExt;
 use hyper::body::{Body, Incoming};
 use tokio::time::timeout_at;
@@ -11,11 +10,14 @@ use tokio::time::timeout_at;
 use crate::budget::{Budget, Share};
 use crate::limits::Limits;
 use crate::opamp::inflate::{self, InflateError};
-use crate::opamp::negotiate::{self, Encoding};
+use crate::opamp::negotiate::Encoding;
 use crate::opamp::pace::Pace;
 
 /// A body that is refused while it arrives is read on for so long, so that its sender sees the answer rather than a reset.
 const DISCARD: Duration = Duration::from_secs(5);
+/// The most time and bytes spent to keep the connection of a refused request.
+const DRAIN: Duration = Duration::from_secs(1);
+const DRAIN_BYTES: u64 = 256 * 1024;
 /// Compressed bodies from this size are inflated away from the threads that serve connections.
 const INFLATE_ASIDE_BYTES: usize = 64 * 1024;
 
@@ -35,12 +37,11 @@ pub enum BodyError {
 
 /// The bare message and its share of the budget.
 pub async fn receive(
-    headers: &HeaderMap,
-    body: Incoming,
+    encoding: Encoding,
+    body: &mut Incoming,
     budget: &Budget,
     limits: &std::sync::Arc<Limits>,
 ) -> Result<(Bytes, Share), BodyError> {
-    let encoding = negotiate::encoding(headers);
     if encoding == Encoding::Unknown {
         return Err(BodyError::UnknownEncoding);
     }
@@ -62,7 +63,7 @@ pub async fn receive(
 }
 
 async fn read(
-    mut body: Incoming,
+    body: &mut Incoming,
     budget: &Budget,
     limits: &Limits,
 ) -> Result<(Bytes, Share), BodyError> {
@@ -76,7 +77,7 @@ async fn read(
         return Err(BodyError::Budget);
     }
     let mut share = budget.empty();
-    match collect(&mut body, &mut share, limits).await {
+    match collect(body, &mut share, limits).await {
         Ok(bytes) => Ok((bytes, share)),
         Err(error) => {
             if matches!(error, BodyError::TooLarge | BodyError::Budget) {
@@ -124,7 +125,7 @@ async fn collect(
     Ok(if all.is_empty() { first } else { all.freeze() })
 }
 
-async fn discard(mut body: Incoming, limits: &Limits) {
+async fn discard(body: &mut Incoming, limits: &Limits) {
     let reading = async {
         let mut left = limits.receive_bytes;
         while let Some(Ok(frame)) = body.frame().await {
@@ -136,6 +137,22 @@ async fn discard(mut body: Incoming, limits: &Limits) {
         }
     };
     let _late = tokio::time::timeout(DISCARD, reading).await;
+}
+
+/// Reads the rest of a refused request's body, if it is small and arrives promptly. Returns whether it ended.
+pub async fn drain(body: &mut Incoming) -> bool {
+    let reading = async {
+        let mut read = 0;
+        while body.size_hint().lower().saturating_add(read) <= DRAIN_BYTES {
+            match body.frame().await {
+                None => return true,
+                Some(Ok(frame)) => read += frame.data_ref().map_or(0, Bytes::len) as u64,
+                Some(Err(_)) => break,
+            }
+        }
+        false
+    };
+    tokio::time::timeout(DRAIN, reading).await.unwrap_or(false)
 }
 
 // === impl BodyError ===

@@ -30,9 +30,32 @@ pub type Answer = Response<Full<Bytes>>;
 pub async fn respond<L: Link, A: Access>(
     edge: Arc<Edge<L, A>>,
     connection: Arc<Connection>,
-    request: Request<Incoming>,
+    mut request: Request<Incoming>,
 ) -> Answer {
     let _active = connection.watch.begin();
+    let mut answer = route(edge, connection.clone(), &mut request).await;
+    // hyper closes an HTTP/1 connection with an unread body, which breaks the client's next request unless it is told.
+    let status = answer.status();
+    if (status.is_client_error() || status.is_server_error())
+        && request.version() < http::Version::HTTP_2
+        && !connection.refused
+    {
+        let is_coming = status != StatusCode::REQUEST_TIMEOUT
+            && !request.headers().contains_key(header::EXPECT);
+        if !(is_coming && body::drain(request.body_mut()).await) {
+            answer
+                .headers_mut()
+                .append(header::CONNECTION, HeaderValue::from_static("close"));
+        }
+    }
+    answer
+}
+
+async fn route<L: Link, A: Access>(
+    edge: Arc<Edge<L, A>>,
+    connection: Arc<Connection>,
+    request: &mut Request<Incoming>,
+) -> Answer {
     if connection.refused {
         let mut answer = match connection.late {
             true => draining(),
@@ -66,6 +89,7 @@ pub async fn respond<L: Link, A: Access>(
             return draining();
         }
         edge.exchange.metrics.refused.unauthorised.inc();
+        edge.access.denied("opamp", connection.peer.ip());
         return unauthorised();
     };
     if !negotiate::is_protobuf(request.headers()) {
@@ -85,12 +109,12 @@ async fn post<L: Link, A: Access>(
     edge: &Edge<L, A>,
     connection: &Connection,
     token: String,
-    request: Request<Incoming>,
+    request: &mut Request<Incoming>,
 ) -> Answer {
     let exchange = &edge.exchange;
-    let (head, body) = request.into_parts();
+    let encoding = negotiate::encoding(request.headers());
     let (bytes, _share) =
-        match body::receive(&head.headers, body, &edge.budget, &exchange.limits).await {
+        match body::receive(encoding, request.body_mut(), &edge.budget, &exchange.limits).await {
             Ok(received) => received,
             Err(error) => return refuse_body(edge, error),
         };
@@ -102,11 +126,11 @@ async fn post<L: Link, A: Access>(
     };
     let mut outcome = match exchange.hear(&source, bytes) {
         First::Done { uid, reply } => {
-            compare_header(edge, &head.headers, Some(uid));
-            return protobuf(&head.headers, reply, usize::MAX);
+            compare_header(edge, request.headers(), Some(uid));
+            return protobuf(request.headers(), reply, usize::MAX);
         }
         First::Again { uid, replies } => Outcome::of(uid, replies.to_vec()),
-        First::Malformed(reply) => return protobuf(&head.headers, reply, usize::MAX),
+        First::Malformed(reply) => return protobuf(request.headers(), reply, usize::MAX),
         First::Queue { .. } => return overloaded(),
         First::Later(later) => {
             let uid = later.uid();
@@ -114,7 +138,7 @@ async fn post<L: Link, A: Access>(
                 Ok(outcome) => outcome,
                 Err(Refusal::Rejected(why)) => {
                     return protobuf(
-                        &head.headers,
+                        request.headers(),
                         Reply::bad_request(uid.as_bytes(), why),
                         usize::MAX,
                     );
@@ -123,7 +147,7 @@ async fn post<L: Link, A: Access>(
             }
         }
     };
-    compare_header(edge, &head.headers, outcome.uid);
+    compare_header(edge, request.headers(), outcome.uid);
     if let Some(unwritten) = exchange.at_write(&mut outcome) {
         exchange.give_back(&source, unwritten).await;
     }
@@ -131,7 +155,7 @@ async fn post<L: Link, A: Access>(
         return text(StatusCode::INTERNAL_SERVER_ERROR, "");
     };
     protobuf(
-        &head.headers,
+        request.headers(),
         first.unwrap_or_else(|| Reply::plain(&uid)),
         exchange.limits.gzip_from_bytes,
     )

@@ -14,12 +14,14 @@ pub mod ws;
 
 use crate::budget::Budget;
 use crate::guard::Guard;
+use crate::revocation::Revocations;
 use crate::session::exchange::Exchange;
 
 /// What all requests of agents share.
 pub struct Edge<L, A> {
     pub exchange: Exchange<L>,
     pub access: A,
+    pub revocations: Revocations,
     pub guard: Guard,
     pub path: String,
     pub budget: Budget,

@@ -39,6 +39,7 @@ use crate::opamp::reply::Reply;
 use crate::opamp::{Edge, frame, negotiate};
 use crate::session::exchange::{Exchange, First, Later, Outcome, Refusal, Source};
 use crate::session::{Holder, Order};
+use crate::{guard, revocation};
 
 /// Orders that a connection may have waiting; beyond it the pending bit alone remains.
 const ORDERS: usize = 16;
@@ -53,10 +54,10 @@ pub fn upgrade<L: Link, A: Access>(
     edge: &Arc<Edge<L, A>>,
     connection: Arc<Connection>,
     token: String,
-    mut request: Request<Incoming>,
+    request: &mut Request<Incoming>,
     busy: bool,
 ) -> Answer {
-    let key = match handshake(&request) {
+    let key = match handshake(request) {
         Ok(key) => key,
         Err(answer) => return *answer,
     };
@@ -68,9 +69,10 @@ pub fn upgrade<L: Link, A: Access>(
     let Ok(accept) = HeaderValue::try_from(accept) else {
         return text(StatusCode::BAD_REQUEST, "bad Sec-WebSocket-Key\n");
     };
-    let upgraded = hyper::upgrade::on(&mut request);
+    let revoked = edge.revocations.watch(guard::bearer(request.headers()));
+    let upgraded = hyper::upgrade::on(request);
     let tasks = connection.shared().tasks.clone();
-    tasks.spawn(serve(edge.clone(), connection, token, upgraded));
+    tasks.spawn(serve(edge.clone(), connection, token, revoked, upgraded));
     let mut answer = Response::new(Full::default());
     *answer.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
     let headers = answer.headers_mut();
@@ -134,6 +136,7 @@ async fn serve<L: Link, A: Access>(
     edge: Arc<Edge<L, A>>,
     connection: Arc<Connection>,
     token: String,
+    revoked: CancellationToken,
     upgraded: OnUpgrade,
 ) {
     let Ok(upgraded) = upgraded.await else {
@@ -153,7 +156,15 @@ async fn serve<L: Link, A: Access>(
     };
     let stream = TokioIo::new(upgraded);
     let Shared { drain, kill, .. } = connection.shared().clone();
-    let conversation = converse(&edge.exchange, &edge.budget, &source, stream, ear, drain);
+    let conversation = converse(
+        &edge.exchange,
+        &edge.budget,
+        &source,
+        stream,
+        ear,
+        drain,
+        revoked,
+    );
     let _killed = kill.run_until_cancelled(conversation).await;
 }
 
@@ -165,6 +176,7 @@ pub async fn converse<L: Link, S: AsyncRead + AsyncWrite + Unpin>(
     stream: S,
     orders: mpsc::Receiver<Order>,
     drain: CancellationToken,
+    revoked: CancellationToken,
 ) {
     let limits = &exchange.limits;
     let stream = Metered::new(stream, budget.clone(), limits.clone());
@@ -179,6 +191,7 @@ pub async fn converse<L: Link, S: AsyncRead + AsyncWrite + Unpin>(
         malformed: 0,
         heard: Instant::now(),
         drain_at: None,
+        revoked,
         pinged: false,
     };
     conversation.run(orders, drain).await;
@@ -207,6 +220,8 @@ struct Conversation<'e, L, S> {
     heard: Instant,
     pinged: bool,
     drain_at: Option<Instant>,
+    /// Cancelled when the token of this connection stops being valid.
+    revoked: CancellationToken,
 }
 
 enum Done {
@@ -268,6 +283,7 @@ impl<'e, L: Link, S: AsyncRead + AsyncWrite + Unpin> Conversation<'e, L, S> {
             let step = tokio::select! {
                 message = self.socket.next(), if room => self.received(message).await,
                 Some(done) = self.busy.next(), if !self.busy.is_empty() => self.all_done(done).await,
+                () = self.revoked.cancelled() => Err(End::Ours(CloseCode::Policy, revocation::REASON)),
                 Some(order) = orders.recv() => self.obey(order),
                 () = tokio::time::sleep_until(next.into()) => self.check().await,
                 () = drain.cancelled(), if self.drain_at.is_none() => {

@@ -201,3 +201,39 @@ async fn deep_health_is_refused_by_a_named_limit_and_not_by_a_crash() {
             .contains("limit depth")
     );
 }
+
+#[tokio::test]
+async fn a_refusal_keeps_the_connection_or_says_that_it_closes() {
+    use tokio::io::AsyncWriteExt;
+    let running = start(&TestLink::content(), Limits::default());
+    let protobuf = "Content-Type: application/x-protobuf\r\n";
+    for (path, headers, status) in [
+        ("/other", protobuf.to_owned(), 404),
+        ("/v1/opamp", String::new(), 426),
+        (
+            "/v1/opamp",
+            format!("{protobuf}Content-Encoding: br\r\n"),
+            415,
+        ),
+    ] {
+        let mut client = Http::connect(running.address).await;
+        let head = |length| {
+            format!(
+                "POST {path} HTTP/1.1\r\nHost: localhost\r\n{headers}Content-Length: {length}\r\n\r\n"
+            )
+        };
+        client.stream.write_all(head(4).as_bytes()).await.unwrap();
+        tokio::time::sleep(std::time::Duration::from_millis(50)).await;
+        client.stream.write_all(b"late").await.unwrap();
+        assert_eq!(client.read().await.status, status);
+
+        client
+            .stream
+            .write_all(head(1_000_000).as_bytes())
+            .await
+            .unwrap();
+        let answer = client.read().await;
+        assert_eq!(answer.status, status);
+        assert!(answer.head.contains("close"), "{}", answer.head);
+    }
+}

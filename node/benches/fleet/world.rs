@@ -35,6 +35,7 @@ pub async fn start(dir: &std::path::Path) -> Arc<Node> {
         group: raft::GroupConfig::default(),
         ask: node::controller::ask::Config::default(),
         otelcol: vec![],
+        keep_absent: None,
     };
     Node::start(config).await.expect("a node")
 }

@@ -2,7 +2,7 @@
 
 use std::ops::ControlFlow;
 
-use fleet::governance::actor::Act;
+use fleet::governance::actor::{Act, is_reserved};
 use proto::api;
 use proto::api::admin_service_server::AdminService;
 use proto::store::{self, ActRecord};
@@ -18,7 +18,7 @@ const AUDIT: usize = 100;
 const AUDIT_MAX: usize = 10_000;
 
 /// Whoever has not got the answer of a call repeats it within this.
-const REPEATED_MS: u64 = 600_000;
+pub(super) const REPEATED_MS: u64 = 600_000;
 
 /// Entries of an export that wait for its reader.
 const EXPORTED: usize = 256;
@@ -30,7 +30,7 @@ pub fn new_secret() -> String {
     format!("muster_{}", hex::encode(bytes))
 }
 
-fn token_view(t: &store::Token) -> api::Token {
+pub(super) fn token_view(t: &store::Token) -> api::Token {
     api::Token {
         name: t.name.clone(),
         kind: t.kind.clone(),
@@ -40,6 +40,15 @@ fn token_view(t: &store::Token) -> api::Token {
         revoked_ms: t.revoked_ms,
         created_by: t.created_by.clone(),
         role: t.role.clone(),
+        rotated_ms: t.rotated_ms,
+        overlap_until_ms: t
+            .retired
+            .iter()
+            .map(|old| old.expires_ms)
+            .max()
+            .filter(|end| t.revoked_ms == 0 && *end > now_ms())
+            .unwrap_or(0),
+        last_admin: false,
     }
 }
 
@@ -170,6 +179,12 @@ impl AdminService for Api {
         let request = request.into_inner();
         fleet::family::check_name("token", &request.name)
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
+        if request.kind == "operator" && is_reserved(&request.name) {
+            return Err(Status::invalid_argument(format!(
+                "token name `{}` is reserved for Muster's own audit events: choose another name",
+                request.name
+            )));
+        }
         let role = match (request.kind.as_str(), request.role.as_str()) {
             ("agent", "") => "",
             ("operator", "" | "viewer") => "viewer",
@@ -226,6 +241,7 @@ impl AdminService for Api {
             revoked_ms: 0,
             created_by: actor.clone(),
             created_once: request.idempotency_key,
+            ..store::Token::default()
         };
         let detail = format!(
             "kind {}{}",
@@ -273,6 +289,14 @@ impl AdminService for Api {
         Ok(Response::new(api::ListTokensResponse { tokens }))
     }
 
+    async fn rotate_token(
+        &self,
+        request: Request<api::RotateTokenRequest>,
+    ) -> Result<Response<api::RotateTokenResponse>, Status> {
+        let actor = self.actor(&request, Act::ManageTokens)?;
+        Ok(Response::new(self.rotate(request.get_ref(), &actor).await?))
+    }
+
     async fn revoke_token(
         &self,
         request: Request<api::RevokeTokenRequest>,
@@ -316,7 +340,10 @@ impl AdminService for Api {
             .propose(entry)
             .await
             .map_err(|error| not_stored(&error))?;
-        Ok(Response::new(token_view(&token)))
+        Ok(Response::new(api::Token {
+            last_admin: token.role == "admin" && !self.node.has_admin(),
+            ..token_view(&token)
+        }))
     }
 
     async fn list_audit(

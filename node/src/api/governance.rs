@@ -375,6 +375,23 @@ impl GovernanceService for Api {
         }))
     }
 
+    async fn approve_deletion(
+        &self,
+        request: Request<api::ApproveDeletionRequest>,
+    ) -> Result<Response<api::ApproveDeletionResponse>, Status> {
+        let actor = self.actor(&request, Act::Approve)?;
+        let request = request.into_inner();
+        let key = once(
+            "family.approve-deletion",
+            &request.family,
+            &request.idempotency_key,
+        );
+        let approved = self.decide(&key, |documents| {
+            super::deletion::approve(documents, &request, &actor)
+        });
+        Ok(Response::new(approved.await?))
+    }
+
     async fn reject(
         &self,
         request: Request<api::RejectRequest>,

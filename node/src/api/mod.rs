@@ -4,11 +4,14 @@ pub mod admin;
 mod agents;
 mod answers;
 mod cluster;
+mod deletion;
 mod families;
 pub mod governance;
 mod heavy;
+pub mod idempotency;
 pub mod long_errors;
 mod rollouts;
+mod rotation;
 pub mod start;
 
 use std::sync::Arc;
@@ -21,6 +24,7 @@ use proto::api::cluster_service_server::ClusterServiceServer;
 use proto::api::family_service_server::FamilyServiceServer;
 use proto::api::governance_service_server::GovernanceServiceServer;
 use proto::api::rollout_service_server::RolloutServiceServer;
+use proto::store::Link;
 use proto::uid::Uid;
 use tonic::{Request, Status};
 
@@ -54,7 +58,7 @@ pub const SERVICES: [&str; 6] = [
 ];
 
 /// Bytes of a request: manifests with their files.
-const REQUEST_BYTES_MAX: usize = 32 << 20;
+pub const REQUEST_BYTES_MAX: usize = 32 << 20;
 
 impl Api {
     /// Over this node.
@@ -94,7 +98,7 @@ impl Api {
         })
     }
 
-    /// A uid, or a prefix or name that names one agent only.
+    /// A uid, or a prefix or name that names one agent only. A name shared with absent agents means the one present.
     fn find(&self, text: &str) -> Result<Uid, Status> {
         if let Ok(uid) = text.parse::<Uid>() {
             return Ok(uid);
@@ -110,8 +114,20 @@ impl Api {
             let named = columns.rows.values().filter(|row| {
                 !row.alias && (row.uid.to_string().starts_with(text) || row.name() == text)
             });
-            found.extend(named.map(|row| row.uid).take(3));
+            found.extend(named.map(|row| (row.uid, row.name() == text, row.link)));
         }
+        // A pod that was replaced without a goodbye is silent for a while before it counts as lost.
+        let rank = |(uid, by_name, link): (Uid, bool, Link)| {
+            let connected = by_name && link == Link::Connected;
+            let reporting = connected && self.node.partition(uid).silent(&[uid]).is_empty();
+            ((by_name, connected, reporting), uid)
+        };
+        let ranked: Vec<_> = found.into_iter().map(rank).collect();
+        let best = ranked.iter().map(|(rank, _)| *rank).max();
+        let found: Vec<Uid> = ranked
+            .into_iter()
+            .filter_map(|(rank, uid)| (Some(rank) == best).then_some(uid))
+            .collect();
         match found.as_slice() {
             [] => Err(Status::not_found(format!(
                 "there is no agent `{text}`: list them with `muster agents list`"

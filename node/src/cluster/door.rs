@@ -254,7 +254,8 @@ impl Peer for Door {
             }
         };
         let shows = |id| self.cluster.believes(&from.0, tls::Name::Node(id));
-        let registered = members::register(node, request, shows).await;
+        let certified = from.0.node_id(&self.cluster.config.name);
+        let registered = members::register(node, request, certified, shows).await;
         registered.map(Response::new)
     }
 
@@ -480,6 +481,7 @@ mod tests {
             disk: [1; 16],
             compare_every: Duration::ZERO,
             resume_above: u64::MAX,
+            requires_tokens: false,
         };
         let cluster = Cluster::new(config, &BTreeMap::new(), None);
         let control = Control::default();

@@ -43,9 +43,11 @@ pub(super) fn lost_its_data(id: u64) -> String {
 
 /// Gives a node its number, or takes note of where it is now. Stored once and for all: a number belongs to one disk. The
 /// first that registers gives the cluster its id. `shows`: does it show the certificate of the node with this number?
+/// A new node gets the ID in its certificate (`certified`) if that was never used.
 pub async fn register(
     node: &Arc<Node>,
     request: RegisterRequest,
+    certified: Option<u64>,
     shows: impl Fn(u64) -> bool + Send + Sync,
 ) -> Result<RegisterReply, Status> {
     let caller = request.caller.unwrap_or_default();
@@ -59,7 +61,7 @@ pub async fn register(
             let id = match (caller.from, of_disk) {
                 // It has asked before, and the answer was lost.
                 (0, Some((id, _))) => *id,
-                (0, None) => next_id(node, documents.nodes.keys().copied()),
+                (0, None) => next_id(node, documents.nodes.keys().copied(), certified),
                 (id, _) => id,
             };
             let known = documents.nodes.get(&id);
@@ -76,8 +78,7 @@ pub async fn register(
         // Nobody would believe it afterwards.
         if !shows(id) {
             return Err(Status::failed_precondition(format!(
-                "this node will have number {id}, and shows another one's certificate: join with that of number {id} \
-                 (`muster certs issue --node {id}`)"
+                "--peer-cert does not name an unused node ID: issue a certificate with `muster certs issue --node {id}`"
             )));
         }
         let next = ClusterNode {
@@ -86,6 +87,7 @@ pub async fn register(
             disk: caller.from_disk.to_vec(),
             joined_ms: before.as_ref().map_or_else(now_ms, |known| known.joined_ms),
             version: request.version.clone(),
+            requires_tokens: request.requires_tokens,
             removed: false,
             gone: false,
             disputed: before
@@ -142,12 +144,17 @@ fn name_cluster(actor: &str) -> (Write, Act) {
 }
 
 /// Numbers are never given twice, also not those of founders that have not registered yet.
-fn next_id(node: &Node, known: impl Iterator<Item = u64>) -> u64 {
+fn next_id(node: &Node, known: impl Iterator<Item = u64>, wanted: Option<u64>) -> u64 {
     let founders = node
         .cluster
         .iter()
         .flat_map(|cluster| cluster.config.founders.keys());
-    known.chain(founders.map(|id| id.0)).max().unwrap_or(0) + 1
+    let voters = node.control_ledger.group().status().voters;
+    let used: BTreeSet<u64> = known
+        .chain(founders.chain(&voters).map(|id| id.0))
+        .collect();
+    let next = used.last().map_or(1, |last| last.saturating_add(1));
+    wanted.filter(|id| !used.contains(id)).unwrap_or(next)
 }
 
 fn check(id: u64, known: &ClusterNode, disk: &[u8]) -> Result<(), Status> {
@@ -201,6 +208,7 @@ pub async fn register_self(node: &Arc<Node>, stop: &CancellationToken) -> Result
         let request = RegisterRequest {
             caller: cluster.caller(NodeId(0)),
             address: cluster.config.address.clone(),
+            requires_tokens: cluster.config.requires_tokens,
             version: env!("CARGO_PKG_VERSION").to_owned(),
         };
         // Through this node's own replica: what it proposes goes to the leader, wherever that is.
@@ -209,7 +217,7 @@ pub async fn register_self(node: &Arc<Node>, stop: &CancellationToken) -> Result
                 .sync()
                 .await
                 .map_err(|error| Status::unavailable(error.to_string()))?;
-            register(node, request, |_| true).await
+            register(node, request, None, |_| true).await
         };
         match registered.await {
             Ok(_) => return Ok(()),

@@ -56,6 +56,8 @@ pub struct Config {
     pub compare_every: Duration,
     /// A snapshot of more bytes that broke off is gone on with: [`RESUME_ABOVE`].
     pub resume_above: u64,
+    /// This node was started with `--require-tokens`.
+    pub requires_tokens: bool,
 }
 
 /// This node, and the way to the others.

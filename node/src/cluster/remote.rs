@@ -179,6 +179,8 @@ async fn ask_to_join(
             }
         };
         let request = RegisterRequest {
+            // The node registers again, with its flags, once it runs.
+            requires_tokens: false,
             caller: Some(Caller {
                 cluster: cluster.to_owned(),
                 from_disk: disk.to_vec().into(),

@@ -7,8 +7,10 @@ use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 
 use super::{AGAIN, Node};
+use crate::api::idempotency;
 use crate::cluster::{compare, handover, members};
 use crate::controller::Controller;
+use crate::denials;
 use crate::partition::{Partition, chain, millis};
 
 /// How often the program lease is renewed: well within [`crate::partition::LEASE`].
@@ -65,6 +67,31 @@ impl Node {
                 }
             }
         }));
+        tasks.spawn(every(
+            denials::WINDOW,
+            stop.clone(),
+            self.clone(),
+            Node::summarise_denials,
+        ));
+        tasks.spawn(every(
+            idempotency::PRUNE_EVERY,
+            stop.clone(),
+            self.clone(),
+            idempotency::prune,
+        ));
+        if let Some(keep) = self.keep_absent {
+            let pause = (keep / 10).clamp(LOOK, Duration::from_secs(60));
+            tasks.spawn(every(
+                pause,
+                stop.clone(),
+                self.clone(),
+                move |node| async move {
+                    for partition in node.partitions.iter().filter(|partition| partition.leads()) {
+                        partition.expire(keep).await;
+                    }
+                },
+            ));
+        }
         tasks.spawn(follow_program(self.clone(), stop.clone()));
         tasks.spawn(members::follow_addresses(self.clone(), stop.clone()));
         tasks.spawn(members::keep(self.clone(), stop.clone()));

@@ -505,6 +505,7 @@ mod tests {
         ProgramFamily {
             name: name.into(),
             precedence: 1,
+            approvals: Default::default(),
             stable: stable.map(RevisionNumber),
             revisions: BTreeMap::new(),
             owner_change: OwnerChange::Ask,

@@ -4,6 +4,7 @@
 
 mod changes;
 mod components;
+mod expiry;
 mod lead;
 mod liveness;
 mod members;
@@ -104,7 +105,7 @@ pub enum Error {
     },
     /// Another token speaks for this uid.
     #[error(
-        "agent {uid} enrolled with token `{enrolled}`, not with `{token}`: forget the agent first if it is to enrol anew"
+        "agent {uid} enrolled with token `{enrolled}`, not with `{token}`: forget the agent first, or replace the secret with `muster tokens rotate {enrolled}`"
     )]
     Token {
         /// Whose.

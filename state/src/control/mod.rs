@@ -1,7 +1,9 @@
 //! The control group's documents in memory, in the domain's types: families, revisions, rollouts, plans, tokens.
 
 mod convert;
+pub mod deletion;
 mod program;
+pub mod tokens;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -7,7 +7,7 @@ use fleet::components::Used;
 use fleet::digest::Digest;
 use fleet::family::{ConfigMap, Role, delivery_hash};
 use fleet::program::{
-    Epoch, Lapsed, OwnerChange, Program, ProgramFamily, ProgramRole, ProgramRollout,
+    Approvals, Epoch, Lapsed, OwnerChange, Program, ProgramFamily, ProgramRole, ProgramRollout,
     RevisionNumber, Undone,
 };
 use fleet::rollout::{self, Rollout};
@@ -95,6 +95,7 @@ fn family(documents: &Documents, stored: &store::Family) -> ProgramFamily {
     ProgramFamily {
         name: stored.name.clone(),
         precedence: stored.precedence,
+        approvals: approvals(documents, stored, rollout),
         stable,
         revisions,
         // Where approvals are asked for, no single person lets agents go, nor by a label.
@@ -111,6 +112,46 @@ fn family(documents: &Documents, stored: &store::Family) -> ProgramFamily {
             let since = rollouts.take_while(|r| r.state() != RolloutState::Completed);
             since.take(UNDONE_MAX).map(|r| r.id.clone()).collect()
         },
+    }
+}
+
+fn approvals(
+    documents: &Documents,
+    family: &store::Family,
+    rollout: Option<&store::Rollout>,
+) -> Approvals {
+    let target = rollout
+        .filter(|rollout| rollout.state() != RolloutState::RolledBack)
+        .map(|rollout| rollout.to);
+    let pins = documents.pins.values().map(|pin| &pin.value);
+    let pinned = pins
+        .filter(|pin| !pin.ended && pin.uid.is_empty() && pin.family == family.name)
+        .map(|pin| pin.revision);
+    let given = |number| {
+        let revision = &documents
+            .revisions
+            .get(&(family.name.clone(), number))?
+            .value;
+        let valid = revision
+            .given
+            .iter()
+            .filter(|a| a.revision == revision.hash && a.by != revision.author);
+        let approvers = valid.map(|a| &a.by).collect::<BTreeSet<_>>().len();
+        // A revision that runs with fewer than it requires was started by an admin with --break-glass.
+        Some(
+            revision
+                .approvals
+                .max(u32::try_from(approvers).unwrap_or(u32::MAX)),
+        )
+    };
+    Approvals {
+        required: documents.asked_for(&family.name),
+        given: pinned
+            .chain(target)
+            .chain([family.stable])
+            .filter_map(given)
+            .min()
+            .unwrap_or(0),
     }
 }
 

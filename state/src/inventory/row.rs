@@ -173,6 +173,11 @@ pub struct Row {
 // === impl Row ===
 
 impl Row {
+    /// Connected and healthy. The last report of an absent agent says nothing about the present.
+    pub fn counts_as_healthy(&self) -> bool {
+        self.healthy && self.link == Link::Connected
+    }
+
     /// From a stored record.
     pub fn new(uid: Uid, version: u64, agent: &store::Agent, interner: &mut Interner) -> Self {
         let mut facts: std::collections::BTreeMap<&str, &str> = std::collections::BTreeMap::new();

@@ -55,6 +55,8 @@ pub mod table {
     pub const NODE: u8 = 31;
     /// `store::Identity`: one, under [`crate::control::IDENTITY_KEY`].
     pub const IDENTITY: u8 = 32;
+    /// `store::RequestBinding` by the digest of method, object and idempotency key.
+    pub const REQUEST: u8 = 33;
 }
 
 /// A table and key.

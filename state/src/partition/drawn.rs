@@ -67,6 +67,7 @@ pub(super) fn family(draw: &mut Draw, name: &str, precedence: i64) -> ProgramFam
     ProgramFamily {
         name: name.into(),
         precedence,
+        approvals: Default::default(),
         revisions: [roles(1), roles(2)].into(),
         stable: (!draw.one_in(4)).then_some(RevisionNumber(1)),
         owner_change: draw.of(&[OwnerChange::Ask, OwnerChange::Auto]),

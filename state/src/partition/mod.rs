@@ -11,6 +11,7 @@ pub mod counting;
 mod drawn;
 pub mod due;
 pub mod evaluate;
+pub mod expiry;
 pub mod listing;
 pub mod liveness;
 pub mod merge;

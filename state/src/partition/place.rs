@@ -123,6 +123,7 @@ mod tests {
         ProgramFamily {
             name: name.into(),
             precedence,
+            approvals: Default::default(),
             stable: None,
             revisions: BTreeMap::from([(RevisionNumber(1), vec![role])]),
             owner_change: OwnerChange::Ask,

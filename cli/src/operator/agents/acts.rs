@@ -110,6 +110,47 @@ pub async fn forget(agents: &[String], client: &Client, out: Output) -> Result<(
     changed(&sum, "forgotten:", out)
 }
 
+pub async fn forget_matching(
+    selector: String,
+    state: String,
+    yes: bool,
+    client: &Client,
+    out: Output,
+) -> Result<(), Failure> {
+    if !yes {
+        let request = api::GroupAgentsRequest {
+            selector: selector.clone(),
+            state: state.clone(),
+            by: "link".to_owned(),
+            ..Default::default()
+        };
+        let counted = client
+            .call("count agents", async || {
+                client.agents().group_agents(request.clone()).await
+            })
+            .await?;
+        let connected: u64 = counted.groups.iter().map(|group| group.connected).sum();
+        confirm(
+            false,
+            &format!(
+                "Forget {} ({connected} connected)?",
+                plural(counted.total, "agent")
+            ),
+        )?;
+    }
+    let request = api::ForgetAgentsRequest {
+        selector,
+        state,
+        idempotency_key: idempotency_key(),
+    };
+    let answer = client
+        .call("forget agents", async || {
+            client.agents().forget_agents(request.clone()).await
+        })
+        .await?;
+    changed(&answer, "forgotten:", out)
+}
+
 /// The agents that were chosen: by uid, or by a selector that was agreed to.
 pub async fn choose(
     chosen: Chosen,
@@ -231,7 +272,7 @@ mod tests {
             decided: vec![
                 decided("goes to edge/agent", 1),
                 decided(
-                    "what was said of base/agent is taken back; rollout ro-2 takes it over to edge/agent with its wave",
+                    "ownership override for base/agent is removed; rollout ro-2 takes it over to edge/agent with its wave",
                     2,
                 ),
             ],
@@ -239,7 +280,7 @@ mod tests {
         };
         assert_eq!(
             told(&answer, "to be transferred:"),
-            "to be transferred: 3 agents\n  1 agent: goes to edge/agent\n  2 agents: what was said of base/agent is taken back; rollout ro-2 takes it over to edge/agent with its wave"
+            "to be transferred: 3 agents\n  1 agent: goes to edge/agent\n  2 agents: ownership override for base/agent is removed; rollout ro-2 takes it over to edge/agent with its wave"
         );
         let none = api::ChangedAgents {
             changed: 1,

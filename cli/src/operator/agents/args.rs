@@ -11,7 +11,7 @@ Examples:
   muster agents list --rollout pii-redaction --bucket rejected
   muster agents list --limit 0 -o json | jq -r '.agents[].uid'
 
-States: connected, lost, left, healthy, unhealthy, unassigned, pending pickup, applying,
+States: connected, lost, left, absent, healthy, unhealthy, unassigned, pending pickup, applying,
 soaking, converged, failed, rolled back, refused, no answer, drifted, content drift,
 assignment drift, version drift, identity drift, fallback drift, conflict.";
 
@@ -109,12 +109,21 @@ pub enum Command {
     Restart(Chosen),
     /// Delete agent records; an agent that is still running registers again as new
     #[command(
-        after_help = "Examples:\n  muster agents forget old-web-1\n  muster agents forget $(muster agents list --state lost -o json | jq -r '.agents[].uid')"
+        after_help = "Examples:\n  muster agents forget old-web-1\n  muster agents forget --state absent\n  muster agents forget --state lost -l 'env = dev' --yes"
     )]
     Forget {
-        /// Agent UIDs, UID prefixes or unique names
-        #[arg(required = true)]
+        /// Uid, uid prefix or name; a shared name means the connected agent
+        #[arg(required_unless_present_any = ["selector", "state"], conflicts_with_all = ["selector", "state"])]
         agents: Vec<String>,
+        /// Forget the agents that match this selector
+        #[arg(short = 'l', long)]
+        selector: Option<String>,
+        /// Forget the agents in this state: lost, left, absent (both), or any state of `agents list`
+        #[arg(long)]
+        state: Option<String>,
+        /// Do not ask for confirmation
+        #[arg(short, long)]
+        yes: bool,
     },
     /// Offer a refused or unanswered config again, or resolve conflicts after a restore
     #[command(after_help = RETRY_EXAMPLES)]

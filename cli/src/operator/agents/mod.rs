@@ -50,7 +50,22 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
             yes,
         } => acts::label(items, selector, yes, client, out).await,
         Command::Restart(chosen) => acts::restart(chosen, client, out).await,
-        Command::Forget { agents } => acts::forget(&agents, client, out).await,
+        Command::Forget {
+            agents,
+            selector,
+            state,
+            yes,
+        } if agents.is_empty() => {
+            acts::forget_matching(
+                selector.unwrap_or_default(),
+                state.unwrap_or_default(),
+                yes,
+                client,
+                out,
+            )
+            .await
+        }
+        Command::Forget { agents, .. } => acts::forget(&agents, client, out).await,
         Command::Retry(chosen) => acts::retry(chosen, client, out).await,
         Command::Owner(args) => orders::owner(args, client, out).await,
         Command::Stop(args) => orders::stop(args, client, out).await,

@@ -94,7 +94,7 @@ fn keep_can_be_said_before_the_wave_that_takes_an_agent_over_is_open_and_holds_t
         let (back, text) = said(program, DB, kept, "app=web", &[taken()], false).unwrap();
         assert_eq!(
             text,
-            "what was said of db/agent is taken back; rollout ro-1 takes it over to web/agent with its wave"
+            "ownership override for db/agent is removed; rollout ro-1 takes it over to web/agent with its wave"
         );
         assert_eq!(wanted(&after, back), Some(hash("web 2")));
         let again = said(program, DB, back, "app=web", &[taken()], true).unwrap();
@@ -159,7 +159,7 @@ fn what_was_said_of_an_agent_that_only_its_owner_claims_any_more_is_taken_back()
     for (before, keep, earlier) in [(goes, true, "web/agent"), (stays, false, "db/agent")] {
         let (after, text) = said(&program, DB, before, "app=db", &[], keep).unwrap();
         assert_eq!((after.granted, after.resolved), (None, None));
-        assert_eq!(text, format!("what was said of {earlier} is taken back"));
+        assert_eq!(text, format!("ownership override for {earlier} is removed"));
     }
 }
 
@@ -219,20 +219,20 @@ fn who_can_say_nothing_is_told_why_and_the_way_out() {
     };
     assert_eq!(
         why("app=web", &[], true),
-        "db/agent owns it and claims it, and no open rollout takes it over: there is nothing to resolve until one does"
+        "db/agent owns and still matches the agent, and no open rollout takes it over: there is nothing to resolve"
     );
     assert_eq!(
         why("app=web", &[taken()], false),
-        "db/agent owns it, and rollout ro-1 takes it over to web/agent with its wave: there is nothing to resolve, unless it is to --keep its owner"
+        "db/agent owns the agent, and rollout ro-1 takes it over to web/agent with its wave: there is nothing to resolve; pass --keep to keep the current owner"
     );
     assert_eq!(
         why("env=lab", &[], false),
-        "nobody claims it: label it, or let it --keep its owner"
+        "no family matches the agent: change its labels, or pass --keep to keep the current owner"
     );
     let nobodys = say(true, Whose::default(), &[], &[], &program);
     assert_eq!(
         nobodys.unwrap_err().to_string(),
-        "nobody owns it: it goes to who claims it by itself"
+        "agent has no owner; it joins a matching family automatically"
     );
     let two = [Claim {
         family: "web",
@@ -246,7 +246,7 @@ fn who_can_say_nothing_is_told_why_and_the_way_out() {
         say(false, whose, &two, &[], &program)
             .unwrap_err()
             .to_string(),
-        "it matches agent and gateway of web: make the selectors exclude each other"
+        "agent matches roles agent and gateway of family web: make their selectors mutually exclusive"
     );
     assert_eq!(
         say(true, whose, &two, &[taken()], &program).unwrap(),

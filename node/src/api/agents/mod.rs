@@ -1,6 +1,7 @@
 //! The fleet as it is: questions about it, and what a person may do to an agent.
 
 mod drifted;
+mod forget;
 mod moment;
 mod owner;
 mod query;
@@ -14,14 +15,13 @@ use proto::api::agent_service_server::AgentService;
 use proto::api::{self, ChangedAgents};
 use proto::edge::notice;
 use proto::opamp::AgentCapabilities;
-use proto::store::{self, Link};
+use proto::store;
 use proto::uid::Uid;
 use tonic::{Request, Response, Status};
 
-use super::{Api, broken, not_stored, short};
-use crate::control::Documents;
-use crate::ledger::{act, entry, now_ms, once, put_any, table};
-use crate::partition::{Decided, chain, history_key, merge};
+use super::{Api, short};
+use crate::ledger::{act, now_ms, once};
+use crate::partition::{Decided, chain, merge};
 
 const HISTORY: usize = 100;
 
@@ -58,20 +58,6 @@ struct Left(String);
 impl From<crate::partition::Error> for Left {
     fn from(error: crate::partition::Error) -> Self {
         Left(chain(&error))
-    }
-}
-
-/// Who is there registers anew at once, with whoever claims it then. So forgetting is no way round the approvals that
-/// its family asks for.
-fn check_forgotten(documents: &Documents, uid: Uid, agent: &store::Agent) -> Result<(), Status> {
-    let owner = agent.delivery.as_ref().map(|d| d.family.as_str());
-    let asked = owner.map_or(0, |family| documents.asked_for(family));
-    match (agent.link(), owner) {
-        (Link::Connected, Some(family)) if asked > 0 => Err(Status::failed_precondition(format!(
-            "agent {uid} is connected and belongs to family {family}, which requires {asked} approvals: forget it \
-             after it disconnects, or have a rollout of another family take it over"
-        ))),
-        _ => Ok(()),
     }
 }
 
@@ -326,65 +312,22 @@ impl AgentService for Api {
         let actor = self.actor(&request, Act::ManageAgents)?;
         let request = request.into_inner();
         let uid = self.find(&request.uid)?;
-        let partition = self.node.partition(uid);
-        let key = once("agent.forget", &uid.to_string(), &request.idempotency_key);
-        if partition
-            .ledger
-            .has_done(&key)
-            .map_err(|error| broken(&error))?
-        {
-            return Ok(Response::new(ChangedAgents {
-                changed: 1,
-                ..ChangedAgents::default()
-            }));
-        }
-        let stored = partition
-            .agent(uid)
-            .map_err(|error| Status::internal(chain(&error)))?;
-        let (version, agent) =
-            stored.ok_or_else(|| Status::not_found(format!("there is no agent {uid}")))?;
-        check_forgotten(&self.node.control.read(), uid, &agent)?;
-        let mut writes = vec![crate::ledger::delete(
-            table::AGENT,
-            *uid.as_bytes(),
-            version,
-        )];
-        let at_ms = now_ms();
-        let tombstone = store::Agent {
-            uid: agent.uid,
-            attributes: agent.attributes,
-            operator_labels: agent.operator_labels,
-            token_labels: agent.token_labels,
-            refused: agent.refused,
-            last_seen_ms: at_ms,
-            ..store::Agent::default()
-        };
-        writes.push(put_any(table::TOMBSTONE, *uid.as_bytes(), &tombstone));
-        writes.push(put_any(
-            table::HISTORY,
-            history_key(uid, at_ms, version, 0),
-            &merge::transition(at_ms, "forgotten", "", "", &actor),
-        ));
-        let acts = vec![act(
-            &actor,
-            "agent.forget",
-            format!("agent/{uid}"),
-            String::new(),
-        )];
-        let entry = store::Entry {
-            idempotency_key: key,
-            ..entry(writes, acts)
-        };
-        partition
-            .ledger
-            .propose(entry)
-            .await
-            .map_err(|e| not_stored(&e))?;
-        partition.forget(uid);
+        self.forget(uid, None, &actor, &request.idempotency_key)
+            .await?;
         Ok(Response::new(ChangedAgents {
             changed: 1,
             ..ChangedAgents::default()
         }))
+    }
+
+    async fn forget_agents(
+        &self,
+        request: Request<api::ForgetAgentsRequest>,
+    ) -> Result<Response<ChangedAgents>, Status> {
+        let actor = self.actor(&request, Act::ManageAgents)?;
+        Ok(Response::new(
+            self.forget_matching(request.get_ref(), &actor).await?,
+        ))
     }
 
     async fn retry_agents(

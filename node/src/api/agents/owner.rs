@@ -181,6 +181,7 @@ mod tests {
         ProgramFamily {
             name: name.into(),
             precedence,
+            approvals: Default::default(),
             stable: stable.map(RevisionNumber),
             revisions: BTreeMap::from([(RevisionNumber(1), vec![role])]),
             owner_change: OwnerChange::Ask,

@@ -22,10 +22,11 @@ use crate::ledger::now_ms;
 use crate::partition::{Beside, desired_of, place_of, state_of};
 
 /// Words of liveness, of health, and those of [`state_of`].
-const STATES: [&str; 24] = [
+const STATES: [&str; 25] = [
     "connected",
     "lost",
     "left",
+    "absent",
     "healthy",
     "unhealthy",
     "unassigned",
@@ -118,7 +119,8 @@ impl Filter {
             "connected" => row.link == Link::Connected,
             "lost" => row.link == Link::Lost,
             "left" => row.link == Link::Left,
-            "healthy" => row.healthy,
+            "absent" => row.link != Link::Connected,
+            "healthy" => row.counts_as_healthy(),
             "unhealthy" => !row.healthy,
             "conflict" => row.word.conflict.is_some(),
             "duplicate uid" => row.duplicate,
@@ -165,7 +167,7 @@ impl Seen<'_> {
                 let text = row.delivery.as_ref().map(family);
                 (0, text.unwrap_or_default().into())
             }
-            "health" => (u64::from(row.healthy), Arc::default()),
+            "health" => (u64::from(row.counts_as_healthy()), Arc::default()),
             key => (0, fact(key)),
         }
     }
@@ -216,6 +218,13 @@ impl Api {
                 }
             }
         }
+    }
+
+    /// The matching agents, with the versions of their records.
+    pub(super) fn versions(&self, filter: &Filter) -> Vec<(Uid, u64)> {
+        let mut found = Vec::new();
+        self.each(filter, |seen| found.push((seen.row.uid, seen.row.version)));
+        found
     }
 
     /// One page of a list.
@@ -372,7 +381,7 @@ impl Api {
             let group = groups.entry(value).or_default();
             group.agents += 1;
             group.connected += u64::from(row.link == Link::Connected);
-            group.healthy += u64::from(row.healthy);
+            group.healthy += u64::from(row.counts_as_healthy());
             total += 1;
         });
         let named = |(value, group)| Group { value, ..group };

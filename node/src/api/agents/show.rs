@@ -60,7 +60,7 @@ pub(super) fn view(row: &Row, desired: &Desired, beside: Beside) -> api::Agent {
         os: fact("os.type"),
         arch: fact("host.arch"),
         link: link_word(row.link).to_owned(),
-        healthy: row.healthy,
+        healthy: row.counts_as_healthy(),
         health_status: row.health_status.to_string(),
         error: error(row),
         state: state_of(row, desired, beside).to_owned(),

@@ -115,6 +115,9 @@ pub(super) fn change(
     }
     let fates = fates.map_err(|refused| Status::failed_precondition(refused.join("\n")))?;
     for object in fates.iter().filter_map(pruned) {
+        if object.kind == FAMILY {
+            sources::check_approved(documents, &object.name, order.actor)?;
+        }
         sources::prune(documents, object, order, &mut change);
     }
     if let Some(source) = order.source {

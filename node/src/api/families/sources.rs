@@ -158,6 +158,12 @@ pub(super) fn fates(
     fates.map_err(|refused| refused.iter().map(ToString::to_string).collect())
 }
 
+/// Checks the approvals for deleting, deactivating or pruning a family.
+pub(super) fn check_approved(documents: &Documents, name: &str, actor: &str) -> Result<(), Status> {
+    state::control::deletion::check(documents, name, actor, now_ms())
+        .map_err(Status::failed_precondition)
+}
+
 /// A family with its revisions and its pins.
 pub(super) fn remove_family(documents: &Documents, name: &str, actor: &str, change: &mut Change) {
     let Some(family) = documents.families.get(name) else {
@@ -219,6 +225,7 @@ pub(super) fn deletion(
             "family {name} is owned by source {owner}: remove it there, or take it back with `muster adopt {name} --to-api`"
         )));
     }
+    check_approved(documents, name, actor)?;
     let mut change = Change::default();
     remove_family(documents, name, actor, &mut change);
     let act = act_of_end(actor, "family.delete", name, owned, &request.reason);
@@ -249,8 +256,10 @@ pub(super) fn deactivation(
              {name}` activates one"
         )));
     }
+    check_approved(documents, name, actor)?;
     let mut change = Change::default();
     let next = store::Family {
+        deletion_approvals: vec![],
         stable: 0,
         target: 0,
         // One that was rolled back would still give it to who returns.

@@ -378,6 +378,7 @@ impl Scene {
             disk: [1; 16],
             compare_every: Duration::from_secs(3600),
             resume_above,
+            requires_tokens: false,
         };
         Scene {
             _dir: dir,

@@ -39,6 +39,7 @@ fn program(incarnation: u16, needs: &Arc<Used>) -> Program {
     let family = ProgramFamily {
         name: "web".into(),
         precedence: 1,
+        approvals: Default::default(),
         stable: Some(RevisionNumber(1)),
         revisions: BTreeMap::from([(RevisionNumber(1), vec![role])]),
         owner_change: OwnerChange::Ask,

@@ -206,6 +206,7 @@ fn who_has_gone_to_another_role_of_its_family_is_excluded_and_not_waited_for() {
     program.families = vec![ProgramFamily {
         name: "web".into(),
         precedence: 1,
+        approvals: Default::default(),
         stable: None,
         revisions: [(to, ROLES.map(role).into())].into(),
         owner_change: OwnerChange::Ask,
@@ -291,6 +292,7 @@ fn families(names: &[&str], owner_change: OwnerChange) -> Program {
     let family = |(precedence, name): (i64, &&str)| ProgramFamily {
         name: (*name).into(),
         precedence,
+        approvals: Default::default(),
         stable: Some(RevisionNumber(2)),
         revisions: [(
             RevisionNumber(2),
@@ -635,6 +637,7 @@ fn a_member_whose_build_lacks_what_its_role_needs_is_excluded_as_soon_as_its_lis
     let family = fleet::program::ProgramFamily {
         name: "web".into(),
         precedence: 1,
+        approvals: Default::default(),
         stable: None,
         revisions: BTreeMap::from([(target, vec![role])]),
         owner_change: fleet::program::OwnerChange::Ask,

@@ -1,0 +1,104 @@
+//! Runs around every operator call: binds idempotency keys and audits denials.
+
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::extract::{Request, State};
+use axum::middleware::Next;
+use axum::response::Response;
+use node::Node;
+use node::api::{Actor, REQUEST_BYTES_MAX, Role, idempotency};
+use tonic::{Code, Status};
+
+/// The compression flag and length before a gRPC message.
+const PREFIX_BYTES: usize = 5;
+
+/// Audits calls that end in PERMISSION_DENIED.
+pub async fn audit_denials(
+    State(node): State<Arc<Node>>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let (actor, method) = caller_and_method(&request);
+    let response = next.run(request).await;
+    if let Some((actor, status)) = actor.zip(Status::from_header_map(response.headers()))
+        && status.code() == Code::PermissionDenied
+    {
+        node.audit_forbidden(&actor.name, &method, status.message())
+            .await;
+    }
+    response
+}
+
+/// Refuses a request whose idempotency key belongs to another one.
+pub async fn bind_keys(State(node): State<Arc<Node>>, request: Request, next: Next) -> Response {
+    run_bound(&node, request, next)
+        .await
+        .unwrap_or_else(Status::into_http)
+}
+
+async fn run_bound(node: &Node, request: Request, next: Next) -> Result<Response, Status> {
+    let (actor, method) = caller_and_method(&request);
+    // Viewers are denied every call that takes a key, and must not cause writes.
+    let actor = actor.filter(|actor| actor.role != Role::Viewer);
+    let Some((actor, read)) = actor.zip(idempotency::reader(&method)) else {
+        return Ok(next.run(request).await);
+    };
+    let (parts, body) = request.into_parts();
+    let body = axum::body::to_bytes(body, PREFIX_BYTES + REQUEST_BYTES_MAX)
+        .await
+        .map_err(|error| {
+            Status::out_of_range(format!(
+                "cannot read the request: {error}; send at most {REQUEST_BYTES_MAX} bytes"
+            ))
+        })?;
+    let message = body.clone();
+    let keyed = tokio::task::spawn_blocking(move || read(message.get(PREFIX_BYTES..)?)).await;
+    let binding = match keyed.map_err(|error| Status::internal(error.to_string()))? {
+        Some(keyed) => keyed.bind(node, &method, &actor.name).await?,
+        None => None,
+    };
+    let response = next.run(Request::from_parts(parts, Body::from(body))).await;
+    if let Some((binding, status)) = binding.zip(Status::from_header_map(response.headers())) {
+        binding.finish(node, status.code()).await;
+    }
+    Ok(response)
+}
+
+fn caller_and_method(request: &Request) -> (Option<Actor>, String) {
+    let method = request.uri().path().rsplit('/').next().unwrap_or_default();
+    (request.extensions().get().cloned(), method.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use prost::Message;
+
+    use super::*;
+
+    #[test]
+    fn every_method_with_an_idempotency_key_binds_it() {
+        let files = prost_types::FileDescriptorSet::decode(proto::DESCRIPTORS)
+            .unwrap()
+            .file;
+        let public = || files.iter().filter(|file| file.package() == "muster.v1");
+        let keyed: Vec<String> = public()
+            .flat_map(|file| &file.message_type)
+            .filter(|message| {
+                message
+                    .field
+                    .iter()
+                    .any(|field| field.name() == "idempotency_key")
+            })
+            .map(|message| format!(".muster.v1.{}", message.name()))
+            .collect();
+        let unbound: Vec<&str> = public()
+            .flat_map(|file| &file.service)
+            .flat_map(|service| &service.method)
+            .filter(|method| keyed.iter().any(|name| name == method.input_type()))
+            .map(|method| method.name())
+            .filter(|name| idempotency::reader(name).is_none())
+            .collect();
+        assert_eq!(unbound, ["CreateToken"]);
+    }
+}
