@@ -156,7 +156,9 @@ impl fmt::Display for Check {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())?;
         match self {
-            Check::PromQl(text) | Check::Webhook(text) | Check::Person(text) => {
+            // This text reaches viewers, logs and the audit log.
+            Check::Webhook(url) => write!(f, " `{}`", crate::redact::redact_text(url)),
+            Check::PromQl(text) | Check::Person(text) => {
                 write!(f, " `{text}`")
             }
             Check::Unknown { kind, .. } => write!(f, " `{kind}`"),

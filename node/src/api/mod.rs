@@ -12,6 +12,7 @@ pub mod idempotency;
 pub mod long_errors;
 mod rollouts;
 mod rotation;
+mod secrets;
 pub mod start;
 
 use std::sync::Arc;

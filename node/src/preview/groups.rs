@@ -10,6 +10,7 @@ use fleet::diff::{Change, Kind, diff};
 use fleet::digest::Digest;
 use fleet::drift::{Difference, Sort, content};
 use fleet::family::{ConfigMap, Role, delivery_hash};
+use fleet::redact::redact_changes;
 use fleet::value::Value;
 use proto::api;
 use proto::store;
@@ -251,7 +252,7 @@ impl<'a> Comparer<'a> {
     }
 
     fn compare(&mut self, role: &str, base: &Base, to: &Value) -> Result<Compared, Error> {
-        let (against, changes) = match base {
+        let (against, changes, before) = match base {
             Base::Delivered(key) => {
                 let (family, role, revision, _) = key;
                 let before = self.config(key);
@@ -260,9 +261,8 @@ impl<'a> Comparer<'a> {
                     (Some(_), 0) => format!("{family}/{role} baseline"),
                     (Some(_), revision) => format!("{family}/{role} r{revision}"),
                 };
-                let empty = nothing();
-                let before = before.as_ref().unwrap_or(&empty);
-                (against, diff(before, to).changes().to_vec())
+                let before = before.unwrap_or_else(nothing);
+                (against, diff(&before, to).changes().to_vec(), before)
             }
             Base::Reported { bodies, why } => {
                 let running = self.running(bodies)?;
@@ -278,7 +278,7 @@ impl<'a> Comparer<'a> {
                     Some(running) => from_running(running, to),
                     None => diff(&nothing(), to).changes().to_vec(),
                 };
-                (against, changes)
+                (against, changes, running.unwrap_or_else(nothing))
             }
         };
         let mut text: String = changes.iter().map(|change| format!("{change}\n")).collect();
@@ -287,8 +287,16 @@ impl<'a> Comparer<'a> {
         if reported && changes.is_empty() {
             text = "? nothing differs that it reports\n".to_owned();
         }
+        // Taken before redaction, so that changes of different secrets stay different groups.
+        let digest = group_digest(role, &text);
+        if !changes.is_empty() {
+            text = redact_changes(&changes, &before, to)
+                .iter()
+                .map(|change| format!("{change}\n"))
+                .collect();
+        }
         Ok(Compared {
-            digest: group_digest(role, &text),
+            digest,
             same: changes.is_empty() && !reported,
             text,
             against,

@@ -3,6 +3,7 @@
 mod approvals;
 mod idempotency;
 mod records;
+mod secrets;
 mod startup;
 mod tokens;
 

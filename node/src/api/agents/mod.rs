@@ -19,7 +19,7 @@ use proto::store;
 use proto::uid::Uid;
 use tonic::{Request, Response, Status};
 
-use super::{Api, short};
+use super::{Api, secrets, short};
 use crate::ledger::{act, now_ms, once};
 use crate::partition::{Decided, chain, merge};
 
@@ -158,7 +158,11 @@ impl AgentService for Api {
         request: Request<api::GroupAgentsRequest>,
     ) -> Result<Response<api::GroupAgentsResponse>, Status> {
         self.actor(&request, Act::Read)?;
-        Ok(Response::new(self.groups(request.get_ref())?))
+        let mut groups = self.groups(request.get_ref())?;
+        if Api::hides_secrets(&request) {
+            groups = secrets::redacted(groups, secrets::hide_in_groups).await?;
+        }
+        Ok(Response::new(groups))
     }
 
     async fn list_errors(
@@ -174,6 +178,7 @@ impl AgentService for Api {
         request: Request<api::GetAgentRequest>,
     ) -> Result<Response<api::AgentDetail>, Status> {
         self.actor(&request, Act::Read)?;
+        let hides_secrets = Api::hides_secrets(&request);
         let request = request.into_inner();
         let uid = self.find(&request.uid)?;
         let stored = self
@@ -189,6 +194,9 @@ impl AgentService for Api {
         let mut detail = self.detail(uid, &agent)?;
         if !request.why.is_empty() {
             detail.why = self.why(uid, &request.why)?;
+        }
+        if hides_secrets {
+            detail = secrets::redacted(detail, secrets::hide_in_agent).await?;
         }
         Ok(Response::new(detail))
     }

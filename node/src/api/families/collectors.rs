@@ -37,7 +37,12 @@ impl Api {
         let (node, asked) = (self.node.clone(), families.clone());
         // Scans every agent: not on a thread that answers agents.
         let seen = tokio::task::spawn_blocking(move || {
-            let seen = asked.iter().map(|f| (f.name.clone(), agents(&node, f)));
+            let seen = asked.iter().map(|f| {
+                (
+                    f.name.clone(),
+                    [agents(&node, f), crate::api::secrets::warnings(f)].concat(),
+                )
+            });
             seen.collect::<BTreeMap<_, _>>()
         });
         let mut findings = seen

@@ -20,7 +20,7 @@ use tonic::{Request, Response, Status};
 
 use super::governance::as_it_counts;
 use super::start::{check_goes_back, how, take_way_back};
-use super::{Actor, Api, broken, heavy, long_errors, not_stored};
+use super::{Actor, Api, broken, heavy, long_errors, not_stored, secrets};
 use crate::control::{BUDGET_KEY, Documents};
 use crate::ledger::{ProposeError, entry, once};
 use crate::manifest::{FamilySpec, Manifest, parse};
@@ -380,6 +380,7 @@ impl FamilyService for Api {
         request: Request<api::GetFamilyRequest>,
     ) -> Result<Response<api::FamilyDetail>, Status> {
         self.actor(&request, Act::Read)?;
+        let hides_secrets = Api::hides_secrets(&request);
         let request = request.into_inner();
         let (family, revision, revisions) = {
             let documents = self.node.control.read();
@@ -413,11 +414,14 @@ impl FamilyService for Api {
             let revisions: Vec<_> = newest_first.map(|r| summary(&r)).collect();
             (family, as_it_counts(&documents, &revision), revisions)
         };
-        let detail = api::FamilyDetail {
+        let mut detail = api::FamilyDetail {
             family: Some(self.family_view(&family)),
             revision: Some(self.revision_view(&revision)),
             revisions,
         };
+        if hides_secrets {
+            detail = secrets::redacted(detail, secrets::hide_in_family).await?;
+        }
         Ok(Response::new(detail))
     }
 
@@ -429,7 +433,9 @@ impl FamilyService for Api {
         let _permit = heavy::DIFFS.acquire().await;
         // A copy, so that the control group is not locked while the diff runs.
         let documents = self.node.control.read().clone();
-        let diff = heavy::run(|| show::revision_diff(&documents, request.get_ref()))?;
+        let diff = heavy::run(|| {
+            show::revision_diff(&documents, request.get_ref(), Api::hides_secrets(&request))
+        })?;
         Ok(Response::new(diff))
     }
 

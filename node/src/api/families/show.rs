@@ -316,6 +316,7 @@ const DIFF_TIME: Duration = Duration::from_millis(500);
 pub(super) fn revision_diff(
     documents: &Documents,
     request: &api::DiffRevisionsRequest,
+    hides_secrets: bool,
 ) -> Result<api::DiffRevisionsResponse, Status> {
     let name = &request.family;
     let unknown = || {
@@ -335,10 +336,13 @@ pub(super) fn revision_diff(
         0 => before(documents, name, to),
         from => from,
     };
-    let (old, new) = (
+    let (mut old, mut new) = (
         roles_of(documents, family, from)?,
         roles_of(documents, family, to)?,
     );
+    if hides_secrets {
+        crate::api::secrets::hide_in_roles(old.values_mut().chain(new.values_mut()));
+    }
     let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
     let time = DIFF_TIME / u32::try_from(names.len().max(1)).unwrap_or(u32::MAX);
     let roles = names
