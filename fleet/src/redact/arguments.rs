@@ -36,7 +36,7 @@ pub(super) fn find(line: &str, found: &mut Vec<Range<usize>>) {
         let end_of = |stops: &str| start + rest.find(|c| stops.contains(c)).unwrap_or(rest.len());
         at = end_of(" \t,[");
         let word = line[start..at].trim_matches(['"', '\'', '\\']);
-        if is_secret(flag, word) && !prose::is_error_word(&line[start..at]) {
+        if is_secret(flag, word) && !prose::is_error_word(&line[start..end_of(" \t\"'")]) {
             let quote = ["\\\"", "\"", "'"]
                 .into_iter()
                 .find(|quote| rest.starts_with(quote));
