@@ -266,7 +266,7 @@ mod tests {
         let listed = exported("control", 1)[0].replace("\"prev\"", "\"was\"");
         for (text, words) in [
             ("{}\n", "f line 1: not a valid audit log entry"),
-            ("\n\nnot json\n", "f line 3: no entry"),
+            ("\n\nnot json\n", "f line 3: not a valid audit log entry"),
             (
                 listed.as_str(),
                 "f line 1: `prev`: a digest is 64 hex digits",
