@@ -1,13 +1,7 @@
 //! A config that an agent reports: redacting twice is redacting once, as a tree and as text.
 #![no_main]
 
-use fleet::redact::{redact, redact_text};
+#[path = "../checks/redact.rs"]
+mod checks;
 
-libfuzzer_sys::fuzz_target!(|text: &str| {
-    let once = redact_text(text);
-    assert_eq!(redact_text(&once), once);
-    if let Ok(document) = proto::yaml::parse(text) {
-        let once = redact(&document);
-        assert_eq!(redact(&once), once);
-    }
-});
+libfuzzer_sys::fuzz_target!(|text: &str| checks::check(text));

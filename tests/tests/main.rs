@@ -8,6 +8,7 @@ mod cluster;
 mod conformance;
 mod disks;
 mod faults;
+mod fuzz_corpus;
 mod governance;
 mod guards;
 mod input;
