@@ -147,7 +147,8 @@ async fn presence<L: Link, A: Access>(
     mut handed_on: mpsc::UnboundedReceiver<Vec<Presence>>,
     stop: CancellationToken,
 ) {
-    let mut ticks = tokio::time::interval(edge.exchange.limits.presence_every);
+    let period = edge.exchange.limits.presence_every;
+    let mut ticks = tokio::time::interval_at(tokio::time::Instant::now() + period, period);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut turned_away = 0;
     loop {
