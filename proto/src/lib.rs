@@ -40,9 +40,6 @@ pub use generated::muster::cluster::v1 as cluster;
 pub mod edge {
     pub use super::generated::muster::edge::v1::*;
 
-    /// Without a word of the leader's node for so long, a gateway answers nothing from a session of its partition.
-    pub const CONTACT_MS: u64 = 10_000;
-
     /// Of a call that a gateway passes on: the operator's name.
     pub const ACTOR_HEADER: &str = "muster-actor";
     /// Of such a call: the operator's role.
@@ -71,6 +68,7 @@ pub mod cluster_id;
 pub mod protocol;
 pub mod sequence;
 pub mod text;
+pub mod timing;
 pub mod token;
 pub mod uid;
 pub mod yaml;

@@ -8,9 +8,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use gateway::cluster::Table as RoutingTable;
 use gateway::sessions::{Decision, Heard, Reply, Settled, Table, Turns};
 use prost::Message as _;
-use proto::edge::{Answer, CONTACT_MS, Notice, Presence, Report, Session, Transport, notice};
+use proto::edge::{Answer, Notice, Presence, Report, Session, Transport, notice};
 use proto::opamp::ServerToAgent;
 use proto::sequence::is_idle;
+use proto::timing::Timing;
 use proto::uid::Uid;
 
 use crate::cluster::{Cluster, PARTITIONS};
@@ -107,7 +108,9 @@ impl Memory {
     fn in_contact(&self, group: GroupId) -> bool {
         let line = self.leader(group).and_then(|node| self.lines.get(&node));
         !self.routes.is_alone(group.0)
-            && line.is_some_and(|line| now_ms() - line.heard_ms < CONTACT_MS)
+            && line.is_some_and(|line| {
+                now_ms() - line.heard_ms < state::partition::millis(Timing::DEFAULT.contact)
+            })
     }
 
     /// A node's word on one agent; what it wants to know in turn.

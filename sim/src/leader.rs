@@ -16,6 +16,7 @@ use prost::Message as _;
 use proto::edge::{Answer, Notice, Report, Route, Routes, Unsent, notice};
 use proto::sequence::is_fresh;
 use proto::store::{self, Entry, Link};
+use proto::timing;
 use proto::uid::Uid;
 use state::inventory::{RecordFacts, reported, whose};
 use state::ledger::{entry, put, put_any, table};
@@ -31,7 +32,7 @@ use state::partition::place::OwnedPlace;
 use state::partition::presence::{Core, Timing};
 use state::partition::room::{Lane, Limits, QUOTA_LIFE, Rooms, Taken};
 use state::partition::stand::verdicts::Verdicts;
-use state::partition::timing::{ALONE, DEPOSED, GRANT_LIFE, LEASE, LEASE_OVER, RECALL};
+use state::partition::timing::{GRANT_LIFE, LEASE, LEASE_OVER, RECALL};
 use state::partition::withdraw::{withdraw, withdrawn, without_offer};
 use state::partition::{is_due, millis, place_of, room};
 
@@ -222,7 +223,8 @@ async fn look_around(process: Arc<Process>) {
     while process.is_alive() && process.watch.fault() != Some(Fault::AloneUnnoticed) {
         process.awake().await;
         for group in Cluster::partitions() {
-            let alone = process.group(group).quorum_silence() > Some(ALONE);
+            let alone =
+                process.group(group).quorum_silence() > Some(timing::Timing::DEFAULT.quorum);
             process.leaders.seat(group, |seat| {
                 seat.alone = alone;
                 if alone {
@@ -288,7 +290,8 @@ impl Process {
         self.leaders.seat(group, |seat| {
             seat.core.begin(now);
             if self.watch.fault() != Some(Fault::PredecessorForgotten) {
-                seat.core.may_miss(now + millis(DEPOSED));
+                seat.core
+                    .may_miss(now + millis(timing::Timing::DEFAULT.deposed()));
             }
             seat.led_from_ms = now;
             // An earlier leader may still have its lease, and then hands out what it has stored.

@@ -29,7 +29,12 @@ pub const NODE: [&str; 3] = [
 pub const LOST_AFTER: Duration = Duration::from_secs(40);
 
 /// And so much later after an election: the leader before may have heard it.
-pub const DEPOSED: Duration = Duration::from_secs(20);
+///
+/// Servers inherit `MUSTER_TIMING`, which scripts/test sets.
+pub fn deposed() -> Duration {
+    let settings = std::env::var("MUSTER_TIMING").unwrap_or_default();
+    proto::timing::parse(&settings).unwrap().deposed()
+}
 
 /// A fleet, and who looks after it.
 pub struct Crowd {
@@ -217,7 +222,7 @@ impl Crowd {
         })
         .await;
         if std::env::var_os("MUSTER_TEST_FULL").is_some() {
-            tokio::time::sleep_until((since + DEPOSED + LOST_AFTER).into()).await;
+            tokio::time::sleep_until((since + deposed() + LOST_AFTER).into()).await;
         }
         let agents = self.api.list("").await;
         let mut lost = Vec::new();

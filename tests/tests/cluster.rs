@@ -12,7 +12,7 @@ use proto::edge::FOR_NODE_HEADER;
 use proto::opamp::{AgentCapabilities, RemoteConfigStatuses, ServerToAgent};
 use system_tests::api::Api;
 use system_tests::cluster::{Cluster, Described};
-use system_tests::crowd::{Crowd, DEPOSED, LOST_AFTER, NODE, PATIENCE};
+use system_tests::crowd::{Crowd, LOST_AFTER, NODE, PATIENCE, deposed};
 use system_tests::grants::{Act, Acts, unexplained};
 use system_tests::manifest::{config, family, plan, role};
 use system_tests::metrics::Exposed;
@@ -350,7 +350,7 @@ async fn a_rollout_outlives(dying: impl Fn(&Described) -> Vec<u32>) {
         "{full}: each may have lost one message, and is asked once"
     );
     // Until whoever was not heard since would be called lost.
-    tokio::time::sleep(DEPOSED + LOST_AFTER).await;
+    tokio::time::sleep(deposed() + LOST_AFTER).await;
     scene.crowd.assert_nobody_was_lost().await;
     scene.crowd.fleet.stop().await;
 }
@@ -382,14 +382,19 @@ async fn an_agent_without_heartbeats_is_back_with_its_gateway_and_is_pushed_what
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_leader_calls_nobody_lost_while_the_one_before_it_could_still_answer() {
     let unelected = std::time::Instant::now();
-    let cluster = Cluster::start(&["--agent-interval=500ms"], &[]);
+    // On the default timers, whatever MUSTER_TIMING says.
+    let cluster = Cluster::start(&["--agent-interval=500ms", "--timing="], &["--timing="]);
     let gateways = cluster.described().gateways;
     Http::connect(gateways[0].opamp)
         .await
         .ask(&Script::new("once").full())
         .await;
     comes_to_be(&Api::new(gateways[0].api), "once", "lost").await;
-    assert!(unelected.elapsed() > DEPOSED, "{:?}", unelected.elapsed());
+    assert!(
+        unelected.elapsed() > Duration::from_secs(20),
+        "{:?}",
+        unelected.elapsed()
+    );
 }
 
 async fn comes_to_be(api: &Api, agent: &str, link: &str) {

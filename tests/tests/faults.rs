@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use proto::api::{ApplyRequest, Manifest};
 use system_tests::apart::{Apart, FIVE_NODES, GATEWAYS, NODES};
-use system_tests::crowd::{DEPOSED, LOST_AFTER, PATIENCE};
+use system_tests::crowd::{LOST_AFTER, PATIENCE, deposed};
 use system_tests::disk::Disk;
 use system_tests::manifest::{config, family, role};
 use system_tests::network::{Cable, Network, in_own_network};
@@ -124,7 +124,7 @@ fn a_gateway_that_does_not_reach_two_of_three_nodes_goes_through_the_third_and_n
             scene.network.cut(gateway, far);
             scene.network.cut(far, gateway);
         }
-        let lost_by = Instant::now() + DEPOSED + LOST_AFTER + Duration::from_secs(10);
+        let lost_by = Instant::now() + deposed() + LOST_AFTER + Duration::from_secs(10);
         eventually(PATIENCE, "both ways round to be named", async || {
             let view = scene.api.cluster().await;
             let view = view.map_err(|status| status.to_string())?;

@@ -16,6 +16,7 @@ fn exposed() -> String {
     node::metrics::Metrics::register(&mut registry);
     gateway::Metrics::default().register(&mut registry);
     let config = Config {
+        timing: proto::timing::Timing::DEFAULT,
         name: "gateway-test".to_owned(),
         cluster: String::new(),
         nodes: vec![],

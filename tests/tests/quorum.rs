@@ -9,7 +9,7 @@ use proto::api::ClusterGroup;
 use system_tests::apart::{Apart, FIVE_NODES, GATEWAYS};
 use system_tests::api;
 use system_tests::by_hand::arrange;
-use system_tests::crowd::{DEPOSED, LOST_AFTER, PATIENCE};
+use system_tests::crowd::{LOST_AFTER, PATIENCE, deposed};
 use system_tests::manifest::{config, family, plan, role};
 use system_tests::network::in_own_network;
 use system_tests::raw::{Http, Script, offer};
@@ -130,7 +130,7 @@ fn a_leader_that_was_alone_for_long_holds_nobody_for_lost_and_no_wave_for_failed
         for other in &others {
             scene.network.plug(*other, "down");
         }
-        tokio::time::sleep(DEPOSED + LOST_AFTER + WHILE).await;
+        tokio::time::sleep(deposed() + LOST_AFTER + WHILE).await;
         // With the first of them it has a majority again, and leads on.
         scene.network.plug(others[0], "up");
         scene.completes(&id).await;

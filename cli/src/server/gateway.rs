@@ -33,6 +33,8 @@ pub struct GatewayArgs {
     #[command(flatten)]
     edge: Edge,
     #[command(flatten)]
+    timers: super::options::TimingArgs,
+    #[command(flatten)]
     log: Log,
 }
 
@@ -48,6 +50,7 @@ async fn serve(args: GatewayArgs, stop: CancellationToken) -> anyhow::Result<()>
     let name = format!("gateway-{:08x}", rand::random::<u32>());
     let config = Config {
         name: name.clone(),
+        timing: args.timers.timing,
         cluster: args.cluster.clone(),
         nodes: args.nodes.clone(),
         certificates: args.certificates.load(&args.cluster, tls::Name::Gateway)?,

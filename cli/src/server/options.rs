@@ -25,6 +25,9 @@ pub struct State {
 
     #[command(flatten)]
     pub fleet: Fleet,
+
+    #[command(flatten)]
+    timers: TimingArgs,
 }
 
 /// With less everybody would be late.
@@ -68,6 +71,14 @@ pub struct Fleet {
     /// selects agents by service.name; a bare PATH covers all others
     #[arg(long, value_name = "[DISTRIBUTION=]PATH")]
     pub otelcol: Vec<otelcol::Binary>,
+}
+
+/// The timers that nodes and gateways share.
+#[derive(clap::Args, Clone, Debug)]
+pub struct TimingArgs {
+    /// Failure-detection timers; give every node and gateway the same. Default: heartbeat=500ms,quorum=9s,contact=10s
+    #[arg(long, env = "MUSTER_TIMING", value_name = "NAME=DURATION,...", default_value = "", hide_default_value = true, value_parser = proto::timing::parse)]
+    pub timing: proto::timing::Timing,
 }
 
 /// Where agents and operators connect.
@@ -186,7 +197,11 @@ impl State {
     /// Settings of each group.
     fn group(&self) -> raft::GroupConfig {
         let usual = raft::GroupConfig::default();
+        let timing = self.timers.timing;
         raft::GroupConfig {
+            heartbeat: timing.heartbeat,
+            election_min: timing.election_min(),
+            election_max: timing.election_max(),
             log_keep_entries: self.keep_log,
             snapshot_entries: self.keep_log,
             purge_entries_min: self.keep_log.min(usual.purge_entries_min),
@@ -200,6 +215,7 @@ impl State {
         Config {
             store,
             partition: partition::Config {
+                timing: self.timers.timing,
                 agent_interval: fleet.agent_interval,
                 lost_after_intervals: fleet.lost_after,
                 offer_timeout: fleet.offer_timeout,

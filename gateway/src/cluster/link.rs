@@ -8,7 +8,7 @@ use futures::stream::BoxStream;
 use futures::{Stream, StreamExt};
 use prost::Message;
 use proto::batch;
-use proto::edge::{self, CONTACT_MS, Closed, Presences, answered, refused, upward};
+use proto::edge::{self, Closed, Presences, answered, refused, upward};
 use proto::uid::Uid;
 
 use super::Cluster;
@@ -168,7 +168,10 @@ impl Link for Cluster {
         let line = self
             .line_to_leader(group)
             .filter(|_| !table.is_alone(group));
-        line.is_some_and(|line| self.now_ms().saturating_sub(line.heard_ms()) < CONTACT_MS)
+        line.is_some_and(|line| {
+            Duration::from_millis(self.now_ms().saturating_sub(line.heard_ms()))
+                < self.config.timing.contact
+        })
     }
 }
 

@@ -46,6 +46,8 @@ pub struct Config {
     pub cluster: String,
     /// Some of the nodes, as `host:port`; they name the others.
     pub nodes: Vec<String>,
+    /// Failure-detection timers of the cluster.
+    pub timing: proto::timing::Timing,
     /// What this gateway shows to nodes; none: connections are not encrypted.
     pub certificates: Option<Arc<tls::Mutual>>,
 }
@@ -276,6 +278,7 @@ mod tests {
             name: "gateway".to_owned(),
             cluster: "prod".to_owned(),
             nodes: Vec::new(),
+            timing: proto::timing::Timing::DEFAULT,
             certificates: None,
         }
     }

@@ -9,7 +9,7 @@ use proto::edge::{Notice, notice};
 use proto::store;
 use state::partition::{is_due, liveness, millis, room};
 
-use super::{ALONE, DEPOSED, GRANT_LIFE, LEASE, LEASE_OVER, Partition, chain};
+use super::{GRANT_LIFE, LEASE, LEASE_OVER, Partition, chain};
 use crate::ledger::{ProposeError, entry, now_ms};
 
 /// Agents that are named in one message: a quarter of a MiB.
@@ -35,7 +35,7 @@ impl Partition {
     /// Looks whether it is. Call it every second.
     pub fn look_around(&self) {
         let progress = self.ledger.group().progress().unwrap_or_default();
-        let alone = raft::quorum_silence(&progress) > Some(ALONE);
+        let alone = raft::quorum_silence(&progress) > Some(self.config.timing.quorum);
         if alone {
             // As if it began to lead when it is over: gateways keep from it who speaks, and offers cannot be answered.
             let now = self.monotonic_ms();
@@ -59,7 +59,8 @@ impl Partition {
             // An earlier leader may still have its lease, and then hands out what it has stored; and it hears agents.
             self.last_grant_ms
                 .fetch_max(now + millis(LEASE_OVER), Ordering::SeqCst);
-            self.core().may_miss(now + millis(DEPOSED));
+            self.core()
+                .may_miss(now + millis(self.config.timing.deposed()));
         }
         self.rooms.begin();
         *self.waiting() = None;

@@ -32,7 +32,7 @@ pub use liveness::Sign;
 pub use members::{Candidate, MemberView};
 pub use occupancy::{Count, Counted, Occupancy, Older, Room};
 pub use state::inventory::state_word;
-pub use state::partition::timing::{ALONE, DEPOSED, GRANT_LIFE, LEASE, LEASE_OVER};
+pub use state::partition::timing::{GRANT_LIFE, LEASE, LEASE_OVER};
 pub use state::partition::{
     Beside, SERVER_CAPABILITIES, body, claimed_beside, delivered_config, desired_config,
     desired_of, doubt_text, excluded_text, history_key, is_quiet, merge, merged_config, millis,
@@ -52,6 +52,8 @@ const TRIES: usize = 5;
 /// Settings.
 #[derive(Clone, Debug)]
 pub struct Config {
+    /// Failure-detection timers of the cluster.
+    pub timing: proto::timing::Timing,
     /// Expected time between two messages of an agent. Default 30 s: what supervisors use.
     pub agent_interval: Duration,
     /// Silent for so many intervals: lost. Default 3.
@@ -65,6 +67,7 @@ pub struct Config {
 impl Default for Config {
     fn default() -> Self {
         Config {
+            timing: proto::timing::Timing::DEFAULT,
             agent_interval: Duration::from_secs(30),
             lost_after_intervals: 3,
             offer_timeout: Duration::from_secs(180),
@@ -146,7 +149,7 @@ pub struct Partition {
     leads_in: AtomicU64,
     /// Since when it leads, on its monotonic clock.
     led_since_ms: AtomicU64,
-    /// It leads, and has heard no majority of the voters for [`ALONE`].
+    /// It leads, and has heard no majority of the voters for the quorum timeout.
     alone: AtomicBool,
     /// When the program, and this node's lead, were last confirmed; in milliseconds since `started`, 0 = never.
     confirmed_ms: AtomicU64,

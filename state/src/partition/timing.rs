@@ -16,12 +16,3 @@ pub const HOLD: Duration = Duration::from_secs(5);
 
 /// A gateway that has lost an agent to another one has so long to say where the conversation stood.
 pub const RECALL: Duration = Duration::from_secs(1);
-
-/// A leader goes on believing that it leads until it hears otherwise. After so long without a majority it says that it is
-/// alone: others may have elected another one, and take its agents for lost.
-pub const ALONE: Duration = Duration::from_secs(9);
-
-/// For so long after an election agents may be answered by the word of the leader before, where it is cut off together with
-/// a gateway: until it is [`ALONE`], a second until it looks, and until its last word has run out at that gateway.
-pub const DEPOSED: Duration =
-    ALONE.saturating_add(Duration::from_millis(1_000 + proto::edge::CONTACT_MS));
