@@ -19,9 +19,12 @@ pub const PATIENCE: Duration = Duration::from_secs(90);
 
 /// Options of nodes whose agents poll as those of a [`Crowd`]. After an outage a client waits up to a quarter of a minute by
 /// itself: as at the usual interval, that is no reason to call it lost.
+///
+/// The interval is much longer than the agents' own: a soak restarts whenever a heartbeat is two intervals old, and a busy
+/// machine delays one by a second or more.
 pub const NODE: [&str; 3] = [
-    "--agent-interval=500ms",
-    "--lost-after=80",
+    "--agent-interval=4s",
+    "--lost-after=10",
     "--offer-timeout=20s",
 ];
 
