@@ -309,6 +309,7 @@ async fn approvals_are_not_escaped_by_deleting_taking_over_or_pinning() {
     );
 
     // A family that was deleted comes back with what it asked for.
+    bob.ok(&["approve", "edge", "--deletion"]);
     scene.cli.ok(&["families", "delete", "edge", "--yes"]);
     scene.apply(&edge("three", ""));
     let back = scene.api.start("edge", "quick").await.unwrap();

@@ -165,6 +165,7 @@ async fn what_a_family_does_by_itself_is_approved_with_the_revision_that_says_it
     // While approvals are asked for, no single person lets agents go.
     assert_eq!(family()["owner_change"], "ask");
     // A family that was deleted does not come back with them.
+    bob.ok(&["approve", "edge", "--deletion"]);
     scene.cli.ok(&["families", "delete", "edge", "--yes"]);
     apply(&scene, &auto, &[]).unwrap();
     assert_eq!(policy(), "report");

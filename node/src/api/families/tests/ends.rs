@@ -114,7 +114,7 @@ fn deactivate(fleet: &mut Fleet, name: &str, lent: u8) -> Result<Change, Status>
     Ok(change)
 }
 
-/// A family whose revision is stable, and which asks for approvals and lets its agents go.
+/// A family whose revision is stable, and which asks for approvals and lets its agents go. Its deletion is approved.
 fn active(fleet: &mut Fleet, name: &str) {
     let yaml = family(name, "a") + "  approvals: 2\n  ownerChange: auto\n";
     fleet.apply(&[yaml], api_order());
@@ -124,6 +124,13 @@ fn active(fleet: &mut Fleet, name: &str) {
         ..store::FamilySettings::default()
     };
     let stable = store::Family {
+        deletion_approvals: ["first", "second"]
+            .map(|by| store::DeletionApproval {
+                by: by.to_owned(),
+                revision: 1,
+                expires_ms: u64::MAX,
+            })
+            .into(),
         stable: 1,
         target: 1,
         settings: Some(settings),
