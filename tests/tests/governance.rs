@@ -236,7 +236,7 @@ async fn glass_is_broken_with_an_urgent_plan_and_a_reason_and_leaves_a_review_to
     assert!(owed.contains("edge"), "{owed}");
 
     let own = scene.refused(&["rollout", "review", &done.id, "--note", "fine"]);
-    assert!(own.contains("ask somebody else"), "{own}");
+    assert!(own.contains("another operator must approve it"), "{own}");
     scene
         .cli
         .as_user("bob")

@@ -11,8 +11,7 @@ async fn a_literal_secret_is_warned_about_and_hidden_from_viewers_and_previews()
     let (server, admin) = secured();
     let (viewer, editor) = (operator(&admin, "viewer"), operator(&admin, "editor"));
     let secret = uuid::Uuid::now_v7().simple().to_string();
-    let mut agent =
-        Script::new("host").with("process.command_line", &format!("otelcol --token {secret}"));
+    let mut agent = Script::new("host").with("launcher", &format!("otelcol --token {secret}"));
     let mut http = Http::connect_with_token(server.opamp, &ok(&admin, "tokens create hosts")).await;
     http.ask(&agent.full()).await;
 
@@ -60,7 +59,7 @@ async fn a_literal_secret_is_warned_about_and_hidden_from_viewers_and_previews()
         "families get f",
         "families diff f",
         "agents get host",
-        "agents count --by process.command_line",
+        "agents count --by launcher",
     ] {
         assert_hidden(&viewer, command);
         assert!(
