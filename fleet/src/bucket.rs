@@ -160,6 +160,10 @@ pub fn bucket(s: &Sighting<'_>) -> Bucket {
             other => other,
         };
     }
+    // It failed in this rollout and kept its earlier config: see `crate::baseline`.
+    if s.covered && s.offer.is_none() && s.refused.is_some_and(|(by, _)| by >= s.since) {
+        return Bucket::Returned;
+    }
     if s.unchanged && !s.pinned {
         return Bucket::Unchanged;
     }

@@ -9,7 +9,7 @@ use crate::value::{Map, Value};
 use std::collections::BTreeSet;
 use std::fmt;
 
-use aliases::current_name;
+use aliases::{canonical, is_renamed};
 
 mod aliases;
 
@@ -81,7 +81,7 @@ pub fn lacking(used: &Used, available: &Available) -> Option<String> {
 
 /// True if both are names of one component type, deprecated or not.
 pub fn is_same_type(kind: Kind, one: &str, other: &str) -> bool {
-    current_name(kind, one) == current_name(kind, other)
+    canonical(kind, one) == canonical(kind, other)
 }
 
 /// The type of a component id: `otlp` of `otlp/backend`.
@@ -90,7 +90,7 @@ pub fn type_of(id: &str) -> &str {
 }
 
 fn accepts(kind: Kind, reported: &BTreeSet<String>, used: &str) -> bool {
-    reported.contains(used) || reported.contains(current_name(kind, used))
+    reported.contains(used) || reported.iter().any(|name| is_renamed(kind, used, name))
 }
 
 // === impl Kind ===

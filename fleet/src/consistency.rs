@@ -1,5 +1,6 @@
 //! Does what runs agree with what was sent, as far as redaction lets one tell?
 
+use crate::drift::content;
 use crate::value::Value;
 
 /// The answer for one pair of configs.
@@ -13,159 +14,9 @@ pub enum Consistency {
     Unknown,
 }
 
-/// Looks for each leaf of `sent` in `effective`, both merged documents.
-///
-/// What cannot be compared is passed over: references that the collector resolves (`${…}`), and values that it
-/// redacts. What the supervisor adds is no contradiction, and neither is what it changes by rule: it joins
-/// `service.extensions` and owns `service.telemetry`.
-///
-/// Inside the section of a component a collector prints what it has decoded, not what it read: keys that it decodes by
-/// itself are gone (`hostmetrics.scrapers`), shorthands are written out (`transform.log_statements`), words, numbers,
-/// durations and sizes have their normal form. There a value has to differ in what it says; being absent, or of another
-/// shape, says nothing. As many settings as were sent (`attributes.actions`) are compared one by one.
+/// Looks for each leaf of `sent` in `effective`, both merged documents. [`content`] has the rules.
 pub fn compare(sent: &Value, effective: &Value) -> Consistency {
-    let mut compared = 0usize;
-    if !agrees(sent, Some(effective), &mut Vec::new(), &mut compared) {
-        Consistency::Contradicts
-    } else if compared == 0 {
-        Consistency::Unknown
-    } else {
-        Consistency::Agrees
-    }
-}
-
-fn agrees<'a>(
-    sent: &'a Value,
-    found: Option<&Value>,
-    path: &mut Vec<&'a str>,
-    compared: &mut usize,
-) -> bool {
-    if path.as_slice() == ["service", "telemetry"] {
-        return true;
-    }
-    match (sent, found) {
-        (Value::Map(map), Some(Value::Map(there))) => map.iter().all(|(key, value)| {
-            path.push(key);
-            let fine = match there.get(key) {
-                // `nop:` may come back as nothing at all under its key, but the key has to be there.
-                None => in_component(path),
-                some => agrees(value, some, path, compared),
-            };
-            path.pop();
-            fine
-        }),
-        (Value::Map(map), Some(Value::Null)) => map.is_empty() || in_component(path),
-        (Value::Null, Some(_)) => {
-            *compared += 1;
-            true
-        }
-        (Value::List(list), Some(Value::List(there)))
-            if path.as_slice() == ["service", "extensions"] =>
-        {
-            list.iter().all(|item| there.contains(item))
-        }
-        (Value::List(list), Some(Value::List(there)))
-            if list.iter().chain(there).all(|item| scalar(item).is_some()) =>
-        {
-            list.len() == there.len()
-                && list
-                    .iter()
-                    .zip(there)
-                    .all(|(a, b)| agrees(a, Some(b), path, compared))
-        }
-        (Value::List(list), Some(Value::List(there)))
-            if in_component(path) && are_alike(list, there) =>
-        {
-            let mut pairs = list.iter().zip(there);
-            pairs.all(|(a, b)| agrees(a, Some(b), path, compared))
-        }
-        (sent, Some(found)) => {
-            let (Some(sent), Some(found)) = (scalar(sent), scalar(found)) else {
-                return in_component(path);
-            };
-            let Some(read) = resolved(&sent).filter(|_| !found.contains("REDACTED")) else {
-                return true;
-            };
-            *compared += 1;
-            sent == found || read == found || in_component(path) && says_the_same(&read, &found)
-        }
-        (_, None) => false,
-    }
-}
-
-/// Lists of as many settings each.
-pub(crate) fn are_alike(sent: &[Value], found: &[Value]) -> bool {
-    let mut all = sent.iter().chain(found);
-    sent.len() == found.len() && all.all(|item| matches!(item, Value::Map(_)))
-}
-
-/// Whether this is the path of something inside one component: `receivers`, `otlp`, `protocols`, …
-pub(crate) fn in_component(path: &[&str]) -> bool {
-    path.len() > 2 && path[0] != "service"
-}
-
-/// What a collector reads where this is written: `$$` stands for `$`. None: a reference, which only it can resolve.
-pub(crate) fn resolved(text: &str) -> Option<String> {
-    (!text.contains("${")).then(|| text.replace("$$", "$"))
-}
-
-/// Do both say the same word, number, duration or size? A collector prints `1m` as `1m0s`, and `4MiB` as `4194304`.
-pub(crate) fn says_the_same(sent: &str, found: &str) -> bool {
-    let values = |text: &str| {
-        let number = text.parse::<f64>().ok();
-        [number, seconds(text), bytes(text)].into_iter().flatten()
-    };
-    sent.eq_ignore_ascii_case(found) || values(sent).any(|a| values(found).any(|b| a == b))
-}
-
-fn bytes(text: &str) -> Option<f64> {
-    let digits = text.find(|c: char| c != '.' && !c.is_ascii_digit())?;
-    let unit = text[digits..].trim().to_ascii_lowercase();
-    let (base, prefix) = match unit.strip_suffix('b').unwrap_or(&unit) {
-        prefix if prefix.ends_with('i') => (1024_f64, prefix.trim_end_matches('i')),
-        prefix => (1000.0, prefix),
-    };
-    let power = ["", "k", "m", "g", "t", "p"]
-        .iter()
-        .position(|known| *known == prefix)?;
-    let scale = base.powi(i32::try_from(power).ok()?);
-    Some(text[..digits].parse::<f64>().ok()? * scale)
-}
-
-fn seconds(mut text: &str) -> Option<f64> {
-    let mut total = 0.0;
-    while !text.is_empty() {
-        let digits = text.find(|c: char| c != '.' && !c.is_ascii_digit())?;
-        let unit = text[digits..]
-            .find(|c: char| c.is_ascii_digit())
-            .map_or(text.len(), |at| digits + at);
-        let scale = match &text[digits..unit] {
-            "ns" => 1e-9,
-            "us" | "µs" => 1e-6,
-            "ms" => 1e-3,
-            "s" => 1.0,
-            "m" => 60.0,
-            "h" => 3600.0,
-            // As Prometheus writes them.
-            "d" => 86_400.0,
-            "w" => 604_800.0,
-            "y" => 31_536_000.0,
-            _ => return None,
-        };
-        total += text[..digits].parse::<f64>().ok()? * scale;
-        text = &text[unit..];
-    }
-    Some(total)
-}
-
-pub(crate) fn scalar(value: &Value) -> Option<String> {
-    match value {
-        Value::Bool(b) => Some(b.to_string()),
-        Value::Int(i) => Some(i.to_string()),
-        Value::Float(f) => Some(format!("{f:?}")),
-        Value::String(s) => Some(s.clone()),
-        Value::Null | Value::List(_) | Value::Map(_) => None,
-    }
+    content(sent, effective, &[]).consistency()
 }
 
 #[cfg(test)]
@@ -240,17 +91,6 @@ mod tests {
             ),
         ]);
         assert_eq!(compare(&sent, &found), Consistency::Agrees);
-        for (sent, found) in [
-            ("1d", "24h0m0s"),
-            ("7d", "1w"),
-            ("5m", "5m0s"),
-            ("WARN", "warn"),
-        ] {
-            assert!(says_the_same(sent, found), "{sent} {found}");
-        }
-        for (sent, found) in [("4MiB", "4000000"), ("5m", "300ms"), ("1", "2"), ("a", "b")] {
-            assert!(!says_the_same(sent, found), "{sent} {found}");
-        }
         assert_eq!(
             compare(&sent, &component(&[("interval", text("2m"))])),
             Consistency::Contradicts

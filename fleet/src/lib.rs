@@ -14,11 +14,15 @@ pub mod components;
 pub mod consistency;
 pub mod diff;
 pub mod family;
+pub mod host;
+pub mod import;
 pub mod merge;
 pub mod redact;
+mod spelling;
 pub mod validate;
 pub mod value;
 
+pub mod baseline;
 pub mod offer;
 pub mod program;
 pub mod restored;

@@ -4,14 +4,18 @@
 //! remote config; [`over`] merges them one step at a time where they are known. References (`${env:X}`) stay as they are:
 //! the collector resolves them.
 //!
-//! The rules, as the supervisor's `confmap.go` has them (reference: opamp.md §3.4):
+//! The rules, as the supervisor's `confmap.go` has them:
 //! - bodies by name, sorted by bytes, except that "" comes last and so wins;
+//! - a key `a::b` is the key `b` in the map `a`, except inside lists;
 //! - maps merge deeply; everything else is replaced, lists too, and a null replaces a map;
 //! - `service.extensions` is the union, the earlier ones first, so that no body can drop one;
 //! - an empty body is an empty map; any other body that is no map makes the supervisor refuse the whole config.
 
 use crate::value::{Map, Value};
 use std::collections::BTreeMap;
+
+/// Keys are not split below this depth, because functions over values recurse.
+const EXPANDED_DEPTH_MAX: usize = 64;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
@@ -31,7 +35,7 @@ pub fn merge(bodies: &BTreeMap<String, Value>) -> Result<Value, Error> {
     for name in order(bodies.keys().map(String::as_str)) {
         match &bodies[name] {
             Value::Null => {}
-            Value::Map(body) => merged = over(merged, body),
+            Value::Map(body) => merged = over(merged, &expand(body)),
             other => {
                 return Err(Error::NotAMap {
                     name: name.to_owned(),
@@ -41,6 +45,42 @@ pub fn merge(bodies: &BTreeMap<String, Value>) -> Result<Value, Error> {
         }
     }
     Ok(Value::Map(merged))
+}
+
+/// The body with its `::` keys written as nested maps.
+pub fn expand(body: &Map) -> Map {
+    expand_within(body, EXPANDED_DEPTH_MAX)
+}
+
+fn expand_within(map: &Map, levels: usize) -> Map {
+    let mut expanded = Map::new();
+    for (key, value) in map {
+        let keys: Vec<&str> = key.splitn(levels.max(1), "::").collect();
+        let value = match value {
+            Value::Map(inner) => {
+                Value::Map(expand_within(inner, levels.saturating_sub(keys.len())))
+            }
+            other => other.clone(),
+        };
+        let nest = |inner, key: &&str| Value::Map(Map::from([((*key).to_owned(), inner)]));
+        insert(
+            &mut expanded,
+            keys[0].to_owned(),
+            keys[1..].iter().rfold(value, nest),
+        );
+    }
+    expanded
+}
+
+fn insert(map: &mut Map, key: String, value: Value) {
+    match (map.entry(key).or_default(), value) {
+        (Value::Map(lower), Value::Map(upper)) => {
+            for (key, value) in upper {
+                insert(lower, key, value);
+            }
+        }
+        (slot, value) => *slot = value,
+    }
 }
 
 /// The order in which bodies are merged: sorted, "" last.
@@ -62,11 +102,7 @@ pub fn over(base: Map, top: &Map) -> Map {
 
 fn deep(mut base: Map, top: &Map) -> Map {
     for (key, upper) in top {
-        let merged = match (base.remove(key), upper) {
-            (Some(Value::Map(lower)), Value::Map(upper)) => Value::Map(deep(lower, upper)),
-            _ => upper.clone(),
-        };
-        base.insert(key.clone(), merged);
+        insert(&mut base, key.clone(), upper.clone());
     }
     base
 }
@@ -94,7 +130,7 @@ fn union(base: Option<Vec<Value>>, top: Option<Vec<Value>>) -> Option<Vec<Value>
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::value::testing::{any_map, list, map, names};
+    use crate::value::testing::{any_map, flow, list, map, names};
     use proptest::prelude::*;
 
     fn bodies<const N: usize>(entries: [(&str, Value); N]) -> BTreeMap<String, Value> {
@@ -164,6 +200,18 @@ mod tests {
                 name: "x".into(),
                 found: "a list"
             })
+        );
+    }
+
+    #[test]
+    fn double_colon_keys_are_expanded_outside_lists_to_a_bounded_depth() {
+        let body = flow(r#"{"a::b::c": 1, a: {"b::d": [{"x::y": 2}]}}"#);
+        let nested = flow(r#"{a: {b: {c: 1, d: [{"x::y": 2}]}}}"#);
+        assert_eq!(merge(&bodies([("", body)])), Ok(nested));
+        let deep = map([("a::".repeat(100_000).as_str(), Value::Null)]);
+        assert_eq!(
+            merge(&bodies([("", deep)])).unwrap().depth(),
+            EXPANDED_DEPTH_MAX
         );
     }
 

@@ -41,7 +41,7 @@ pub use text::redact_text;
 /// What stands in the place of a secret; the collector's own `configopaque` writes the same.
 pub const REDACTED: &str = "[REDACTED]";
 /// What other software writes for a secret: Prometheus.
-const FOREIGN_MARKER: &str = "<secret>";
+pub(crate) const FOREIGN_MARKER: &str = "<secret>";
 /// Passes until a text has to be stable. Two are usual: one that changes it, one that finds nothing.
 const PASSES_MAX: usize = 8;
 

@@ -3,17 +3,21 @@
 //! What it is not: `otelcol validate`. The settings inside a component are its own; only what holds for every collector
 //! is checked. References (`${env:X}`) in the place of a section or a name cannot be followed: they are warned about.
 //!
-//! Invariants: no error means that every pipeline's components are defined, that the config cannot replace the
-//! supervisor's own opamp extension, and that every section has the shape a collector expects. Findings come in the
+//! Invariants: no error means that every pipeline's components are defined, and that
+//! every section has the shape a collector expects. Findings come in the
 //! order of the document, errors and warnings mixed.
 
-use crate::components::{Kind, type_of};
+use crate::components::Kind;
+use crate::spelling::has_reference;
 use crate::value::{Map, Path, Value};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+pub use file::check_file;
 pub use policy::{Policy, Rule, check_policies};
 
+mod file;
+pub(crate) mod marks;
 mod pipelines;
 mod policy;
 
@@ -31,9 +35,29 @@ pub struct Finding {
     pub severity: Severity,
     pub path: Path,
     pub message: String,
+    /// The config lacks something that a host's local file could supply.
+    pub incomplete: bool,
 }
 
-/// Checks the parsed config of a role.
+impl Finding {
+    pub fn error(path: Path, message: impl Into<String>) -> Self {
+        Finding {
+            severity: Severity::Error,
+            path,
+            message: message.into(),
+            incomplete: false,
+        }
+    }
+
+    pub fn warning(path: Path, message: impl Into<String>) -> Self {
+        Finding {
+            severity: Severity::Warning,
+            ..Finding::error(path, message)
+        }
+    }
+}
+
+/// Checks the merged config of a role. [`check_file`] checks each of its files.
 pub fn validate(config: &Value) -> Vec<Finding> {
     let mut check = Check::default();
     match config {
@@ -47,6 +71,7 @@ pub fn validate(config: &Value) -> Vec<Finding> {
             format!("the config is {}, not a map of sections", other.kind()),
         ),
     }
+    check.findings.extend(marks::check(config));
     check.findings
 }
 
@@ -76,22 +101,23 @@ struct Check {
     /// Sections whose content is a reference: nothing in them can be called undefined.
     unreadable: BTreeSet<Kind>,
     used: BTreeSet<(Kind, String)>,
+    /// A reference under `service` may name any component, so none is known to be unused.
+    unknown_uses: bool,
 }
 
 impl Check {
     fn error(&mut self, path: Path, message: impl Into<String>) {
-        self.findings.push(Finding {
-            severity: Severity::Error,
-            path,
-            message: message.into(),
-        });
+        self.findings.push(Finding::error(path, message));
     }
 
     fn warning(&mut self, path: Path, message: impl Into<String>) {
+        self.findings.push(Finding::warning(path, message));
+    }
+
+    fn incomplete(&mut self, path: Path, message: impl Into<String>) {
         self.findings.push(Finding {
-            severity: Severity::Warning,
-            path,
-            message: message.into(),
+            incomplete: true,
+            ..Finding::error(path, message)
         });
     }
 
@@ -102,32 +128,33 @@ impl Check {
                 None if key == "service" => {}
                 None => self.error(
                     Path::of([key.as_str()]),
-                    format!("{key} is no section of a collector config: use receivers, processors, exporters, connectors, extensions or service"),
+                    format!("{key} is not a section of a collector config: use receivers, processors, exporters, connectors, extensions or service"),
                 ),
             }
         }
         self.ambiguous();
         match root.get("service") {
             Some(Value::Map(service)) => self.service(service),
-            Some(Value::String(text)) if is_reference(text) => {
-                self.unchecked(Path::of(["service"]), text)
-            }
-            _ => self.error(
+            Some(_) => self.unknown_uses = true, // see `check_file`
+            None => self.incomplete(
                 Path::of(["service"]),
-                "service is missing: define service.pipelines with at least one pipeline",
+                "service is missing, so the collector would run no pipeline: define service.pipelines with at least one pipeline",
             ),
         }
-        self.unused();
+        if !self.unknown_uses {
+            self.unused();
+        }
     }
 
     fn section(&mut self, kind: Kind, section: &Value) {
         let (name, path) = (kind.section(), Path::of([kind.section()]));
         match section {
             Value::Map(components) if !components.is_empty() => {
-                for id in components.keys() {
-                    self.component(kind, id);
+                for (id, settings) in components {
+                    self.component(kind, id, settings);
                 }
             }
+            Value::Null | Value::String(_) if kind == Kind::Extension => {} // see `check_file`
             Value::Map(_) | Value::Null => {
                 self.warning(path, format!("{name} is empty: fill it or remove it"))
             }
@@ -142,13 +169,24 @@ impl Check {
         }
     }
 
-    fn component(&mut self, kind: Kind, id: &str) {
+    fn component(&mut self, kind: Kind, id: &str, settings: &Value) {
         let path = Path::of([kind.section(), id]);
         if let Err(reason) = check_id(id) {
-            self.error(path.clone(), format!("{path} is no component id: {reason}"));
+            self.error(
+                path.clone(),
+                format!("{path} is not a valid component id: {reason}"),
+            );
         }
-        if kind == Kind::Extension && type_of(id) == "opamp" {
-            self.error(path.clone(), format!("{path} would replace the supervisor's own opamp extension and cut the agent off: remove it"));
+        if !matches!(settings, Value::Map(_) | Value::Null)
+            && !settings.as_str().is_some_and(is_reference)
+        {
+            let message = format!(
+                "{path} is {}, not a map of settings: check the indentation and the space after each colon",
+                settings.kind()
+            );
+            self.error(path, message);
+        }
+        if kind == Kind::Extension && id == "opamp" {
             self.used.insert((kind, id.to_owned()));
         }
         self.defined.entry(kind).or_default().insert(id.to_owned());
@@ -175,7 +213,7 @@ impl Check {
         {
             self.error(
                 Path::of(["service", key.as_str()]),
-                format!("service.{key} is no setting of a collector: use extensions, pipelines or telemetry"),
+                format!("service.{key} is not a collector setting: use extensions, pipelines or telemetry"),
             );
         }
         self.extensions(service.get("extensions").unwrap_or(&Value::Null));
@@ -185,10 +223,9 @@ impl Check {
     fn extensions(&mut self, extensions: &Value) {
         let path = Path::of(["service", "extensions"]);
         for (at, id) in self.names(extensions, &path) {
-            if type_of(&id) == "opamp" {
-                self.error(at, format!("service.extensions names `{id}`: the supervisor adds its own opamp extension, remove it"));
-            } else if !self.is_defined(Kind::Extension, &id) {
-                self.error(
+            // The Supervisor defines `opamp`.
+            if id != "opamp" && !self.is_defined(Kind::Extension, &id) {
+                self.incomplete(
                     at,
                     format!("service.extensions names `{id}`, but extensions.{id} is not defined: define it or remove it from service.extensions"),
                 );
@@ -227,13 +264,13 @@ impl Check {
             Value::List(items) => {
                 for (at, item) in items.iter().enumerate() {
                     match item {
-                        Value::String(text) if is_reference(text) => {
+                        Value::String(text) if has_reference(text) => {
                             self.unchecked(path.index(at), text)
                         }
                         Value::String(id) => names.push((path.index(at), id.clone())),
                         other => self.error(
                             path.index(at),
-                            format!("{path} holds {}, not a component id", other.kind()),
+                            format!("{path} contains {}, not a component id", other.kind()),
                         ),
                     }
                 }
@@ -248,9 +285,9 @@ impl Check {
     }
 
     fn unchecked(&mut self, path: Path, reference: &str) {
-        let message = format!(
-            "{path} is the reference {reference}: what it stands for cannot be checked here"
-        );
+        self.unknown_uses |= path.to_string().starts_with("service");
+        let message =
+            format!("{path} cannot be checked: {reference} is resolved on the agent's host");
         self.warning(path, message);
     }
 
@@ -281,7 +318,7 @@ fn check_id(id: &str) -> Result<(), &'static str> {
         || !kind.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
     {
         return Err(
-            "write type or type/name, the type of letters, digits and _, beginning with a letter",
+            "use type or type/name; a type starts with a letter and has only letters, digits and _",
         );
     }
     if kind.len() > TYPE_MAX {
@@ -290,8 +327,12 @@ fn check_id(id: &str) -> Result<(), &'static str> {
     match name {
         Some("") => Err("the name after / is empty: leave the / out"),
         Some(name) if name.len() > NAME_MAX => Err("its name is longer than 1024 bytes"),
-        Some(name) if name.chars().any(|c| c.is_whitespace() || c.is_control()) => {
-            Err("its name holds white space")
+        Some(name)
+            if name
+                .chars()
+                .any(|c| c.is_whitespace() || c.is_control() || "$+<=>^`|~".contains(c)) =>
+        {
+            Err("its name contains whitespace or a symbol")
         }
         _ => Ok(()),
     }

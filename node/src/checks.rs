@@ -16,6 +16,10 @@ use crate::local::Node;
 use crate::manifest::{FamilySpec, Manifest};
 use crate::partition::merged_config;
 
+mod hosts;
+
+pub use hosts::incomplete;
+
 /// Errors that a message repeats; all of them stand with the revision.
 const ERRORS_TOLD: usize = 5;
 
@@ -126,18 +130,24 @@ pub fn by_itself(precedences: &Precedences, family: &FamilySpec) -> Vec<Finding>
         let message = "ownerChange `auto` counts as `ask` in a family that asks for approvals";
         findings.push(warning("", message.to_owned()));
     }
-    findings.extend(configs(family));
+    // What a config lacks depends on the hosts: see `incomplete`.
+    findings.extend(configs_where(family, |found| !found.incomplete));
     findings
 }
 
 /// What is to be said of its configs by themselves.
 pub fn configs(family: &FamilySpec) -> Vec<Finding> {
+    configs_where(family, |_| true)
+}
+
+fn configs_where(family: &FamilySpec, keep: fn(&validate::Finding) -> bool) -> Vec<Finding> {
     let always: Vec<Policy> = family.policies.iter().filter(is_always).cloned().collect();
     let of_role = |role: &Role| {
         let mut found = config("config", &role.config, &always);
         if !role.baseline.is_empty() {
             found.extend(config("baseline", &role.baseline, &[]));
         }
+        found.retain(keep);
         told(role, found)
     };
     family.roles.iter().flat_map(of_role).collect()
@@ -205,20 +215,21 @@ impl Precedences {
 
 fn config(what: &str, config: &ConfigMap, policies: &[Policy]) -> Vec<validate::Finding> {
     let error = |message: String| {
-        vec![validate::Finding {
-            severity: Severity::Error,
-            path: fleet::value::Path::root(),
+        vec![validate::Finding::error(
+            fleet::value::Path::root(),
             message,
-        }]
+        )]
     };
+    let mut findings = Vec::new();
     for (name, file) in config {
         if file.body.trim().is_empty() {
             return error(format!(
                 "{what} `{name}` is empty, which would stop the collector: give it a body"
             ));
         }
-        if let Err(found) = proto::yaml::parse(&file.body) {
-            return error(format!("{what} `{name}` is no YAML: {found}"));
+        match proto::yaml::parse(&file.body) {
+            Ok(body) => findings.extend(validate::check_file(&body)),
+            Err(found) => return error(format!("{what} `{name}` is no YAML: {found}")),
         }
     }
     let Some(config) = merged_config(config) else {
@@ -226,7 +237,7 @@ fn config(what: &str, config: &ConfigMap, policies: &[Policy]) -> Vec<validate::
             "its {what} cannot be merged: each file has to be a map"
         ));
     };
-    let mut findings = validate::validate(&config);
+    findings.extend(validate::validate(&config));
     findings.extend(check_policies(&config, policies));
     findings
 }

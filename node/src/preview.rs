@@ -2,6 +2,7 @@
 //! left out and why. An activation is bound to one.
 
 mod assignment;
+mod baseline;
 mod groups;
 mod kept;
 mod matrix;
@@ -220,6 +221,10 @@ pub fn make_with(
         false => checks::errors(family, &forbidden),
     };
     maker.shown.findings.extend(forbidden);
+    maker
+        .shown
+        .findings
+        .extend(baseline::warnings(&roles, &candidates));
     let assignment = assign(node, &candidates, &stored, &plan, back)?;
     maker.roles(&candidates, &plan, &assignment);
     maker.shown.groups = Comparer::new(node).groups(&roles, &candidates)?;

@@ -261,6 +261,7 @@ fn agent() -> store::Agent {
         reassigned_ms: 0,
         predecessor: vec![],
         successor: vec![],
+        attributes_dropped: 0,
     }
 }
 
@@ -400,6 +401,15 @@ fn which_hosts_were_told_a_uid_of_their_own_is_frozen() {
         ..store::Agent::default()
     };
     frozen("agent-reassigned-hosts", &agent);
+}
+
+#[test]
+fn the_count_of_dropped_attributes_is_frozen() {
+    let agent = store::Agent {
+        attributes_dropped: 74,
+        ..store::Agent::default()
+    };
+    frozen("agent-attributes-dropped", &agent);
 }
 
 #[test]

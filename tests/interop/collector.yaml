@@ -15,6 +15,11 @@ extensions:
   # The supervisor refuses a collector without this one. The release is the
   # supervisor's own, so both speak with the same opamp-go.
   - gomod: github.com/open-telemetry/opentelemetry-collector-contrib/extension/opampextension v0.158.0
+  - gomod: github.com/open-telemetry/opentelemetry-collector-contrib/extension/healthcheckextension v0.158.0
+  - gomod: github.com/open-telemetry/opentelemetry-collector-contrib/extension/storage/filestorage v0.158.0
+
+connectors:
+  - gomod: go.opentelemetry.io/collector/connector/forwardconnector v0.158.0
 
 receivers:
   - gomod: go.opentelemetry.io/collector/receiver/otlpreceiver v0.158.0

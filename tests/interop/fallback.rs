@@ -51,7 +51,7 @@ fn supervisor_that_goes_back_by_itself_is_not_offered_the_config_again_and_shown
 }
 
 fn last_good_one_runs(transport: Transport) {
-    let fleet = Fleet::start(transport, 2);
+    let fleet = Fleet::with(transport, 2, &["--validate-config"]);
     fleet.deliver("gateway", "agent");
     let before: Vec<_> = fleet.agents.iter().map(Supervisor::collector).collect();
 
@@ -78,7 +78,7 @@ fn last_good_one_runs(transport: Transport) {
 }
 
 fn crashes_until_taken_back(transport: Transport) {
-    let fleet = Fleet::start(transport, 2);
+    let fleet = Fleet::with(transport, 2, &["--no-automatic-rollback"]);
     fleet.deliver("gateway", "agent");
 
     let (canary, rollout) = halts(&fleet, "agent-crashing");
@@ -116,7 +116,7 @@ fn crashes_until_taken_back(transport: Transport) {
 }
 
 fn goes_back_by_itself(transport: Transport) {
-    let fleet = Fleet::that_goes_back(transport, 2);
+    let fleet = Fleet::start(transport, 2);
     fleet.deliver("gateway", "agent");
 
     let (canary, rollout) = halts(&fleet, "agent-crashing");

@@ -11,7 +11,7 @@ use system_tests::server::{Server, free_address};
 use system_tests::wait::{eventually_blocking, holds};
 
 use crate::logs::{self, Sink, Stream};
-use crate::peers::{Home, Setup, Supervisor, source};
+use crate::peers::{Home, QUICK, Setup, Supervisor, source};
 
 /// Supervisors bootstrap their collector before they connect, several at once on a small machine.
 pub const ARRIVAL: Duration = Duration::from_secs(60);
@@ -26,7 +26,7 @@ pub const COLLECTOR: &str = "0.158.0";
 
 /// Held by the fleet that starts. Tests run side by side, and each supervisor starts its collector twice before it
 /// connects: all at once would exceed its `bootstrap_timeout` on a small machine.
-static STARTING: Mutex<()> = Mutex::new(());
+pub static STARTING: Mutex<()> = Mutex::new(());
 
 /// How supervisors reach the server. Over HTTP this one polls every 30 s, which no setting of it changes, and says what is
 /// new at once; over WebSocket it is told at once, too.
@@ -57,15 +57,11 @@ pub struct Fleet {
 impl Fleet {
     /// Starts a server that wants tokens, a gateway and `agents` agents, and waits until all are in the inventory.
     pub fn start(transport: Transport, agents: usize) -> Self {
-        Self::of(transport, agents, false)
+        Self::with(transport, agents, &[])
     }
 
-    /// As [`Fleet::start`], of supervisors that go back by themselves to the last config that worked.
-    pub fn that_goes_back(transport: Transport, agents: usize) -> Self {
-        Self::of(transport, agents, true)
-    }
-
-    fn of(transport: Transport, agents: usize, goes_back: bool) -> Self {
+    /// As [`Fleet::start`], with more options for `muster supervisor-config`.
+    pub fn with(transport: Transport, agents: usize, options: &[&str]) -> Self {
         let _turn = STARTING.lock().unwrap_or_else(PoisonError::into_inner);
         let server = Server::start(&[
             "--require-tokens",
@@ -101,7 +97,7 @@ impl Fleet {
                     token,
                     authority: None,
                     env,
-                    goes_back,
+                    options: &[&[QUICK], options].concat(),
                 },
                 &home,
             )

@@ -5,12 +5,16 @@
 mod fleet;
 mod logs;
 mod peers;
+mod site;
 
+mod adoption;
 mod fallback;
+mod forms;
 mod port;
 mod prometheus;
 mod python;
 mod quickstart;
+mod recovery;
 mod redaction;
 mod restarts;
 mod secure;

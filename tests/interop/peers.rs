@@ -9,10 +9,15 @@ use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde_json::Value;
 use system_tests::process::{Signal, children, signal, signal_group};
-use system_tests::server::free_address;
+use system_tests::server::{binary, free_address};
 use system_tests::wait::{eventually_blocking, holds};
+
+use crate::fleet::COLLECTOR;
+
+/// The `supervisor-config` option for tests that roll out many times.
+pub const QUICK: &str = "--apply-timeout=5s";
 
 /// A supervisor that is asked to stop has stopped its collector and itself after this.
 const STOP: Duration = Duration::from_secs(15);
@@ -122,8 +127,8 @@ pub struct Setup<'a> {
     pub authority: Option<&'a Path>,
     /// Variables of the collector, which the configurations refer to.
     pub env: Vec<(&'static str, String)>,
-    /// It goes back to the last config that worked when its collector cannot run another.
-    pub goes_back: bool,
+    /// More options for `muster supervisor-config`.
+    pub options: &'a [&'a str],
 }
 
 /// An OpAMP supervisor and the collector that it runs.
@@ -132,59 +137,54 @@ pub struct Supervisor {
     /// Where the collector takes OTLP.
     pub otlp: SocketAddr,
     directory: PathBuf,
+    env: Vec<(&'static str, String)>,
     process: Option<Group>,
 }
 
 // === impl Supervisor ===
 
 impl Supervisor {
-    /// Writes its configuration into `home` and starts it. The collector's OTLP address is given to it under both names
+    /// Starts it with what `muster supervisor-config` prints. The collector's OTLP address is given to it under both names
     /// that the configurations use.
     pub fn start(setup: Setup<'_>, home: &Home) -> Self {
         let directory = home.directory(setup.name);
         let otlp = free_address();
-        let mut env: serde_json::Map<_, _> = setup
-            .env
-            .into_iter()
-            .map(|(key, value)| (key.to_owned(), value.into()))
-            .collect();
-        env.insert("AGENT_OTLP_ENDPOINT".to_owned(), otlp.to_string().into());
-        env.insert("GATEWAY_OTLP_ENDPOINT".to_owned(), otlp.to_string().into());
-        let mut server = json!({"endpoint": setup.endpoint});
+        let mut env = setup.env;
+        env.push(("AGENT_OTLP_ENDPOINT", otlp.to_string()));
+        env.push(("GATEWAY_OTLP_ENDPOINT", otlp.to_string()));
+        let mut print = Command::new(binary());
+        print
+            .args([
+                "supervisor-config",
+                "--version",
+                COLLECTOR,
+                "--endpoint",
+                setup.endpoint,
+            ])
+            .arg("--executable")
+            .arg(programs().join("otelcol-test"))
+            .arg("--storage")
+            .arg(directory.join("storage"))
+            .arg(format!("--attribute=role={}", setup.role))
+            .arg(format!("--attribute=host.name={}", setup.name))
+            // Otherwise every collector on this machine wants port 8888.
+            .arg("--collector-arg=--set=service.telemetry.metrics.level=none")
+            .args(setup.options);
         if let Some(token) = setup.token {
-            server["headers"] = json!({"Authorization": [format!("Bearer {token}")]});
+            print.arg("--token-env=AGENT_TOKEN");
+            env.push(("AGENT_TOKEN", token.to_owned()));
         }
         if let Some(authority) = setup.authority {
-            server["tls"] = json!({"ca_file": authority});
+            print.arg("--ca-file").arg(authority);
         }
-        // The README says why each line is there.
-        let config = json!({
-            "server": server,
-            "capabilities": {
-                "accepts_remote_config": true,
-                "reports_remote_config": true,
-                "accepts_restart_command": true,
-                "reports_available_components": true,
-            },
-            "agent": {
-                "executable": programs().join("otelcol-test"),
-                "args": ["--set=service.telemetry.metrics.level=none"],
-                "config_apply_timeout": "2s",
-                "bootstrap_timeout": "20s",
-                "validate_config": true,
-                "automatic_config_rollback": setup.goes_back,
-                "description": {"non_identifying_attributes": {"role": setup.role, "host.name": setup.name}},
-                "env": env,
-            },
-            "storage": {"directory": directory.join("storage")},
-            "telemetry": {"logs": {"level": "debug", "output_paths": [directory.join("supervisor.log")]}},
-        });
-        // JSON is YAML.
-        std::fs::write(directory.join("supervisor.yaml"), config.to_string()).unwrap();
+        let printed = print.output().unwrap();
+        assert!(printed.status.success(), "{printed:?}");
+        std::fs::write(directory.join("supervisor.yaml"), printed.stdout).unwrap();
         let mut supervisor = Supervisor {
             name: setup.name.to_owned(),
             otlp,
             directory,
+            env,
             process: None,
         };
         supervisor.again();
@@ -206,6 +206,7 @@ impl Supervisor {
             .arg(programs().join("opampsupervisor"))
             .arg("--config")
             .arg(self.directory.join("supervisor.yaml"))
+            .envs(self.env.clone())
             .stdin(Stdio::null())
             .stdout(output.try_clone().unwrap())
             .stderr(output);
@@ -230,6 +231,18 @@ impl Supervisor {
     /// SIGKILL for supervisor and collector at once, as a power cut of the host.
     pub fn kill(&mut self) {
         self.process = None;
+    }
+
+    /// Empties the storage but keeps the uid, as a pod with `agent.instance_id` and no volume does.
+    pub fn lose_storage(&self, uid: &str) {
+        let storage = self.directory.join("storage");
+        std::fs::remove_dir_all(&storage).unwrap();
+        std::fs::create_dir(&storage).unwrap();
+        std::fs::write(
+            storage.join("persistent_state.yaml"),
+            format!("instance_id: {uid}\n"),
+        )
+        .unwrap();
     }
 
     /// The process of its collector, where it runs one.

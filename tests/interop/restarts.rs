@@ -104,6 +104,7 @@ fn restarts_are_told_apart(transport: Transport) {
     assert_eq!(detail["agent"]["uid"], uid, "{detail:#}");
     assert_eq!(detail["agent"]["state"], "converged", "{detail:#}");
     let all = history(&fleet.alice, NAME);
+    assert!(!kinds(&all).contains(&"drifted"), "{all:#?}");
     assert_eq!(
         kinds(&all)
             .iter()

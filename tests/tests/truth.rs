@@ -229,7 +229,7 @@ async fn a_machine_that_was_put_back_to_a_snapshot_is_shown_as_that_and_not_heal
     assert_eq!(kinds(&server, "restored"), ["identity"]);
     let detail = server.cli().json(&["agents", "get", "restored"]);
     let said = detail["drift"][0]["text"].as_str().unwrap();
-    assert!(said.contains("put back to an older snapshot"), "{said}");
+    assert!(said.contains("restored from an older snapshot"), "{said}");
     assert_eq!(detail["agent"]["state"], "drifted", "{detail:#}");
     let listed = server
         .cli()

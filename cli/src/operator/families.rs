@@ -10,6 +10,8 @@ use crate::operator::output::{Ending, Output, confirm};
 use crate::render::text::{clean, plural};
 use crate::render::{applied, families as render, family};
 
+mod import;
+
 const DELETE_EXAMPLES: &str = "\
 The family's agents keep running their current config until another family claims them. Its pins are
 removed. A family cannot be deleted while it has an open rollout or is owned by a source.
@@ -46,6 +48,8 @@ pub enum Command {
         after_help = "Examples:\n  muster families list\n  muster families list -o json | jq -r '.families[] | select(.failed > 0).name'"
     )]
     List,
+    /// Print a family manifest for the config that an agent runs
+    Import(import::ImportArgs),
     /// Show one family: roles, selectors, revisions
     #[command(
         after_help = "Examples:\n  muster families get pii-redaction\n  muster families get pii-redaction --revision 3 --config"
@@ -104,6 +108,7 @@ pub enum Command {
 /// Runs one of them.
 pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), Failure> {
     match command {
+        Command::Import(args) => import::run(args, client, out).await,
         Command::List => {
             let answer = client
                 .call("list families", async || {

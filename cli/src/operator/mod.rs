@@ -130,7 +130,7 @@ pub enum Operator {
     )]
     Certs(certs::Command),
     /// Print a config for a given OpAMP Supervisor version (offline)
-    SupervisorConfig(supervisor::SupervisorArgs),
+    SupervisorConfig(Box<supervisor::SupervisorArgs>),
     /// Print a completion script for a shell
     #[command(
         after_help = "Examples:\n  muster completion bash > /etc/bash_completion.d/muster\n  muster completion zsh > ~/.zfunc/_muster"

@@ -4,9 +4,11 @@
 //! needed up to 0.160, without effect in 0.161 and 0.162, fatal from 0.163. So only keys that the version knows are
 //! written, and that one where it must be.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
 use std::str::FromStr;
+use std::time::Duration;
 
 use clap::Args;
 
@@ -53,6 +55,24 @@ pub struct SupervisorArgs {
     /// Path on the agent's host of the CA certificates (PEM) that verify the server
     #[arg(long, value_name = "PATH")]
     pub ca_file: Option<PathBuf>,
+    /// Attribute that the agent reports, for selectors (repeatable)
+    #[arg(long, value_name = "KEY=VALUE", value_parser = attribute)]
+    pub attribute: Vec<(String, String)>,
+    /// Collector config on the host, which delivered configs are merged over (repeatable)
+    #[arg(long, value_name = "PATH")]
+    pub config_file: Vec<String>,
+    /// Extra argument for the collector (repeatable)
+    #[arg(long, value_name = "ARG", allow_hyphen_values = true)]
+    pub collector_arg: Vec<String>,
+    /// Time for the old collector to stop (up to 10s) and the new one to become healthy
+    #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = timeout)]
+    pub apply_timeout: Duration,
+    /// Validate each config before restarting the collector; a broken running config can then block its own fix
+    #[arg(long)]
+    pub validate_config: bool,
+    /// Do not let the Supervisor restore the last working config after a crash
+    #[arg(long)]
+    pub no_automatic_rollback: bool,
 }
 
 /// A release of the Supervisor, as far as its config depends on it.
@@ -108,19 +128,7 @@ pub fn config(args: &SupervisorArgs) -> String {
             quoted(&path.display().to_string())
         );
     }
-    text += &format!(
-        "\nagent:\n  \
-           # Needs the opamp extension built in.\n  \
-           executable: {}\n  \
-           # Longer than the collector takes to start and become healthy; APPLIED is reported after it.\n  \
-           config_apply_timeout: 10s\n",
-        quoted(&args.executable)
-    );
-    if (args.release.major, args.release.minor) >= FIRST_WITH_ROLLBACK {
-        text += "  # The collector crashes on a new config: go back to the last that worked, at once. Muster shows it, and\n  \
-                 # does not offer that config again.\n  \
-                 automatic_config_rollback: true\n";
-    }
+    text += &agent(args);
     text += &capabilities(args.release);
     text += &format!(
         "\nstorage:\n  \
@@ -128,6 +136,48 @@ pub fn config(args: &SupervisorArgs) -> String {
            directory: {}\n",
         quoted(&args.storage)
     );
+    text
+}
+
+fn agent(args: &SupervisorArgs) -> String {
+    let mut text = format!(
+        "\nagent:\n  \
+           # The collector must include the opamp extension.\n  \
+           executable: {}\n  \
+           # Includes up to 10s for the old collector to stop, as it needs when its backend is down.\n  \
+           # Too short a time rolls back the config that fixes the outage. APPLIED is reported after it.\n  \
+           config_apply_timeout: {}s\n  \
+           # The default of 3s makes the Supervisor exit on a busy host.\n  \
+           bootstrap_timeout: 30s\n",
+        quoted(&args.executable),
+        args.apply_timeout.as_secs_f64()
+    );
+    if (args.release.major, args.release.minor) >= FIRST_WITH_ROLLBACK {
+        text += &format!(
+            "  # Restore the last working config if the collector crashes on a new one.\n  \
+               automatic_config_rollback: {}\n  \
+               # Report the collector's own error message when it exits.\n  \
+               collector_crash_log_snippet_kib: 4\n",
+            !args.no_automatic_rollback
+        );
+    }
+    if args.validate_config {
+        text += "  validate_config: true\n";
+    }
+    for (key, values) in [
+        ("config_files", &args.config_file),
+        ("args", &args.collector_arg),
+    ] {
+        if !values.is_empty() {
+            text += &format!("  {key}: {}\n", serde_json::json!(values));
+        }
+    }
+    if !args.attribute.is_empty() {
+        text += "  description:\n    non_identifying_attributes:\n";
+    }
+    for (key, value) in args.attribute.iter().cloned().collect::<BTreeMap<_, _>>() {
+        text += &format!("      {}: {}\n", quoted(&key), quoted(&value));
+    }
     text
 }
 
@@ -159,6 +209,19 @@ fn quoted(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }
 
+fn attribute(text: &str) -> Result<(String, String), &'static str> {
+    let pair = text.split_once('=').filter(|(key, _)| !key.is_empty());
+    let (key, value) = pair.ok_or("expected KEY=VALUE, such as role=gateway")?;
+    Ok((key.to_owned(), value.to_owned()))
+}
+
+fn timeout(text: &str) -> Result<Duration, &'static str> {
+    let timeout = proto::duration::parse(text)
+        .ok()
+        .filter(|timeout| !timeout.is_zero());
+    timeout.ok_or("expected a duration above zero, such as 30s")
+}
+
 fn variable(name: &str) -> Result<String, String> {
     let first = name.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_');
     if first && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_') {
@@ -185,6 +248,12 @@ mod tests {
             storage: "/var/lib/s".into(),
             token_env: Some("TOKEN".into()),
             ca_file: Some("/etc/ca.pem".into()),
+            attribute: vec![],
+            config_file: vec![],
+            collector_arg: vec![],
+            apply_timeout: Duration::from_secs(30),
+            validate_config: false,
+            no_automatic_rollback: false,
         }
     }
 
@@ -198,6 +267,11 @@ mod tests {
             let agent = &parsed(release)["agent"];
             let goes_back = agent.get("automatic_config_rollback") == Some(&Value::from(true));
             assert_eq!(goes_back, there, "{release}");
+            assert_eq!(
+                agent.get("collector_crash_log_snippet_kib").is_some(),
+                there,
+                "{release}"
+            );
         }
     }
 

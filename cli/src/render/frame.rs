@@ -106,6 +106,25 @@ fn figures(rollout: &Rollout, look: &Look) -> Vec<String> {
     lines
 }
 
+fn rollback_waits(counts: &proto::api::Counts) -> Option<String> {
+    let steps = [
+        (
+            counts.pending_pickup,
+            "to pick up the earlier config at the next poll, or to restore it locally",
+        ),
+        (
+            counts.applying,
+            "to report APPLIED, which takes the Supervisor's config_apply_timeout",
+        ),
+        (counts.soaking, "to report healthy with the earlier config"),
+    ];
+    let steps = steps.into_iter().filter(|(agents, _)| *agents > 0);
+    let steps: Vec<_> = steps
+        .map(|(agents, step)| format!("{} {step}", plural(agents, "agent")))
+        .collect();
+    (!steps.is_empty()).then(|| format!("waits: {}", steps.join("; ")))
+}
+
 fn wave(wave: &WaveRollout, waits: Option<&str>, look: &Look) -> Vec<String> {
     let counts = wave.counts.unwrap_or_default();
     let there = format!(
@@ -136,6 +155,7 @@ fn wave(wave: &WaveRollout, waits: Option<&str>, look: &Look) -> Vec<String> {
         ("in flight", None, Some(waits)) => {
             Some(look.paint(Tone::Quiet, &format!("waits: {}", clean(waits))))
         }
+        ("going back", ..) => rollback_waits(&counts).map(|waits| look.paint(Tone::Quiet, &waits)),
         _ => None,
     };
     let below = below.into_iter().chain(checks(wave, look));
@@ -300,5 +320,22 @@ pub mod tests {
             ..rollout.roles[0].waves[1].clone()
         };
         assert!(frame(&rollout, &Look::default()).contains("soaking 3m of 10m"));
+    }
+
+    #[test]
+    fn a_rollback_says_what_it_waits_for() {
+        let back = WaveRollout {
+            state: "going back".into(),
+            counts: Some(Counts {
+                applying: 1,
+                ..Default::default()
+            }),
+            ..Default::default()
+        };
+        let lines = wave(&back, None, &Look::default());
+        assert!(
+            lines[1].contains("waits: 1 agent to report APPLIED"),
+            "{lines:?}"
+        );
     }
 }

@@ -1,15 +1,18 @@
 //! Content drift: the effective config against the delivered one, key by key, each with its origin.
 //!
-//! Semantic: order of keys, spelling and a component's own way to print its settings are no difference. A redacted value
-//! is *cannot be compared*: never equal, never different. Keys that the supervisor injects are known and named: they are
-//! shown as its own and are no drift.
+//! A collector reports what it decoded, not what it read: it resolves references, redacts secrets, expands shorthands and
+//! omits some keys (`hostmetrics.scrapers`). Such values *cannot be compared*: they are neither equal nor different.
+//!
+//! Only a delivered key that is missing or changed is drift. The Supervisor, component defaults and the host's local
+//! files all add keys; these are listed with their origin.
 
 use std::collections::BTreeSet;
 use std::fmt;
 
-use crate::consistency::{are_alike, in_component, resolved, says_the_same, scalar};
+use crate::consistency::Consistency;
 use crate::redact::{is_marked, may_agree};
-use crate::value::{Path, Segment, Value};
+use crate::spelling::{is_quantity, is_unresolved, same_value, scalar};
+use crate::value::{Map, Path, Segment, Value};
 
 /// A config that was not delivered, and that differences may come from: another revision, for one.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -67,6 +70,8 @@ pub struct Difference {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Content {
     found: Vec<Difference>,
+    /// At least one delivered key was found unchanged.
+    confirmed: bool,
 }
 
 /// Sections in which every entry is a component of its own.
@@ -83,17 +88,24 @@ pub fn content(delivered: &Value, effective: &Value, layers: &[Layer]) -> Conten
     let mut compare = Compare {
         layers,
         found: Vec::new(),
+        confirmed: false,
     };
-    compare.node(Some(delivered), Some(effective), &Path::root());
+    // A Supervisor reports an empty config until it has composed one.
+    if !is_empty(effective) {
+        compare.node(Some(delivered), Some(effective), &Path::root());
+    }
     compare.found.sort();
     Content {
         found: compare.found,
+        confirmed: compare.confirmed,
     }
 }
 
 struct Compare<'a> {
     layers: &'a [Layer],
     found: Vec<Difference>,
+    /// At least one delivered key was found unchanged.
+    confirmed: bool,
 }
 
 impl Compare<'_> {
@@ -105,14 +117,27 @@ impl Compare<'_> {
             return;
         }
         match (delivered, effective) {
+            (Some(sent), there) if is_unresolved(sent) && (there.is_some() || !is_entry(path)) => {
+                self.push(
+                    path,
+                    Sort::NotComparable,
+                    Origin::Delivered,
+                    Some(sent),
+                    there,
+                );
+            }
+            (Some(sent), Some(there)) if is_empty(sent) && is_empty(there) => self.confirmed = true,
+            (Some(Value::Null), Some(there)) => self.unset(there, path),
             (Some(Value::Map(sent)), Some(Value::Map(there))) => {
+                self.confirmed |= is_entry(path);
                 let keys: BTreeSet<&String> = sent.keys().chain(there.keys()).collect();
                 for key in keys {
                     self.node(sent.get(key), there.get(key), &path.key(key));
                 }
             }
-            (Some(Value::Map(sent)), Some(Value::Null)) if sent.is_empty() => {}
-            (Some(Value::Null), Some(Value::Map(_))) => {}
+            (Some(Value::Map(_)), Some(Value::Null)) => {
+                self.node(delivered, Some(&Value::Map(Map::new())), path);
+            }
             (Some(Value::List(sent)), Some(Value::List(there))) => self.list(sent, there, path),
             (Some(sent), Some(there)) => self.leaf(sent, there, path),
             (Some(sent), None) => {
@@ -121,12 +146,22 @@ impl Compare<'_> {
                     true => Sort::NotComparable,
                     false => Sort::Missing,
                 };
-                if !is_empty(sent) {
+                if !is_empty(sent) || is_entry(path) {
                     self.push(path, sort, Origin::Delivered, Some(sent), None);
                 }
             }
             (None, Some(there)) => self.extra(there, path),
             (None, None) => {}
+        }
+    }
+
+    /// A bare key is an empty list or map, or asks for a component's default.
+    fn unset(&mut self, there: &Value, path: &Path) {
+        self.confirmed = true;
+        match there {
+            _ if within_component(path) => {}
+            Value::List(there) => self.list(&[], there, path),
+            _ => self.node(Some(&Value::Map(Map::new())), Some(there), path),
         }
     }
 
@@ -136,17 +171,19 @@ impl Compare<'_> {
             return;
         }
         let plain = sent.iter().chain(there).all(|item| scalar(item).is_some());
-        if plain && sent.len() == there.len() {
-            for (at, (sent, there)) in sent.iter().zip(there).enumerate() {
-                self.leaf(sent, there, &path.index(at));
-            }
-        } else if within_component(path) && are_alike(sent, there) {
+        let maps = sent
+            .iter()
+            .chain(there)
+            .all(|item| item.as_map().is_some() || is_unresolved(item));
+        // A component may replace an empty list with its default.
+        let comparable = plain && !sent.is_empty() || !within_component(path);
+        if (plain || maps) && sent.len() == there.len() {
             for (at, (sent, there)) in sent.iter().zip(there).enumerate() {
                 self.node(Some(sent), Some(there), &path.index(at));
             }
         } else if sent != there {
             let (sent, there) = (Value::List(sent.into()), Value::List(there.into()));
-            let (sort, origin) = match plain || !within_component(path) {
+            let (sort, origin) = match comparable {
                 true => (Sort::Changed, self.origin(path, &there)),
                 false => (Sort::NotComparable, Origin::Delivered),
             };
@@ -157,14 +194,18 @@ impl Compare<'_> {
     /// The supervisor joins this list with its own extension.
     fn extensions(&mut self, sent: &[Value], there: &[Value], path: &Path) {
         for item in sent.iter().filter(|item| !there.contains(item)) {
-            self.push(path, Sort::Missing, Origin::Delivered, Some(item), None);
+            let sort = if is_unresolved(item) {
+                Sort::NotComparable
+            } else {
+                Sort::Missing
+            };
+            self.push(path, sort, Origin::Delivered, Some(item), None);
         }
         for item in there.iter().filter(|item| !sent.contains(item)) {
-            let own = item
-                .as_str()
-                .is_some_and(|id| id.split('/').next() == Some("opamp"));
+            let own = item.as_str() == Some("opamp");
             let origin = match own {
                 true => Origin::Supervisor,
+                false if sent.iter().any(is_unresolved) => Origin::Delivered,
                 false => self.origin(path, item),
             };
             self.push(path, Sort::Extra, origin, None, Some(item));
@@ -179,19 +220,33 @@ impl Compare<'_> {
             }
             return;
         };
-        if sent_text == there_text && !is_marked(&sent_text) {
-            return;
-        }
-        let hidden = is_marked(&sent_text) || is_marked(&there_text);
-        let read = resolved(&sent_text).filter(|_| !(hidden && may_agree(&sent_text, &there_text)));
-        let Some(read) = read else {
-            let origin = Origin::Delivered;
-            self.push(path, Sort::NotComparable, origin, Some(sent), Some(there));
-            return;
+        let read = sent_text.replace("$$", "$");
+        let hidden = is_marked(&read) || is_marked(&there_text);
+        let decoded = within_component(path);
+        // Receivers add the leading slash to a URL path.
+        let rooted = there_text.strip_prefix('/') == Some(&read)
+            && keys(path)
+                .last()
+                .is_some_and(|key| key.ends_with("url_path"));
+        // The Supervisor's own report still has the escapes.
+        let equal = sent_text == there_text
+            || read == there_text
+            || decoded && (rooted || same_value(&read, &there_text));
+        let unknown = match hidden {
+            true => may_agree(&read, &there_text) || may_agree(&sent_text, &there_text),
+            false => !equal && decoded && is_recoded(sent, there),
         };
-        let says_it =
-            read == there_text || within_component(path) && says_the_same(&read, &there_text);
-        if hidden || !says_it {
+        if unknown {
+            self.push(
+                path,
+                Sort::NotComparable,
+                Origin::Delivered,
+                Some(sent),
+                Some(there),
+            );
+        } else if equal {
+            self.confirmed = true;
+        } else {
             let origin = self.origin(path, there);
             self.push(path, Sort::Changed, origin, Some(sent), Some(there));
         }
@@ -200,7 +255,7 @@ impl Compare<'_> {
     fn extra(&mut self, there: &Value, path: &Path) {
         if let Value::Map(map) = there
             && !map.is_empty()
-            && path.segments().len() < 2
+            && (path.segments().len() < 2 || keys(path) == ["service", "pipelines"])
         {
             for (key, value) in map {
                 self.node(None, Some(value), &path.key(key));
@@ -213,7 +268,7 @@ impl Compare<'_> {
             self.extensions(&[], list, path);
             return;
         }
-        if is_empty(there) {
+        if is_empty(there) && !is_entry(path) {
             return;
         }
         let origin = match within_component(path) {
@@ -254,17 +309,31 @@ impl Compare<'_> {
     }
 }
 
+/// Components replace an empty string with their default, and print some enums as numbers.
+fn is_recoded(sent: &Value, there: &Value) -> bool {
+    sent.as_str()
+        .is_some_and(|text| text.is_empty() || matches!(there, Value::Int(_)) && !is_quantity(text))
+}
+
 /// What the supervisor puts into every config: its own extension, and everything about the collector's own telemetry.
 fn is_injected(path: &Path) -> bool {
     let keys = keys(path);
-    matches!(keys[..], ["service", "telemetry"])
-        || matches!(keys[..], ["extensions", id] if id.split('/').next() == Some("opamp"))
+    matches!(keys[..], ["service", "telemetry"]) || matches!(keys[..], ["extensions", "opamp"])
+}
+
+/// The path of a whole component or pipeline.
+fn is_entry(path: &Path) -> bool {
+    match keys(path)[..] {
+        [section, _] => SECTIONS.contains(&section),
+        ["service", "pipelines", _] => true,
+        _ => false,
+    }
 }
 
 /// Inside of one component's settings.
 fn within_component(path: &Path) -> bool {
     let keys = keys(path);
-    in_component(&keys) && SECTIONS.contains(&keys[0])
+    keys.len() > 2 && SECTIONS.contains(&keys[0])
 }
 
 fn keys(path: &Path) -> Vec<&str> {
@@ -294,12 +363,28 @@ impl Content {
         &self.found
     }
 
-    /// What is drift: not what cannot be compared, nor what supervisor or component adds.
+    /// What is drift: not what cannot be compared, nor what was added.
     pub fn differences(&self) -> impl Iterator<Item = &Difference> {
         self.found.iter().filter(|difference| difference.is_drift())
     }
 
-    /// Is there any?
+    /// Components and pipelines that the host adds, usually from a local file.
+    pub fn additions(&self) -> impl Iterator<Item = &Difference> {
+        self.found.iter().filter(|found| {
+            found.sort == Sort::Extra && matches!(found.origin, Origin::Unknown | Origin::Layer(_))
+        })
+    }
+
+    /// The overall result.
+    pub fn consistency(&self) -> Consistency {
+        match (self.is_drift(), self.confirmed) {
+            (true, _) => Consistency::Contradicts,
+            (false, true) => Consistency::Agrees,
+            (false, false) => Consistency::Unknown,
+        }
+    }
+
+    /// Is there any drift?
     pub fn is_drift(&self) -> bool {
         self.differences().next().is_some()
     }
@@ -310,11 +395,7 @@ impl Content {
 impl Difference {
     /// Is it drift?
     pub fn is_drift(&self) -> bool {
-        match self.sort {
-            Sort::NotComparable => false,
-            Sort::Missing | Sort::Changed => true,
-            Sort::Extra => matches!(self.origin, Origin::Unknown | Origin::Layer(_)),
-        }
+        matches!(self.sort, Sort::Missing | Sort::Changed)
     }
 }
 

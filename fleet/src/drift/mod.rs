@@ -189,7 +189,7 @@ impl fmt::Display for Drift {
         write!(f, "{}: ", self.kind())?;
         match self {
             Drift::Content(differences) if differences.is_empty() => f.write_str(
-                "what it runs contradicts what was delivered, in keys that are not known",
+                "the effective config differs from the delivered one; the keys are unknown",
             ),
             Drift::Content(differences) => {
                 let lines: Vec<String> = differences.iter().map(Difference::to_string).collect();
@@ -205,13 +205,13 @@ impl fmt::Display for Drift {
                 should.0
             ),
             Drift::Version(violation) => write!(f, "{violation}"),
-            Drift::Identity(Identity::Duplicate) => f.write_str("two agents speak with one uid"),
+            Drift::Identity(Identity::Duplicate) => f.write_str("two agents use the same uid"),
             Drift::Identity(Identity::Reverted { runs, applied }) => write!(
                 f,
-                "its machine was put back to an older snapshot: it runs {runs} again, which it got before {applied}"
+                "the host was restored from an older snapshot: the agent runs {runs} again, which preceded {applied}"
             ),
             Drift::Fallback { failed, runs } => {
-                write!(f, "{failed} failed, it runs its last good config")?;
+                write!(f, "{failed} failed; the agent runs its last good config")?;
                 runs.map_or(Ok(()), |runs| write!(f, " {runs}"))
             }
         }
@@ -223,18 +223,17 @@ impl fmt::Display for Answer {
         f.write_str(match self {
             Answer::ReOffer => "offered once more",
             Answer::Report(Why::Policy) => "reported",
-            Answer::Report(Why::NotByConfig) => "reported: no config can heal it",
+            Answer::Report(Why::NotByConfig) => "reported: a re-offer cannot fix this",
             Answer::Report(Why::Refused) => {
-                "reported: it failed with that config, only a person retries"
+                "reported: the agent failed with that config; run `muster agents retry` to offer it again"
             }
             Answer::Report(Why::TriedBefore) => {
-                "reported: it was offered once more, and runs the same as before: a supervisor that takes it for what it \
-                 has writes it again when it is restarted"
+                "reported: a re-offer did not help; restart the Supervisor so that it rewrites the config"
             }
             Answer::Report(Why::NoRoom) => {
-                "reported: its failure domain has no room, it is offered once more later"
+                "reported: the re-offer is waiting for the failure domain's budget"
             }
-            Answer::Report(Why::LeftBehind) => "reported: the next rollout takes it along",
+            Answer::Report(Why::LeftBehind) => "reported: the next rollout will update the agent",
         })
     }
 }

@@ -77,7 +77,8 @@ fn each_differing_key_is_told_with_its_origin() {
             "service.pipelines.traces was not delivered, from an unknown origin",
         ]
     );
-    assert_eq!(content.differences().count(), 7);
+    assert_eq!(content.differences().count(), 4);
+    assert_eq!(content.additions().count(), 3);
 }
 
 #[test]
@@ -148,7 +149,7 @@ fn a_contradiction_is_drift_also_where_its_keys_are_not_known() {
     };
     assert_eq!(
         said(&contradicts),
-        ["content: what it runs contradicts what was delivered, in keys that are not known"]
+        ["content: the effective config differs from the delivered one; the keys are unknown"]
     );
     let sent = flow("{exporters: {otlp: {endpoint: a}}}");
     let content = content(&sent, &flow("{exporters: {otlp: {endpoint: b}}}"), &[]);
@@ -197,7 +198,7 @@ fn every_kind_of_drift_is_told_by_name() {
         ..stranger.clone()
     };
     let expected = format!(
-        "fallback: {} failed, it runs its last good config {}",
+        "fallback: {} failed; the agent runs its last good config {}",
         hash("r3"),
         hash("r2")
     );
@@ -207,15 +208,12 @@ fn every_kind_of_drift_is_told_by_name() {
         applied: hash("r3"),
     };
     let text = format!(
-        "identity: its machine was put back to an older snapshot: it runs {} again, which it got before {}",
+        "identity: the host was restored from an older snapshot: the agent runs {} again, which preceded {}",
         hash("r2"),
         hash("r3")
     );
     for (identity, text) in [
-        (
-            Identity::Duplicate,
-            "identity: two agents speak with one uid",
-        ),
+        (Identity::Duplicate, "identity: two agents use the same uid"),
         (put_back, text.as_str()),
     ] {
         let cloned = Subject {
@@ -236,7 +234,7 @@ fn a_re_offer_obeys_refusals_budget_and_goes_once() {
     assert_eq!(heal(false, false, true), Answer::ReOffer);
     assert_eq!(
         heal(true, false, true).to_string(),
-        "reported: it failed with that config, only a person retries"
+        "reported: the agent failed with that config; run `muster agents retry` to offer it again"
     );
     assert_eq!(heal(true, false, true), Answer::Report(Why::Refused));
     assert_eq!(heal(false, true, true), Answer::Report(Why::TriedBefore));
@@ -294,4 +292,26 @@ fn an_agent_that_runs_an_earlier_delivery_again_without_an_offer_was_put_back() 
         assert_eq!(seen(state, runs, reported), None, "{why}");
     }
     assert_eq!(reverted(None, &earlier, None), None);
+}
+
+#[test]
+fn a_reference_is_not_drift_whatever_it_resolves_to() {
+    let effective = flow(
+        "{processors: {batch: {timeout: 3s}}, service: {extensions: [opamp, a], pipelines: {logs: {processors: [batch]}}}}",
+    );
+    for sent in [
+        r#"{processors: "${file:p}"}"#,
+        r#"{processors: {batch: "${file:p}"}}"#,
+        r#"{service: {extensions: ["${env:E}"], pipelines: "${file:p}"}}"#,
+        r#"{service: {pipelines: {logs: {processors: "${env:P}"}}}}"#,
+    ] {
+        assert!(!content(&flow(sent), &effective, &[]).is_drift(), "{sent}");
+    }
+    for sent in [
+        r#"{processors: {gone: "${file:p}"}}"#,
+        "{processors: {gone: null}}",
+        "{service: {pipelines: {logs: {processors: null}}}}",
+    ] {
+        assert!(content(&flow(sent), &effective, &[]).is_drift(), "{sent}");
+    }
 }

@@ -28,7 +28,7 @@ impl Check {
             Some(Value::Map(pipelines)) if !pipelines.is_empty() => pipelines,
             Some(Value::String(text)) if is_reference(text) => return self.unchecked(path, text),
             Some(Value::Map(_) | Value::Null) | None => {
-                return self.error(
+                return self.incomplete(
                     path,
                     "service.pipelines is empty: define at least one pipeline, e.g. logs",
                 );
@@ -70,12 +70,15 @@ impl Check {
             self.error(
                 path.clone(),
                 format!(
-                    "{path} is no pipeline: its id begins with one of {}, e.g. logs/audit",
+                    "{path} is not a valid pipeline id: start it with one of {}, e.g. logs/audit",
                     SIGNALS.join(", ")
                 ),
             );
         } else if let Err(reason) = check_id(id) {
-            self.error(path.clone(), format!("{path} is no pipeline id: {reason}"));
+            self.error(
+                path.clone(),
+                format!("{path} is not a valid pipeline id: {reason}"),
+            );
         }
     }
 
@@ -93,13 +96,13 @@ impl Check {
             let path = path.key(key);
             self.error(
                 path.clone(),
-                format!("{path} is no part of a pipeline: use receivers, processors or exporters"),
+                format!("{path} is not a pipeline setting: use receivers, processors or exporters"),
             );
         }
         for (key, kind) in KEYS {
             let (path, list) = (path.key(key), pipeline.get(key).unwrap_or(&Value::Null));
             if kind != Kind::Processor && is_empty(list) {
-                self.error(
+                self.incomplete(
                     path.clone(),
                     format!("{path} is empty: a pipeline needs at least one {kind}"),
                 );
@@ -127,7 +130,7 @@ impl Check {
             || kind != Kind::Processor && self.is_defined(Kind::Connector, name);
         if !is_known {
             let section = kind.section();
-            self.error(
+            self.incomplete(
                 at,
                 format!("{list} names `{name}`, but {section}.{name} is not defined: define it or remove it from the pipeline"),
             );
@@ -161,23 +164,23 @@ impl Check {
             let names = |pipelines: &BTreeSet<String>| {
                 pipelines.iter().cloned().collect::<Vec<_>>().join(", ")
             };
-            if receives.is_empty() {
+            if receives.is_empty() && !self.unknown_uses {
                 let message = format!(
                     "connectors.{id} is an exporter of {}, but a receiver of no pipeline: add it to the receivers of one",
                     names(exports)
                 );
-                self.error(path, message);
-            } else if exports.is_empty() {
+                self.incomplete(path, message);
+            } else if exports.is_empty() && !self.unknown_uses {
                 let message = format!(
                     "connectors.{id} is a receiver of {}, but an exporter of no pipeline: add it to the exporters of one",
                     names(receives)
                 );
-                self.error(path, message);
+                self.incomplete(path, message);
             }
         }
         if let Some(pipelines) = cycle(sides) {
             let message = format!(
-                "connectors lead round in a circle through the pipelines {}: take one of them out",
+                "connectors form a cycle through the pipelines {}: remove one connection",
                 pipelines.join(", ")
             );
             self.error(Path::of(["connectors"]), message);

@@ -3,10 +3,12 @@
 //! A policy names a component by its type (`redaction`, every named instance and its deprecated names count) or by its
 //! full id (`redaction/pii`, only that one counts).
 
-use super::{Finding, Severity};
+use super::Finding;
 use crate::components::{Kind, is_same_type, type_of};
 use crate::selector::Selector;
+use crate::spelling::is_unresolved;
 use crate::value::{Map, Path, Value};
+use std::collections::BTreeMap;
 use std::fmt;
 
 /// A rule, and the agents that it is about. Which roles have such agents is [`crate::census`]'s to say.
@@ -54,6 +56,12 @@ impl Policy {
             }
         };
         let mut findings = Vec::new();
+        if config
+            .at(&["service", "pipelines"])
+            .is_some_and(is_unresolved)
+        {
+            findings.push(self.hidden(Path::of(["service", "pipelines"])));
+        }
         for (id, body) in entries(config, &["service", "pipelines"]).filter(|(id, _)| concerned(id))
         {
             let processors = body
@@ -66,13 +74,13 @@ impl Policy {
             };
             if !processors.iter().any(named) {
                 let path = Path::of(["service", "pipelines", id, "processors"]);
-                let message = format!(
-                    "{path} has no `{processor}`, but policy says: {self}: add it to the pipeline"
-                );
-                findings.push(Finding {
-                    severity: Severity::Error,
-                    path,
-                    message,
+                let list = body.at(&["processors"]).unwrap_or(body);
+                findings.push(match is_unresolved(list) {
+                    true => self.hidden(path),
+                    false => {
+                        let message = format!("{path} has no `{processor}`, which violates the policy \"{self}\": add it to the pipeline");
+                        Finding::error(path, message)
+                    }
                 });
             }
         }
@@ -80,18 +88,31 @@ impl Policy {
     }
 
     fn forbid(&self, config: &Value, kind: Kind, component: &str) -> Vec<Finding> {
-        let section = kind.section();
-        let forbidden = entries(config, &[section]).filter(|(id, _)| names(kind, component, id));
-        let finding = |(id, _): (&str, &Value)| {
-            let path = Path::of([section, id]);
-            let message = format!("{path} is defined, but policy says: {self}: remove it");
-            Finding {
-                severity: Severity::Error,
-                path,
-                message,
+        let mut findings = Vec::new();
+        if config.at(&[kind.section()]).is_some_and(is_unresolved) {
+            findings.push(self.hidden(Path::of([kind.section()])));
+        }
+        for (id, path) in mentions(config, kind) {
+            if names(kind, component, id) {
+                let message = format!("{path} violates the policy \"{self}\": remove `{id}`");
+                findings.push(Finding::error(path, message));
+            } else if resembles(kind, component, type_of(id)) {
+                let message = format!(
+                    "the policy \"{self}\" does not match {path}: if it should, name `{}` in the policy",
+                    type_of(id)
+                );
+                findings.push(Finding::warning(path, message));
             }
-        };
-        forbidden.map(finding).collect()
+        }
+        findings
+    }
+
+    /// A reference must not be a way around a policy.
+    fn hidden(&self, path: Path) -> Finding {
+        let message = format!(
+            "{path} comes from a reference, so the policy \"{self}\" cannot be checked: write it out"
+        );
+        Finding::error(path, message)
     }
 }
 
@@ -131,10 +152,49 @@ fn entries<'a>(
         .map(|(id, body)| (id.as_str(), body))
 }
 
-fn names(kind: Kind, policy: &str, id: &str) -> bool {
-    if policy.contains('/') {
-        id == policy
-    } else {
-        is_same_type(kind, policy, type_of(id))
+/// Each component id with its definition, or with its first use if the host defines it.
+fn mentions(config: &Value, kind: Kind) -> BTreeMap<&str, Path> {
+    let section = kind.section();
+    let defined = entries(config, &[section]).map(|(id, _)| (id, Path::of([section, id])));
+    let mut found: BTreeMap<_, _> = defined.collect();
+    let lists = entries(config, &["service", "pipelines"])
+        .map(|(id, _)| Path::of(["service", "pipelines", id, section]));
+    for path in lists.chain([Path::of(["service", section])]) {
+        let list = config
+            .get(&path)
+            .and_then(Value::as_list)
+            .unwrap_or_default();
+        for id in list.iter().filter_map(Value::as_str) {
+            if config.at(&["connectors", id]).is_none() {
+                found.entry(id).or_insert_with(|| path.clone());
+            }
+        }
     }
+    found
+}
+
+fn names(kind: Kind, policy: &str, id: &str) -> bool {
+    let instance = |(_, name)| id.split_once('/').is_some_and(|(_, own)| own == name);
+    is_same_type(kind, type_of(policy), type_of(id)) && policy.split_once('/').is_none_or(instance)
+}
+
+/// Whether the policy probably means this type: another case, the Go module's name, or one typing error.
+fn resembles(kind: Kind, policy: &str, used: &str) -> bool {
+    let plain = |name: &str| name.to_lowercase().replace(['_', '-'], "");
+    let meant = plain(type_of(policy));
+    let meant = meant.strip_suffix(&kind.to_string()).unwrap_or(&meant);
+    !is_same_type(kind, type_of(policy), used)
+        && (is_same_type(kind, meant, used)
+            || one_edit_apart(meant.as_bytes(), plain(used).as_bytes()))
+}
+
+fn one_edit_apart(one: &[u8], other: &[u8]) -> bool {
+    let common = one.iter().zip(other).take_while(|(a, b)| a == b).count();
+    let (one, other) = (&one[common..], &other[common..]);
+    let swapped =
+        matches!((one, other), ([a, b, x @ ..], [c, d, y @ ..]) if (a, b, x) == (d, c, y));
+    swapped
+        || [(1, 1), (0, 1), (1, 0)]
+            .into_iter()
+            .any(|(a, b)| one.get(a..) == other.get(b..))
 }

@@ -1,5 +1,5 @@
 use super::*;
-use crate::value::testing::{any_value, map, names};
+use crate::value::testing::{any_value, flow, map, names};
 use proptest::prelude::*;
 
 fn components<const N: usize>(ids: [&str; N]) -> Value {
@@ -92,27 +92,89 @@ fn a_pipeline_needs_a_receiver_and_an_exporter() {
     );
 }
 
+/// The most severe finding when this file follows a good one.
+fn worst(file: &str, policies: &[Policy]) -> Option<Severity> {
+    let files = [("a".to_owned(), good()), ("b".to_owned(), flow(file))];
+    let merged = crate::merge::merge(&files.into()).unwrap();
+    let found = [
+        check_file(&flow(file)),
+        validate(&merged),
+        check_policies(&merged, policies),
+    ];
+    found.iter().flatten().map(|finding| finding.severity).min()
+}
+
 #[test]
-fn an_opamp_extension_would_cut_the_agent_off() {
-    let service = map([
-        ("extensions", names(["opamp"])),
-        (
-            "pipelines",
-            map([("logs", pipeline(["otlp"], ["batch"], ["debug"]))]),
-        ),
-    ]);
-    let config = with(
-        with(good(), "service", service),
-        "extensions",
-        components(["opamp/mine"]),
-    );
-    let found = validate(&config);
-    let paths: Vec<String> = found
-        .iter()
-        .map(|finding| finding.path.to_string())
-        .collect();
-    assert_eq!(paths, ["extensions.opamp/mine", "service.extensions[0]"]);
-    assert!(!is_valid(&found));
+fn what_breaks_a_supervised_collector_is_an_error() {
+    for file in [
+        "{extensions: null}",
+        r#"{extensions: "${file:e}"}"#,
+        "{service: null}",
+        r#"{service: "${file:s}"}"#,
+        "{extensions: {opamp: null}}",
+        r#"{"extensions::opamp::server": {}}"#,
+        "{exporters: {debug: just-text}}",
+        r#"{exporters: {debug: {headers: [{name: a, value: "[REDACTED]"}]}}}"#,
+        r#"{receivers: {otlp: {url: "http://u:<secret>@h"}}}"#,
+        r#"{processors: {batch: {hmac_key: "[REDACTED]"}}}"#,
+    ] {
+        assert_eq!(worst(file, &[]), Some(Severity::Error), "{file}");
+    }
+}
+
+#[test]
+fn what_runs_is_at_most_a_warning() {
+    for file in [
+        "{extensions: {opamp/vendor: {}}, service: {extensions: [opamp, opamp/vendor]}}",
+        r#"{"service::telemetry::logs::level": debug}"#,
+        r#"{processors: {batch: {actions: [{key: password, value: "[REDACTED]"}]}}}"#,
+    ] {
+        assert_eq!(worst(file, &[]), None, "{file}");
+    }
+    for file in [
+        "{extensions: {}}",
+        "{extensions: {opamp: {agent_description: {}}}}",
+        "{service: {telemetry: null}}",
+        r#"{"processors::batch::timeout": 4s, processors: {batch: {}}}"#,
+        r#"{"service::pipelines::logs::processors": ["batch/${env:R}"]}"#,
+        r#"{connectors: {c: {}}, "service::pipelines::traces": {receivers: [c], exporters: "${E}"}}"#,
+    ] {
+        assert_eq!(worst(file, &[]), Some(Severity::Warning), "{file}");
+    }
+}
+
+#[test]
+fn forbid_sees_through_renames_and_warns_of_near_misses() {
+    let forbid = |component: &str| {
+        [Rule::ForbidComponent {
+            kind: Kind::Receiver,
+            component: component.into(),
+        }
+        .always()]
+    };
+    for (component, file) in [
+        ("httpcheck", "{receivers: {http_check: {}}}"),
+        ("http_check/a", r#"{"receivers::httpcheck/a": {}}"#),
+        ("kafka", r#"{receivers: "${file:r}"}"#),
+    ] {
+        assert_eq!(
+            worst(file, &forbid(component)),
+            Some(Severity::Error),
+            "{file}"
+        );
+    }
+    for near in ["OTLP", "otlpreceiver", "oltp", "otl"] {
+        assert_eq!(
+            worst("{}", &forbid(near)),
+            Some(Severity::Warning),
+            "{near}"
+        );
+    }
+    for other in ["kafka", "otlp/a"] {
+        assert_eq!(worst("{}", &forbid(other)), None, "{other}");
+    }
+    let from_host = config([("logs", pipeline(["kafka"], [], ["debug"]))]);
+    assert!(!is_valid(&check_policies(&from_host, &forbid("kafka"))));
 }
 
 #[test]
@@ -178,7 +240,7 @@ fn connectors_may_not_lead_round() {
     assert_eq!(
         found,
         [
-            "error: connectors lead round in a circle through the pipelines logs/a, logs/b: take one of them out"
+            "error: connectors form a cycle through the pipelines logs/a, logs/b: remove one connection"
         ]
     );
 }
@@ -216,7 +278,7 @@ fn a_section_of_the_wrong_shape_is_named() {
     assert!(
         found
             .iter()
-            .any(|message| message.starts_with("error: extra is no section")),
+            .any(|message| message.starts_with("error: extra is not a section")),
         "{found:?}"
     );
     assert_eq!(
@@ -270,8 +332,8 @@ fn a_required_processor_counts_under_any_name() {
     assert_eq!(found.len(), 1);
     assert_eq!(
         found[0].message,
-        "service.pipelines.logs/audit.processors has no `batch`, but policy says: logs pipelines contain the batch \
-         processor: add it to the pipeline"
+        "service.pipelines.logs/audit.processors has no `batch`, which violates the policy \"logs pipelines contain the batch \
+         processor\": add it to the pipeline"
     );
 }
 

@@ -123,12 +123,7 @@ impl<'a> Seen<'a> {
             .delivery
             .is_some_and(|hash| self.refused.contains(&hash));
         let tried = self.last.is_some_and(|last| last.reoffered);
-        // What is sent is there already: what somebody has added beside it stays beside it.
-        let has_more = self.last.is_some_and(|last| last.effective == Match::More);
         match drift {
-            Drift::Content(_) if has_more && policy == Policy::ReOffer => {
-                Answer::Report(Why::NotByConfig)
-            }
             Drift::Assignment { .. } if !desired.offerable && policy == Policy::ReOffer => {
                 Answer::Report(Why::LeftBehind)
             }
@@ -154,7 +149,7 @@ fn reverted(row: &Row) -> Option<Identity> {
 impl Last {
     /// Only what it said it applied can be contradicted by what it runs.
     fn contradicts(&self) -> bool {
-        self.state == State::Applied && matches!(self.effective, Match::No | Match::More)
+        self.state == State::Applied && self.effective == Match::No
     }
 
     /// What it failed with, when it is seen to run something else.

@@ -230,9 +230,9 @@ fn a_version_outside_of_the_family_s_policy_is_drift() {
 }
 
 #[test]
-fn what_somebody_has_added_beside_the_config_is_drift_that_no_offer_heals() {
+fn what_the_host_adds_is_not_drift() {
     let more = with(|_, delivery| delivery.effective = Match::More.into());
-    assert_eq!(kinds(&more, &stable()), ["content"]);
+    assert_eq!(kinds(&more, &stable()), [""; 0]);
     assert!(!heals(&Seen::of(&more), &stable()));
 }
 

@@ -30,13 +30,23 @@ pub fn is_due(
         return false;
     }
     let doubt = row.word.doubt(program.epoch.incarnation());
-    if row.restart_pending || doubt == Doubt::Unheard {
+    if row.restart_pending || doubt == Doubt::Unheard || has_lost_config(row) {
         return true;
     }
     let place = place_of(columns, program, row.uid, row.whose());
     let desired = desired_borrowed(&subject_of(row, place), program);
     let decision = next_for(row, &desired, doubt, re_offering);
     matches!(decision, Decision::Offer(_) | Decision::Adopt(_))
+}
+
+/// The agent applied a config and now names none: it lost its storage.
+fn has_lost_config(row: &Row) -> bool {
+    row.reported.is_none()
+        && row.can(AgentCapabilities::ReportsRemoteConfig)
+        && row
+            .delivery
+            .as_ref()
+            .is_some_and(|d| d.state == State::Applied)
 }
 
 /// What follows for a row at its next message, if that says nothing new: also what it has drifted from, once more.

@@ -4,10 +4,12 @@ use fleet::digest::Digest;
 use fleet::redact::redact_text;
 use prost::Message;
 use proto::opamp::{self, AgentToServer, any_value};
+use proto::sequence::is_fresh;
 use proto::store::{self, Attribute, ConfigState, Link, Transition, Write};
 use proto::uid::Uid;
 
 use super::body::{self, Redacted, Remembered};
+use super::supervisor::{has_restarted, without_log_noise};
 
 /// Limits of what is kept of a description.
 const ATTRIBUTES_MAX: usize = 128;
@@ -54,7 +56,14 @@ pub fn merge(
         describe(agent, description, now_ms, &mut merged);
     }
     if let Some(health) = &message.health {
-        feel(agent, health, remembered, now_ms, &mut merged);
+        feel(
+            agent,
+            health,
+            is_fresh(message),
+            remembered,
+            now_ms,
+            &mut merged,
+        );
     }
     if let Some(status) = &message.remote_config_status {
         status_of(agent, status, now_ms, &mut merged);
@@ -164,7 +173,13 @@ fn describe(
     attributes.extend(of(&description.non_identifying_attributes, false));
     attributes.sort_by(|a, b| a.key.cmp(&b.key));
     attributes.dedup_by(|later, first| later.key == first.key);
-    attributes.truncate(ATTRIBUTES_MAX);
+    let dropped = attributes.len().saturating_sub(ATTRIBUTES_MAX);
+    agent.attributes_dropped = u32::try_from(dropped).unwrap_or(u32::MAX);
+    if dropped > 0 {
+        attributes.sort_by_key(|a| (!a.identifying, !is_well_known(&a.key)));
+        attributes.truncate(ATTRIBUTES_MAX);
+        attributes.sort_by(|a, b| a.key.cmp(&b.key));
+    }
     let before = attribute(agent, "service.version").to_owned();
     agent.attributes = attributes;
     let after = attribute(agent, "service.version");
@@ -175,15 +190,42 @@ fn describe(
     }
 }
 
+/// Attributes that names, budgets and most selectors rely on. Longer keys, such as `k8s.pod.label.*`, come in bulk.
+fn is_well_known(key: &str) -> bool {
+    const NAMESPACES: [&str; 12] = [
+        "service",
+        "host",
+        "os",
+        "k8s",
+        "cloud",
+        "deployment",
+        "zone",
+        "region",
+        "cluster",
+        "env",
+        "environment",
+        "role",
+    ];
+    let mut parts = key.split('.');
+    parts
+        .next()
+        .is_some_and(|first| NAMESPACES.contains(&first))
+        && parts.count() <= 2
+}
+
 fn feel(
     agent: &mut store::Agent,
     health: &opamp::ComponentHealth,
+    fresh: bool,
     remembered: &Remembered,
     now_ms: u64,
     merged: &mut Merged,
 ) {
     let before = agent.health.take();
-    let error = redact_text(&cut(&health.last_error, ERROR_BYTES_MAX));
+    let error = redact_text(&cut(
+        &without_log_noise(&health.last_error),
+        ERROR_BYTES_MAX,
+    ));
     let was = before.as_ref().map(|b| b.healthy);
     if was != Some(health.healthy) {
         let word = |healthy: bool| if healthy { "healthy" } else { "unhealthy" };
@@ -197,7 +239,10 @@ fn feel(
         ));
     }
     let started = before.as_ref().map_or(0, |b| b.started_unix_nano);
-    if started != 0 && health.start_time_unix_nano != 0 && started != health.start_time_unix_nano {
+    if before
+        .as_ref()
+        .is_some_and(|before| has_restarted(before, health, fresh))
+    {
         merged.restarted = true;
         merged
             .transitions
@@ -209,7 +254,9 @@ fn feel(
     } else {
         health.start_time_unix_nano
     };
-    agent.started_ms = started_unix_nano / 1_000_000;
+    if merged.restarted || started == 0 {
+        agent.started_ms = started_unix_nano / 1_000_000;
+    }
     let tree = if health.component_health_map.is_empty() {
         Vec::new()
     } else {
@@ -266,7 +313,10 @@ fn status_of(
         opamp::RemoteConfigStatuses::Applying => ConfigState::Applying,
         opamp::RemoteConfigStatuses::Failed => ConfigState::Failed,
     };
-    let error = redact_text(&cut(&status.error_message, ERROR_BYTES_MAX));
+    let error = redact_text(&cut(
+        &without_log_noise(&status.error_message),
+        ERROR_BYTES_MAX,
+    ));
     let same = agent
         .status
         .as_ref()
@@ -288,6 +338,11 @@ fn run(
     now_ms: u64,
     merged: &mut Merged,
 ) {
+    // A starting Supervisor can connect before it has composed its config.
+    let is_blank = |file: &opamp::AgentConfigObject| file.body.trim_ascii().is_empty();
+    if !map.config_map.is_empty() && map.config_map.values().all(is_blank) {
+        return;
+    }
     let uid = uid.to_string();
     let own = [
         uid.as_str(),
@@ -303,7 +358,7 @@ fn run(
     }
     // Compared with what was delivered, and parsed for nothing else.
     if agent.delivery.is_some() {
-        merged.effective = document(map);
+        merged.effective = Some(document(map).unwrap_or_default());
     }
     let same = agent
         .effective

@@ -21,6 +21,7 @@ pub mod presence;
 pub mod quotas;
 pub mod room;
 pub mod stand;
+mod supervisor;
 pub mod timing;
 pub mod withdraw;
 

@@ -109,7 +109,11 @@ impl<'a> Stand<'a> {
             }
         };
         // What it refuses stays so while the rollout stands still.
-        let refuses = if taken_back { goal } else { target.or(goal) };
+        let refuses = if taken_back && delivery.is_some() {
+            goal
+        } else {
+            target.or(goal)
+        };
         let doubt = row.word.doubt(self.program.epoch.incarnation());
         let excluded = excluded(
             row,

@@ -55,6 +55,32 @@ impl Api {
         found.iter().map(told).collect()
     }
 
+    /// Conditions for what the host adds to the config, and for attributes that were not stored.
+    pub(super) fn report_conditions(
+        &self,
+        row: &Row,
+        agent: &store::Agent,
+        effective: &[api::ConfigFile],
+    ) -> Vec<String> {
+        let mut conditions = Vec::new();
+        let content = self.content(row, effective).unwrap_or_default();
+        let mut added: Vec<String> = content
+            .additions()
+            .map(|added| added.path.to_string())
+            .collect();
+        added.dedup();
+        if !added.is_empty() {
+            conditions.push(format!(
+                "local config: the host adds {}",
+                crate::checks::summed(&added)
+            ));
+        }
+        if agent.attributes_dropped > 0 {
+            conditions.push(format!("too many attributes: {} were kept and {} dropped; selectors cannot match the dropped ones", agent.attributes.len(), agent.attributes_dropped));
+        }
+        conditions
+    }
+
     /// What it runs against what it applied, both redacted; none: one of them is not known.
     fn content(&self, row: &Row, effective: &[api::ConfigFile]) -> Option<Content> {
         let applied = |d: &&Delivery| d.state == State::Applied;
@@ -135,7 +161,10 @@ fn merged(effective: &[api::ConfigFile]) -> Option<Value> {
 fn text(drift: &Drift) -> String {
     match drift {
         Drift::Content(differences) if differences.len() > 1 => {
-            format!("{} keys are not as delivered", differences.len())
+            format!(
+                "{} keys differ from the delivered config",
+                differences.len()
+            )
         }
         drift => {
             let text = drift.to_string();
@@ -186,7 +215,10 @@ mod tests {
         let two = found("receivers: {a: {}, b: {x: 1}}", "receivers: {c: {y: 1}}");
         assert_eq!(
             text(&two),
-            format!("{} keys are not as delivered", differences(&two).len())
+            format!(
+                "{} keys differ from the delivered config",
+                differences(&two).len()
+            )
         );
         assert!(differences(&two).len() > 1);
     }
@@ -211,6 +243,6 @@ mod tests {
     #[test]
     fn a_line_does_not_repeat_its_kind() {
         let twice = Drift::Identity(Identity::Duplicate);
-        assert_eq!(text(&twice), "two agents speak with one uid");
+        assert_eq!(text(&twice), "two agents use the same uid");
     }
 }

@@ -93,6 +93,7 @@ impl Change {
             | "withdrawn"
             | "drifted"
             | DRIFT_OVER => Change::State,
+            "config kept" => Change::Delivery(Ran::default()),
             "retry ordered" => Change::Retry,
             FORGOTTEN => Change::Forgotten,
             _ => Change::Other,

@@ -223,6 +223,9 @@ impl Api {
             ..view(&row, &desired, beside)
         };
         shown.conditions.extend(remarks);
+        shown
+            .conditions
+            .extend(self.report_conditions(&row, agent, &detail.effective));
         detail.agent = Some(self.completed(shown, uid));
         detail.history = self.history(uid, 20)?;
         Ok(detail)

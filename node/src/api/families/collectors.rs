@@ -117,6 +117,7 @@ fn agents(node: &Node, family: &FamilySpec) -> Vec<api::Finding> {
     let census = checks::census(node, &family.roles, &family.policies);
     let mut findings = checks::overlaps(&family.name, &census);
     findings.extend(checks::conditional(&family.roles, &census));
+    findings.extend(checks::incomplete(node, &family.roles));
     findings
 }
 

@@ -358,7 +358,7 @@ fn a_name_that_stands_twice_is_refused() {
 fn mistakes_of_a_manifest_are_told_before_who_owns_what() {
     let mut fleet = Fleet::default();
     fleet.apply(&[family("web", "a")], git("c1"));
-    let bad = family("web", "b").replace("receivers: [otlp]", "receivers: [nope]");
+    let bad = family("web", "b").replace("receivers: [otlp]", "nope: [otlp]");
     let (code, text) = fleet.refused(&[bad], api_order());
     assert_eq!(code, Code::InvalidArgument);
     assert!(text.contains("family web, role agent:"), "{text}");

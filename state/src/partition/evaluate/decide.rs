@@ -2,7 +2,7 @@
 
 use fleet::digest::Digest;
 use fleet::family::ConfigMap;
-use fleet::offer::{self, Decision, Situation, State, Why};
+use fleet::offer::{self, Decision, Reported, Situation, State, Why};
 use fleet::program::{Desired, Epoch, Reason, RevisionNumber, Subject, desired};
 use proto::edge::Transport;
 use proto::opamp::AgentCapabilities;
@@ -75,6 +75,11 @@ impl Turn<'_> {
             Decision::Nothing(Why::Settled) => self.once_more(&desired, &situation),
             decided => decided,
         };
+        if matches!(decision, Decision::Offer(_))
+            && let Some(pending) = self.withhold_baseline(&desired)
+        {
+            return pending;
+        }
         match decision {
             Decision::Nothing(_) => false,
             Decision::Adopt(hash) => {
@@ -98,6 +103,8 @@ impl Turn<'_> {
                 let Some(config) = config else { return false };
                 self.deliver(&desired, hash, State::Offered);
                 self.offer = Some((hash, config));
+                // opamp-go sends a status only when it changes, so this offer would get no answer.
+                self.asks_full |= self.again && reported_now == Some((hash, Reported::Applied));
                 false
             }
         }
@@ -127,7 +134,7 @@ impl Turn<'_> {
     }
 
     /// Is its component list asked for in this answer, and was it not before? Who does not tell it is offered all the same.
-    fn names_a_new_build(&self) -> bool {
+    pub(super) fn names_a_new_build(&self) -> bool {
         let hash = |agent: &store::Agent| agent.components.as_ref().map(|list| list.hash.clone());
         self.asks_components() && self.before.and_then(hash) != hash(&self.agent)
     }

@@ -1,6 +1,6 @@
 //! An agent's last offer in its record: made, moved by what the agent says or by time, and remembered when it failed.
 
-use fleet::consistency::{Consistency, compare};
+use fleet::consistency::Consistency;
 use fleet::digest::Digest;
 use fleet::drift::content;
 use fleet::family::stop_delivery;
@@ -43,9 +43,7 @@ impl Turn<'_> {
             let ordered = std::mem::take(&mut self.agent.restart_sent_ms);
             let is_ordered = ordered != 0 && self.ctx.now_ms < ordered + ORDERED_RESTART_MS;
             if !is_ordered {
-                delivery.restarted_ms.push(self.ctx.now_ms);
-                let old = delivery.restarted_ms.len().saturating_sub(RESTART_LOOP.0);
-                delivery.restarted_ms.drain(..old);
+                count_restart(&mut delivery, self.ctx.now_ms);
             }
         }
         if let Some(effective) = &self.merged.effective {
@@ -105,8 +103,9 @@ impl Turn<'_> {
         let Some(sent) = merged_config(&config) else {
             return Match::Unknown;
         };
-        match compare(&sent, effective) {
-            Consistency::Agrees if content(&sent, effective, &[]).is_drift() => Match::More,
+        let content = content(&sent, effective, &[]);
+        match content.consistency() {
+            Consistency::Agrees if content.additions().next().is_some() => Match::More,
             Consistency::Agrees => Match::Yes,
             Consistency::Contradicts => Match::No,
             Consistency::Unknown => Match::Unknown,
@@ -265,6 +264,9 @@ impl Turn<'_> {
             self.agent.granted = None;
             self.agent.kept_from.clear();
         }
+        // Before its first offer, an agent may run a config from another server.
+        let foreign = self.agent.status.as_ref().map(|status| status.hash.clone());
+        let foreign = foreign.filter(|foreign| foreign != hash.as_bytes());
         self.agent.delivery = Some(store::Delivery {
             hash: hash.as_bytes().to_vec(),
             state: stored_state(state).into(),
@@ -288,7 +290,7 @@ impl Turn<'_> {
             converged_ms: same.as_ref().map_or(0, |b| b.converged_ms),
             previous: match same.as_ref().filter(|_| self.again) {
                 Some(again) => again.previous.clone(),
-                None => before.map(|b| b.hash).unwrap_or_default(),
+                None => before.map(|b| b.hash).or(foreign).unwrap_or_default(),
             },
             earlier,
             number: self.agent.number,
@@ -318,6 +320,15 @@ impl Turn<'_> {
             delivery.converged_ms = self.ctx.now_ms;
         }
     }
+}
+
+/// Counts at most one restart per report, and keeps as many as make a restart loop.
+pub(super) fn count_restart(delivery: &mut store::Delivery, now_ms: u64) {
+    if delivery.restarted_ms.last() != Some(&now_ms) {
+        delivery.restarted_ms.push(now_ms);
+    }
+    let old = delivery.restarted_ms.len().saturating_sub(RESTART_LOOP.0);
+    delivery.restarted_ms.drain(..old);
 }
 
 /// Is it of no revision, and no order to stop?

@@ -15,9 +15,11 @@ use proto::sequence::{Digest as MessageDigest, Verdict, is_fresh, judge};
 use proto::store::{self, Act, DeliveryState, Link, Write};
 use proto::uid::Uid;
 
+mod baseline;
 mod decide;
 mod delivery;
 mod doubt;
+mod restart;
 mod said;
 
 pub(super) use decide::changes_owner;
@@ -366,6 +368,7 @@ impl<'a> Turn<'a> {
             self.tell_apart();
         }
         self.judge_record(reported_before);
+        self.note_start(message);
         self.judge_delivery();
     }
 
@@ -470,6 +473,7 @@ impl<'a> Turn<'a> {
             && !self.agent.attributes.is_empty()
         {
             pending = self.decide();
+            pending |= self.restore_config();
         }
         // It can be asked, and an offer whose time has passed is open still: only all that it has to say can settle that.
         let is_overdue = |last| offer::is_to_be_asked(&last, self.ctx.offer_timeout_ms);

@@ -1,6 +1,7 @@
 //! One agent's reports, one after the other: when it converges, and what follows when it drifts.
 
 mod losses;
+mod restarts;
 mod restored;
 
 use fleet::components::{Available, Used};

@@ -74,7 +74,11 @@ fn plainly(
         }
     };
     let is_held = desired.delivery != target && !keeps_target;
-    let refuses = if taken_back { goal } else { target.or(goal) };
+    let refuses = if taken_back && delivery.is_some() {
+        goal
+    } else {
+        target.or(goal)
+    };
     let held = matches!(desired.reason, Reason::Wave { .. } | Reason::Waiting { .. });
     let named_role = role.map(|role| &*role.name);
     let elsewhere = delivery.is_some_and(|d| {

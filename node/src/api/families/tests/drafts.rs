@@ -3,9 +3,9 @@
 use super::*;
 use crate::checks;
 
-/// A family that names a receiver which it does not define.
-fn undefined() -> String {
-    family("web", "a").replace("receivers: [otlp]", "receivers: [nope]")
+/// A family whose pipeline has an unknown key.
+fn misspelled() -> String {
+    family("web", "a").replace("receivers: [otlp]", "nope: [otlp]")
 }
 
 fn drafting() -> Order<'static> {
@@ -23,9 +23,9 @@ fn stored(fleet: &Fleet, number: u64) -> store::Revision {
 #[test]
 fn what_does_not_pass_is_refused_unless_it_may_be_a_draft() {
     let mut fleet = Fleet::default();
-    let (code, _) = fleet.refused(&[undefined()], api_order());
+    let (code, _) = fleet.refused(&[misspelled()], api_order());
     assert_eq!(code, Code::InvalidArgument);
-    let change = fleet.apply(&[undefined()], drafting());
+    let change = fleet.apply(&[misspelled()], drafting());
     assert!(change.results[0].draft);
     assert!(
         acts(&change)[0].ends_with("), a draft"),
@@ -60,7 +60,7 @@ fn what_agents_say_against_a_family_is_told_with_everything_else() {
     fleet
         .findings
         .insert("web".to_owned(), vec![overlap, refuses]);
-    let (_, text) = fleet.refused(&[undefined()], api_order());
+    let (_, text) = fleet.refused(&[misspelled()], api_order());
     for part in [
         "nope",
         "roles a and b match the same agent",
@@ -126,7 +126,7 @@ fn a_draft_may_be_of_a_source_and_is_never_started_with_the_apply() {
         draft: true,
         ..git("c1")
     };
-    let change = fleet.apply(&[undefined()], order);
+    let change = fleet.apply(&[misspelled()], order);
     assert!(change.results[0].draft);
     assert_eq!(stored(&fleet, 1).commit, "c1");
     let request = api::ApplyRequest {

@@ -1,0 +1,85 @@
+//! Whether a rollback that has no revision to return to sends an agent the baseline.
+//!
+//! The baseline replaces the remote config that the agent had before, so an agent that still runs that is left alone.
+
+use crate::offer::{Failure, State, failure_of};
+
+/// Time for a Supervisor to stop a failed collector (up to 10 s) and start the last working config.
+const RESTART_MS: u64 = 20_000;
+
+/// Time for it to report that config as applied, which takes one `config_apply_timeout`.
+const CONFIRM_MS: u64 = 120_000;
+
+/// The outcome of the offer that is being rolled back.
+#[derive(Clone, Copy, Debug)]
+pub struct Outcome<'a> {
+    pub state: State,
+    /// The agent's error text.
+    pub error: &'a str,
+    /// Time since the agent answered the offer.
+    pub age_ms: u64,
+    pub healthy: bool,
+    /// Health before the offer.
+    pub was_healthy: bool,
+    /// The agent had a remote config before the offer.
+    pub had_config: bool,
+}
+
+/// What the rollback does with the agent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Action {
+    /// Send nothing: the agent runs its earlier config.
+    Keep,
+    /// The Supervisor may be restoring the earlier config.
+    Wait,
+    /// Send the baseline.
+    Send,
+}
+
+pub fn decide(outcome: &Outcome<'_>) -> Action {
+    // After an apply timeout, the collector has been started with the new config.
+    let rejected =
+        failure_of(outcome.error) == Failure::Rejected && !outcome.error.contains("apply timeout");
+    let unharmed = outcome.healthy || outcome.had_config && !outcome.was_healthy;
+    let limit_ms = if outcome.healthy {
+        CONFIRM_MS
+    } else {
+        RESTART_MS
+    };
+    match outcome.state {
+        State::RolledBackByAgent => Action::Keep,
+        State::Failed if rejected && unharmed => Action::Keep,
+        State::Failed if outcome.had_config && outcome.age_ms < limit_ms => Action::Wait,
+        _ => Action::Send,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_baseline_goes_only_to_agents_that_lost_their_earlier_config() {
+        let (crash, timeout) = ("exit code 1", "Config apply timeout exceeded");
+        for (state, error, age_ms, healthy, had_config, action) in [
+            (State::Failed, "invalid keys", 0, true, false, Action::Keep),
+            (State::RolledBackByAgent, crash, 0, true, true, Action::Keep),
+            (State::Failed, crash, 0, false, true, Action::Wait),
+            (State::Failed, crash, RESTART_MS, true, true, Action::Wait),
+            (State::Failed, crash, RESTART_MS, false, true, Action::Send),
+            (State::Failed, crash, 0, false, false, Action::Send),
+            (State::Failed, timeout, CONFIRM_MS, true, true, Action::Send),
+            (State::Applied, "", 0, true, true, Action::Send),
+        ] {
+            let outcome = Outcome {
+                state,
+                error,
+                age_ms,
+                healthy,
+                was_healthy: true,
+                had_config,
+            };
+            assert_eq!(decide(&outcome), action, "{outcome:?}");
+        }
+    }
+}

@@ -1,0 +1,206 @@
+//! Turns an agent's effective config into a config that can be delivered.
+//!
+//! A collector reports its decoded settings, which do not read back as they are: `grpc: null` means "off" in the report
+//! and "on, with defaults" in a config.
+
+use crate::components::{Kind, is_same_type, type_of};
+use crate::redact::redact;
+use crate::value::{Map, Path, Value};
+
+mod secrets;
+
+pub use secrets::Variable;
+
+/// Receiver settings that a collector leaves out of its report.
+const UNREPORTED: [(&str, &str); 2] = [
+    ("host_metrics", "scrapers"),
+    ("receiver_creator", "receivers"),
+];
+
+/// A deliverable config, and what the operator must do before rolling it out.
+#[derive(Debug)]
+pub struct Import {
+    pub config: Value,
+    pub variables: Vec<Variable>,
+    pub warnings: Vec<String>,
+}
+
+/// Imports `effective`. `delivered` is the config that the agent is known to run, or null: it still has the references
+/// and the unreported settings. `attributes` are the keys of the agent's description.
+pub fn import(effective: &Map, delivered: &Value, attributes: &[&str]) -> Import {
+    let mut config = effective.clone();
+    // A collector prints all sections, even empty ones. Other agents report the config as it was written.
+    if Kind::ALL
+        .iter()
+        .all(|kind| config.contains_key(kind.section()))
+    {
+        for entry in config
+            .values_mut()
+            .filter_map(map)
+            .flat_map(Map::values_mut)
+        {
+            encode(entry);
+        }
+    }
+    remove_supervisor_keys(&mut config, attributes);
+    if let Value::Map(delivered) = redact(delivered) {
+        overlay(&mut config, delivered);
+    }
+    config.retain(|_, section| !is_empty(section));
+    let mut config = Value::Map(config);
+    let (variables, mut warnings) = secrets::replace(&mut config);
+    warnings.extend(unreported(&config));
+    Import {
+        config,
+        variables,
+        warnings,
+    }
+}
+
+fn map(value: &mut Value) -> Option<&mut Map> {
+    match value {
+        Value::Map(map) => Some(map),
+        _ => None,
+    }
+}
+
+fn child<'a>(parent: &'a mut Map, key: &str) -> Option<&'a mut Map> {
+    parent.get_mut(key).and_then(map)
+}
+
+fn is_empty(value: &Value) -> bool {
+    value.is_null()
+        || value.as_map().is_some_and(Map::is_empty)
+        || value.as_list().is_some_and(<[Value]>::is_empty)
+}
+
+/// Drops unset settings, and escapes `$` so that it is not resolved a second time.
+fn encode(value: &mut Value) {
+    match value {
+        Value::String(text) => *text = text.replace('$', "$$"),
+        Value::List(items) => items.iter_mut().for_each(encode),
+        Value::Map(settings) => {
+            // Most exporters turn the queue on when the key is absent.
+            if let Some(queue @ Value::Null) = settings.get_mut("sending_queue") {
+                *queue = Value::Map(Map::from([("enabled".to_owned(), Value::Bool(false))]));
+            }
+            settings.retain(|key, value| match value {
+                Value::String(text) => !text.is_empty() || key == "value" || key == "replacement",
+                // An empty map can turn a feature on. A sizer is printed as one, whatever its value.
+                Value::Map(_) => key != "sizer",
+                other => !is_empty(other),
+            });
+            settings.values_mut().for_each(encode);
+        }
+        _ => {}
+    }
+}
+
+/// Unlike in the Supervisor's merge, a bare key does not erase what is known to run.
+fn overlay(base: &mut Map, top: Map) {
+    for (key, value) in top {
+        match (base.entry(key).or_default(), value) {
+            (_, Value::Null) => {}
+            (Value::Map(lower), Value::Map(upper)) => overlay(lower, upper),
+            (slot, value) => *slot = value,
+        }
+    }
+}
+
+fn remove_supervisor_keys(config: &mut Map, attributes: &[&str]) {
+    if let Some(extensions) = child(config, "extensions") {
+        extensions.remove("opamp");
+    }
+    let Some(service) = child(config, "service") else {
+        return;
+    };
+    if let Some(Value::List(extensions)) = service.get_mut("extensions") {
+        extensions.retain(|id| id.as_str() != Some("opamp"));
+    }
+    if let Some(telemetry) = child(service, "telemetry") {
+        if let Some(logs) = child(telemetry, "logs") {
+            let own = [
+                ("encoding", "json"),
+                ("output_paths", "[stdout]"),
+                ("error_output_paths", "[stderr]"),
+            ];
+            logs.retain(|key, value| !own.contains(&(key, &value.to_string())));
+        }
+        // The Supervisor copies the agent's description here, which would give every agent this one's identity.
+        if let Some(resource) = child(telemetry, "resource") {
+            let own = |key: &str| key == "service.instance.id" || attributes.contains(&key);
+            if let Some(Value::List(list)) = resource.get_mut("attributes") {
+                list.retain(|item| !item.at(&["name"]).and_then(Value::as_str).is_some_and(own));
+            }
+            resource.retain(|key, value| !own(key) && key != "schema_url" && !is_empty(value));
+        }
+        telemetry.retain(|_, value| !is_empty(value));
+    }
+    service.retain(|_, value| !is_empty(value));
+}
+
+fn unreported(config: &Value) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for (id, settings) in config
+        .at(&["receivers"])
+        .and_then(Value::as_map)
+        .into_iter()
+        .flatten()
+    {
+        for (name, key) in UNREPORTED {
+            let lacks = settings.as_map().is_some_and(|map| !map.contains_key(key));
+            if lacks && is_same_type(Kind::Receiver, name, type_of(id)) {
+                let path = Path::of(["receivers", id, key]);
+                warnings.push(format!("{path} is missing, because the collector does not report it: copy it from the host's config"));
+            }
+        }
+    }
+    warnings
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::value::testing::flow;
+
+    fn imported(effective: &str, delivered: &str) -> Import {
+        import(
+            flow(effective).as_map().unwrap(),
+            &flow(delivered),
+            &["host.name"],
+        )
+    }
+
+    #[test]
+    fn a_collectors_report_reads_back_with_the_same_meaning() {
+        let report = r#"{connectors: {}, processors: {t: {context: "", to: "$1"}}, extensions: {opamp: {ppid: 7}},
+            receivers: {otlp: {protocols: {grpc: null, http: {}}}}, exporters: {nop: null, a: {sending_queue: null}},
+            service: {extensions: [opamp], telemetry: {logs: {encoding: json},
+                resource: {attributes: [{name: host.name, value: a}, {name: team, value: b}]}}}}"#;
+        let config = r#"{processors: {t: {to: "$$1"}}, receivers: {otlp: {protocols: {http: {}}}},
+            exporters: {nop: null, a: {sending_queue: {enabled: false}}},
+            service: {telemetry: {resource: {attributes: [{name: team, value: b}]}}}}"#;
+        assert_eq!(imported(report, "null").config, flow(config));
+        let written = r#"{receivers: {otlp: {protocols: {grpc: null}, a: "${A}"}}}"#;
+        assert_eq!(imported(written, "null").config, flow(written));
+    }
+
+    #[test]
+    fn each_secret_gets_its_own_variable() {
+        let report = r#"{exporters: {a/b: {headers: [{name: X-Key, value: "[REDACTED]"}], url: "h://[REDACTED]@h/<secret>"}}}"#;
+        let config = r#"{exporters: {a/b: {headers: [{name: X-Key, value: "${env:A_B_X_KEY}"}], url: "h://${env:A_B_URL}@h/${env:A_B_URL_2}"}}}"#;
+        let import = imported(report, "null");
+        assert_eq!((import.config, import.variables.len()), (flow(config), 3));
+    }
+
+    #[test]
+    fn unreported_settings_come_from_the_delivered_config_or_are_named() {
+        let report = "{receivers: {hostmetrics: {timeout: 0s}}}";
+        assert!(imported(report, "null").warnings[0].starts_with("receivers.hostmetrics.scrapers"));
+        let known = imported(
+            report,
+            "{receivers: {hostmetrics: {scrapers: {cpu: null}}}}",
+        );
+        assert_eq!(known.warnings, [""; 0]);
+    }
+}

@@ -1,0 +1,108 @@
+//! Configs that rely on components or pipelines from the hosts' local files.
+
+use std::collections::BTreeMap;
+
+use fleet::family::Role;
+use fleet::validate::{Severity, validate};
+use fleet::value::Value;
+use proto::api::Finding;
+use proto::store::{self, Link};
+
+use crate::inventory::Row;
+use crate::ledger::table;
+use crate::local::Node;
+use crate::partition::{body, delivered_config, merged_config};
+
+/// Distinct effective configs that are read for one role. Hosts beyond that are left to the rollout's gates.
+const CONFIGS_MAX: usize = 256;
+
+/// What the configs of these roles lack: errors, or warnings if the connected agents have it locally.
+pub fn incomplete(node: &Node, roles: &[Role]) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for role in roles {
+        let configs = [&role.config, &role.baseline]
+            .into_iter()
+            .filter(|files| !files.is_empty());
+        for config in configs.filter_map(merged_config) {
+            let mut found = validate(&config);
+            found.retain(|finding| finding.incomplete);
+            if !found.is_empty() && hosts_complete(node, role, &config) {
+                for finding in &mut found {
+                    finding.severity = Severity::Warning;
+                    finding.message = format!(
+                        "{} relies on the hosts' local config files: the connected agents have what it needs, but new hosts must too",
+                        finding.path
+                    );
+                }
+            }
+            findings.extend(super::told(role, found));
+        }
+    }
+    findings
+}
+
+fn hosts_complete(node: &Node, role: &Role, config: &Value) -> bool {
+    let mut distinct = BTreeMap::new();
+    for partition in node.partitions.iter() {
+        let columns = partition.index().read();
+        for row in columns
+            .rows
+            .values()
+            .filter(|row| is_evidence(row) && role.selector.matches(*row))
+        {
+            if distinct.len() == CONFIGS_MAX {
+                break;
+            }
+            let key = (row.effective.clone(), row.delivery.as_ref().map(|d| d.hash));
+            distinct.entry(key).or_insert_with(|| row.clone());
+        }
+    }
+    !distinct.is_empty()
+        && distinct
+            .values()
+            .all(|row| completes(node, row, config) == Some(true))
+}
+
+/// Local keys can be told apart only if the remote config that the agent runs is known.
+fn is_evidence(row: &Row) -> bool {
+    let applied = row
+        .delivery
+        .as_ref()
+        .map(|d| (d.hash, fleet::offer::Reported::Applied));
+    row.link == Link::Connected && !row.effective.is_empty() && row.reported == applied
+}
+
+/// `None`: one of the configs cannot be read.
+fn completes(node: &Node, row: &Row, config: &Value) -> Option<bool> {
+    let delivered = match &row.delivery {
+        None => Value::Null,
+        Some(d) => {
+            let files = delivered_config(
+                &node.control.read(),
+                &d.family,
+                &d.role,
+                d.revision,
+                &d.rollout,
+            )?;
+            merged_config(&files)?
+        }
+    };
+    let view = node.partition(row.uid).ledger.view().ok()?;
+    let (_, agent): (u64, store::Agent) = view.get(table::AGENT, row.uid.as_bytes()).ok()??;
+    // Another server's hash may have a length that the row does not keep.
+    if row.delivery.is_none() && agent.status.is_some_and(|status| !status.hash.is_empty()) {
+        return None;
+    }
+    let mut files = BTreeMap::new();
+    for file in agent.effective?.files {
+        let (_, kept): (u64, store::Body) = view.get(table::BODY, &file.body).ok()??;
+        let text = body::restore(
+            String::from_utf8(body::open(&kept)?).ok()?,
+            &file.substitutions,
+        );
+        files.insert(file.name, proto::yaml::parse(&text).ok()?);
+    }
+    let mut effective = fleet::merge::merge(&files).ok()?;
+    fleet::host::remove_placeholder(&mut effective);
+    Some(fleet::host::completes(config, &delivered, &effective))
+}

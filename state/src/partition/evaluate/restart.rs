@@ -1,0 +1,187 @@
+//! Restarts after which an agent needs its last config again, without waiting for a wave or for the budget.
+//!
+//! - It lost its storage: the same uid, a fresh start and no config hash. Its collector runs nothing.
+//! - It was applying the config. A Supervisor then reports APPLYING until the config is sent again.
+
+use fleet::family::{ConfigMap, delivery_hash, stop_delivery};
+use fleet::restored::Doubt;
+use proto::opamp::{AgentCapabilities, AgentToServer};
+use proto::sequence::is_fresh;
+use proto::store::{self, DeliveryState, Match};
+
+use super::Turn;
+use super::delivery::count_restart;
+use crate::control::digest;
+use crate::partition::merge::transition;
+
+impl Turn<'_> {
+    /// Records what the first message of a session says about the last config.
+    pub(super) fn note_start(&mut self, message: &AgentToServer) {
+        if !self.starts(message) || !self.can_restore() {
+            return;
+        }
+        let now_ms = self.ctx.now_ms;
+        // In a first message, an absent status means "none", not "unchanged".
+        if message.remote_config_status.is_none() {
+            self.agent.status.take_if(|status| !status.hash.is_empty());
+        }
+        if self.reports_applying()
+            && let Some(delivery) = &mut self.agent.delivery
+        {
+            count_restart(delivery, now_ms);
+        }
+    }
+
+    /// Sends the last config again if the agent needs it. True: that is due, but cannot be done yet.
+    pub(super) fn restore_config(&mut self) -> bool {
+        let Some(last) = self
+            .agent
+            .delivery
+            .as_ref()
+            .filter(|_| self.offer.is_none() && self.can_restore())
+        else {
+            return false;
+        };
+        let is_lost = self.is_lost(last);
+        let refused = self
+            .agent
+            .refused
+            .iter()
+            .any(|refusal| refusal.hash == last.hash);
+        if refused || !is_lost && !self.is_interrupted(last) {
+            return false;
+        }
+        let mut last = last.clone();
+        let hash = digest(&last.hash);
+        let config = match hash == stop_delivery() {
+            true => self.agent.stopped.then(ConfigMap::new),
+            false => (self.ctx.config)(&last).filter(|config| delivery_hash(config) == hash),
+        };
+        let Some(config) = config else {
+            return false;
+        };
+        if !self.ctx.lease
+            || !self.ctx.replies
+            || self.restarts_first()
+            || self.is_silent()
+            || self.names_a_new_build()
+        {
+            return true;
+        }
+        let now_ms = self.ctx.now_ms;
+        if is_lost {
+            // Each new offer resets the timeout, so a config that kills its pod must show as a restart loop.
+            count_restart(&mut last, now_ms);
+            self.merged.transitions.push(transition(
+                now_ms,
+                "storage lost",
+                "",
+                "",
+                "the agent started without a config",
+            ));
+        }
+        let store::Delivery {
+            family,
+            role,
+            revision,
+            ..
+        } = &last;
+        let rollout = if last.rollout.is_empty() {
+            "none"
+        } else {
+            &last.rollout
+        };
+        self.act("partition", "offer.grant", format!("{family}/{role} revision {revision} ({hash}) in rollout {rollout}, again after a restart"));
+        self.merged.transitions.push(transition(
+            now_ms,
+            "offered",
+            "",
+            "offered",
+            &format!("{hash} {family}/{role} r{revision}"),
+        ));
+        self.agent.delivery = Some(store::Delivery {
+            state: DeliveryState::Offered.into(),
+            epoch: self.ctx.program.epoch.0,
+            offered_ms: now_ms,
+            answered_ms: 0,
+            offers: 1,
+            effective: Match::Unknown.into(),
+            number: self.agent.number,
+            asking: match self.report.message {
+                Some(_) => vec![],
+                None => self.report.digest.to_vec(),
+            },
+            connection: self.report.connection,
+            repeats: 0,
+            repeated_elsewhere: false,
+            ..last
+        });
+        self.offer = Some((hash, config));
+        false
+    }
+
+    fn is_lost(&self, delivery: &store::Delivery) -> bool {
+        if self
+            .agent
+            .status
+            .as_ref()
+            .is_some_and(|status| !status.hash.is_empty())
+        {
+            return false;
+        }
+        match delivery.state() {
+            DeliveryState::Applied => true,
+            DeliveryState::Applying => self.may_repeat(delivery),
+            DeliveryState::Withdrawn => delivery.converged_ms != 0,
+            // Within a session, an agent without a hash may just not have answered yet.
+            DeliveryState::Offered | DeliveryState::NoAnswer => {
+                self.report
+                    .message
+                    .as_ref()
+                    .is_some_and(|message| self.starts(message))
+                    && self.may_repeat(delivery)
+            }
+            _ => false,
+        }
+    }
+
+    /// A Supervisor answers a repeated config with APPLIED at once, so the new collector must be healthy first.
+    fn is_interrupted(&self, delivery: &store::Delivery) -> bool {
+        let restart = delivery
+            .restarted_ms
+            .last()
+            .filter(|at| **at > delivery.offered_ms);
+        let recovered = restart
+            .zip(self.agent.health.as_ref())
+            .is_some_and(|(at, health)| health.healthy && health.since_ms > *at);
+        recovered && self.reports_applying() && self.may_repeat(delivery)
+    }
+
+    fn reports_applying(&self) -> bool {
+        let both = self.agent.status.as_ref().zip(self.agent.delivery.as_ref());
+        both.is_some_and(|(status, delivery)| {
+            status.hash == delivery.hash && status.state() == store::ConfigState::Applying
+        })
+    }
+
+    /// A halted rollout must not deliver a config that this agent never ran.
+    fn may_repeat(&self, delivery: &store::Delivery) -> bool {
+        let desired = self.desired();
+        delivery.converged_ms != 0
+            || desired.offerable && desired.delivery == Some(digest(&delivery.hash))
+    }
+
+    /// Clients count from 0 or from 1. Number 1 after number 0 continues a session.
+    fn starts(&self, message: &AgentToServer) -> bool {
+        is_fresh(message)
+            && (message.sequence_num == 0 || self.before.is_some_and(|before| before.number != 0))
+    }
+
+    fn can_restore(&self) -> bool {
+        let needed = AgentCapabilities::AcceptsRemoteConfig as u64
+            | AgentCapabilities::ReportsRemoteConfig as u64;
+        self.agent.capabilities & needed == needed
+            && !self.agent.duplicate
+            && self.doubt() == Doubt::None
+    }
+}

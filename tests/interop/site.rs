@@ -1,0 +1,116 @@
+//! A server whose Supervisors each have a family of their own, named like the agent.
+
+use serde_json::{Value, json};
+use system_tests::cli::{Cli, Output};
+use system_tests::server::Server;
+use system_tests::wait::{eventually_blocking, holds};
+
+use crate::fleet::{ROLLOUT, arrives, watch};
+use crate::peers::{Home, Setup, Supervisor};
+
+/// A working config that tests merge their changes over.
+pub const BASE: &str = r#"
+receivers: {otlp: {protocols: {http: {endpoint: "${env:AGENT_OTLP_ENDPOINT}"}}}}
+processors: {batch: {}}
+exporters: {debug: {}}
+service: {pipelines: {logs: {receivers: [otlp], processors: [batch], exporters: [debug]}}}
+"#;
+
+pub struct Site {
+    pub cli: Cli,
+    pub home: Home,
+    server: Server,
+}
+
+impl Site {
+    pub fn start() -> Self {
+        let server = Server::start(&["--offer-timeout", "2m"]);
+        let site = Site {
+            cli: server.cli().with_patience(ROLLOUT),
+            home: Home::new(),
+            server,
+        };
+        let plan = "{apiVersion: muster/v1, kind: Plan, metadata: {name: all}, spec: {waves: [{size: 100%, soak: 1s}]}}";
+        site.cli.ok(&["apply", "-f", &site.file("plan.yaml", plan)]);
+        site
+    }
+
+    /// Writes a file and returns its path.
+    pub fn file(&self, name: &str, text: &str) -> String {
+        let path = self.home.path().join(name);
+        std::fs::write(&path, text).unwrap();
+        path.display().to_string()
+    }
+
+    /// Starts a Supervisor in a zone of its own, so that it never waits for the budget.
+    pub fn spawn(
+        &self,
+        name: &str,
+        options: &[&str],
+        env: Vec<(&'static str, String)>,
+    ) -> Supervisor {
+        let zone = format!("--attribute=zone={name}");
+        let setup = Setup {
+            name,
+            role: "agent",
+            endpoint: &self.server.ws_url(),
+            token: None,
+            authority: None,
+            env,
+            options: &[options, &[&zone]].concat(),
+        };
+        Supervisor::start(setup, &self.home)
+    }
+
+    /// As [`Site::spawn`], and waits until the agent is healthy.
+    pub fn connect(&self, name: &str, options: &[&str]) -> Supervisor {
+        let supervisor = self.spawn(name, options, vec![]);
+        arrives(&self.cli, name);
+        supervisor
+    }
+
+    /// Applies the agent's family. The files are merged in order.
+    pub fn apply(&self, name: &str, precedence: usize, files: &[&str]) -> Output {
+        let config: Value = files
+            .iter()
+            .enumerate()
+            .map(|(n, text)| (format!("{n}.yaml"), *text))
+            .collect();
+        let role =
+            json!({"name": "agent", "selector": format!("host.name = {name}"), "config": config});
+        let spec = json!({"precedence": precedence, "roles": [role]});
+        let family = json!({"apiVersion": "muster/v1", "kind": "Family", "metadata": {"name": name}, "spec": spec});
+        self.cli.run(&[
+            "apply",
+            "-f",
+            &self.file("family.yaml", &family.to_string()),
+        ])
+    }
+
+    /// Starts a rollout of the family and returns its id.
+    pub fn roll_out(&self, name: &str) -> String {
+        let started = self
+            .cli
+            .json(&["rollout", "start", name, "--plan", "all", "--yes"]);
+        started["id"].as_str().unwrap().to_owned()
+    }
+
+    /// Applies the files and completes their rollout.
+    pub fn deliver(&self, name: &str, files: &[&str]) {
+        let applied = self.apply(name, 1, files);
+        assert_eq!(applied.code, 0, "{applied:#?}");
+        watch(&self.cli, &self.roll_out(name)).completed();
+    }
+
+    pub fn agent(&self, name: &str) -> Value {
+        self.cli.json(&["agents", "get", name])
+    }
+
+    /// Waits until the agent is in this state.
+    pub fn until(&self, name: &str, state: &str) {
+        eventually_blocking(ROLLOUT, state, || {
+            let agent = self.agent(name)["agent"].take();
+            holds(agent["state"] == state, agent)
+        });
+    }
+}
