@@ -23,7 +23,9 @@ impl Turn<'_> {
         let now_ms = self.ctx.now_ms;
         // In a first message, an absent status means "none", not "unchanged".
         if message.remote_config_status.is_none() {
-            self.agent.status.take_if(|status| !status.hash.is_empty());
+            let forgotten = self.agent.status.take_if(|status| !status.hash.is_empty());
+            // If this leader missed number 0, the agent still has the config and would not answer the offer.
+            self.asks_full |= forgotten.is_some() && message.sequence_num == 1;
         }
         if self.reports_applying()
             && let Some(delivery) = &mut self.agent.delivery
@@ -173,8 +175,13 @@ impl Turn<'_> {
 
     /// Clients count from 0 or from 1. Number 1 after number 0 continues a session.
     fn starts(&self, message: &AgentToServer) -> bool {
-        is_fresh(message)
-            && (message.sequence_num == 0 || self.before.is_some_and(|before| before.number != 0))
+        // The record alone does not tell: it is not written for a message that changes nothing.
+        let last = [
+            self.report.session.as_ref().map(|session| session.number),
+            self.ctx.heard.map(|(number, _)| number),
+            self.before.map(|before| before.number),
+        ];
+        is_fresh(message) && (message.sequence_num == 0 || !last.contains(&Some(0)))
     }
 
     fn can_restore(&self) -> bool {

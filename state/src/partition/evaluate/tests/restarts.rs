@@ -106,3 +106,16 @@ fn an_interrupted_apply_is_repeated_once_the_collector_is_healthy() {
     assert!(world.says(healthy(true)).offers);
     assert!(!world.says(healthy(true)).offers);
 }
+
+#[test]
+fn a_description_in_the_second_message_is_not_lost_storage() {
+    let second = Report {
+        message: Some(AgentToServer {
+            sequence_num: 1,
+            ..full()
+        }),
+        session: Some(Default::default()),
+        ..Report::default()
+    };
+    assert!(!converged(false).hears(&second).offers);
+}
