@@ -106,7 +106,9 @@ pub fn checked(revision: &store::Revision, findings: &[Finding]) -> store::Revis
         true => RevisionState::Draft,
         false => RevisionState::Validated,
     };
-    let stored = findings.iter().map(|finding| store::Finding {
+    let mut errors_first = findings.to_vec();
+    errors_first.sort_by_key(|finding| !is_error(finding));
+    let stored = errors_first.iter().map(|finding| store::Finding {
         severity: finding.severity.clone(),
         path: finding.path.clone(),
         message: finding.message.clone(),

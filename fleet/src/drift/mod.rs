@@ -228,7 +228,7 @@ impl fmt::Display for Answer {
                 "reported: the agent failed with that config; run `muster agents retry` to offer it again"
             }
             Answer::Report(Why::TriedBefore) => {
-                "reported: a re-offer did not help; restart the Supervisor so that it rewrites the config"
+                "reported: offering the config once more did not help; restart the Supervisor to rewrite it"
             }
             Answer::Report(Why::NoRoom) => {
                 "reported: the re-offer is waiting for the failure domain's budget"
