@@ -190,7 +190,7 @@ impl SimAgent {
                     .unwrap_or_default(),
                 out,
             ),
-            Timer::Wake => {}
+            Timer::Wake | Timer::PodDies => {}
         }
         self.flush(now, out);
     }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use muster_loadtest::agent::{Options, capability};
 use muster_loadtest::bench::Plan;
+use muster_loadtest::churn;
 use muster_loadtest::fleet::{FleetConfig, Transport};
 use muster_loadtest::script::ScriptFile;
 use muster_loadtest::transport::Endpoint;
@@ -44,7 +45,7 @@ A script file assigns behaviours. Each agent uses the first matching rule:
       does: [ { crashes_after: { after: 2s } }, rollback ]
 
 Behaviours: applies, rejects {error}, crashes_after {after}, unhealthy_after {after}, sleeps {from, for},
-clones_uid {of}, never_answers, rollback, no_config_status.
+kills_pod_after {after}, clones_uid {of}, never_answers, rollback, no_config_status.
 
 Ctrl-C ends a run early; the results are still written.";
 
@@ -152,6 +153,31 @@ pub struct Run {
     /// Allow non-loopback servers. Only test servers that you operate.
     #[arg(long)]
     pub allow_remote: bool,
+    #[command(flatten)]
+    pub churn: ChurnArgs,
+}
+
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Churn")]
+pub struct ChurnArgs {
+    /// Share of the pods to replace each minute. A replacement has a new UID and the same host name
+    #[arg(long, value_name = "PERCENT", value_parser = percent, default_value = "0%")]
+    churn: f64,
+    /// Share of the ending pods that are killed. The others stop cleanly, which is a goodbye over WebSocket only
+    #[arg(long, value_name = "PERCENT", value_parser = percent, default_value = "50%")]
+    without_goodbye: f64,
+    /// Grow the fleet by this share and shrink it back, in turns
+    #[arg(long, value_name = "PERCENT", value_parser = percent)]
+    autoscale: Option<f64>,
+    /// Time between two scaling steps
+    #[arg(long, value_name = "DURATION", value_parser = period, default_value = "30s", requires = "autoscale")]
+    autoscale_every: Duration,
+    /// Drain nodes: move this many pods to new host names at once
+    #[arg(long, value_name = "PODS")]
+    drain: Option<usize>,
+    /// Time between two drains
+    #[arg(long, value_name = "DURATION", value_parser = period, default_value = "30s", requires = "drain")]
+    drain_every: Duration,
 }
 
 #[derive(Debug, Args)]
@@ -240,6 +266,20 @@ impl Run {
     }
 }
 
+// === impl ChurnArgs ===
+
+impl ChurnArgs {
+    pub fn settings(&self, seed: u64) -> churn::Settings {
+        churn::Settings {
+            replace_per_minute: self.churn,
+            without_goodbye: self.without_goodbye,
+            autoscale: self.autoscale.map(|share| (share, self.autoscale_every)),
+            drain: self.drain.map(|pods| (pods, self.drain_every)),
+            seed,
+        }
+    }
+}
+
 // === impl Bench ===
 
 impl Bench {
@@ -267,6 +307,21 @@ impl BenchChange {
             ..self.bench.plan()?
         })
     }
+}
+
+fn percent(text: &str) -> Result<f64, &'static str> {
+    let number = text
+        .strip_suffix('%')
+        .and_then(|number| number.parse::<f64>().ok());
+    let number = number.filter(|number| (0.0..=100.0).contains(number));
+    Ok(number.ok_or("expected a percentage from 0% to 100%, such as 5%")? / 100.0)
+}
+
+fn period(text: &str) -> Result<Duration, &'static str> {
+    let period = humantime::parse_duration(text)
+        .ok()
+        .filter(|period| *period >= Duration::from_secs(1));
+    period.ok_or("expected a duration of at least 1s, such as 30s")
 }
 
 fn role(text: &str) -> Result<(String, usize), String> {

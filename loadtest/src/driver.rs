@@ -124,7 +124,8 @@ impl Driver {
             () = timer => {
                 let (_, kind) = next?;
                 self.timers[kind] = None;
-                Some(Event::Timer(Timer::ALL[kind]))
+                let timer = Timer::ALL[kind];
+                (timer != Timer::PodDies).then_some(Event::Timer(timer))
             }
         }
     }

@@ -107,14 +107,30 @@ impl Fleet {
             for _ in 0..*count {
                 let index = self.len();
                 let delay = self.config.ramp * (index as u32) / total;
-                self.spawn_one(role, self.config.scripts.script(role, index), None, delay);
+                self.spawn_one(
+                    role,
+                    self.config.scripts.script(role, index),
+                    None,
+                    None,
+                    delay,
+                );
             }
         }
     }
 
     /// One more agent, at once. Returns its index.
     pub fn spawn(&self, role: &str, script: Script) -> usize {
-        self.spawn_one(role, script, None, Duration::ZERO)
+        self.spawn_one(role, script, None, None, Duration::ZERO)
+    }
+
+    /// A new pod with a new uid and an empty disk. It has the attributes and script of agent `host`, or its own if that is
+    /// none. Returns its index.
+    pub fn spawn_pod(&self, role: &str, host: Option<usize>) -> usize {
+        let script = self
+            .config
+            .scripts
+            .script(role, host.unwrap_or_else(|| self.len()));
+        self.spawn_one(role, script, None, host, Duration::ZERO)
     }
 
     /// A second machine with a copy of agent `index`'s disk: same uid, its own attributes and numbers.
@@ -124,19 +140,33 @@ impl Fleet {
             original.role(),
             Script::default(),
             Some(original.view().disk),
+            None,
             Duration::ZERO,
         )
     }
 
-    fn spawn_one(&self, role: &str, script: Script, disk: Option<Disk>, delay: Duration) -> usize {
+    fn spawn_one(
+        &self,
+        role: &str,
+        script: Script,
+        disk: Option<Disk>,
+        host: Option<usize>,
+        delay: Duration,
+    ) -> usize {
         let mut agents = self.agents.lock().unwrap_or_else(PoisonError::into_inner);
         let index = agents.len();
-        let identity = Identity::drawn(self.config.seed, index as u64, role);
+        let mut identity = Identity::drawn(self.config.seed, index as u64, role);
+        if let Some(host) = host {
+            identity = Identity {
+                uid: identity.uid,
+                ..Identity::drawn(self.config.seed, host as u64, role)
+            };
+        }
         let uid = script.clone_of().map_or(identity.uid, |of| {
             Identity::drawn(self.config.seed, of as u64, "").uid
         });
         let disk = disk.unwrap_or_else(|| Disk::empty(uid));
-        let wire = self.config.transport.wire(index);
+        let wire = self.config.transport.wire(host.unwrap_or(index));
         let agent = SimAgent::new(
             identity,
             wire,

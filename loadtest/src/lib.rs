@@ -6,6 +6,7 @@
 
 pub mod agent;
 pub mod bench;
+pub mod churn;
 pub mod collector;
 mod driver;
 pub mod fleet;

@@ -28,6 +28,8 @@ pub struct RunResult {
     pub offers_per_hash: BTreeMap<String, usize>,
     /// (agent, hash) pairs that were offered more than once.
     pub repeated_offers: usize,
+    /// Pods that came and went.
+    pub churn: crate::churn::Totals,
     /// One per second.
     pub samples: Vec<Sample>,
 }
@@ -45,7 +47,7 @@ impl RunResult {
 
     /// The rows of table and page: what, how much.
     pub fn rows(&self) -> Vec<(&'static str, String)> {
-        let totals = &self.totals;
+        let (totals, churn) = (&self.totals, self.churn);
         vec![
             (
                 "agents connected",
@@ -91,6 +93,14 @@ impl RunResult {
             (
                 "collector exits, rollbacks",
                 format!("{}, {}", totals.collector_exits, totals.rollbacks),
+            ),
+            (
+                "pods replaced, died, drained",
+                format!("{}, {}, {}", churn.replaced, churn.died, churn.drained),
+            ),
+            (
+                "pods scaled up, down",
+                format!("{}, {}", churn.scaled_up, churn.scaled_down),
             ),
             ("network errors", totals.network_errors.to_string()),
             ("shed (429, 503)", totals.shed.to_string()),

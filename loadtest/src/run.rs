@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use indicatif::{ProgressBar, ProgressStyle};
+use muster_loadtest::churn::Churn;
 use muster_loadtest::fleet::Fleet;
 use muster_loadtest::report::{self, RunResult, us};
 use muster_loadtest::stats::{Sample, Sampler, Snapshot};
@@ -18,7 +19,8 @@ pub async fn run(args: Run) -> anyhow::Result<()> {
     let roles = config.roles.iter().cloned().collect();
     let fleet = Fleet::start(config)?;
     let start = Instant::now();
-    let (samples, interrupted) = watch(&fleet, &args, start).await;
+    let mut churn = Churn::new(&fleet, args.churn.settings(args.seed));
+    let (samples, interrupted) = churn.during(watch(&fleet, &args, start)).await;
     let seconds = start.elapsed().as_secs_f64();
     let totals = fleet.stats();
     let result = RunResult {
@@ -32,6 +34,7 @@ pub async fn run(args: Run) -> anyhow::Result<()> {
         totals,
         offers_per_hash: Default::default(),
         repeated_offers: 0,
+        churn: churn.totals(),
         samples,
     }
     .count(fleet.record());

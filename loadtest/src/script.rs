@@ -19,6 +19,11 @@ pub enum Behaviour {
         #[serde(with = "duration")]
         after: Duration,
     },
+    /// The whole pod dies without a goodbye this long after it starts the config, as in an out-of-memory kill.
+    KillsPodAfter {
+        #[serde(with = "duration")]
+        after: Duration,
+    },
     /// The collector runs but reports itself unhealthy this long after each start.
     UnhealthyAfter {
         #[serde(with = "duration")]
@@ -47,7 +52,7 @@ pub enum Behaviour {
 pub struct Script {
     /// In any order.
     pub does: Vec<Behaviour>,
-    /// Restricts rejects, crashes_after, unhealthy_after and never_answers to configs with this text in a body.
+    /// Restricts rejects, crashes_after, kills_pod_after, unhealthy_after and never_answers to configs with this text in a body.
     pub bad_when: Option<String>,
 }
 
@@ -130,6 +135,13 @@ impl Script {
             } else {
                 None
             }
+        })
+    }
+
+    pub fn kills_pod_after(&self) -> Option<Duration> {
+        self.does.iter().find_map(|b| match b {
+            Behaviour::KillsPodAfter { after } => Some(*after),
+            _ => None,
         })
     }
 

@@ -68,6 +68,8 @@ pub enum Timer {
     CollectorStart,
     Sleep,
     Wake,
+    /// The shell ends the agent without a goodbye.
+    PodDies,
 }
 
 /// Where a client connects after a settings offer, and with what.
@@ -137,7 +139,7 @@ pub enum Note {
 
 impl Timer {
     /// How many kinds there are.
-    pub const COUNT: usize = 9;
+    pub const COUNT: usize = 10;
 
     pub const ALL: [Timer; Timer::COUNT] = [
         Timer::Poll,
@@ -149,5 +151,6 @@ impl Timer {
         Timer::CollectorStart,
         Timer::Sleep,
         Timer::Wake,
+        Timer::PodDies,
     ];
 }

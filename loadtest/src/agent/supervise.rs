@@ -192,6 +192,9 @@ impl SimAgent {
             if let Some(after) = self.script.crashes_after() {
                 out.push(Effect::SetTimer(Timer::CollectorExit, after));
             }
+            if let Some(after) = self.script.kills_pod_after() {
+                out.push(Effect::SetTimer(Timer::PodDies, after));
+            }
             if let Some(after) = self.script.unhealthy_after() {
                 out.push(Effect::SetTimer(Timer::CollectorFails, after));
             }
@@ -204,6 +207,7 @@ impl SimAgent {
             Timer::CollectorExit,
             Timer::CollectorFails,
             Timer::CollectorStart,
+            Timer::PodDies,
         ] {
             out.push(Effect::CancelTimer(timer));
         }

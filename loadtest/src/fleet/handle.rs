@@ -198,11 +198,16 @@ impl AgentHandle {
         self.ended(Instant::now() + super::STOP_MAX).await;
     }
 
-    pub(super) fn ask_to_stop(&self) {
+    /// Has its process ended?
+    pub fn has_ended(&self) -> bool {
+        self.controls.is_closed()
+    }
+
+    pub(crate) fn ask_to_stop(&self) {
         let _ = self.controls.try_send(Control::Stop);
     }
 
-    pub(super) fn abort(&self) {
+    pub(crate) fn abort(&self) {
         if let Some(task) = self
             .task
             .lock()

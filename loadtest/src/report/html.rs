@@ -254,6 +254,7 @@ mod tests {
             offers_per_hash: [("ab".to_owned(), 2)].into(),
             repeated_offers: 0,
             samples: (0..samples).map(sample).collect(),
+            churn: Default::default(),
         }
     }
 
