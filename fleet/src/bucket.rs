@@ -35,7 +35,7 @@ pub enum Bucket {
     NotReached,
     /// Cannot say what it runs.
     Unverifiable,
-    /// Disconnected in order.
+    /// Disconnected in order, or went silent after it had converged.
     Left,
     /// Its record is gone.
     Deleted,
@@ -85,6 +85,8 @@ pub enum Presence {
     Connected,
     /// Silent for longer.
     Lost,
+    /// Lost after it had converged on its last offer. [`crate::churn`] judges these departures together.
+    Departed,
     /// Said goodbye.
     Left,
     /// No record.
@@ -203,7 +205,7 @@ fn progress(s: &Sighting<'_>, at_goal: bool) -> Bucket {
         return match s.presence {
             Presence::Connected => Bucket::PendingPickup,
             Presence::Left => Bucket::Left,
-            Presence::Lost | Presence::Deleted => Bucket::NotReached,
+            Presence::Lost | Presence::Departed | Presence::Deleted => Bucket::NotReached,
         };
     };
     let failed = matches!(
@@ -217,7 +219,7 @@ fn progress(s: &Sighting<'_>, at_goal: bool) -> Bucket {
     match (s.presence, state) {
         (_, State::Failed) => Bucket::Failed(failure_of(error)),
         (_, State::RolledBackByAgent) => Bucket::Failed(Failure::RolledBackByAgent),
-        (Presence::Left, _) => Bucket::Left,
+        (Presence::Left | Presence::Departed, _) => Bucket::Left,
         // It was taken back unsent, or a person has had it tried again: nothing stands that could be why it is silent.
         (Presence::Lost, State::Withdrawn) => Bucket::NotReached,
         (Presence::Lost, _) => Bucket::Failed(Failure::Vanished),
@@ -329,6 +331,13 @@ impl Counts {
     /// One more member in this bucket.
     pub fn add(&mut self, bucket: Bucket) {
         self.0[index(bucket)] += 1;
+    }
+
+    /// Moves up to `members` from one bucket to another.
+    pub fn transfer(&mut self, from: Bucket, to: Bucket, members: u64) {
+        let members = members.min(self.of(from));
+        self.0[index(from)] -= members;
+        self.0[index(to)] += members;
     }
 
     /// Members in this bucket.

@@ -1,7 +1,7 @@
 //! Who counts how: why a member is excluded, who is late, how far an activation may reach, and that figures add up.
 //!
-//! Members are a list, fixed when the rollout opens. Whatever happens to an agent afterwards, it stays on that list and
-//! is counted under one name; who comes afterwards is *late* and counted outside.
+//! Members are the agents present when the rollout opens, and their replacements (see [`crate::churn`]). Each is counted
+//! under one name. Other agents that join are *late* and counted outside.
 
 pub mod enlist;
 

@@ -292,7 +292,7 @@ fn both_small(sizes: &[Size], i: usize) -> bool {
     )
 }
 
-fn share(members: u64, percent_milli: u32) -> u64 {
+pub(crate) fn share(members: u64, percent_milli: u32) -> u64 {
     let whole = u128::from(members) * u128::from(percent_milli);
     u64::try_from(whole.div_ceil(u128::from(WHOLE))).unwrap_or(u64::MAX)
 }

@@ -8,6 +8,7 @@
 pub mod ledger;
 
 pub mod control;
+pub mod inheritance;
 pub mod inventory;
 
 pub mod partition;

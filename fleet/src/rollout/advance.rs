@@ -175,6 +175,11 @@ impl<'a> Look<'a> {
         // Kept, so that a freeze or another role that it waits for does not make it soak again.
         let soaked = soaked.min(spec.soak_ms);
         self.plan.soaked_ms.insert(role.name.clone(), soaked);
+        let churn = self.observed.churn.get(&(role.name.clone(), wave));
+        if churn.is_some_and(|churn| churn.unconfirmed) {
+            let why = "members may have been replaced: waiting for them to check in, or for their successors";
+            return self.inconclusive(role, wave, clock, Inconclusive::NoEvidence(why.to_owned()));
+        }
         // It has met its deadline: what follows waits for others.
         if let Some(kept) = self.plan.clocks.get_mut(&role.name) {
             kept.open_ms = role.clock.open_ms;

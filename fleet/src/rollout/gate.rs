@@ -6,6 +6,7 @@ use super::checks::{Answer, Check, CheckSpec, Finding, Signs, UNREADABLE};
 use super::spec::WaveSpec;
 use super::{EVIDENCE_AGE_MS_MAX, Forgiven};
 use crate::bucket::{self, Bucket, Counts};
+use crate::churn;
 use crate::offer::Failure;
 use crate::waves::{Size, WHOLE};
 use crate::wording::plural;
@@ -56,6 +57,10 @@ pub struct WaveView<'a> {
     pub first: bool,
     /// It is the role's last, and members of its earlier waves run the config: they prove it, and are watched on.
     pub proven: bool,
+    /// What its departures mean.
+    pub churn: Option<&'a churn::Findings>,
+    /// See [`churn::Turnover::catching_up`].
+    pub catching_up: u64,
     /// What a person has seen and resumed in spite of: who had failed counts neither as a member nor as a failure.
     pub forgiven: Forgiven,
     /// Age of the oldest evidence; none: a partition could not be read.
@@ -96,6 +101,8 @@ pub enum Cause {
         /// Failed members.
         failures: u64,
     },
+    /// Members departed in a way that churn does not explain.
+    Departures(String),
     /// A check failed.
     Check {
         /// Which.
@@ -174,6 +181,12 @@ impl Gate {
                 why,
             });
         }
+        let departures = wave.churn.and_then(|churn| churn.failure.clone());
+        if let Some(why) = departures
+            .filter(|_| wave.spreading() == 0 || !self.is_too_many(failures, outcomes, wave))
+        {
+            return Some(Cause::Departures(why));
+        }
         if self.is_too_many(failures, outcomes, wave) {
             let spreading = wave.spreading();
             let spreads = spreading > 0
@@ -214,7 +227,7 @@ impl Gate {
         if !wave.is_fresh() {
             return Answer::Inconclusive("what is known of the members is too old".to_owned());
         }
-        let needed = needed(wave.reachable(), self.success);
+        let needed = needed(wave.expected(), self.success);
         match (check, wave.signs) {
             (Check::Converged, _) => {
                 at_least(wave.counts.of(Bucket::Converged), needed, "converged")
@@ -316,7 +329,8 @@ impl WaveSpec {
         // The last wave may pass without, where those before it prove the config: nothing follows that could be harmed, and
         // whoever is silent converges on return. A lone laptop that sleeps holds nobody up.
         let forgiven = wave.forgiven.failures + wave.forgiven.drifted;
-        if wave.reachable() == 0 && members > forgiven && !wave.proven {
+        let exhausted = wave.churn.is_some_and(|churn| churn.exhausted);
+        if wave.reachable() == 0 && members > forgiven && !wave.proven && !exhausted {
             let counts = wave.counts.by_bucket().iter().zip(bucket::ALL);
             let there = counts.filter(|(n, bucket)| **n > 0 && *bucket != Bucket::Unchanged);
             let there: Vec<String> = there.map(|(n, b)| format!("{n} {}", b.name())).collect();
@@ -332,7 +346,7 @@ impl WaveSpec {
             };
             let gone = [Bucket::Left, Bucket::Deleted].map(|bucket| wave.counts.of(bucket));
             let wait = match gone.iter().sum::<u64>() == members {
-                true => "",
+                true => "wait for the wave to be refilled, or ",
                 false if wave.counts.of(Bucket::NotReached) > 0 => {
                     "wait for one of them, forget those that are gone for good (`muster agents forget`), or "
                 }
@@ -349,7 +363,7 @@ impl WaveSpec {
             _ => None,
         };
         if let Some(why) = answers.iter().find_map(missing) {
-            let needed = needed(wave.reachable(), self.gate.success);
+            let needed = needed(wave.expected(), self.gate.success);
             return Some(if wave.on_their_way() > 0 {
                 Verdict::Inconclusive {
                     why: Inconclusive::OnTheirWay { needed },
@@ -451,6 +465,14 @@ impl WaveView<'_> {
         self.counts.reachable() - self.forgiven()
     }
 
+    /// Members that are expected to have converged. Successors that catch up are not, while they are the minority.
+    fn expected(&self) -> u64 {
+        match self.catching_up < self.counts.of(Bucket::Converged) {
+            true => self.reachable().saturating_sub(self.catching_up),
+            false => self.reachable(),
+        }
+    }
+
     fn failures(&self) -> u64 {
         self.counts.failures() - self.forgiven()
     }
@@ -482,6 +504,7 @@ impl Cause {
                 check: Check::Flow, ..
             } => Some(Failure::FlowLost),
             Cause::Check { .. } => None,
+            Cause::Departures(_) => Some(Failure::Vanished),
         }
     }
 
@@ -490,6 +513,7 @@ impl Cause {
         match self {
             Cause::Failures { failure, .. } => failure.name(),
             Cause::Check { check, .. } => check.name(),
+            Cause::Departures(_) => Failure::Vanished.name(),
         }
     }
 }
@@ -507,6 +531,7 @@ impl fmt::Display for Cause {
             Cause::Failures {
                 failure, failures, ..
             } => write!(f, "{failures} {}", failure.name()),
+            Cause::Departures(why) => f.write_str(why),
             Cause::Check { check, why } => write!(f, "check {check} failed: {why}"),
         }
     }

@@ -25,6 +25,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use crate::bucket::{Bucket, Counts};
+use crate::churn;
 use crate::program::{RollBack, Scope};
 
 pub use apply::Transition;
@@ -142,6 +143,10 @@ pub struct Observed {
     pub signs: BTreeMap<String, Vec<Signs>>,
     /// What checks outside of the fleet's own state have found, by role and wave.
     pub findings: BTreeMap<(String, u32), Vec<Finding>>,
+    /// Members between one pod and the next, by role and wave.
+    pub turnover: BTreeMap<(String, u32), churn::Turnover>,
+    /// What departures mean for the gates, by role and wave.
+    pub churn: BTreeMap<(String, u32), churn::Findings>,
     /// Age of the oldest partition's evidence; none: a partition could not be read.
     pub evidence_age_ms: Option<u64>,
     /// After so long an unanswered offer is *no answer* at the latest.
@@ -225,6 +230,8 @@ impl Rollout {
         let mut before = observed.waves(&role.name).iter().take(at);
         let converged_before = before.any(|counts| counts.of(Bucket::Converged) > 0);
         let is_last = at + 1 == role.wave_ends.len();
+        let key = (role.name.clone(), wave);
+        let churn = observed.churn.get(&key);
         WaveView {
             counts: observed
                 .waves(&role.name)
@@ -236,12 +243,14 @@ impl Rollout {
                 .get(&role.name)
                 .and_then(|signs| signs.get(at))
                 .copied(),
-            findings: observed
-                .findings
-                .get(&(role.name.clone(), wave))
-                .map_or(&[], Vec::as_slice),
+            findings: observed.findings.get(&key).map_or(&[], Vec::as_slice),
             first: wave == 0,
             proven: is_last && converged_before,
+            churn,
+            catching_up: observed
+                .turnover
+                .get(&key)
+                .map_or(0, |turnover| turnover.catching_up),
             forgiven: role.forgiven(wave),
             evidence_age_ms: observed.evidence_age_ms,
             quiet: role.clock.quiet_ms > observed.offer_open_ms,

@@ -300,14 +300,12 @@ fn role_view(
         } else {
             "in flight"
         };
-        let start = if wave == 0 {
-            0
-        } else {
-            role.wave_ends[wave as usize - 1]
-        };
         waves.push(api::WaveRollout {
             number: u64::from(wave) + 1,
-            agents: (role.wave_ends[wave as usize] - start).max(counts.members()),
+            agents: match observed.evidence_age_ms {
+                Some(_) => counts.members(),
+                None => role.wave_size(wave),
+            },
             state: state.to_owned(),
             counts: Some(counts_view(counts)),
             gate: gate_text(&spec, wave == 0),
@@ -341,7 +339,10 @@ fn role_view(
     api::RoleRollout {
         role: role.name.clone(),
         state: state.to_owned(),
-        members: progress.members,
+        members: match observed.evidence_age_ms {
+            Some(_) => seen.iter().map(Counts::members).sum(),
+            None => progress.members,
+        },
         waves,
     }
 }

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use fleet::rollout::{Clock, Forgiven, Plan, Rollout};
 use proto::store;
 
+use super::churn::Churn;
 use crate::control::forgive;
 
 /// Soak and patience that a crash of the controller may lose.
@@ -16,6 +17,8 @@ const KEEP_CLOCKS: Duration = Duration::from_secs(60);
 
 /// Of one rollout.
 pub struct Memory {
+    /// The last pass over its departures.
+    pub churn: Churn,
     looked: Instant,
     kept: Instant,
     /// Of the document it belongs to.
@@ -49,6 +52,7 @@ impl Memory {
             .map(|r| (r.role.clone(), r.soaked_ms))
             .collect();
         Memory {
+            churn: Churn::default(),
             looked: now,
             kept: now,
             version,

@@ -2,6 +2,8 @@
 
 pub mod ask;
 mod board;
+mod churn;
+pub mod inheritance;
 mod memory;
 mod missed;
 mod observe;
@@ -17,7 +19,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use fleet::program::Epoch;
-use fleet::rollout::{Observed, Plan, State, Step, Waiting, plan};
+use fleet::rollout::{Observed, Plan, State, Step, Waiting};
 use proto::store::{self, RolloutState};
 use tokio_util::sync::CancellationToken;
 
@@ -176,7 +178,21 @@ impl Controller {
             .control
             .read()
             .freeze(&stored.family, &rollout, now_ms());
-        let next = plan(&rollout, &observed, elapsed_ms);
+        // Put back only with a plan: after a refill, or an error in one, the remembered soak is void.
+        let Some(mut memory) = self.memory.remove(id) else {
+            return Ok(());
+        };
+        let next = memory.churn.plan(
+            &self.node,
+            (version, &stored),
+            &rollout,
+            &mut observed,
+            elapsed_ms,
+        );
+        let churn::Next::Plan(next) = next.await? else {
+            return Ok(());
+        };
+        self.memory.insert(id.to_owned(), memory);
         self.gates.add(&next.verdicts);
         rollout.inconclusive_ms = next.inconclusive_ms;
         self.node.waiting.write(id, next.waiting.clone());

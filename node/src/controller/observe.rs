@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use fleet::bucket::Counts;
+use fleet::churn::Turnover;
 use fleet::rollout::{Observed, Signs};
 use proto::store;
 use state::partition::stand::verdicts::Pace;
@@ -35,21 +36,34 @@ fn counted(node: &Node, stored: &store::Rollout, mut pace: Pace) -> Observed {
         .unwrap_or_default();
     let mut roles: BTreeMap<String, Vec<Counts>> = BTreeMap::new();
     let mut all_signs: BTreeMap<String, Vec<Signs>> = BTreeMap::new();
+    let mut turnover: BTreeMap<(String, u32), Turnover> = BTreeMap::new();
+    // A wave can have given all its members to earlier ones.
+    for role in stored
+        .roles
+        .iter()
+        .filter(|role| !role.wave_ends.is_empty())
+    {
+        roles.insert(
+            role.role.clone(),
+            vec![Counts::default(); role.wave_ends.len()],
+        );
+        all_signs.insert(
+            role.role.clone(),
+            vec![Signs::default(); role.wave_ends.len()],
+        );
+    }
     let mut evidence_age_ms = Some(0);
     let (mut offer_open_ms, mut members) = (0, 0);
     for partition in node.partitions.iter() {
         let stopped = partition.ledger.group().status().stopped.is_some();
         let age = partition.evidence_age_ms();
-        let (counts, is_whole) = partition.count(stored, &mut pace);
+        let (counted, is_whole) = partition.count(stored, &mut pace);
         evidence_age_ms = evidence_age_ms
             .filter(|_| is_whole && !stopped)
             .map(|oldest: u64| oldest.max(age));
         offer_open_ms = offer_open_ms.max(partition.offer_open_ms());
-        members += counts
-            .values()
-            .map(|(counts, _)| counts.members())
-            .sum::<u64>();
-        for ((role, wave), (counts, seen)) in counts {
+        members += counted.listed;
+        for ((role, wave), (counts, seen)) in counted.waves {
             let Some(name) = names.get(role as usize) else {
                 continue;
             };
@@ -58,6 +72,10 @@ fn counted(node: &Node, stored: &store::Rollout, mut pace: Pace) -> Observed {
                 waves.resize(wave as usize + 1, Counts::default());
             }
             waves[wave as usize].merge(&counts);
+            turnover
+                .entry((name.clone(), wave))
+                .or_default()
+                .merge(counted.turnover[&(role, wave)]);
             let signs = all_signs.entry(name.clone()).or_default();
             if signs.len() <= wave as usize {
                 signs.resize(wave as usize + 1, Signs::default());
@@ -66,11 +84,18 @@ fn counted(node: &Node, stored: &store::Rollout, mut pace: Pace) -> Observed {
             signs[wave as usize].restart_loops += seen.restart_loops;
         }
     }
+    for (name, counts) in &mut roles {
+        let waves = turnover.iter().filter(|((role, _), _)| role == name);
+        if waves.clone().any(|(_, turnover)| turnover.departed > 0) {
+            waves.for_each(|((_, wave), turnover)| turnover.write_off(&mut counts[*wave as usize]));
+        }
+    }
     // A replica that was read a moment ago may not have the list yet: what it lacks is no member that is gone.
     let listed: u64 = stored.roles.iter().map(|role| role.members).sum();
     Observed {
         roles,
         signs: all_signs,
+        turnover,
         evidence_age_ms: evidence_age_ms.filter(|_| members >= listed),
         offer_open_ms,
         ..Observed::default()

@@ -320,6 +320,9 @@ fn change(
         Verb::Resume if next == State::RollingBack => stored.held_by_person = false,
         Verb::Resume => {
             node.asker.forget(&stored.id);
+            if seen.is_some() {
+                stored.departures_since_ms = crate::ledger::now_ms();
+            }
             stored.held_by_person = false;
             for role in &mut stored.roles {
                 if let Some(seen) = seen {

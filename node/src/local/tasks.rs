@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 use super::{AGAIN, Node};
 use crate::api::idempotency;
 use crate::cluster::{compare, handover, members};
-use crate::controller::Controller;
+use crate::controller::{Controller, inheritance};
 use crate::denials;
 use crate::partition::{Partition, chain, millis};
 
@@ -100,6 +100,7 @@ impl Node {
         if let Some(pause) = compare.filter(|pause| !pause.is_zero()) {
             tasks.spawn(every(pause, stop.clone(), self.clone(), compare::compare));
         }
+        tasks.spawn(inheritance::run(self.clone(), stop.clone()));
         let controller = Controller::new(self.clone());
         tasks.spawn(async move { controller.run(stop).await });
     }

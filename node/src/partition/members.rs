@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use fleet::bucket::{Bucket, Counts};
+use fleet::churn::Turnover;
 use fleet::family::delivery_hash;
 use fleet::governance::pin;
 use fleet::membership::enlist::{Applicant, LeftOut, enlist};
@@ -25,7 +26,7 @@ use crate::inventory::{Build, Columns, List, Row, chunk};
 use crate::ledger::{ProposeError, delete_any, entry, now_ms, put_any, table};
 
 /// Members in one chunk: about 400 KiB.
-const CHUNK: usize = 10_000;
+pub(super) const CHUNK: usize = 10_000;
 
 /// An agent as a rollout's preview and preparation see it.
 #[derive(Clone, Debug)]
@@ -74,8 +75,15 @@ pub struct Candidate {
     pub taken_from: Option<(String, String)>,
 }
 
-/// By role index and wave.
-pub type Counted = BTreeMap<(u32, u32), (Counts, Signs)>;
+/// A partition's part of a rollout's counts.
+pub struct Counted {
+    /// By role index and wave.
+    pub waves: BTreeMap<(u32, u32), (Counts, Signs)>,
+    /// By role index and wave.
+    pub turnover: BTreeMap<(u32, u32), Turnover>,
+    /// Entries of the list, those of replaced members included.
+    pub listed: u64,
+}
 
 /// A member and its bucket.
 pub struct MemberView {
@@ -245,7 +253,7 @@ impl Partition {
                 return row.link == Link::Connected;
             }
             let listed = columns.lists.get(rollout);
-            !row.alias
+            !row.alias && row.link == Link::Connected
                 && listed.is_none_or(|list| list.get(&row.uid).is_none())
                 && desired_of(row, None, &program).conditions.iter().any(
                     |condition| matches!(condition, Condition::Late { rollout: id } if id == rollout),
@@ -256,6 +264,19 @@ impl Partition {
 
     /// Every member in uid order, with its row and its bucket. A rollout may have a million of them.
     fn each_member(
+        &self,
+        rollout: &store::Rollout,
+        mut look: impl FnMut(Uid, &crate::inventory::Member, Option<&Row>, Bucket),
+    ) {
+        self.each_entry(rollout, |uid, member, row, bucket| {
+            if member.is_counted(row) {
+                look(uid, member, row, bucket);
+            }
+        });
+    }
+
+    /// As [`Partition::each_member`], with the members that were replaced.
+    pub(super) fn each_entry(
         &self,
         rollout: &store::Rollout,
         mut look: impl FnMut(Uid, &crate::inventory::Member, Option<&Row>, Bucket),
@@ -310,7 +331,12 @@ impl Partition {
         };
         let heard = self.core().heard_at(&due);
         verdicts.heard(&heard, limit_ms);
-        (verdicts.count(), verdicts.is_whole())
+        let counted = Counted {
+            waves: verdicts.count(),
+            turnover: verdicts.turnover(),
+            listed: verdicts.listed(),
+        };
+        (counted, verdicts.is_whole())
     }
 }
 

@@ -3,6 +3,7 @@
 //! The decisions are those of [`state::partition`]; this file performs them: turns, proposals, leases, notices.
 
 mod changes;
+mod churn;
 mod components;
 mod expiry;
 mod lead;
@@ -22,12 +23,14 @@ use fleet::offer::open_for_ms;
 use fleet::program::Program;
 use proto::edge::{Notice, notice};
 use proto::uid::Uid;
+use state::inheritance::Predecessors;
 use state::partition::counting::{Counting, Waiting};
 use state::partition::presence::{Core, Timing};
 use state::partition::stand::verdicts::Verdicts;
 use tokio::sync::broadcast;
 
 pub use changes::Decided;
+pub use churn::{Found, Target};
 pub use liveness::Sign;
 pub use members::{Candidate, MemberView};
 pub use occupancy::{Count, Counted, Occupancy, Older, Room};
@@ -141,6 +144,8 @@ pub struct Partition {
     core: Mutex<Core>,
     started: Instant,
     program: ArcSwap<Program>,
+    /// Agents that have something to pass on, of all partitions that this node has replicas of.
+    pub(crate) predecessors: ArcSwap<Predecessors>,
     /// Families that send once more what an agent has drifted from; as new as the program.
     re_offering: ArcSwap<BTreeSet<String>>,
     /// Held while a newer program is taken, so that it never goes backwards.
@@ -212,6 +217,7 @@ impl Partition {
             started: Instant::now(),
             program: ArcSwap::from_pointee(Program::default()),
             re_offering: ArcSwap::default(),
+            predecessors: ArcSwap::default(),
             taking: Mutex::default(),
             leads_in: 0.into(),
             led_since_ms: 0.into(),

@@ -140,6 +140,10 @@ impl Partition {
             self.expire_rooms();
             let mut evaluation = {
                 let has_room = |desired: &Desired, facts: &dyn Facts, sick: bool| {
+                    let record = stored.as_ref().map(|(_, agent)| agent);
+                    if self.awaits_inheritance(record, &report.token, facts, desired.delivery) {
+                        return false;
+                    }
                     match self.rooms.take(desired, facts, sick) {
                         room::Taken::Full => return false,
                         room::Taken::Unlimited => {}

@@ -1,6 +1,6 @@
 //! A partition's part of a rollout's list.
 //!
-//! A list never changes once it is complete. It lies in memory in one piece and in rising order, so that a million members
+//! A complete list changes only through churn. It lies in memory in one piece and in rising order, so that a million members
 //! are gone through in a few milliseconds, and knows of each when its record changed last.
 
 use proto::uid::Uid;
@@ -17,6 +17,8 @@ pub struct List {
     members: Vec<Member>,
     /// When the member, or the record of its agent, was written last; in moments of the index.
     changed: Vec<u64>,
+    /// When the member was added.
+    added: Vec<u64>,
 }
 
 /// One walk through a list.
@@ -55,12 +57,17 @@ impl List {
             .map(|((uid, member), at)| (uid, member, at))
     }
 
+    /// For each member in order, whether it was added after this moment.
+    pub fn added_after(&self, moment: u64) -> impl Iterator<Item = bool> {
+        self.added.iter().map(move |added| *added > moment)
+    }
+
     /// To ask for members whose uids rise.
     pub fn walk(&self) -> Walk<'_> {
         Walk { list: self, at: 0 }
     }
 
-    /// Puts a member in its place. Chunks come in order, so that this is at the end.
+    /// Puts a member in its place. That is the end, except for replacements.
     pub fn insert(&mut self, uid: Uid, member: Member, moment: u64) {
         let next = self.uids.last().is_none_or(|last| *last < uid);
         let found = if next {
@@ -77,6 +84,7 @@ impl List {
                 self.uids.insert(at, uid);
                 self.members.insert(at, member);
                 self.changed.insert(at, moment);
+                self.added.insert(at, moment);
             }
         }
     }

@@ -87,6 +87,16 @@ enum Staged {
     Chunk((String, u32), Option<MemberChunk>),
 }
 
+// === impl Member ===
+
+impl Member {
+    /// Is it in its rollout's counts? A replaced member is not, unless it returns.
+    pub fn is_counted(&self, row: Option<&Row>) -> bool {
+        let retired = self.succession.as_ref().is_some_and(|s| s.retired);
+        !retired || row.is_some_and(|row| row.link == store::Link::Connected)
+    }
+}
+
 // === impl Index ===
 
 impl Index {

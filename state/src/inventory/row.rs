@@ -316,6 +316,16 @@ impl Row {
         named.map_or_else(|| self.uid.to_string(), str::to_owned)
     }
 
+    /// Has it converged on its last offer at some time? Without config statuses, its effective config is the evidence.
+    pub fn has_converged(&self) -> bool {
+        self.delivery.as_ref().is_some_and(|d| {
+            match self.can(AgentCapabilities::ReportsRemoteConfig) {
+                true => d.converged_ms != 0,
+                false => matches!(d.effective, store::Match::Yes | store::Match::More),
+            }
+        })
+    }
+
     /// Does it declare this capability?
     pub fn can(&self, capability: AgentCapabilities) -> bool {
         self.capabilities & capability as u64 != 0

@@ -166,6 +166,13 @@ pub fn state_of(row: &Row, desired: &Desired, beside: Beside) -> &'static str {
     let Some(delivery) = &row.delivery else {
         return match desired.reason {
             Reason::Unassigned => "unassigned",
+            // Inherited from its predecessor.
+            _ if desired
+                .delivery
+                .is_some_and(|hash| row.refused.contains(&hash)) =>
+            {
+                "refused"
+            }
             _ if desired.offerable => due,
             _ => "unassigned",
         };

@@ -155,7 +155,7 @@ async fn a_canary_that_gets_unhealthy_and_stays_so_stops_the_rollout() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_canary_that_falls_silent_after_its_offer_has_vanished_and_stops_the_rollout() {
-    let scene = Scene::of(4).await;
+    let scene = Scene::slow(4, Duration::from_secs(2)).await;
     scene.stable("good").await;
     let bad = scene.store("deaf").await;
     let id = scene.start("watching").await;

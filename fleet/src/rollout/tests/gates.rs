@@ -20,10 +20,31 @@ fn good(findings: &[Finding]) -> WaveView<'_> {
         findings,
         first: true,
         proven: false,
+        churn: None,
+        catching_up: 0,
         forgiven: Forgiven::default(),
         evidence_age_ms: Some(0),
         quiet: false,
         open_ms: 0,
+    }
+}
+
+#[test]
+fn a_wave_goes_on_soaking_while_a_minority_of_successors_catch_up() {
+    for (pending, catching_up, passes) in [(4, 4, true), (4, 3, false), (5, 5, false)] {
+        let wave = WaveView {
+            counts: counts(&[
+                (Bucket::Converged, 10 - pending),
+                (Bucket::PendingPickup, pending),
+            ]),
+            signs: Some(Signs {
+                unhealthy: pending,
+                ..Signs::default()
+            }),
+            catching_up,
+            ..good(&[])
+        };
+        assert_eq!(WaveSpec::default().judge(&wave) == Verdict::Pass, passes);
     }
 }
 

@@ -65,6 +65,8 @@ fn judge(gate: &Gate, counts: &Counts, first: bool, forgiven: u64) -> Verdict {
         findings: &[],
         first,
         proven: false,
+        churn: None,
+        catching_up: 0,
         forgiven: Forgiven {
             failures: forgiven,
             loops: 0,

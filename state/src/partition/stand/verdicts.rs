@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use fleet::bucket::{Bucket, Counts, DRIFTED_AFTER_MS, UNHEALTHY_AFTER_MS, buckets};
+use fleet::churn::Turnover;
 use fleet::program::{Epoch, Program};
 use fleet::rollout::Signs;
 use proto::store::{self, Match, RolloutState};
@@ -17,7 +18,7 @@ use proto::uid::Uid;
 
 use super::Stand;
 use crate::control::failures_since;
-use crate::inventory::{Columns, Member, Row};
+use crate::inventory::{Columns, List, Member, Row};
 use crate::partition::is_quiet;
 use crate::rising::Rising;
 
@@ -63,6 +64,10 @@ struct Verdict {
     lane: u32,
     healthy: bool,
     restart_loop: bool,
+    /// See [`Member::is_counted`].
+    counted: bool,
+    /// See [`Turnover::catching_up`].
+    catching_up: bool,
     /// Time alone changes it.
     restless: bool,
     /// While its connection stands, its silence says nothing.
@@ -100,7 +105,7 @@ impl Verdicts {
         };
         let is_other = !self.basis.as_ref().is_some_and(|before| before.is(&basis));
         self.basis = Some(basis);
-        if self.verdicts.len() != list.len() {
+        if self.verdicts.len() != list.len() && !self.make_room(list) {
             self.lanes.clear();
             self.verdicts.clear();
             for (_, member) in list.iter() {
@@ -137,6 +142,24 @@ impl Verdicts {
         due
     }
 
+    /// Keeps the verdicts of a list that has only grown, so that one successor does not cost a scan of all members.
+    fn make_room(&mut self, list: &List) -> bool {
+        let old = list.added_after(self.moment).filter(|added| !added).count();
+        if old == 0 || old != self.verdicts.len() || !self.is_whole() {
+            return false;
+        }
+        let mut kept = std::mem::take(&mut self.verdicts).into_iter();
+        let verdicts = list
+            .added_after(self.moment)
+            .filter_map(|added| match added {
+                true => Some(Verdict::unseen(0)),
+                false => kept.next(),
+            });
+        self.verdicts = verdicts.collect();
+        self.anew = list.len();
+        true
+    }
+
     /// Do all rest on what is so now?
     pub fn is_whole(&self) -> bool {
         self.anew == self.verdicts.len()
@@ -166,7 +189,7 @@ impl Verdicts {
     /// By role index and wave.
     pub fn count(&self) -> BTreeMap<(u32, u32), (Counts, Signs)> {
         let mut counted = vec![(Counts::default(), Signs::default()); self.lanes.len()];
-        for verdict in &self.verdicts {
+        for verdict in self.verdicts.iter().filter(|verdict| verdict.counted) {
             let Some((counts, signs)) = counted.get_mut(verdict.lane as usize) else {
                 continue;
             };
@@ -181,6 +204,27 @@ impl Verdicts {
         }
         let of = |(wave, lane): (&(u32, u32), &u32)| (*wave, counted[*lane as usize]);
         self.lanes.iter().map(of).collect()
+    }
+
+    /// Entries of the list, those of replaced members included.
+    pub fn listed(&self) -> u64 {
+        self.verdicts.len() as u64
+    }
+
+    /// By role index and wave.
+    pub fn turnover(&self) -> BTreeMap<(u32, u32), Turnover> {
+        let mut lanes = vec![Turnover::default(); self.lanes.len()];
+        for verdict in &self.verdicts {
+            let (turnover, (fresh, _)) = (&mut lanes[verdict.lane as usize], verdict.buckets);
+            let is_done = matches!(fresh, Bucket::Converged | Bucket::Returned);
+            turnover.overdue += u64::from(is_done && verdict.is_due(self.now_ms));
+            turnover.catching_up += u64::from(verdict.catching_up);
+            turnover.departed += u64::from(!verdict.counted || fresh == Bucket::Left);
+        }
+        self.lanes
+            .iter()
+            .map(|(wave, lane)| (*wave, lanes[*lane as usize]))
+            .collect()
     }
 }
 
@@ -221,6 +265,8 @@ impl Verdict {
             lane,
             healthy: true,
             restart_loop: false,
+            counted: true,
+            catching_up: false,
             restless: false,
             quiet: false,
             fresh_until_ms: 0,
@@ -231,6 +277,7 @@ impl Verdict {
         let Some(row) = row else {
             return Verdict {
                 buckets: (Bucket::Deleted, Bucket::Deleted),
+                counted: member.is_counted(None),
                 ..Verdict::unseen(lane)
             };
         };
@@ -243,10 +290,18 @@ impl Verdict {
             let offered_ms = stand.now_ms.saturating_sub(d.offered_ms);
             d.effective == Match::No && offered_ms < DRIFTED_AFTER_MS
         });
+        let buckets = buckets(&stand.sighting(row, member));
+        let is_new = match buckets.0 {
+            Bucket::PendingPickup | Bucket::Applying => true,
+            Bucket::Soaking => !row.has_converged(),
+            _ => false,
+        };
         Verdict {
             restart_loop,
             restless: restart_loop || sickens || drifts,
-            buckets: buckets(&stand.sighting(row, member)),
+            buckets,
+            counted: member.is_counted(Some(row)),
+            catching_up: is_new && member.succession.as_ref().is_some_and(|s| s.proven),
             lane,
             healthy: row.healthy,
             quiet: is_quiet(row),

@@ -1,0 +1,299 @@
+use super::*;
+use crate::digest::Digest;
+use crate::rollout::{Direction, Role, Rollout, State, WaveSpec, default_plan};
+use crate::selector::Facts;
+use crate::waves::Size;
+
+const START: u64 = 1_000_000;
+
+struct Host(String);
+
+impl Facts for Host {
+    fn get(&self, key: &str) -> Option<&str> {
+        (key == "host.name").then_some(&self.0)
+    }
+}
+
+/// One role in waves of 1, 10%, 50% and the rest. Members of open waves converge at once.
+struct World {
+    rollout: Rollout,
+    agents: Vec<Agent>,
+    times: Times,
+}
+
+impl World {
+    fn new(members: u64, open_waves: u32) -> Self {
+        let sizes = [
+            Size::Count(1),
+            Size::Percent(10_000),
+            Size::Percent(50_000),
+            Size::Percent(100_000),
+        ];
+        let mut plan = default_plan();
+        plan.waves = sizes
+            .map(|size| WaveSpec {
+                size,
+                ..WaveSpec::default()
+            })
+            .into();
+        let ends = [1, members / 10, members / 2, members];
+        let role = Role {
+            wave_ends: ends.into(),
+            open_waves,
+            ..Role::default()
+        };
+        let mut world = World {
+            rollout: Rollout {
+                state: State::Running,
+                direction: Direction::Forward,
+                plan,
+                roles: vec![role],
+                roll_back: None,
+                inconclusive_ms: 0,
+                held: false,
+            },
+            agents: vec![],
+            times: Times {
+                now_ms: START,
+                started_ms: START,
+                accepted_ms: 0,
+                lost_after_ms: 90_000,
+            },
+        };
+        for host in 0..members {
+            let at = world.arrive(Identity::of(&[], "", &Host(host.to_string())));
+            let wave = ends.iter().filter(|end| host >= **end).count() as u32;
+            world.agents[at].entry = Some(Entry {
+                wave,
+                ..Entry::default()
+            });
+        }
+        world.wait(10);
+        world
+    }
+
+    fn arrive(&mut self, identity: Option<Identity>) -> usize {
+        let at = self.agents.len();
+        self.agents.push(Agent {
+            uid: (at as u128).to_be_bytes(),
+            identity,
+            entry: None,
+            bucket: Bucket::Waiting,
+            eligible: true,
+            arrived_ms: self.times.now_ms,
+            seen_ms: self.times.now_ms,
+            offered_ms: None,
+            converged: false,
+            gone_ms: None,
+            lost: false,
+        });
+        at
+    }
+
+    fn leave(&mut self, at: usize, lost: bool) {
+        let agent = &mut self.agents[at];
+        (agent.gone_ms, agent.lost, agent.bucket) = (Some(self.times.now_ms), lost, Bucket::Left);
+    }
+
+    fn replace(&mut self, at: usize) -> usize {
+        self.leave(at, false);
+        self.arrive(self.agents[at].identity)
+    }
+
+    fn wait(&mut self, seconds: u64) {
+        let open = self.rollout.roles[0].open_waves;
+        for agent in self.agents.iter_mut().filter(|agent| agent.is_present()) {
+            agent.seen_ms = self.times.now_ms;
+            if agent.wave().is_some_and(|wave| wave < open) {
+                agent.offered_ms.get_or_insert(self.times.now_ms);
+                (agent.converged, agent.bucket) = (true, Bucket::Converged);
+            }
+        }
+        self.times.now_ms += seconds * 1_000;
+    }
+
+    fn pass(&mut self, opening: bool) -> Outcome {
+        reconcile(
+            &self.rollout,
+            &self.rollout.roles[0],
+            &mut self.agents,
+            self.times,
+            opening,
+            |_, _| true,
+        )
+    }
+
+    fn failure(&mut self) -> Option<String> {
+        self.pass(false)
+            .waves
+            .into_values()
+            .find_map(|wave| wave.failure)
+    }
+
+    fn holders(&self, wave: u32) -> Vec<usize> {
+        (0..self.agents.len())
+            .filter(|at| self.agents[*at].is_present() && self.agents[*at].wave() == Some(wave))
+            .collect()
+    }
+}
+
+#[test]
+fn a_successor_that_arrives_early_holds_the_wave_until_it_can_take_the_place() {
+    let mut world = World::new(40, 1);
+    let new = world.arrive(world.agents[0].identity);
+    let early = world.pass(false);
+    assert!(early.changed.is_empty() && early.waves[&0].unconfirmed);
+    world.leave(0, true);
+    world.agents[0].bucket = VANISHED;
+    let outcome = world.pass(false);
+    assert_eq!((outcome.refilled, outcome.excused), (Some(0), vec![0]));
+    assert_eq!(world.holders(0), [new]);
+    assert_eq!(world.pass(false), Outcome::default());
+}
+
+#[test]
+fn a_second_live_agent_of_an_identity_is_no_successor() {
+    let mut world = World::new(40, 1);
+    world.arrive(world.agents[0].identity);
+    world.wait(1);
+    assert_eq!(world.pass(false), Outcome::default());
+}
+
+#[test]
+fn a_half_stored_replacement_fills_its_place_once() {
+    let mut world = World::new(40, 1);
+    let new = world.replace(0);
+    world.pass(false);
+    world.agents[0].entry = Some(Entry::default());
+    world.wait(60);
+    world.arrive(world.agents[0].identity);
+    assert_eq!(world.pass(false).changed, [0].into());
+    assert_eq!(world.holders(0), [new]);
+}
+
+#[test]
+fn a_failed_or_vanished_canary_is_not_refilled() {
+    for bucket in [VANISHED, Bucket::Failed(Failure::Rejected)] {
+        let mut world = World::new(40, 1);
+        world.leave(0, true);
+        world.agents[0].bucket = bucket;
+        world.wait(600);
+        assert_eq!(world.pass(false), Outcome::default());
+    }
+}
+
+#[test]
+fn the_third_departure_from_a_place_fails_until_a_resume_accepts_it() {
+    let mut world = World::new(40, 1);
+    for round in 1..=3 {
+        world.leave(world.holders(0)[0], true);
+        world.wait(10);
+        assert_eq!(world.failure().is_some(), round == 3);
+        world.wait(10);
+    }
+    world.times.accepted_ms = world.times.now_ms;
+    assert_eq!(world.pass(false).refilled, Some(0));
+}
+
+#[test]
+fn refills_are_bounded_even_where_churn_explains_them() {
+    let mut world = World::new(40, 1);
+    for round in 1..=6 {
+        for at in [world.holders(0), world.holders(3)].concat() {
+            world.replace(at);
+        }
+        let expected = (round == 6).then_some("its members departed again after 5 refills");
+        assert_eq!(world.failure().as_deref(), expected);
+        world.wait(60);
+    }
+}
+
+#[test]
+fn a_role_that_left_holds_nothing_up_but_an_outage_does() {
+    for lost in [false, true] {
+        let mut world = World::new(40, 1);
+        (0..40).for_each(|at| world.leave(at, lost));
+        assert!(!world.pass(false).waves[&0].exhausted);
+        world.wait(90);
+        assert_eq!(world.pass(false).waves[&0].exhausted, !lost);
+    }
+}
+
+#[test]
+fn departures_fail_only_where_they_single_out_the_revision() {
+    for (step, fails) in [(1, true), (4, false)] {
+        let mut world = World::new(40, 3);
+        for at in (0..40).step_by(step).take(10) {
+            world.replace(at);
+        }
+        assert_eq!(world.failure().is_some(), fails);
+    }
+}
+
+#[test]
+fn silent_losses_fail_the_last_wave_unless_new_agents_make_up_for_them() {
+    let mut world = World::new(40, 4);
+    (30..40).for_each(|at| world.leave(at, true));
+    assert!(world.failure().is_some());
+    for _ in 0..10 {
+        world.arrive(None);
+    }
+    assert_eq!(world.failure(), None);
+}
+
+#[test]
+fn a_list_with_absent_agents_is_cut_to_shares_of_the_present_ones() {
+    let mut world = World::new(440, 1);
+    for agent in &mut world.agents[40..] {
+        agent.gone_ms = Some(START - 1);
+    }
+    for (wave, size) in [(1, 3), (2, 16), (3, 20)] {
+        world.pass(true);
+        assert_eq!(world.holders(wave).len(), size);
+        world.rollout.roles[0].open_waves += 1;
+        world.wait(10);
+    }
+}
+
+#[test]
+fn an_hour_of_ordinary_churn_fails_no_gate_and_exceeds_no_share() {
+    for seed in 0..10u8 {
+        let mut world = World::new(300, 1);
+        for minute in 0..60u8 {
+            if [2, 15, 35].contains(&minute) {
+                world.pass(true);
+                world.rollout.roles[0].open_waves += 1;
+            }
+            world.wait(60);
+            for at in 0..world.agents.len() {
+                let dice = Digest::of("test", &[&[seed, minute], &world.agents[at].uid]);
+                if world.agents[at].is_present() && dice.as_bytes()[0] < 13 {
+                    world.replace(at);
+                }
+            }
+            assert_eq!(world.failure(), None, "seed {seed}, minute {minute}");
+            assert_eq!(
+                [0, 1, 2, 3].map(|wave| world.holders(wave).len()),
+                [1, 29, 120, 150]
+            );
+        }
+    }
+}
+
+#[test]
+fn at_most_a_tenth_of_a_wave_is_written_off_as_overdue() {
+    for (converged, overdue, left) in [(90, 10, 10), (89, 11, 0), (8, 1, 1), (0, 1, 0)] {
+        let mut counts = Counts::default();
+        (0..converged).for_each(|_| counts.add(Bucket::Converged));
+        (0..overdue).for_each(|_| counts.add(Bucket::Soaking));
+        Turnover {
+            overdue,
+            ..Turnover::default()
+        }
+        .write_off(&mut counts);
+        assert_eq!(
+            (counts.of(Bucket::Left), counts.members()),
+            (left, converged + overdue)
+        );
+    }
+}
