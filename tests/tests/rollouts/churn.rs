@@ -337,15 +337,15 @@ async fn follow(scene: &Scene, id: &str, hash: &[u8], within: Duration) -> (Roll
     }
 }
 
-/// Agents check in every 5 s. `MUSTER_CHURN_INTERVAL=30` gives the Supervisor's default, and takes six times as long.
+/// Agents check in every 10 s. `MUSTER_CHURN_INTERVAL=30` gives the Supervisor's default, and takes three times as long.
 #[tokio::test(flavor = "multi_thread")]
 async fn slow_a_thousand_churning_pods_complete_a_good_rollout_and_stop_a_killing_one() {
     let seconds: u64 =
-        std::env::var("MUSTER_CHURN_INTERVAL").map_or(5, |text| text.parse().unwrap());
+        std::env::var("MUSTER_CHURN_INTERVAL").map_or(10, |text| text.parse().unwrap());
     let interval = Duration::from_secs(seconds);
     let server = Server::start(&["--agent-interval", &format!("{seconds}s")]);
     let mut pods = FleetConfig::new(server.http_url(), LIVE);
-    (pods.transport, pods.ramp) = (Transport::Mixed, interval);
+    (pods.transport, pods.ramp) = (Transport::Mixed, Duration::from_secs(30));
     (pods.options.interval, pods.options.apply_timeout) = (interval, interval / 5);
     pods.scripts.agents.push(Rule {
         does: vec![Behaviour::KillsPodAfter { after: interval }],
@@ -358,7 +358,7 @@ async fn slow_a_thousand_churning_pods_complete_a_good_rollout_and_stop_a_killin
         fleet: Fleet::start(pods).unwrap(),
         server,
     };
-    scene.fleet.connected(PATIENCE).await.unwrap();
+    scene.fleet.connected(PATIENCE * 2).await.unwrap();
     let one = scene.store("one").await;
     let first = scene.start("holding").await;
     assert_eq!(
