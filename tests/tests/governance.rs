@@ -5,6 +5,7 @@ use std::time::Duration;
 use muster_loadtest::Script;
 use proto::api::GetFamilyRequest;
 use system_tests::manifest::{config, family, plan, role};
+use system_tests::raw;
 use system_tests::scene::{PATIENCE, Scene, plans};
 use system_tests::wait::{SOON, eventually, holds};
 
@@ -360,14 +361,13 @@ async fn a_start_that_waited_is_held_against_its_preview_once_more() {
     scene.apply(&edge("one", "  approvals: 1\n"));
     let id = scene.start("quick").await;
     scene.state(&id, "awaiting approval").await;
-    for _ in 0..101 {
-        scene.fleet.spawn("agent", Script::default());
-    }
-    eventually(SOON, "the new agents to be listed", async || {
-        let agents = scene.api.list("").await.len();
-        holds(agents == 105, agents)
-    })
-    .await;
+    // It reports no effective config, so its diff is a new one. Without heartbeats it is present while its socket is open.
+    let capabilities = raw::managed_without(proto::opamp::AgentCapabilities::ReportsHeartbeat);
+    let mut other = raw::Script::new("other")
+        .with("role", "agent")
+        .capable(capabilities);
+    let mut socket = raw::Ws::connect(scene.server.opamp).await;
+    socket.ask(&other.full()).await;
     tokio::time::sleep(Duration::from_secs(5)).await;
     scene
         .cli
@@ -375,7 +375,7 @@ async fn a_start_that_waited_is_held_against_its_preview_once_more() {
         .ok(&["approve", "edge", "--plan", "quick"]);
     let given_up = scene.state(&id, "aborted").await;
     assert!(
-        given_up.cause.contains("members grew from 4 to 105"),
+        given_up.cause.contains("1 new group(s) of diffs"),
         "{}",
         given_up.cause
     );
