@@ -134,7 +134,7 @@ fn excess(agents: &[Agent], newest: u32, has_churn: bool, times: Times) -> Optio
     } else {
         CHANCE_WITHOUT_CHURN
     };
-    (binomial_tail(with, with + without, share) < limit).then(|| format!("{with} members departed after they got the revision, against {without} that had not got it"))
+    (binomial_tail(with, with + without, share) < limit).then(|| format!("{with} members departed after they got the revision, at a much higher rate than members without it"))
 }
 
 /// The last wave has no control group. There, a fifth of the members going silent with no new agents in their stead fails.
