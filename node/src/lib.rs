@@ -25,6 +25,7 @@ mod folding;
 
 pub mod controller;
 
+pub mod import;
 pub mod manifest;
 pub mod otelcol;
 pub mod preview;

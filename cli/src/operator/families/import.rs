@@ -1,10 +1,7 @@
 //! `muster families import`: a family manifest from an agent's effective config. Changes nothing on the server.
 
-use std::collections::BTreeMap;
-
-use fleet::import::{Import, import};
-use fleet::selector::Selector;
-use fleet::value::Value;
+use node::import::{Import, family_name, imported, manifest, own_selector};
+use node::selector::Selector;
 use proto::api;
 use serde_json::json;
 
@@ -77,7 +74,8 @@ pub async fn run(args: ImportArgs, client: &Client, out: Output) -> Result<(), F
                 .saturating_add(10)
         }
     };
-    let manifest = manifest(&args.name, precedence, &selector, &import);
+    let notes = notes(&import);
+    let manifest = manifest(&args.name, precedence, &selector, &import, &notes);
     if out.for_programs() {
         let variables: Vec<_> = import
             .variables
@@ -89,60 +87,8 @@ pub async fn run(args: ImportArgs, client: &Client, out: Output) -> Result<(), F
         );
     }
     out.text(&manifest)?;
-    notes(&import).iter().for_each(talk);
+    notes.iter().for_each(talk);
     Ok(())
-}
-
-fn family_name(name: &str) -> Result<String, fleet::family::Error> {
-    fleet::family::check_name("family", name).map(|()| name.to_owned())
-}
-
-fn imported(detail: &api::AgentDetail) -> Result<Import, &'static str> {
-    if detail.effective.is_empty() {
-        return Err("it has not reported an effective config; enable reports_effective_config");
-    }
-    let Some(Value::Map(effective)) = merged(&detail.effective) else {
-        return Err(
-            "its effective config is too large or is not a YAML map; copy the config from the host",
-        );
-    };
-    let applied = detail
-        .delivery
-        .as_ref()
-        .is_some_and(|delivery| delivery.state == "applied");
-    let runs_it = applied && detail.drift.iter().all(|drift| drift.kind == "version");
-    let delivered = merged(&detail.delivered)
-        .filter(|_| runs_it)
-        .unwrap_or_default();
-    let attributes: Vec<&str> = detail.attributes.iter().map(|a| a.key.as_str()).collect();
-    let import = import(&effective, &delivered, &attributes);
-    match import.config.at(&["service", "pipelines"]) {
-        Some(_) => Ok(import),
-        None => Err("it runs no pipeline; choose an agent that has a config"),
-    }
-}
-
-fn merged(files: &[api::ConfigFile]) -> Option<Value> {
-    let parse = |file: &api::ConfigFile| {
-        let body = proto::yaml::parse(&file.body).ok();
-        Some((file.name.clone(), body.filter(|_| file.note.is_empty())?))
-    };
-    let bodies: Option<BTreeMap<_, _>> = files.iter().map(parse).collect();
-    fleet::merge::merge(&bodies?).ok()
-}
-
-fn own_selector(detail: &api::AgentDetail) -> Option<String> {
-    ["host.name", "service.instance.id"]
-        .into_iter()
-        .find_map(|key| {
-            let value = &detail.attributes.iter().find(|a| a.key == key)?.value;
-            let escaped = value.replace('\\', "\\\\").replace('"', "\\\"");
-            Some(
-                Selector::parse(&format!("{key} = \"{escaped}\""))
-                    .ok()?
-                    .to_string(),
-            )
-        })
 }
 
 fn notes(import: &Import) -> Vec<String> {
@@ -163,28 +109,4 @@ fn notes(import: &Import) -> Vec<String> {
             .map(|warning| format!("warning: {}", clean(warning))),
     );
     notes
-}
-
-fn manifest(name: &str, precedence: i64, selector: &str, import: &Import) -> String {
-    let mut lines: Vec<String> = notes(import)
-        .iter()
-        .map(|note| format!("# {note}"))
-        .collect();
-    lines.push(format!(
-        "apiVersion: muster/v1
-kind: Family
-metadata:
-  name: {}
-spec:
-  precedence: {precedence}
-  roles:
-    - name: agent
-      selector: {}
-      config: |",
-        Value::from(name),
-        Value::from(selector)
-    ));
-    let config = proto::yaml::to_yaml(&import.config);
-    lines.extend(config.lines().map(|line| format!("        {line}")));
-    lines.join("\n") + "\n"
 }

@@ -1,0 +1,92 @@
+//! A family manifest from what the public API shows of an agent.
+
+use std::collections::BTreeMap;
+
+pub use fleet::import::Import;
+use fleet::import::import;
+use fleet::selector::Selector;
+use fleet::value::Value;
+use proto::api;
+
+/// The name, if a family may have it.
+pub fn family_name(name: &str) -> Result<String, fleet::family::Error> {
+    fleet::family::check_name("family", name).map(|()| name.to_owned())
+}
+
+/// The config that the agent runs, or why it cannot be imported.
+pub fn imported(detail: &api::AgentDetail) -> Result<Import, &'static str> {
+    if detail.effective.is_empty() {
+        return Err("it has not reported an effective config; enable reports_effective_config");
+    }
+    let Some(Value::Map(effective)) = merged(&detail.effective) else {
+        return Err(
+            "its effective config is too large or is not a YAML map; copy the config from the host",
+        );
+    };
+    let applied = detail
+        .delivery
+        .as_ref()
+        .is_some_and(|delivery| delivery.state == "applied");
+    let runs_it = applied && detail.drift.iter().all(|drift| drift.kind == "version");
+    let delivered = merged(&detail.delivered)
+        .filter(|_| runs_it)
+        .unwrap_or_default();
+    let attributes: Vec<&str> = detail.attributes.iter().map(|a| a.key.as_str()).collect();
+    let import = import(&effective, &delivered, &attributes);
+    match import.config.at(&["service", "pipelines"]) {
+        Some(_) => Ok(import),
+        None => Err("it runs no pipeline; choose an agent that has a config"),
+    }
+}
+
+fn merged(files: &[api::ConfigFile]) -> Option<Value> {
+    let parse = |file: &api::ConfigFile| {
+        let body = proto::yaml::parse(&file.body).ok();
+        Some((file.name.clone(), body.filter(|_| file.note.is_empty())?))
+    };
+    let bodies: Option<BTreeMap<_, _>> = files.iter().map(parse).collect();
+    fleet::merge::merge(&bodies?).ok()
+}
+
+/// A selector for this agent's host.
+pub fn own_selector(detail: &api::AgentDetail) -> Option<String> {
+    ["host.name", "service.instance.id"]
+        .into_iter()
+        .find_map(|key| {
+            let value = &detail.attributes.iter().find(|a| a.key == key)?.value;
+            let escaped = value.replace('\\', "\\\\").replace('"', "\\\"");
+            Some(
+                Selector::parse(&format!("{key} = \"{escaped}\""))
+                    .ok()?
+                    .to_string(),
+            )
+        })
+}
+
+/// The family as YAML, below `notes` as comments. Each note must be one line.
+pub fn manifest(
+    name: &str,
+    precedence: i64,
+    selector: &str,
+    import: &Import,
+    notes: &[String],
+) -> String {
+    let mut lines: Vec<String> = notes.iter().map(|note| format!("# {note}")).collect();
+    lines.push(format!(
+        "apiVersion: muster/v1
+kind: Family
+metadata:
+  name: {}
+spec:
+  precedence: {precedence}
+  roles:
+    - name: agent
+      selector: {}
+      config: |",
+        Value::from(name),
+        Value::from(selector)
+    ));
+    let config = proto::yaml::to_yaml(&import.config);
+    lines.extend(config.lines().map(|line| format!("        {line}")));
+    lines.join("\n") + "\n"
+}
