@@ -212,6 +212,8 @@ pub fn state_of(row: &Row, desired: &Desired, beside: Beside) -> &'static str {
         State::Applied if pinned && row.healthy => "pinned",
         // What was so when it was heard last is no evidence of now.
         State::Applied if row.healthy && row.link != Link::Connected => "not reached",
+        // A Supervisor reports itself unhealthy as it shuts down.
+        State::Applied if row.link == Link::Left => "not reached",
         State::Applied if row.healthy && beside.silent => "soaking",
         State::Applied if row.healthy && beside.unchanged => "unchanged",
         State::Applied if row.healthy => "converged",

@@ -20,7 +20,8 @@ use crate::partition::{
 pub(super) fn error(row: &Row) -> String {
     let delivery = row.delivery.as_ref();
     let failed = delivery.map(|d| &d.error).filter(|e| !e.is_empty());
-    let otherwise = match row.healthy {
+    // A Supervisor reports its own shutdown as a health error.
+    let otherwise = match row.healthy || row.link == Link::Left {
         true => &row.config_error,
         false => &row.health_error,
     };
@@ -73,7 +74,11 @@ pub(super) fn view(row: &Row, desired: &Desired, beside: Beside) -> api::Agent {
             .map(|(hash, _)| hash.to_hex())
             .unwrap_or_default(),
         transport: if row.websocket { "websocket" } else { "http" }.to_owned(),
-        last_seen_ms_ago: 0,
+        // A lower bound, which unlike a leader's memory survives a restart.
+        last_seen_ms_ago: match row.link {
+            Link::Connected => 0,
+            _ => now_ms().saturating_sub(row.link_since_ms),
+        },
         conditions,
         labels: row.labels().collect(),
         drift: vec![],
@@ -152,7 +157,11 @@ impl Api {
         let ages = self.node.partition(uid).ages_ms(&[uid]);
         let unvalidated = crate::drift::unvalidated(&self.node.control.read(), &shown);
         let mut shown = shown;
-        shown.last_seen_ms_ago = ages.first().copied().unwrap_or(0);
+        shown.last_seen_ms_ago = ages
+            .first()
+            .copied()
+            .unwrap_or(0)
+            .max(shown.last_seen_ms_ago);
         shown.conditions.extend(unvalidated);
         shown
     }
