@@ -42,6 +42,13 @@ impl Facts for Labelled<'_> {
             .map(String::as_str)
             .or_else(|| self.1.get(key))
     }
+
+    fn label(&self, key: &str) -> Option<&str> {
+        self.0
+            .get(key)
+            .map(String::as_str)
+            .or_else(|| self.1.label(key))
+    }
 }
 
 impl Predecessors {
@@ -143,6 +150,18 @@ impl Predecessor {
             None => program.claims(&labelled) == program.claims(&self.row),
         }
     }
+}
+
+/// Does this agent belong to a family with approvals that no longer selects it? Its operator labels are then not inherited:
+/// one editor could set them, and they would move the successor out of the family without an approval.
+pub fn labels_evade_approvals(row: &Row, program: &Program) -> bool {
+    let own = row.owner().and_then(|(family, _)| program.family(family));
+    own.is_some_and(|own| {
+        let target = own.rollout.as_ref().map(|rollout| rollout.to);
+        let mut revisions = own.stable.into_iter().chain(target);
+        own.approvals.required > 0
+            && revisions.all(|revision| matching(own.roles(revision), row).is_empty())
+    })
 }
 
 /// Copies labels and refusals to a successor's record. Labels that it already has stay.

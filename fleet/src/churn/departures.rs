@@ -6,7 +6,7 @@
 use super::{Agent, Times};
 
 /// Fewer departures than this never fail a gate.
-const DEPARTURES_MIN: usize = 3;
+pub(super) const DEPARTURES_MIN: usize = 3;
 
 /// Departures that a place remembers.
 const HISTORY_MAX: usize = 16;
@@ -51,6 +51,12 @@ pub(super) fn of_place(agent: &Agent, times: Times) -> Vec<u64> {
     let all = earlier.chain(agent.offered_ms.and(agent.gone_ms));
     let mut all: Vec<u64> = all.filter(|at| *at > times.accepted_ms).collect();
     all.split_off(all.len().saturating_sub(HISTORY_MAX))
+}
+
+/// Has any member departed without having been offered the revision?
+pub(super) fn has_churn(agents: &[Agent], times: Times) -> bool {
+    let (_, control) = samples(agents, times.started_ms, times.now_ms);
+    control.departures > 0
 }
 
 /// Members after their offer, and members before it.

@@ -254,6 +254,7 @@ impl Pass<'_> {
             .those(|agent| agent.is_vacancy() && !self.was_absent(agent))
             .collect();
         vacancies.sort_by_key(|at| (self.agents[*at].bucket != VANISHED, self.agents[*at].wave()));
+        let has_churn = departures::has_churn(self.agents, self.times);
         for at in vacancies {
             let old = &self.agents[at];
             let (Some(mut wave), Some(twins)) = (
@@ -262,7 +263,9 @@ impl Pass<'_> {
             ) else {
                 continue;
             };
-            let refills = emptied.contains(&wave);
+            // One more departure from this place would fail the gate, so its successor has to soak in full.
+            let repeats = !has_churn && wave == newest && departures::of_place(old, self.times).len() + 1 >= departures::DEPARTURES_MIN;
+            let refills = emptied.contains(&wave) || repeats;
             let needed = refills || old.bucket == VANISHED;
             // A pod that died just before the rollout opened is on the list together with its successor.
             let succeeds = |new: &mut usize| {

@@ -196,6 +196,21 @@ fn the_third_departure_from_a_place_fails_until_a_resume_accepts_it() {
 }
 
 #[test]
+fn the_second_departure_from_a_place_restarts_the_soak_unless_others_depart_too() {
+    for (churn, refilled) in [(false, Some(1)), (true, None)] {
+        let mut world = World::new(40, 2);
+        if churn {
+            world.replace(39);
+        }
+        let successor = world.replace(1);
+        assert_eq!(world.pass(false).refilled, None);
+        world.wait(10);
+        world.replace(successor);
+        assert_eq!(world.pass(false).refilled, refilled);
+    }
+}
+
+#[test]
 fn refills_are_bounded_even_where_churn_explains_them() {
     let mut world = World::new(40, 1);
     for round in 1..=6 {

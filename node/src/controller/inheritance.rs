@@ -12,7 +12,7 @@ use fleet::program::PinTarget;
 use proto::edge::notice;
 use proto::store::{self, Link};
 use proto::uid::Uid;
-use state::inheritance::{Newcomer, Predecessors, inherit};
+use state::inheritance::{Newcomer, Predecessors, inherit, labels_evade_approvals};
 use tokio_util::sync::CancellationToken;
 
 use super::aside;
@@ -150,9 +150,17 @@ fn index(node: &Node) -> Predecessors {
 /// loses nothing.
 async fn pass_on(node: &Node, old: Uid, new: Uid) -> Result<(), Error> {
     let stored = node.partition(old).agent(old)?;
-    let Some((_, predecessor)) = stored.filter(|(_, agent)| agent.link() != Link::Connected) else {
+    let Some((_, mut predecessor)) = stored.filter(|(_, agent)| agent.link() != Link::Connected)
+    else {
         return Ok(());
     };
+    let program = node.partition(old).program();
+    let row = node.partition(old).index().read().rows.get(&old).cloned();
+    let mut inherited = "pins, labels and refusals";
+    if row.is_none_or(|row| labels_evade_approvals(&row, &program)) {
+        predecessor.operator_labels.clear();
+        inherited = "pins and refusals";
+    }
     let moved = move_pins(node, old, new);
     if !moved.writes.is_empty() {
         node.control_ledger
@@ -163,7 +171,7 @@ async fn pass_on(node: &Node, old: Uid, new: Uid) -> Result<(), Error> {
             .await
             .map_err(|source| Error::Store { uid: new, source })?;
     }
-    let detail = format!("pins, labels and refusals of agent {old}");
+    let detail = format!("{inherited} of agent {old}");
     let acts = vec![act(
         "controller",
         "agent.inherit",

@@ -259,6 +259,45 @@ async fn successors_inherit_pins_and_labels_before_their_first_offer() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_successor_inherits_the_label_that_selects_it_and_its_predecessor_is_no_failure() {
+    let scene = Scene::of(2).await;
+    scene.store("unused").await;
+    let old = scene.fleet.agent(1).uid().to_string();
+    scene.cli.ok(&["agents", "label", &old, "tier=db"]);
+    scene.apply(&edge("one", "").replace("role = agent", "label:tier = db"));
+    scene.state(&scene.start("quick").await, "completed").await;
+    let hash = scene.api.delivery_hash("edge", "agent").await;
+    applies(&replace(&scene, 1).await, &hash).await;
+    let old = scene.api.agent(&old).await.agent.unwrap();
+    assert_eq!(
+        (old.state.as_str(), old.error.as_str()),
+        ("not reached", "")
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn inherited_labels_do_not_move_a_successor_out_of_a_family_with_approvals() {
+    let scene = Scene::of(2).await;
+    scene.store("unused").await;
+    scene.apply(&edge("one", "  approvals: 1\n"));
+    scene
+        .cli
+        .as_user("approver")
+        .ok(&["approve", "edge", "--plan", "quick"]);
+    scene.state(&scene.start("quick").await, "completed").await;
+    let old = scene.fleet.agent(1).uid().to_string();
+    scene.cli.ok(&["agents", "label", &old, "role=other"]);
+    let successor = replace(&scene, 1).await;
+    eventually(SOON, "the inheritance", async || {
+        let acts = scene.api.audit(&format!("agent/{}", successor.uid())).await;
+        holds(acts.iter().any(|act| act.action == "agent.inherit"), acts)
+    })
+    .await;
+    assert_eq!(scene.api.list("role = other").await.len(), 1);
+    applies(&successor, &scene.api.delivery_hash("edge", "agent").await).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_successor_is_not_offered_what_its_predecessor_refused() {
     let scene = Scene::of(4).await;
     scene.stable(BROKEN).await;
