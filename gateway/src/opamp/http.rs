@@ -40,7 +40,11 @@ pub async fn respond<L: Link, A: Access>(
         && request.version() < http::Version::HTTP_2
         && !connection.refused
     {
+        // An overloaded gateway does not wait for a body of unknown length.
+        let is_shed =
+            status.is_server_error() && request.headers().contains_key(header::TRANSFER_ENCODING);
         let is_coming = status != StatusCode::REQUEST_TIMEOUT
+            && !is_shed
             && !request.headers().contains_key(header::EXPECT);
         if !(is_coming && body::drain(request.body_mut()).await) {
             answer
