@@ -358,7 +358,7 @@ fn who_is_left_of_a_cluster_says_what_it_waits_for() {
         eventually(PATIENCE, "the last one to be asked", async || {
             let status = scene.cli.run(&["cluster", "status"]);
             let text = &status.stdout;
-            let lacks = "control to have 2 of its 3 voters, of which 1 answer";
+            let lacks = "control to have 2 of its 3 voters, of which 1 are reachable";
             let names = |node: &u8| text.contains(&format!("node {node} at"));
             holds(text.contains(lacks) && gone.iter().all(names), &status)
         })

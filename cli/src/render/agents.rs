@@ -192,9 +192,14 @@ pub mod tests {
             last_seen_ms_ago: 180_000,
             ..agent()
         };
+        let unhealthy = api::Agent {
+            name: "db-2".into(),
+            link: "connected".into(),
+            ..lost.clone()
+        };
         let answer = api::ListAgentsResponse {
-            agents: vec![agent(), lost],
-            total: 2,
+            agents: vec![agent(), lost, unhealthy],
+            total: 3,
             ..Default::default()
         };
         assert_eq!(
@@ -202,7 +207,8 @@ pub mod tests {
             "\
 NAME    VERSION   OS/ARCH       ROLE           STATE        HEALTH                         LAST SEEN
 web-1   0.160.0   linux/amd64   pii/agent r7   converged    healthy                        12s
-db-1    0.160.0   linux/amd64   -              unassigned   unhealthy (StatusFatalError)   3m (lost)
+db-1    0.160.0   linux/amd64   -              unassigned   unknown                        3m (lost)
+db-2    0.160.0   linux/amd64   -              unassigned   unhealthy (StatusFatalError)   3m
 "
         );
         assert_eq!(list_note(&answer), None);

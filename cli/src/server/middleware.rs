@@ -99,6 +99,7 @@ mod tests {
             .map(|method| method.name())
             .filter(|name| idempotency::reader(name).is_none())
             .collect();
-        assert_eq!(unbound, ["CreateToken"]);
+        // ExplainApply takes the request of Apply and stores nothing.
+        assert_eq!(unbound, ["ExplainApply", "CreateToken"]);
     }
 }

@@ -264,7 +264,9 @@ impl Pass<'_> {
                 continue;
             };
             // One more departure from this place would fail the gate, so its successor has to soak in full.
-            let repeats = !has_churn && wave == newest && departures::of_place(old, self.times).len() + 1 >= departures::DEPARTURES_MIN;
+            let repeats = !has_churn
+                && wave == newest
+                && departures::of_place(old, self.times).len() + 1 >= departures::DEPARTURES_MIN;
             let refills = emptied.contains(&wave) || repeats;
             let needed = refills || old.bucket == VANISHED;
             // A pod that died just before the rollout opened is on the list together with its successor.

@@ -20,7 +20,9 @@ const QUERY_NAMES: [&str; 4] = ["sig", "signature", "code", "auth"];
 const QUERY_KEY_MIN: usize = 16;
 
 /// What a rule that looks for secrets has in their place, e.g. `replace_pattern(body, "token=[^&]*", "token=***")`.
-const PATTERNS: [&str; 12] = ["[^", "[a-z", "[A-Z", "[0-9", "[\\", "(\\", "(.", "([", "(?", ".*", ".+", "***"];
+const PATTERNS: [&str; 12] = [
+    "[^", "[a-z", "[A-Z", "[0-9", "[\\", "(\\", "(.", "([", "(?", ".*", ".+", "***",
+];
 
 /// Where the values behind secret names are.
 pub(super) fn find(line: &str, mode: Mode) -> Vec<Range<usize>> {
@@ -86,7 +88,10 @@ impl Name<'_> {
 fn is_pattern(value: &str) -> bool {
     // A repeated class such as `\S+`, whose backslash is doubled inside a quoted statement.
     let is_class = value.starts_with('\\')
-        && matches!(value.trim_start_matches('\\').as_bytes(), [b'S' | b's' | b'w' | b'd', b'+' | b'*' | b'{', ..]);
+        && matches!(
+            value.trim_start_matches('\\').as_bytes(),
+            [b'S' | b's' | b'w' | b'd', b'+' | b'*' | b'{', ..]
+        );
     is_class || PATTERNS.iter().any(|pattern| value.starts_with(pattern))
 }
 

@@ -160,7 +160,7 @@ fn what_only_sounds_secret_stays() {
             processors: {attributes: {actions: [{key: db.password, action: delete}, {key: env, value: prod, action: insert}]},
             batch: {metadata_keys: [authorization, x-tenant-id]}, transform: {log_statements: ["delete_key(attributes, \"token\")",
             "replace_pattern(body, \"password=[^&]*\", \"password=***\")", "IsMatch(body, \"token: .*\")",
-            r#"replace_pattern(body, "password=(\\S+)", "password=***")"#, r#"IsMatch(body, "token=\\w+")"#, "secret=[A-Z0-9]+",
+            "replace_pattern(body, \"password=(\\\\S+)\", \"password=***\")", "token=\\w+", "secret=[A-Z0-9]+",
             "set(attributes[\"x\"], \"y\") where attributes[\"password\"] == \"z\""]}},
             exporters: {loadbalancing: {routing_key: traceID}, debug: {verbosity: detailed}, otlp: {auth: {authenticator: bearertokenauth/token},
             endpoint: "http://secret:8080/v1?tenant=a", image: "reg/x:1.2@sha256:0123456789abcdef"}},

@@ -116,6 +116,7 @@ fn plainly(
         presence: match row.link {
             Link::Connected => Presence::Connected,
             Link::Left => Presence::Left,
+            Link::Lost if row.has_converged() => Presence::Departed,
             Link::Lost | Link::Unspecified => Presence::Lost,
         },
         unchanged: member.unchanged,
