@@ -52,6 +52,18 @@ pub fn expand(body: &Map) -> Map {
     expand_within(body, EXPANDED_DEPTH_MAX)
 }
 
+/// The merged bodies as the Supervisor writes them for its collector: only top-level `::` keys are split.
+pub fn as_written(bodies: &BTreeMap<String, Value>) -> Map {
+    let mut merged = Map::new();
+    for name in order(bodies.keys().map(String::as_str)) {
+        for (key, value) in bodies[name].as_map().into_iter().flatten() {
+            let keys: Vec<&str> = key.splitn(EXPANDED_DEPTH_MAX, "::").collect();
+            insert_at(&mut merged, &keys, value.clone());
+        }
+    }
+    merged
+}
+
 fn expand_within(map: &Map, levels: usize) -> Map {
     let mut expanded = Map::new();
     for (key, value) in map {
@@ -62,14 +74,14 @@ fn expand_within(map: &Map, levels: usize) -> Map {
             }
             other => other.clone(),
         };
-        let nest = |inner, key: &&str| Value::Map(Map::from([((*key).to_owned(), inner)]));
-        insert(
-            &mut expanded,
-            keys[0].to_owned(),
-            keys[1..].iter().rfold(value, nest),
-        );
+        insert_at(&mut expanded, &keys, value);
     }
     expanded
+}
+
+fn insert_at(map: &mut Map, keys: &[&str], value: Value) {
+    let nest = |inner, key: &&str| Value::Map(Map::from([((*key).to_owned(), inner)]));
+    insert(map, keys[0].to_owned(), keys[1..].iter().rfold(value, nest));
 }
 
 fn insert(map: &mut Map, key: String, value: Value) {

@@ -13,7 +13,7 @@ use crate::value::{Map, Path, Value};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-pub use file::check_file;
+pub use file::{check_file, check_nested_keys};
 pub use policy::{Policy, Rule, check_policies};
 
 mod file;

@@ -222,7 +222,7 @@ fn config(what: &str, config: &ConfigMap, policies: &[Policy]) -> Vec<validate::
             message,
         )]
     };
-    let mut findings = Vec::new();
+    let (mut findings, mut bodies) = (Vec::new(), BTreeMap::new());
     for (name, file) in config {
         if file.body.trim().is_empty() {
             return error(format!(
@@ -230,10 +230,14 @@ fn config(what: &str, config: &ConfigMap, policies: &[Policy]) -> Vec<validate::
             ));
         }
         match proto::yaml::parse(&file.body) {
-            Ok(body) => findings.extend(validate::check_file(&body)),
+            Ok(body) => {
+                findings.extend(validate::check_file(&body));
+                bodies.insert(name.clone(), body);
+            }
             Err(found) => return error(format!("{what} `{name}` is no YAML: {found}")),
         }
     }
+    findings.extend(validate::check_nested_keys(&bodies));
     let Some(config) = merged_config(config) else {
         return error(format!(
             "its {what} cannot be merged: each file has to be a map"

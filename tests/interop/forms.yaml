@@ -56,8 +56,10 @@ ref-escaped: |
 colons-top-level: |
   processors::batch::timeout: 4s
   service::telemetry::logs::level: warn
+# Beside an empty `batch`, the collector would drop the key at random; `apply` warns about that.
 colons-nested: |
   processors:
+    batch: {send_batch_size: 100}
     batch::timeout: 4s
 anchors: |
   processors:

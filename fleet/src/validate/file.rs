@@ -2,8 +2,10 @@
 //!
 //! Files are checked one by one, because a later file does not restore what an earlier one erased.
 
+use std::collections::BTreeMap;
+
 use super::Finding;
-use crate::merge::expand;
+use crate::merge::{as_written, expand};
 use crate::spelling::is_unresolved;
 use crate::value::{Map, Path, Value};
 
@@ -75,4 +77,43 @@ fn overlapping_keys(written: &Map) -> Vec<Finding> {
         Some(Finding::warning(Path::of([key.as_str()]), message))
     };
     written.keys().filter_map(overlap).collect()
+}
+
+/// Finds nested `a::b` keys that the collector drops at random, given all parsed files of a role by name.
+///
+/// The collector flattens its config to leaves and rebuilds it in Go's random map order. A leaf at `a` or `a.b`, from
+/// any file, then overwrites `a::b` or is overwritten by it.
+pub fn check_nested_keys(bodies: &BTreeMap<String, Value>) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    nested_keys(&as_written(bodies), &[], &mut findings);
+    findings
+}
+
+fn nested_keys(map: &Map, parents: &[&str], findings: &mut Vec<Finding>) {
+    for (key, value) in map {
+        let keys = [parents, &[key.as_str()]].concat();
+        if let Some((first, rest)) = key.split_once("::")
+            && map.get(first).is_some_and(|other| has_leaf_on(other, rest))
+        {
+            let message = format!(
+                "`{key}` overlaps `{first}` beside it, so the collector drops one of them at random: move it under `{first}`"
+            );
+            let path = Path::of(keys.iter().copied());
+            findings.push(Finding::warning(path, message));
+        }
+        if let Value::Map(inner) = value {
+            nested_keys(inner, &keys, findings);
+        }
+    }
+}
+
+/// Whether `value` ends before the `::` path does, or has a value there.
+fn has_leaf_on(value: &Value, path: &str) -> bool {
+    let Some(map) = value.as_map().filter(|map| !map.is_empty()) else {
+        return true;
+    };
+    match path.split_once("::") {
+        Some((first, rest)) => map.get(first).is_some_and(|inner| has_leaf_on(inner, rest)),
+        None => map.contains_key(path),
+    }
 }

@@ -144,6 +144,29 @@ fn what_runs_is_at_most_a_warning() {
 }
 
 #[test]
+fn a_nested_key_that_the_collector_drops_at_random_is_a_warning() {
+    let warnings = |first: &str, second: &str| {
+        let files = [
+            ("a".to_owned(), flow(first)),
+            ("b".to_owned(), flow(second)),
+        ];
+        check_nested_keys(&files.into()).len()
+    };
+    let nested = r#"{processors: {"batch::timeout": 4s}}"#;
+    for beside in ["{batch: {}}", "{batch: null}", "{batch: {timeout: 1s}}"] {
+        let first = format!("{{processors: {beside}}}");
+        assert_eq!(warnings(&first, nested), 1, "{beside}");
+    }
+    for beside in ["{batch: {send_batch_size: 9}}", "{batch/other: {}}"] {
+        let first = format!("{{processors: {beside}}}");
+        assert_eq!(warnings(&first, nested), 0, "{beside}");
+    }
+    // The Supervisor splits top-level keys before it merges.
+    let top_level = r#"{"processors::batch::timeout": 4s}"#;
+    assert_eq!(warnings("{processors: {batch: {}}}", top_level), 0);
+}
+
+#[test]
 fn forbid_sees_through_renames_and_warns_of_near_misses() {
     let forbid = |component: &str| {
         [Rule::ForbidComponent {
