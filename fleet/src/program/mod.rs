@@ -628,13 +628,24 @@ impl ProgramFamily {
     /// nothing stable yet.
     fn before(&self, role: &str, facts: &impl Facts) -> Option<RevisionNumber> {
         let rollout = self.rollout.as_ref();
-        let role = self.in_rollout(role, facts);
+        // A relabelled agent returns to its old role, so it must not get the revision of the role that it matches now.
+        let role = match self.is_relabelled(role, facts) {
+            true => role,
+            false => self.in_rollout(role, facts),
+        };
         // Others send what only the new revision takes.
         let in_use = rollout.filter(|r| r.in_use.contains(role) && !r.has_turned(role));
         let in_use = in_use.map(|rollout| rollout.to);
         let led = || rollout.and_then(|rollout| rollout.leads_to(role));
         let from = || rollout.and_then(|rollout| rollout.from);
         in_use.or_else(led).or(self.stable).or_else(from)
+    }
+
+    /// Whether the stable revision has this role, and the role matches the agent in no revision.
+    fn is_relabelled(&self, role: &str, facts: &impl Facts) -> bool {
+        let is_stable = self.stable.is_some_and(|at| self.role(at, role).is_some());
+        let mut versions = self.revisions.keys().filter_map(|at| self.role(*at, role));
+        is_stable && !versions.any(|role| role.selector.matches(facts))
     }
 
     /// Of who runs what no rollout brings any more, and waits for the next one.
