@@ -199,6 +199,7 @@ impl SimAgent {
         match order {
             Order::Crash => self.collector_exit(2, now, out),
             Order::Fail(error) => self.collector_fails(&error),
+            Order::FailComponent { component, error } => self.component_fails(component, error),
             Order::Recover => self.collector_recovers(),
             Order::Sleep(length) => self.sleep(length, out),
             Order::Restart => {

@@ -145,6 +145,11 @@ impl Fleet {
         )
     }
 
+    /// One more agent, with the uid and attributes of `identity` instead of drawn ones. Returns its index.
+    pub fn spawn_as(&self, identity: Identity, script: Script) -> usize {
+        self.launch(|_| identity, script, None, None, Duration::ZERO)
+    }
+
     fn spawn_one(
         &self,
         role: &str,
@@ -153,15 +158,30 @@ impl Fleet {
         host: Option<usize>,
         delay: Duration,
     ) -> usize {
+        let drawn = |index: usize| Identity::drawn(self.config.seed, index as u64, role);
+        let identity = |index| match host {
+            Some(host) => Identity {
+                uid: drawn(index).uid,
+                ..drawn(host)
+            },
+            None => drawn(index),
+        };
+        self.launch(identity, script, disk, host, delay)
+    }
+
+    /// `identity` receives the new agent's index, which is only known under the lock.
+    fn launch(
+        &self,
+        identity: impl FnOnce(usize) -> Identity,
+        script: Script,
+        disk: Option<Disk>,
+        host: Option<usize>,
+        delay: Duration,
+    ) -> usize {
         let mut agents = self.agents.lock().unwrap_or_else(PoisonError::into_inner);
         let index = agents.len();
-        let mut identity = Identity::drawn(self.config.seed, index as u64, role);
-        if let Some(host) = host {
-            identity = Identity {
-                uid: identity.uid,
-                ..Identity::drawn(self.config.seed, host as u64, role)
-            };
-        }
+        let identity = identity(index);
+        let role = &identity.role.clone();
         let uid = script.clone_of().map_or(identity.uid, |of| {
             Identity::drawn(self.config.seed, of as u64, "").uid
         });

@@ -41,6 +41,8 @@ pub enum Order {
     Crash,
     /// The collector reports itself unhealthy with this text.
     Fail(String),
+    /// One component, such as `exporter:otlp`, reports this error. The others stay healthy.
+    FailComponent { component: String, error: String },
     /// The collector reports itself healthy.
     Recover,
     /// The machine is suspended for so long.

@@ -232,6 +232,12 @@ impl SimAgent {
         }
     }
 
+    pub(super) fn component_fails(&mut self, component: String, error: String) {
+        if !matches!(self.collector.health, Health::Exited(_) | Health::Stopped) {
+            self.set_health(Health::ComponentFailing { component, error });
+        }
+    }
+
     /// The process ends by itself: the config under test has failed, and the next start is due later.
     pub(super) fn collector_exit(&mut self, code: i32, now: Duration, out: &mut Vec<Effect>) {
         if matches!(self.collector.health, Health::Exited(_) | Health::Stopped) {

@@ -15,6 +15,11 @@ pub enum Health {
     Ok,
     /// Runs, with a component in trouble.
     Failing(String),
+    /// Runs, and only this component (`exporter:otlp`) and the pipelines that contain it are unhealthy.
+    ComponentFailing {
+        component: String,
+        error: String,
+    },
     /// The process has ended; the text says how.
     Exited(String),
     /// An empty config was taken: nothing runs, on purpose, and a supervisor calls that healthy.
@@ -34,21 +39,40 @@ impl Health {
         match self {
             Health::Starting => "StatusStarting",
             Health::Ok => "StatusOK",
-            Health::Failing(_) => "StatusRecoverableError",
+            Health::Failing(_) | Health::ComponentFailing { .. } => "StatusRecoverableError",
             Health::Exited(_) | Health::Stopped | Health::Unknown => "",
         }
     }
 
     fn error(&self) -> &str {
         match self {
-            Health::Failing(error) | Health::Exited(error) => error,
+            Health::Failing(error)
+            | Health::ComponentFailing { error, .. }
+            | Health::Exited(error) => error,
             _ => "",
         }
+    }
+
+    fn mark(&self, node: &mut ComponentHealth) {
+        node.healthy = self.healthy();
+        node.status = self.status().to_owned();
+        node.last_error = self.error().to_owned();
     }
 }
 
 /// The report for `health` of a collector running `config` since `started` (nanoseconds since 1970), seen `now`.
 pub fn tree(health: &Health, config: &Composed, started: u64, now: u64) -> ComponentHealth {
+    if let Health::ComponentFailing { component, .. } = health {
+        let mut root = tree(&Health::Ok, config, started, now);
+        for group in root.component_health_map.values_mut() {
+            if let Some(leaf) = group.component_health_map.get_mut(component) {
+                health.mark(leaf);
+                health.mark(group);
+            }
+        }
+        health.mark(&mut root);
+        return root;
+    }
     let runs = matches!(health, Health::Starting | Health::Ok | Health::Failing(_));
     let node = |children: BTreeMap<String, ComponentHealth>| ComponentHealth {
         healthy: health.healthy(),
@@ -132,6 +156,29 @@ mod tests {
                 .component_health_map
                 .contains_key("extension:opamp")
         );
+    }
+
+    #[test]
+    fn a_failing_component_affects_only_its_own_pipelines() {
+        let body = "service: { pipelines: { logs: { receivers: [filelog], exporters: [otlp] }, \
+            traces: { receivers: [otlp], exporters: [otlp] } } }";
+        let config = Composer::default().compose(&config_map(body)).unwrap();
+        let health = Health::ComponentFailing {
+            component: "receiver:filelog".into(),
+            error: "permission denied".into(),
+        };
+        let report = tree(&health, &config, 1, 2);
+        let logs = &report.component_health_map["pipeline:logs"];
+        for node in [
+            &report,
+            logs,
+            &logs.component_health_map["receiver:filelog"],
+        ] {
+            assert!(!node.healthy);
+            assert_eq!(node.last_error, "permission denied");
+        }
+        assert!(logs.component_health_map["exporter:otlp"].healthy);
+        assert!(report.component_health_map["pipeline:traces"].healthy);
     }
 
     #[test]
