@@ -1,3 +1,4 @@
+/// <reference types="vitest/config" />
 import { defineConfig } from 'vite'
 
 const server = process.env.MUSTER_SERVER ?? 'http://127.0.0.1:4321'
@@ -8,6 +9,9 @@ export default defineConfig({
     // The content security policy allows no `data:` fonts.
     assetsInlineLimit: 0,
     reportCompressedSize: false,
+    // Libraries mark modules "use client", which means nothing without server rendering.
+    rolldownOptions: { onwarn: (warning, warn) => warning.code !== 'MODULE_LEVEL_DIRECTIVE' && warn(warning) },
   },
   server: { proxy: { '^/muster\\.v1\\.': server } },
+  test: { include: ['src/**/*.test.ts'] },
 })

@@ -1,0 +1,75 @@
+import {
+  create,
+  toJson,
+  type DescMessage,
+  type DescMethodUnary,
+  type MessageInitShape,
+  type MessageShape,
+} from '@bufbuild/protobuf'
+import { Code } from '@connectrpc/connect'
+import { keepPreviousData, QueryCache, QueryClient, useQuery } from '@tanstack/react-query'
+import { call, rpc } from './client'
+import { hasCode, isTransient } from './errors'
+
+/** Poll intervals in milliseconds. Hidden tabs do not poll. */
+export const POLL = { live: 1000, normal: 5000, slow: 20_000, never: 0 }
+
+const RECONNECT_MS = 2000
+/** A query waits this many times its last duration, which bounds the load that one console puts on a slow server. */
+const IDLE_FACTOR = 20
+const MAX_INTERVAL_MS = 60_000
+
+const durationsMs = new Map<string, number>()
+
+export const queryClient: QueryClient = new QueryClient({
+  defaultOptions: {
+    // The server may be on loopback or a private network, so the browser's online flag says nothing about it.
+    queries: { retry: false, staleTime: 1000, gcTime: 60_000, networkMode: 'always' },
+    mutations: { networkMode: 'always' },
+  },
+  queryCache: new QueryCache({
+    // The caller query decides between the sign-in form, the offline banner and the page.
+    onError(error, query) {
+      if (query.queryKey[0] === rpc.getCaller.name) return
+      if (hasCode(error, Code.Unauthenticated) || isTransient(error)) {
+        void queryClient.invalidateQueries({ queryKey: [rpc.getCaller.name] }, { cancelRefetch: false })
+      }
+    },
+  }),
+})
+
+interface Options<T> {
+  poll?: number | ((data: T | undefined) => number)
+  enabled?: boolean
+  /** Keep showing the last result while the result for a new input loads. */
+  keepPrevious?: boolean
+  /** Discard the result when the page closes, so that the next visit never starts from an old one. */
+  uncached?: boolean
+}
+
+export function useApi<I extends DescMessage, O extends DescMessage>(
+  method: DescMethodUnary<I, O>,
+  input: MessageInitShape<I>,
+  { poll = POLL.normal, enabled, keepPrevious, uncached }: Options<MessageShape<O>> = {},
+) {
+  return useQuery<MessageShape<O>>({
+    queryKey: [method.name, toJson(method.input, create(method.input, input))],
+    async queryFn({ signal }) {
+      const started = performance.now()
+      const response = await call(method, input, signal)
+      durationsMs.set(method.name, performance.now() - started)
+      return response
+    },
+    enabled,
+    ...(uncached && { gcTime: 0 }),
+    placeholderData: keepPrevious ? keepPreviousData : undefined,
+    refetchOnWindowFocus: poll !== POLL.never,
+    refetchInterval({ state }) {
+      if (isTransient(state.error)) return RECONNECT_MS
+      if (hasCode(state.error, Code.Unauthenticated, Code.PermissionDenied, Code.InvalidArgument)) return false
+      const interval = typeof poll === 'function' ? poll(state.data) : poll
+      if (interval === POLL.never) return false
+      return Math.min(MAX_INTERVAL_MS, Math.max(interval, (durationsMs.get(method.name) ?? 0) * IDLE_FACTOR))
+    },
+  })
+}

@@ -1,0 +1,15 @@
+// The token lives in sessionStorage and never in a cookie, so another site cannot make the browser send it.
+const TOKEN = 'muster.token'
+const USER = 'muster.user'
+
+export const session = {
+  token: () => sessionStorage.getItem(TOKEN),
+  setToken: (token: string) => sessionStorage.setItem(TOKEN, token),
+  clearToken: () => sessionStorage.removeItem(TOKEN),
+  /** The audit name on a server that does not require tokens. */
+  user: () => localStorage.getItem(USER) ?? 'console',
+  setUser: (name: string) => localStorage.setItem(USER, name),
+}
+
+/** An input `pattern` for text that an HTTP header can carry. */
+export const HEADER_PATTERN = '\\s*[!-~]+\\s*'

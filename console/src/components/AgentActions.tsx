@@ -1,0 +1,148 @@
+import { call, rpc } from '../api/client'
+import type { ChangedAgents } from '../gen/muster/v1/agents_pb'
+import { Permission } from '../gen/muster/v1/types_pb'
+import { plural } from '../model/format'
+import { parseLabels, splitList } from '../model/labels'
+import { Action } from '../ui/Action'
+import { Select, TextArea, TextField } from '../ui/fields'
+import { toast } from '../ui/toast'
+
+export type AgentTarget = { uids: string[] } | { selector: string }
+
+const REFUSALS_SHOWN = 5
+
+function report(verb: string, ...results: ChangedAgents[]): undefined {
+  const changed = results.reduce((total, result) => total + result.changed, 0n)
+  const refused = results.flatMap((result) => result.refused)
+  const lines = [
+    `${verb} ${plural(changed, 'agent')}.`,
+    ...results.flatMap(({ decided }) => decided.map(({ agents, what }) => `${plural(agents, 'agent')}: ${what}`)),
+    ...(refused.length > 0 ? [`${plural(refused.length, 'agent')} did not change:`] : []),
+    ...refused.slice(0, REFUSALS_SHOWN),
+  ]
+  toast(lines.join('\n'), refused.length > 0 ? 'warn' : 'ok')
+}
+
+async function forget(target: AgentTarget, idempotencyKey: string): Promise<ChangedAgents[]> {
+  if ('selector' in target) return [await call(rpc.forgetAgents, { ...target, idempotencyKey })]
+  const results = []
+  for (const uid of target.uids)
+    results.push(await call(rpc.forgetAgent, { uid, idempotencyKey: `${idempotencyKey}/${uid}` }))
+  return results
+}
+
+/** What an operator can do to one agent or many. `subject` names them, such as `12 agents`. */
+export function AgentActions({
+  target,
+  subject,
+  onForgotten,
+}: {
+  target: AgentTarget
+  subject: string
+  onForgotten: () => void
+}) {
+  return (
+    <>
+      <Action
+        label="Label"
+        title={`Label ${subject}`}
+        description="A label overrides an attribute with the same key. An unassigned agent may join a family immediately."
+        permission={Permission.MANAGE_AGENTS}
+        run={async ({ value, idempotencyKey }) =>
+          report(
+            'Labelled',
+            await call(rpc.labelAgents, {
+              ...target,
+              set: parseLabels(value('set')),
+              remove: splitList(value('remove')),
+              idempotencyKey,
+            }),
+          )
+        }
+      >
+        <TextArea label="Set labels" name="set" hint="One key=value per line." autoFocus />
+        <TextField label="Remove labels" name="remove" hint="Keys, separated by commas." />
+      </Action>
+      <Action
+        label="Restart"
+        title={`Restart ${subject}`}
+        description="Each Supervisor restarts its collector once. Restarts do not go in waves."
+        permission={Permission.MANAGE_AGENTS}
+        run={async ({ idempotencyKey }) =>
+          report('Requested a restart of', await call(rpc.restartAgents, { ...target, idempotencyKey }))
+        }
+      />
+      <Action
+        label="Retry"
+        title={`Retry ${subject}`}
+        description="Allows a config that was refused or not acknowledged to be offered again."
+        permission={Permission.MANAGE_AGENTS}
+        run={async ({ idempotencyKey }) =>
+          report('Retried', await call(rpc.retryAgents, { ...target, idempotencyKey }))
+        }
+      />
+      <Action
+        label="Resolve owner"
+        title={`Resolve the owner of ${subject}`}
+        description="Applies to agents whose owner and matching selectors disagree."
+        permission={Permission.MANAGE_AGENTS}
+        run={async ({ value, idempotencyKey }) =>
+          report(
+            'Resolved the owner of',
+            await call(rpc.resolveOwner, {
+              ...target,
+              keep: value('owner') === 'keep',
+              reason: value('reason'),
+              idempotencyKey,
+            }),
+          )
+        }
+      >
+        <Select
+          label="Decision"
+          name="owner"
+          options={[
+            ['keep', 'Keep the current owner'],
+            ['accept', 'Move to the claiming family'],
+          ]}
+        />
+        <TextField label="Reason" name="reason" />
+      </Action>
+      <Action
+        label="Stop or start"
+        title={`Stop or start ${subject}`}
+        description="Stopping sends an empty config, so the collector stops processing telemetry until you start it again."
+        permission={Permission.STOP_COLLECTORS}
+        run={async ({ value, idempotencyKey }) => {
+          const start = value('order') === 'start'
+          return report(
+            start ? 'Started' : 'Stopped',
+            await call(rpc.stopCollectors, { ...target, start, reason: value('reason'), idempotencyKey }),
+          )
+        }}
+      >
+        <Select
+          label="Order"
+          name="order"
+          options={[
+            ['stop', 'Stop the collectors'],
+            ['start', 'Start stopped collectors'],
+          ]}
+        />
+        <TextField label="Reason" name="reason" required />
+      </Action>
+      <Action
+        label="Forget"
+        variant="danger"
+        title={`Forget ${subject}`}
+        description="Removes the inventory record. An agent that is still running enrols again."
+        permission={Permission.MANAGE_AGENTS}
+        run={async ({ idempotencyKey }) => {
+          const results = await forget(target, idempotencyKey)
+          if (results.some(({ changed }) => changed > 0n)) onForgotten()
+          return report('Forgot', ...results)
+        }}
+      />
+    </>
+  )
+}

@@ -1,0 +1,89 @@
+import { useState } from 'react'
+import { Link } from 'react-router'
+import { rpc } from '../api/client'
+import { POLL, useApi } from '../api/query'
+import { session } from '../api/session'
+import { plural } from '../model/format'
+import { shellQuote } from '../model/shell'
+import { paths } from '../paths'
+import { LinkButton } from '../ui/Button'
+import { TextField } from '../ui/fields'
+import { Notice } from '../ui/Notice'
+import { Snippet } from '../ui/Snippet'
+
+const DEFAULT_ENDPOINT = `${location.protocol === 'https:' ? 'wss' : 'ws'}://${location.hostname}:4320/v1/opamp`
+
+export function ConnectGuide() {
+  const [endpoint, setEndpoint] = useState(DEFAULT_ENDPOINT)
+  const [version, setVersion] = useState('0.158')
+  const [executable, setExecutable] = useState('/usr/local/bin/otelcol-contrib')
+  const connected = useApi(rpc.getFleetSummary, {}, { poll: POLL.live }).data?.connected ?? 0n
+  const needsToken = session.token() !== null
+  const command = [
+    `muster supervisor-config --version ${shellQuote(version)}`,
+    `--endpoint ${shellQuote(endpoint)}`,
+    `--executable ${shellQuote(executable)}`,
+    ...(needsToken ? ['--token-env MUSTER_AGENT_TOKEN'] : []),
+    '--storage ./supervisor --attribute role=agent > supervisor.yaml',
+  ].join(' \\\n    ')
+
+  return (
+    <ol className="steps">
+      <li>
+        <h2>Install the collector and its Supervisor</h2>
+        <p className="muted">
+          Muster manages a collector through the OpAMP Supervisor, <code>opampsupervisor</code>. The collector build
+          must include the <code>opamp</code> extension.
+        </p>
+      </li>
+      {needsToken && (
+        <li>
+          <h2>Create an agent token</h2>
+          <p className="muted">
+            Create one under <Link to="/tokens">Tokens</Link>, and set <code>MUSTER_AGENT_TOKEN</code> to its secret on
+            the collector's host.
+          </p>
+        </li>
+      )}
+      <li>
+        <h2>Generate the Supervisor's config</h2>
+        <div className="filters">
+          <TextField
+            label="OpAMP endpoint, as the host reaches it"
+            value={endpoint}
+            onChange={(event) => setEndpoint(event.target.value)}
+          />
+          <TextField label="Supervisor version" value={version} onChange={(event) => setVersion(event.target.value)} />
+          <TextField
+            label="Collector binary"
+            value={executable}
+            onChange={(event) => setExecutable(event.target.value)}
+          />
+        </div>
+        <Snippet label="config command" text={command} />
+      </li>
+      <li>
+        <h2>Start the Supervisor</h2>
+        <Snippet label="start command" text="opampsupervisor --config supervisor.yaml" />
+        {connected > 0n ? (
+          <Notice
+            tone="ok"
+            title={`${plural(connected, 'agent')} connected`}
+            action={<LinkButton to={paths.agents()}>View agents</LinkButton>}
+          />
+        ) : (
+          <Notice tone="info" title="Waiting for the first agent">
+            This page updates when it connects.
+          </Notice>
+        )}
+      </li>
+      <li>
+        <h2>Give it a config</h2>
+        <p className="muted">
+          An agent stays unassigned until a family claims it. <Link to={paths.newFamily()}>Create a family</Link>,
+          preview it and start a rollout.
+        </p>
+      </li>
+    </ol>
+  )
+}

@@ -1,0 +1,52 @@
+import { call, rpc } from '../api/client'
+import { Permission } from '../gen/muster/v1/types_pb'
+import { revision as revisionLabel, shortHash } from '../model/format'
+import { Action } from '../ui/Action'
+import { TextField } from '../ui/fields'
+
+interface Subject {
+  family: string
+  revision: bigint
+}
+
+export function Approve({
+  disabledReason,
+  ...request
+}: Subject & { plan: string; revisionHash: string; disabledReason?: string }) {
+  const name = `${request.family} ${revisionLabel(request.revision)}`
+  return (
+    <Action
+      label="Approve"
+      title={`Approve ${name}`}
+      description={`The approval covers revision hash ${shortHash(request.revisionHash)} with the plan ${request.plan || 'default'}. Editing either voids it.`}
+      permission={Permission.APPROVE}
+      disabledReason={disabledReason}
+      run={async ({ value, idempotencyKey }) => {
+        await call(rpc.approve, { ...request, reason: value('reason'), idempotencyKey })
+        return `Approved ${name}.`
+      }}
+    >
+      <TextField label="Reason" name="reason" autoFocus />
+    </Action>
+  )
+}
+
+export function Reject({ disabledReason, ...request }: Subject & { disabledReason?: string }) {
+  const name = `${request.family} ${revisionLabel(request.revision)}`
+  return (
+    <Action
+      label="Reject"
+      variant="danger"
+      title={`Reject ${name}`}
+      description="A rejected revision can never be rolled out. Its rollouts that await approval end."
+      permission={Permission.APPROVE}
+      disabledReason={disabledReason}
+      run={async ({ value, idempotencyKey }) => {
+        await call(rpc.reject, { ...request, reason: value('reason'), idempotencyKey })
+        return `Rejected ${name}.`
+      }}
+    >
+      <TextField label="Reason" name="reason" required autoFocus />
+    </Action>
+  )
+}

@@ -1,0 +1,6 @@
+/** A spreadsheet evaluates a cell that starts with one of these, even in quotes. */
+const FORMULA = /^(?:[\t\r\n]|\s*[=+\-@＝＋－＠])/
+
+const cell = (value: string) => `"${(FORMULA.test(value) ? `'${value}` : value).replaceAll('"', '""')}"`
+
+export const csvLine = (values: string[]) => `${values.map(cell).join(',')}\r\n`

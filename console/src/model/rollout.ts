@@ -1,0 +1,65 @@
+import type { Counts, Rollout } from '../gen/muster/v1/rollouts_pb'
+import { RolloutState, WaitingKind } from '../gen/muster/v1/types_pb'
+import { rolloutStatus, type Tone } from './status'
+
+type CountField = Exclude<keyof Counts, '$typeName' | '$unknown' | 'members'>
+
+/** For each count, its name in ListAgentsRequest.bucket and its tone, in the order of a progress bar. */
+const BUCKETS: Record<CountField, [string, Tone]> = {
+  converged: ['converged', 'ok'],
+  unchanged: ['unchanged', 'ok'],
+  soaking: ['soaking', 'info'],
+  applying: ['applying', 'info'],
+  pendingPickup: ['pending pickup', 'info'],
+  rejected: ['rejected', 'bad'],
+  crashed: ['crashed', 'bad'],
+  rolledBackByAgent: ['rolled back by the agent', 'bad'],
+  unhealthy: ['unhealthy', 'bad'],
+  noAnswer: ['no answer', 'bad'],
+  vanished: ['vanished', 'bad'],
+  flowLost: ['flow lost', 'bad'],
+  returned: ['returned', 'warn'],
+  refused: ['refused', 'warn'],
+  drifted: ['drifted', 'warn'],
+  wasUnhealthy: ['was unhealthy', 'warn'],
+  notReached: ['not reached', 'warn'],
+  unverifiable: ['unverifiable', 'warn'],
+  pinned: ['pinned', 'warn'],
+  excluded: ['excluded', 'warn'],
+  left: ['left', 'muted'],
+  deleted: ['deleted', 'muted'],
+  waiting: ['waiting', 'muted'],
+}
+
+/** The buckets that have members. */
+export function buckets(counts: Counts | undefined) {
+  const fields = Object.keys(BUCKETS) as CountField[]
+  return fields
+    .map((field) => ({ label: BUCKETS[field][0], tone: BUCKETS[field][1], value: counts?.[field] ?? 0n }))
+    .filter((bucket) => bucket.value > 0n)
+}
+
+export const done = (counts: Counts | undefined) => (counts ? counts.converged + counts.unchanged : 0n)
+
+const { PLANNED, AWAITING_APPROVAL, RUNNING, PAUSED, HALTED, ROLLING_BACK } = RolloutState
+
+export const isOpen = (rollout: Rollout) =>
+  [PLANNED, AWAITING_APPROVAL, RUNNING, PAUSED, HALTED, ROLLING_BACK].includes(rollout.rolloutState)
+
+const ALLOWED_IN = {
+  pause: [RUNNING],
+  resume: [PAUSED, HALTED],
+  halt: [PLANNED, AWAITING_APPROVAL, RUNNING, PAUSED, ROLLING_BACK],
+  rollback: [PLANNED, AWAITING_APPROVAL, RUNNING, PAUSED, HALTED],
+}
+export type Verb = keyof typeof ALLOWED_IN
+
+/** Why the rollout's state rules out a verb, or `undefined` if it does not. */
+export function verbBlocker(rollout: Rollout, verb: Verb): string | undefined {
+  if (ALLOWED_IN[verb].includes(rollout.rolloutState)) return undefined
+  return `The rollout is ${rolloutStatus(rollout.rolloutState).label}.`
+}
+
+export const needsOperator = (rollout: Rollout) =>
+  [AWAITING_APPROVAL, PAUSED, HALTED].includes(rollout.rolloutState) ||
+  rollout.waitingReasons.some((reason) => reason.kind === WaitingKind.OPERATOR)

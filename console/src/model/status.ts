@@ -1,0 +1,82 @@
+import {
+  AgentState,
+  Connection,
+  Outcome,
+  RevisionState,
+  RoleState,
+  RolloutState,
+  WaveState,
+  WindowState,
+} from '../gen/muster/v1/types_pb'
+
+export type Tone = 'ok' | 'info' | 'warn' | 'bad' | 'muted'
+export interface Status {
+  label: string
+  tone: Tone
+}
+
+/** `PENDING_PICKUP` becomes `pending pickup`. A value from a newer server is `unknown`. */
+export function enumLabel(names: Record<number, string>, value: number): string {
+  const name = value === 0 ? undefined : names[value]
+  return name?.toLowerCase().replaceAll('_', ' ') ?? 'unknown'
+}
+
+function statusOf<E extends number>(names: Record<number, string>, tones: Partial<Record<Tone, E[]>>) {
+  const entries = Object.entries(tones) as [Tone, E[]][]
+  return (value: E): Status => ({
+    label: enumLabel(names, value),
+    tone: entries.find(([, values]) => values.includes(value))?.[0] ?? 'muted',
+  })
+}
+
+export const agentStatus = statusOf<AgentState>(AgentState, {
+  ok: [AgentState.CONVERGED, AgentState.UNCHANGED],
+  info: [AgentState.PENDING_PICKUP, AgentState.APPLYING, AgentState.SOAKING],
+  warn: [AgentState.DRIFTED, AgentState.PINNED, AgentState.STOPPED],
+  bad: [AgentState.FAILED, AgentState.ROLLED_BACK, AgentState.REFUSED, AgentState.NO_ANSWER],
+})
+
+export function healthStatus(agent: { connection: Connection; healthy: boolean }): Status {
+  if (agent.connection !== Connection.CONNECTED)
+    return { label: enumLabel(Connection, agent.connection), tone: 'muted' }
+  return agent.healthy ? { label: 'healthy', tone: 'ok' } : { label: 'unhealthy', tone: 'bad' }
+}
+
+export const revisionStatus = statusOf<RevisionState>(RevisionState, {
+  ok: [RevisionState.ACTIVE],
+  info: [RevisionState.VALIDATED, RevisionState.APPROVED],
+  warn: [RevisionState.DRAFT],
+  bad: [RevisionState.REJECTED],
+})
+
+export const rolloutStatus = statusOf<RolloutState>(RolloutState, {
+  ok: [RolloutState.COMPLETED],
+  info: [RolloutState.PLANNED, RolloutState.RUNNING],
+  warn: [RolloutState.AWAITING_APPROVAL, RolloutState.PAUSED, RolloutState.ROLLING_BACK, RolloutState.ROLLED_BACK],
+  bad: [RolloutState.HALTED],
+})
+
+export const roleStatus = statusOf<RoleState>(RoleState, {
+  ok: [RoleState.DONE],
+  info: [RoleState.RUNNING],
+  warn: [RoleState.ROLLING_BACK, RoleState.RETURNED],
+  bad: [RoleState.STOPPED],
+})
+
+export const waveStatus = statusOf<WaveState>(WaveState, {
+  ok: [WaveState.PASSED],
+  info: [WaveState.IN_FLIGHT, WaveState.SOAKING],
+  warn: [WaveState.ROLLING_BACK, WaveState.RETURNED],
+  bad: [WaveState.STOPPED, WaveState.ROLLBACK_HALTED],
+})
+
+export const outcomeStatus = statusOf<Outcome>(Outcome, {
+  ok: [Outcome.PASS],
+  warn: [Outcome.INCONCLUSIVE],
+  bad: [Outcome.FAIL],
+})
+
+export const windowStatus = statusOf<WindowState>(WindowState, {
+  info: [WindowState.SCHEDULED],
+  warn: [WindowState.ACTIVE],
+})

@@ -1,0 +1,24 @@
+import { parse, stringify } from 'yaml'
+
+export const isRecord = (value: unknown): value is Record<string, unknown> =>
+  typeof value === 'object' && value !== null && !Array.isArray(value)
+
+export const field = (value: unknown, key: string): unknown =>
+  isRecord(value) && Object.hasOwn(value, key) ? value[key] : undefined
+
+export const list = (value: unknown): unknown[] => (Array.isArray(value) ? value : [])
+
+/** An agent can report anything as its config, so invalid YAML is `undefined` and not an error. */
+export function tryParse(text: string): unknown {
+  try {
+    return parse(text, { merge: true, uniqueKeys: false, logLevel: 'error' })
+  } catch {
+    return undefined
+  }
+}
+
+/** Sorts keys and drops comments, so that a text diff shows only what differs in meaning. */
+export function normalize(text: string): string {
+  const value = tryParse(text)
+  return isRecord(value) ? stringify(value, { sortMapEntries: true, lineWidth: 0 }) : text
+}

@@ -1,0 +1,110 @@
+import { rpc } from '../api/client'
+import { useApi } from '../api/query'
+import type { ClusterGateway, ClusterGroup, ClusterNode } from '../gen/muster/v1/cluster_pb'
+import { capitalize, count, duration } from '../model/format'
+import type { Status } from '../model/status'
+import { Badge, Dot } from '../ui/Badge'
+import { DataTable, type Column } from '../ui/DataTable'
+import { Loaded } from '../ui/Loaded'
+import { Notice } from '../ui/Notice'
+import { Card, Page } from '../ui/Page'
+
+function nodeStatus({ answers, leaves, slow }: ClusterNode): Status {
+  if (!answers) return { label: 'unreachable', tone: 'bad' }
+  if (leaves) return { label: 'leaving', tone: 'warn' }
+  return slow ? { label: 'slow disk', tone: 'warn' } : { label: 'up', tone: 'ok' }
+}
+
+function groupStatus({ leader, differs, disputed, votersAfter, replicas }: ClusterGroup): Status {
+  if (leader === 0n) return { label: 'no leader', tone: 'bad' }
+  if (differs.length > 0 || disputed.length > 0)
+    return { label: `replicas differ on node ${[...differs, ...disputed].join(', ')}`, tone: 'bad' }
+  if (votersAfter.length > 0) return { label: 'changing voters', tone: 'info' }
+  return replicas.every(({ answers }) => answers)
+    ? { label: 'healthy', tone: 'ok' }
+    : { label: 'degraded', tone: 'warn' }
+}
+
+const NODE_COLUMNS: Column<ClusterNode>[] = [
+  { header: 'Node', cell: ({ id }) => <strong>{String(id)}</strong> },
+  { header: 'Status', cell: (node) => <Badge {...nodeStatus(node)} /> },
+  { header: 'Address', cell: ({ address }) => address || '–' },
+  { header: 'Version', cell: ({ version }) => version },
+  { header: 'Uptime', cell: ({ answers, runningMs }) => answers && duration(runningMs) },
+  { header: 'Groups led', layout: 'number', cell: ({ leads }) => leads },
+  { header: 'Replicas', layout: 'number', cell: ({ replicas }) => replicas },
+]
+
+const GROUP_COLUMNS: Column<ClusterGroup>[] = [
+  { header: 'Group', cell: ({ name }) => name },
+  { header: 'Status', cell: (group) => <Badge {...groupStatus(group)} /> },
+  {
+    header: 'Replicas',
+    layout: 'wrap',
+    cell: ({ replicas, leader }) => (
+      <span className="row">
+        {replicas.map(({ node, votes, answers, behind }) => {
+          const notes = [
+            node === leader && 'leader',
+            !votes && 'learner',
+            !answers && 'unreachable',
+            answers && behind > 0n && `${count(behind)} behind`,
+          ].filter(Boolean)
+          return (
+            <Dot
+              key={node}
+              tone={answers ? 'ok' : 'bad'}
+              label={`node ${node}${notes.length > 0 ? ` (${notes.join(', ')})` : ''}`}
+            />
+          )
+        })}
+      </span>
+    ),
+  },
+  { header: 'Term', layout: 'number', cell: ({ term }) => count(term) },
+  { header: 'Last index', layout: 'number', cell: ({ lastLog }) => count(lastLog) },
+]
+
+const GATEWAY_COLUMNS: Column<ClusterGateway>[] = [
+  { header: 'Gateway', cell: ({ name }) => name },
+  { header: 'Address', cell: ({ address }) => address },
+  { header: 'Reaches nodes', cell: ({ nodes }) => nodes.join(', ') },
+]
+
+export default function ClusterPage() {
+  const query = useApi(rpc.getCluster, {})
+  return (
+    <Page title="Cluster" description={query.data && (query.data.name || 'One process runs the whole control plane.')}>
+      <Loaded query={query}>
+        {({ waitsFor, remarks, nodes, groups, gateways }) => (
+          <>
+            {waitsFor.length > 0 ? (
+              <Notice tone="bad" title="The cluster is waiting for">
+                {waitsFor.join('\n')}
+              </Notice>
+            ) : (
+              <Notice tone="ok" title="The cluster is healthy" />
+            )}
+            {remarks.length > 0 && <Notice tone="warn">{remarks.map(capitalize).join('\n')}</Notice>}
+            <Card title="Nodes" flush>
+              <DataTable label="Nodes" rows={nodes} columns={NODE_COLUMNS} rowId={({ id }) => String(id)} />
+            </Card>
+            <Card title="Raft groups" flush>
+              <DataTable label="Raft groups" rows={groups} columns={GROUP_COLUMNS} rowId={({ name }) => name} />
+            </Card>
+            {gateways.length > 0 && (
+              <Card title="Gateways" flush>
+                <DataTable
+                  label="Gateways"
+                  rows={gateways}
+                  columns={GATEWAY_COLUMNS}
+                  rowId={(_, index) => String(index)}
+                />
+              </Card>
+            )}
+          </>
+        )}
+      </Loaded>
+    </Page>
+  )
+}

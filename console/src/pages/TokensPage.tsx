@@ -1,0 +1,192 @@
+import { useState } from 'react'
+import { useDenial } from '../api/caller'
+import { call, rpc } from '../api/client'
+import { POLL, useApi } from '../api/query'
+import { LabelChips } from '../components/Chips'
+import type { Token } from '../gen/muster/v1/admin_pb'
+import { OperatorRole, Permission } from '../gen/muster/v1/types_pb'
+import { parseLabels } from '../model/labels'
+import { enumLabel, type Status } from '../model/status'
+import { Action } from '../ui/Action'
+import { Badge } from '../ui/Badge'
+import { Button } from '../ui/Button'
+import { DataTable, type Column } from '../ui/DataTable'
+import { Select, TextArea, TextField } from '../ui/fields'
+import { useNow, useUrlState } from '../ui/hooks'
+import { Loaded } from '../ui/Loaded'
+import { Empty, Notice } from '../ui/Notice'
+import { Page } from '../ui/Page'
+import { PAGE_SIZE, Pager } from '../ui/Pager'
+import { Snippet } from '../ui/Snippet'
+import { Time } from '../ui/Time'
+import { toast } from '../ui/toast'
+
+const HOUR_S = 3600
+const DAY_S = 24 * HOUR_S
+const LIFETIMES = [30, 90, 365].map((days): [string, string] => [String(days * DAY_S), `In ${days} days`])
+
+type OnSecret = (issued: { name: string; secret: string }) => void
+
+function tokenStatus({ revokedMs, expiresMs, overlapUntilMs }: Token, now: number): Status {
+  if (revokedMs > 0n) return { label: 'revoked', tone: 'muted' }
+  if (expiresMs > 0n && expiresMs <= now) return { label: 'expired', tone: 'warn' }
+  return overlapUntilMs > now ? { label: 'rotating', tone: 'info' } : { label: 'valid', tone: 'ok' }
+}
+
+export default function TokensPage() {
+  const denial = useDenial(Permission.MANAGE_TOKENS)
+  const query = useApi(
+    rpc.listTokens,
+    { pageSize: PAGE_SIZE, pageToken: useUrlState().get('page') },
+    { poll: POLL.slow, enabled: !denial },
+  )
+  const [issued, setIssued] = useState<Parameters<OnSecret>[0]>()
+  const now = useNow(POLL.normal)
+  const columns: Column<Token>[] = [
+    { header: 'Token', cell: ({ name }) => <strong>{name}</strong> },
+    { header: 'Status', cell: (token) => <Badge {...tokenStatus(token, now)} /> },
+    { header: 'Kind', cell: ({ kind }) => kind },
+    {
+      header: 'Role or labels',
+      cell: ({ operatorRole, labels }) =>
+        operatorRole === OperatorRole.UNSPECIFIED ? (
+          <LabelChips labels={labels} />
+        ) : (
+          enumLabel(OperatorRole, operatorRole)
+        ),
+    },
+    { header: 'Created', cell: ({ createdMs }) => <Time ms={createdMs} /> },
+    { header: 'By', cell: ({ createdBy }) => createdBy },
+    { header: 'Expires', cell: ({ expiresMs }) => <Time ms={expiresMs} unset="never" /> },
+    { header: 'Actions', layout: 'actions', cell: (token) => <TokenActions token={token} onSecret={setIssued} /> },
+  ]
+
+  return (
+    <Page
+      title="Tokens"
+      description="Agent tokens enrol collectors. Operator tokens identify people and pipelines."
+      actions={<NewToken onSecret={setIssued} />}
+    >
+      {issued && (
+        <Notice
+          tone="ok"
+          title={`Copy the secret of ${issued.name} now. It is shown only once.`}
+          action={<Button onClick={() => setIssued(undefined)}>Done</Button>}
+        >
+          <Snippet label="secret" text={issued.secret} />
+        </Notice>
+      )}
+      <div className="card">
+        {denial ? (
+          <Empty title="You cannot view tokens">{denial}</Empty>
+        ) : (
+          <Loaded query={query}>
+            {({ tokens, nextPageToken }) => (
+              <>
+                <DataTable
+                  label="Tokens"
+                  rows={tokens}
+                  columns={columns}
+                  rowId={({ name, createdMs }) => `${name}/${createdMs}`}
+                  empty={
+                    <Empty title="No tokens">The server requires them only when it runs with --require-tokens.</Empty>
+                  }
+                />
+                <Pager next={nextPageToken} />
+              </>
+            )}
+          </Loaded>
+        )}
+      </div>
+    </Page>
+  )
+}
+
+function NewToken({ onSecret }: { onSecret: OnSecret }) {
+  const [kind, setKind] = useState('agent')
+  return (
+    <Action
+      label="Create token"
+      variant="primary"
+      title="Create a token"
+      permission={Permission.MANAGE_TOKENS}
+      run={async ({ value, idempotencyKey }) => {
+        const name = value('name')
+        const { secret } = await call(rpc.createToken, {
+          name,
+          kind,
+          role: value('role'),
+          labels: parseLabels(value('labels')),
+          expiresInS: BigInt(value('expires')),
+          idempotencyKey,
+        })
+        onSecret({ name, secret })
+        return undefined
+      }}
+    >
+      <TextField label="Name" name="name" required autoFocus />
+      <Select
+        label="Kind"
+        name="kind"
+        options={['agent', 'operator']}
+        value={kind}
+        onChange={(event) => setKind(event.target.value)}
+      />
+      {kind === 'agent' ? (
+        <TextArea
+          label="Labels"
+          name="labels"
+          hint="One key=value per line. Every agent that enrols with the token gets them."
+        />
+      ) : (
+        <Select label="Role" name="role" options={['viewer', 'editor', 'approver', 'admin']} />
+      )}
+      <Select label="Expires" name="expires" options={[['0', 'Never'], ...LIFETIMES]} />
+    </Action>
+  )
+}
+
+function TokenActions({ token: { name, revokedMs }, onSecret }: { token: Token; onSecret: OnSecret }) {
+  const disabledReason = revokedMs > 0n ? 'The token is revoked.' : undefined
+  return (
+    <div className="row end nowrap">
+      <Action
+        label="Rotate"
+        title={`Rotate ${name}`}
+        description="Gives the token a new secret."
+        permission={Permission.MANAGE_TOKENS}
+        disabledReason={disabledReason}
+        run={async ({ value, idempotencyKey }) => {
+          const { secret } = await call(rpc.rotateToken, { name, overlapS: BigInt(value('overlap')), idempotencyKey })
+          onSecret({ name, secret })
+          return undefined
+        }}
+      >
+        {/* With no overlap, rotating your own token would sign you out before you could copy the new secret. */}
+        <Select
+          label="The old secret stops working"
+          name="overlap"
+          options={[
+            [String(DAY_S), 'In 24 hours'],
+            [String(7 * DAY_S), 'In 7 days'],
+            [String(HOUR_S), 'In 1 hour'],
+            ['300', 'In 5 minutes'],
+          ]}
+        />
+      </Action>
+      <Action
+        label="Revoke"
+        variant="danger"
+        title={`Revoke ${name}`}
+        description="Everything that uses this token loses access immediately. This cannot be undone."
+        permission={Permission.MANAGE_TOKENS}
+        disabledReason={disabledReason}
+        run={async ({ idempotencyKey }) => {
+          const { lastAdmin } = await call(rpc.revokeToken, { name, idempotencyKey })
+          if (lastAdmin) toast('No valid admin token remains.', 'warn')
+          return `Revoked ${name}.`
+        }}
+      />
+    </div>
+  )
+}

@@ -1,0 +1,84 @@
+import { useNavigate, useParams } from 'react-router'
+import { useDenial } from '../../api/caller'
+import { rpc } from '../../api/client'
+import { useApi } from '../../api/query'
+import { AgentActions } from '../../components/AgentActions'
+import { DriftKind, Permission } from '../../gen/muster/v1/types_pb'
+import { capitalize } from '../../model/format'
+import { agentStatus, enumLabel, healthStatus } from '../../model/status'
+import { paths } from '../../paths'
+import { Badge } from '../../ui/Badge'
+import { LinkButton } from '../../ui/Button'
+import { Loaded } from '../../ui/Loaded'
+import { Notice } from '../../ui/Notice'
+import { Page } from '../../ui/Page'
+import { Tabs, useTab } from '../../ui/Tabs'
+import { AgentConfig } from './AgentConfig'
+import { AgentSummary } from './AgentSummary'
+import { Ownership } from './Ownership'
+import { Timeline } from './Timeline'
+
+const TABS = { summary: 'Summary', config: 'Config', ownership: 'Ownership', timeline: 'Timeline' }
+
+export default function AgentPage() {
+  const { uid = '' } = useParams()
+  const navigate = useNavigate()
+  const tab = useTab('tab', TABS)
+  const query = useApi(rpc.getAgent, { uid })
+  const agent = query.data?.agent
+  const importBlocker =
+    useDenial(Permission.EDIT) ?? (query.data?.effective.length ? undefined : 'The agent reports no effective config.')
+
+  return (
+    <Page
+      title={agent?.name ?? uid}
+      parent={{ label: 'Agents', to: paths.agents() }}
+      status={
+        agent && (
+          <>
+            <Badge {...healthStatus(agent)} />
+            <Badge {...agentStatus(agent.agentState)} />
+          </>
+        )
+      }
+      actions={
+        agent && (
+          <>
+            <LinkButton to={paths.newFamily({ agent: agent.uid })} disabledReason={importBlocker}>
+              Import as family
+            </LinkButton>
+            <AgentActions
+              target={{ uids: [agent.uid] }}
+              subject={agent.name}
+              onForgotten={() => void navigate(paths.agents())}
+            />
+          </>
+        )
+      }
+    >
+      <Loaded query={query}>
+        {(detail) =>
+          agent && (
+            <>
+              {agent.error && (
+                <Notice tone="bad" title="The collector reports an error">
+                  <code>{agent.error}</code>
+                </Notice>
+              )}
+              {detail.drift.map(({ driftKind, text, differences, answer }) => (
+                <Notice key={driftKind} tone="warn" title={`${capitalize(enumLabel(DriftKind, driftKind))} drift`}>
+                  {[text, ...differences, answer].filter(Boolean).join('\n')}
+                </Notice>
+              ))}
+              <Tabs label="Agent details" param="tab" options={TABS} />
+              {tab === 'summary' && <AgentSummary agent={agent} detail={detail} />}
+              {tab === 'config' && <AgentConfig detail={detail} />}
+              {tab === 'ownership' && <Ownership agent={agent} detail={detail} />}
+              {tab === 'timeline' && <Timeline uid={agent.uid} />}
+            </>
+          )
+        }
+      </Loaded>
+    </Page>
+  )
+}

@@ -1,0 +1,38 @@
+import { Link } from 'react-router'
+import { rpc } from '../../api/client'
+import { useApi } from '../../api/query'
+import { timestamp } from '../../model/format'
+import { paths } from '../../paths'
+import { useUrlState } from '../../ui/hooks'
+import { Loaded } from '../../ui/Loaded'
+import { Empty } from '../../ui/Notice'
+import { Card } from '../../ui/Page'
+import { PAGE_SIZE, Pager } from '../../ui/Pager'
+
+export function Timeline({ uid }: { uid: string }) {
+  const query = useApi(rpc.agentHistory, { uid, limit: PAGE_SIZE, pageToken: useUrlState().get('page') })
+  return (
+    <Card title="Timeline" aside={<Link to={paths.audit({ object: `agent/${uid}` })}>Audit events</Link>} flush>
+      <Loaded query={query}>
+        {({ transitions, nextPageToken }) => (
+          <>
+            {transitions.length === 0 && <Empty title="No history is retained for this agent" />}
+            <ol className="timeline">
+              {transitions.map(({ atMs, kind, from, to, detail }, index) => (
+                <li key={index}>
+                  <span className="muted">{timestamp(atMs)}</span>
+                  <div>
+                    <span className="muted">{kind}</span> {from && `${from} → `}
+                    <strong>{to}</strong>
+                    {detail && <code className="block muted">{detail}</code>}
+                  </div>
+                </li>
+              ))}
+            </ol>
+            <Pager next={nextPageToken} />
+          </>
+        )}
+      </Loaded>
+    </Card>
+  )
+}

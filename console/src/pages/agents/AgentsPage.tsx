@@ -1,0 +1,116 @@
+import { X } from 'lucide-react'
+import { useDenial } from '../../api/caller'
+import { SelectorInput } from '../../components/SelectorInput'
+import { Permission } from '../../gen/muster/v1/types_pb'
+import { paths } from '../../paths'
+import { Button, LinkButton } from '../../ui/Button'
+import { useDraft, useUrlState } from '../../ui/hooks'
+import { Empty } from '../../ui/Notice'
+import { Page } from '../../ui/Page'
+import { Tabs, useTab } from '../../ui/Tabs'
+import { AgentGroups } from './AgentGroups'
+import { AgentList } from './AgentList'
+import { Facets } from './Facets'
+import { useAgentFilter } from './useAgentFilter'
+
+const VIEWS = { list: 'List', groups: 'Groups', map: 'Map' }
+const CHIP_FILTERS = ['state', 'family', 'error', 'rollout', 'bucket'] as const
+
+export default function AgentsPage() {
+  const view = useTab('view', VIEWS)
+  const { filter, groupFilter } = useAgentFilter()
+  const denial = useDenial(Permission.EDIT)
+  return (
+    <Page
+      title="Agents"
+      actions={
+        <>
+          <Tabs compact label="View" param="view" options={VIEWS} />
+          <LinkButton
+            to={paths.newFamily({ selector: filter.selector })}
+            disabledReason={denial ?? (filter.selector ? undefined : 'Enter a selector first.')}
+          >
+            New family from selector
+          </LinkButton>
+        </>
+      }
+    >
+      <FilterBar />
+      <div className={groupFilter && 'catalog'}>
+        {groupFilter && <Facets filter={groupFilter} />}
+        <div className="stack">
+          {view === 'list' ? (
+            <AgentList key={JSON.stringify(filter)} filter={filter} />
+          ) : groupFilter ? (
+            <AgentGroups filter={groupFilter} asMap={view === 'map'} />
+          ) : (
+            <Empty title="These agents cannot be grouped">
+              Remove the error or rollout filter, or switch to the list.
+            </Empty>
+          )}
+        </div>
+      </div>
+    </Page>
+  )
+}
+
+function FilterBar() {
+  const url = useUrlState()
+  const [selector, setSelector] = useDraft(url.get('selector'))
+  const [text, setText] = useDraft(url.get('text'))
+  const apply = (changes: { selector?: string } = {}) =>
+    url.set({ selector: selector.trim(), text: text.trim(), ...changes })
+  const chips = CHIP_FILTERS.filter((key) => url.get(key))
+
+  return (
+    <>
+      <form
+        className="filter-bar"
+        role="search"
+        onSubmit={(event) => {
+          event.preventDefault()
+          apply()
+        }}
+      >
+        <SelectorInput
+          aria-label="Selector"
+          placeholder="Selector, such as env = prod, role = agent"
+          value={selector}
+          onChange={setSelector}
+          onApply={(applied) => apply({ selector: applied })}
+        />
+        <input
+          type="search"
+          aria-label="Search"
+          placeholder="Search names, attributes and errors"
+          value={text}
+          onChange={(event) => setText(event.target.value)}
+        />
+        <Button type="submit">Filter</Button>
+        {(chips.length > 0 || url.get('selector') || url.get('text')) && (
+          <LinkButton variant="quiet" to={paths.agents({ view: url.get('view'), by: url.get('by') })}>
+            Clear
+          </LinkButton>
+        )}
+      </form>
+      {chips.length > 0 && (
+        <div className="row">
+          {chips.map((key) => (
+            <button
+              key={key}
+              type="button"
+              className="filter-chip"
+              onClick={() => url.set({ [key]: '', ...(key === 'rollout' && { bucket: '' }) })}
+            >
+              <span className="sr-only">Remove the filter</span>
+              <span className="truncate">
+                {key}: <b>{url.get(key)}</b>
+              </span>
+              <X aria-hidden />
+            </button>
+          ))}
+        </div>
+      )}
+    </>
+  )
+}

@@ -1,0 +1,84 @@
+import { useState } from 'react'
+import { Link } from 'react-router'
+import { rpc } from '../../api/client'
+import { POLL, useApi } from '../../api/query'
+import { count } from '../../model/format'
+import { narrow } from '../../model/selector'
+import type { AgentFilter } from '../../paths'
+import { useUrlState } from '../../ui/hooks'
+import { Loaded } from '../../ui/Loaded'
+import { useAttributeKeys } from './useAttributeKeys'
+
+const FACETS_MAX = 14
+const VALUES_SHOWN = 8
+/** A key with more values than this identifies agents instead of classifying them. */
+const DISTINCT_MAX = 30
+
+export function Facets({ filter }: { filter: AgentFilter }) {
+  const keys = useAttributeKeys()
+    .keys.filter(({ key, values }) => values > 1 && values <= DISTINCT_MAX && key !== 'service.version')
+    .slice(0, FACETS_MAX)
+  const [wide] = useState(() => matchMedia('(min-width: 900px)').matches)
+  return (
+    <aside className="facets" aria-label="Facets">
+      <Facet label="Status" by="state" filter={filter} initiallyOpen={wide} />
+      <Facet label="Family" by="family" filter={filter} initiallyOpen={wide} />
+      <Facet label="Version" by="version" filter={filter} />
+      <Facet label="Connection" by="link" filter={filter} />
+      {keys.map(({ key }) => (
+        <Facet key={key} label={key} by={key} filter={filter} />
+      ))}
+    </aside>
+  )
+}
+
+/** Each facet scans the fleet, so it loads only while it is open. */
+function Facet({
+  label,
+  by,
+  filter,
+  initiallyOpen = false,
+}: {
+  label: string
+  by: string
+  filter: AgentFilter
+  initiallyOpen?: boolean
+}) {
+  const url = useUrlState()
+  const [open, setOpen] = useState(initiallyOpen)
+  const query = useApi(
+    rpc.groupAgents,
+    { ...filter, by, limit: VALUES_SHOWN },
+    { poll: POLL.slow, enabled: open, keepPrevious: true },
+  )
+  return (
+    <details open={open} onToggle={(event) => setOpen(event.currentTarget.open)}>
+      <summary className="truncate" title={label}>
+        {label}
+      </summary>
+      {query.error && !query.data ? (
+        <small>Not available</small>
+      ) : (
+        open && (
+          <Loaded query={query}>
+            {({ groups, totalGroups }) => (
+              <>
+                {groups.map(({ value, agents }) => (
+                  <Link key={value} to={url.href(narrow(filter, by, value) ?? {})}>
+                    <span className="truncate" title={value}>
+                      {value || '(not set)'}
+                    </span>
+                    <span className="muted">{count(agents)}</span>
+                  </Link>
+                ))}
+                {totalGroups > groups.length && (
+                  <Link to={url.href({ view: 'groups', by })}>All {count(totalGroups)} values</Link>
+                )}
+              </>
+            )}
+          </Loaded>
+        )
+      )}
+    </details>
+  )
+}

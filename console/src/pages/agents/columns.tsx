@@ -1,0 +1,96 @@
+import { Link } from 'react-router'
+import { Chips, LabelChips } from '../../components/Chips'
+import { FamilyLink } from '../../components/links'
+import type { Agent } from '../../gen/muster/v1/agents_pb'
+import { DriftKind } from '../../gen/muster/v1/types_pb'
+import { ago, revision } from '../../model/format'
+import { lookup } from '../../model/labels'
+import { agentStatus, enumLabel, healthStatus } from '../../model/status'
+import { paths } from '../../paths'
+import { Badge, Dot } from '../../ui/Badge'
+import type { Column } from '../../ui/DataTable'
+
+export interface AgentColumn extends Column<Agent> {
+  /** Its name in the URL. Attribute columns start with `@`. */
+  id: string
+  /** Its value in a CSV file. */
+  text: (agent: Agent) => string
+}
+
+/** The most that ListAgents returns. */
+export const ATTRIBUTE_COLUMNS_MAX = 32
+export const DEFAULT_COLUMNS = ['health', 'status', 'family', 'version', 'seen', 'error']
+
+function column(id: string, header: string, text: AgentColumn['text'], rest: Partial<Column<Agent>> = {}): AgentColumn {
+  return { id, header, text, cell: (agent) => <span title={text(agent)}>{text(agent)}</span>, ...rest }
+}
+
+const conditions = (agent: Agent) => [
+  ...agent.conditions,
+  ...agent.driftKinds.map((kind) => `${enumLabel(DriftKind, kind)} drift`),
+]
+const assignment = (agent: Agent) => `/${agent.role}${agent.revision > 0n ? ` ${revision(agent.revision)}` : ''}`
+
+export const NAME_COLUMN = column('name', 'Name', ({ name }) => name, {
+  sortKey: 'name',
+  cell: ({ uid, name }) => (
+    <Link to={paths.agent(uid)} title={name}>
+      {name}
+    </Link>
+  ),
+})
+export const UID_COLUMN = column('uid', 'UID', ({ uid }) => uid, { cell: ({ uid }) => <code>{uid}</code> })
+
+export const BUILT_IN_COLUMNS = [
+  column('health', 'Health', (agent) => healthStatus(agent).label, {
+    sortKey: 'health',
+    cell: (agent) => <Dot {...healthStatus(agent)} />,
+  }),
+  column('status', 'Status', ({ agentState }) => agentStatus(agentState).label, {
+    sortKey: 'state',
+    cell: ({ agentState }) => <Badge {...agentStatus(agentState)} />,
+  }),
+  column('family', 'Family', (agent) => agent.family && agent.family + assignment(agent), {
+    sortKey: 'family',
+    cell: (agent) =>
+      agent.family && (
+        <>
+          <FamilyLink name={agent.family} />
+          <span className="muted">{assignment(agent)}</span>
+        </>
+      ),
+  }),
+  column('version', 'Version', ({ version }) => version, { sortKey: 'version' }),
+  column('seen', 'Last seen', ({ lastSeenMsAgo }) => ago(lastSeenMsAgo), { sortKey: 'seen' }),
+  column('conditions', 'Conditions', (agent) => conditions(agent).join('; '), {
+    cell: (agent) => <Chips items={conditions(agent)} />,
+  }),
+  column(
+    'labels',
+    'Labels',
+    ({ labels }) =>
+      Object.entries(labels)
+        .map((label) => label.join('='))
+        .join('; '),
+    { cell: ({ labels }) => <LabelChips labels={labels} /> },
+  ),
+  column('platform', 'Platform', ({ os, arch }) => [os, arch].filter(Boolean).join('/')),
+  column('transport', 'Transport', ({ transport }) => transport),
+  UID_COLUMN,
+  column('error', 'Error', ({ error }) => error),
+]
+
+export const attributeKeys = (ids: string[]) =>
+  ids
+    .filter((id) => id.startsWith('@'))
+    .map((id) => id.slice(1))
+    .slice(0, ATTRIBUTE_COLUMNS_MAX)
+
+export function chosenColumns(ids: string[]): AgentColumn[] {
+  const attributes = attributeKeys(ids).map((key) =>
+    column(`@${key}`, key, (agent) => lookup(agent.labels, key) ?? lookup(agent.attributes, key) ?? '', {
+      sortKey: key,
+    }),
+  )
+  return [NAME_COLUMN, ...attributes, ...BUILT_IN_COLUMNS.filter(({ id }) => ids.includes(id))]
+}

@@ -1,0 +1,28 @@
+import { useBeforeUnload, useBlocker } from 'react-router'
+import { Button } from '../../ui/Button'
+import { Modal } from '../../ui/Modal'
+
+/** The history state of a navigation that follows a save, which the guard lets through. */
+export const SAVED = 'saved'
+
+export function LeaveGuard({ dirty }: { dirty: boolean }) {
+  useBeforeUnload((event) => {
+    if (dirty) event.preventDefault()
+  })
+  const blocker = useBlocker(
+    ({ currentLocation, nextLocation }) =>
+      dirty && nextLocation.state !== SAVED && nextLocation.pathname !== currentLocation.pathname,
+  )
+  if (blocker.state !== 'blocked') return null
+  return (
+    <Modal title="Discard your edits?" onClose={blocker.reset}>
+      <p className="muted">The manifest has changes that are not saved.</p>
+      <div className="row end">
+        <Button onClick={blocker.reset}>Keep editing</Button>
+        <Button variant="danger" onClick={blocker.proceed}>
+          Discard
+        </Button>
+      </div>
+    </Modal>
+  )
+}

@@ -1,0 +1,110 @@
+import { useNavigate } from 'react-router'
+import { useDenial } from '../../api/caller'
+import { call, rpc } from '../../api/client'
+import { useApi } from '../../api/query'
+import { Chips } from '../../components/Chips'
+import { AgentCount, FamilyLink, RevisionLink, RolloutLink } from '../../components/links'
+import type { Family } from '../../gen/muster/v1/families_pb'
+import { Permission } from '../../gen/muster/v1/types_pb'
+import { percent } from '../../model/format'
+import { paths } from '../../paths'
+import { Action } from '../../ui/Action'
+import { Badge } from '../../ui/Badge'
+import { LinkButton } from '../../ui/Button'
+import { DataTable, type Column } from '../../ui/DataTable'
+import { TextField } from '../../ui/fields'
+import { useUrlState } from '../../ui/hooks'
+import { Loaded } from '../../ui/Loaded'
+import { Meter } from '../../ui/Meter'
+import { Empty } from '../../ui/Notice'
+import { Page } from '../../ui/Page'
+import { PAGE_SIZE, Pager } from '../../ui/Pager'
+
+const COLUMNS: Column<Family>[] = [
+  {
+    header: 'Family',
+    cell: ({ name, source }) => (
+      <>
+        <FamilyLink name={name} /> {source && <Badge tone="muted" label="Git" />}
+      </>
+    ),
+  },
+  { header: 'Team', cell: ({ owner }) => owner },
+  { header: 'Roles', cell: ({ roles }) => <Chips items={roles} /> },
+  { header: 'Precedence', layout: 'number', cell: ({ precedence }) => String(precedence) },
+  { header: 'Stable', cell: ({ name, stable }) => <RevisionLink family={name} number={stable} /> },
+  { header: 'Target', cell: ({ name, target }) => <RevisionLink family={name} number={target} /> },
+  { header: 'Latest', cell: ({ name, latest }) => <RevisionLink family={name} number={latest} /> },
+  {
+    header: 'Agents',
+    layout: 'number',
+    cell: ({ name, owned }) => <AgentCount value={owned} filter={{ family: name }} />,
+  },
+  {
+    header: 'Converged',
+    cell: ({ owned, converged, failed }) => (
+      <div className="row nowrap">
+        <Meter
+          total={owned}
+          segments={[
+            { label: 'converged', tone: 'ok', value: converged },
+            { label: 'failed', tone: 'bad', value: failed },
+          ]}
+        />
+        <span className="muted progress-count">{owned > 0n && percent(converged, owned)}</span>
+      </div>
+    ),
+  },
+  { header: 'Open rollout', cell: ({ rollout }) => rollout && <RolloutLink id={rollout} /> },
+]
+
+export default function FamiliesPage() {
+  const navigate = useNavigate()
+  const query = useApi(rpc.listFamilies, { pageSize: PAGE_SIZE, pageToken: useUrlState().get('page') })
+  return (
+    <Page
+      title="Families"
+      description="A family is a set of collector configs that you review and roll out together."
+      actions={
+        <>
+          <Action
+            label="Import from agent"
+            title="Import a running config"
+            description="Opens the editor with the config that the agent runs. Nothing is stored until you save."
+            permission={Permission.EDIT}
+            run={async ({ value }) => {
+              const { agent } = await call(rpc.getAgent, { uid: value('agent') })
+              await navigate(paths.newFamily({ agent: agent?.uid, name: value('name') }))
+              return undefined
+            }}
+          >
+            <TextField label="Agent" name="agent" hint="A name or uid." required autoFocus />
+            <TextField label="Family name" name="name" placeholder="imported" />
+          </Action>
+          <LinkButton variant="primary" to={paths.newFamily()} disabledReason={useDenial(Permission.EDIT)}>
+            New family
+          </LinkButton>
+        </>
+      }
+    >
+      <div className="card">
+        <Loaded query={query}>
+          {({ families, nextPageToken }) => (
+            <>
+              <DataTable
+                label="Families"
+                rows={families}
+                columns={COLUMNS}
+                rowId={({ name }) => name}
+                empty={
+                  <Empty title="No families yet">Create one, or import the config that an agent already runs.</Empty>
+                }
+              />
+              <Pager next={nextPageToken} />
+            </>
+          )}
+        </Loaded>
+      </div>
+    </Page>
+  )
+}

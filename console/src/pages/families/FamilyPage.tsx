@@ -1,0 +1,118 @@
+import { Link, useParams } from 'react-router'
+import { useDenial } from '../../api/caller'
+import { rpc } from '../../api/client'
+import { useApi } from '../../api/query'
+import { RolloutTable } from '../../components/RolloutTable'
+import { usePreview } from '../../components/usePreview'
+import type { Family, Revision } from '../../gen/muster/v1/families_pb'
+import { Permission } from '../../gen/muster/v1/types_pb'
+import { parseRevision, revision } from '../../model/format'
+import { paths } from '../../paths'
+import { Badge } from '../../ui/Badge'
+import { Button, LinkButton } from '../../ui/Button'
+import { useUrlState } from '../../ui/hooks'
+import { Loaded } from '../../ui/Loaded'
+import { Empty, Notice } from '../../ui/Notice'
+import { Page } from '../../ui/Page'
+import { PAGE_SIZE, Pager } from '../../ui/Pager'
+import { Tabs, useTab } from '../../ui/Tabs'
+import { FamilySettings } from './FamilySettings'
+import { FamilySidebar } from './FamilySidebar'
+import { RevisionDiff } from './RevisionDiff'
+import { RevisionView } from './RevisionView'
+
+const TABS = { revision: 'Revision', changes: 'Changes', rollouts: 'Rollouts', settings: 'Settings' }
+
+export default function FamilyPage() {
+  const { name = '' } = useParams()
+  const tab = useTab('tab', TABS)
+  const query = useApi(
+    rpc.getFamily,
+    { name, revision: parseRevision(useUrlState().get('revision')) },
+    { keepPrevious: true },
+  )
+  const { family, revision: shown } = query.data ?? {}
+
+  return (
+    <Page
+      title={name}
+      parent={{ label: 'Families', to: '/families' }}
+      status={
+        family && (
+          <>
+            <Badge tone={family.stable > 0n ? 'ok' : 'muted'} label={`stable: ${revision(family.stable)}`} />
+            <Badge
+              tone={family.target > 0n && family.target !== family.stable ? 'info' : 'muted'}
+              label={`target: ${revision(family.target)}`}
+            />
+            {family.source && <Badge tone="muted" label={`Git: ${family.source}`} />}
+          </>
+        )
+      }
+      actions={family && shown && <Actions family={family} shown={shown} />}
+    >
+      <Loaded query={query}>
+        {({ revisions }) =>
+          family &&
+          shown && (
+            <>
+              {family.rollout && (
+                <Notice tone="info">
+                  Rollout <Link to={paths.rollout(family.rollout)}>{family.rollout}</Link> is open.
+                </Notice>
+              )}
+              <div className="with-aside">
+                <div className="stack">
+                  <Tabs label="Family details" param="tab" options={TABS} />
+                  {tab === 'revision' && <RevisionView family={family} revision={shown} />}
+                  {tab === 'changes' && <RevisionDiff family={name} to={shown.number} revisions={revisions} />}
+                  {tab === 'rollouts' && <Rollouts family={name} />}
+                  {tab === 'settings' && <FamilySettings family={family} />}
+                </div>
+                <FamilySidebar family={family} revisions={revisions} current={shown.number} />
+              </div>
+            </>
+          )
+        }
+      </Loaded>
+    </Page>
+  )
+}
+
+function Actions({ family, shown }: { family: Family; shown: Revision }) {
+  const preview = usePreview()
+  const back = shown.number < family.stable
+  return (
+    <>
+      <LinkButton to={paths.editFamily(family.name)} disabledReason={useDenial(Permission.EDIT)}>
+        Edit
+      </LinkButton>
+      <Button
+        variant="primary"
+        disabledReason={preview.busyReason}
+        onClick={() => preview.open({ family: family.name, revision: shown.number, back })}
+      >
+        {back ? 'Preview rollback to' : 'Preview'} {revision(shown.number)}
+      </Button>
+    </>
+  )
+}
+
+function Rollouts({ family }: { family: string }) {
+  const query = useApi(rpc.listRollouts, { family, pageSize: PAGE_SIZE, pageToken: useUrlState().get('page') })
+  return (
+    <div className="card">
+      <Loaded query={query}>
+        {({ rollouts, nextPageToken }) => (
+          <>
+            <RolloutTable
+              rollouts={rollouts}
+              empty={<Empty title="No rollouts yet">Preview a revision to start one.</Empty>}
+            />
+            <Pager next={nextPageToken} />
+          </>
+        )}
+      </Loaded>
+    </div>
+  )
+}

@@ -1,0 +1,63 @@
+import { rpc } from '../../api/client'
+import { POLL, useApi } from '../../api/query'
+import { ConfigChanges } from '../../components/ConfigChanges'
+import type { RevisionSummary } from '../../gen/muster/v1/families_pb'
+import { parseUnified } from '../../model/diff'
+import { parseRevision, revision } from '../../model/format'
+import { DiffView } from '../../ui/DiffView'
+import { Select } from '../../ui/fields'
+import { useUrlState } from '../../ui/hooks'
+import { Loaded } from '../../ui/Loaded'
+import { Empty } from '../../ui/Notice'
+import { Card } from '../../ui/Page'
+import { Tabs, useTab } from '../../ui/Tabs'
+
+const MODES = { text: 'Text', keys: 'Changed keys' }
+
+export function RevisionDiff({ family, to, revisions }: { family: string; to: bigint; revisions: RevisionSummary[] }) {
+  const url = useUrlState()
+  const mode = useTab('mode', MODES)
+  const from = parseRevision(url.get('from')) || (revisions.find(({ number }) => number < to)?.number ?? to)
+  const query = useApi(rpc.diffRevisions, { family, from, to }, { poll: POLL.never })
+  const options = revisions.map(({ number }): [string, string] => [String(number), revision(number)])
+
+  if (revisions.length < 2) return <Empty title="Nothing to compare">This family has only one revision.</Empty>
+  return (
+    <>
+      <div className="row between">
+        <div className="inline-fields">
+          <Select
+            label="From"
+            options={options}
+            value={String(from)}
+            onChange={(event) => url.set({ from: event.target.value })}
+          />
+          <Select
+            label="To"
+            options={options}
+            value={String(to)}
+            onChange={(event) => url.set({ from: String(from), revision: event.target.value })}
+          />
+        </div>
+        <Tabs compact label="Diff format" param="mode" options={MODES} />
+      </div>
+      <Loaded query={query}>
+        {({ roles }) =>
+          roles.length === 0 ? (
+            <Empty title="No role differs" />
+          ) : (
+            roles.map(({ role, text, configChanges }) => (
+              <Card key={role} title={`Role ${role}`} flush>
+                {mode === 'text' ? (
+                  <DiffView label={`Changes to role ${role}`} lines={parseUnified(text)} />
+                ) : (
+                  <ConfigChanges label={`Changes to role ${role}`} changes={configChanges} />
+                )}
+              </Card>
+            ))
+          )
+        }
+      </Loaded>
+    </>
+  )
+}

@@ -1,0 +1,79 @@
+import { Link } from 'react-router'
+import { call, rpc } from '../../api/client'
+import { ConfigFiles } from '../../components/ConfigFiles'
+import { Findings } from '../../components/Findings'
+import type { Family, Revision } from '../../gen/muster/v1/families_pb'
+import { Permission, RevisionState } from '../../gen/muster/v1/types_pb'
+import { plural, revision as revisionLabel, shortHash, timestamp } from '../../model/format'
+import { revisionStatus } from '../../model/status'
+import { paths } from '../../paths'
+import { Action } from '../../ui/Action'
+import { Badge } from '../../ui/Badge'
+import { Notice } from '../../ui/Notice'
+import { Card, Facts } from '../../ui/Page'
+
+export function RevisionView({ family, revision }: { family: Family; revision: Revision }) {
+  const name = revisionLabel(revision.number)
+  const approvals = revision.given.map(({ by, plan, reason }) => `${by}, with plan ${plan}${reason && `: ${reason}`}`)
+  return (
+    <>
+      {revision.rejected && (
+        <Notice tone="bad" title="Rejected">
+          {revision.rejected}
+        </Notice>
+      )}
+      <Findings findings={revision.findings} />
+      <Card
+        title={`Revision ${name}`}
+        aside={
+          <>
+            <Badge {...revisionStatus(revision.revisionState)} />
+            {revision.revisionState === RevisionState.DRAFT && (
+              <Action
+                label="Validate"
+                title={`Validate ${name} again`}
+                description="Runs every check again, for example after you fixed a label."
+                permission={Permission.EDIT}
+                run={async ({ idempotencyKey }) => {
+                  await call(rpc.validateRevision, { family: family.name, revision: revision.number, idempotencyKey })
+                  return `Validated ${name}.`
+                }}
+              />
+            )}
+          </>
+        }
+      >
+        <Facts
+          facts={{
+            Note: revision.note,
+            Created: `${timestamp(revision.createdMs)} by ${revision.author}`,
+            Hash: <code title={revision.hash}>{shortHash(revision.hash)}</code>,
+            Commit: revision.commit && <code>{revision.commit}</code>,
+            Approvals: (
+              <span className="prewrap">
+                {[revision.approvals > 0 ? `${revision.approvals} required` : 'None required', ...approvals].join('\n')}
+              </span>
+            ),
+            Policies: revision.policies.length > 0 && <span className="prewrap">{revision.policies.join('\n')}</span>,
+          }}
+        />
+      </Card>
+      {revision.roles.map(({ name: role, selector, after, matched, config }) => (
+        <Card
+          key={role}
+          title={`Role ${role}`}
+          flush
+          aside={
+            <>
+              {after.length > 0 && <span>after {after.join(', ')}</span>}
+              <code className="pill">{selector}</code>
+              <Link to={paths.agents({ selector })}>{plural(matched, 'matching agent')}</Link>
+            </>
+          }
+        >
+          <ConfigFiles label={`Config of role ${role}`} files={config} />
+        </Card>
+      ))}
+    </>
+  )
+}

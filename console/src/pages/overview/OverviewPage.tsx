@@ -1,0 +1,191 @@
+import { Link, Navigate } from 'react-router'
+import { rpc } from '../../api/client'
+import { POLL, useApi } from '../../api/query'
+import { FleetMap } from '../../components/FleetMap'
+import { RolloutTable } from '../../components/RolloutTable'
+import { Unreadable } from '../../components/Unreadable'
+import type { FleetSummary } from '../../gen/muster/v1/agents_pb'
+import { locationKey } from '../../model/fleetMap'
+import { count, percent, plural } from '../../model/format'
+import { term } from '../../model/selector'
+import { agentStatus, enumLabel } from '../../model/status'
+import { DriftKind } from '../../gen/muster/v1/types_pb'
+import { paths } from '../../paths'
+import { Loaded } from '../../ui/Loaded'
+import { BarList } from '../../ui/Meter'
+import { Empty } from '../../ui/Notice'
+import { Card, Page } from '../../ui/Page'
+import { Stat } from '../../ui/Stat'
+import { Attention } from './Attention'
+
+const VERSIONS_SHOWN = 6
+const ERRORS_SHOWN = 5
+const ROLLOUTS_SHOWN = 4
+const TILES_SHOWN = 12
+
+export default function OverviewPage() {
+  const summary = useApi(rpc.getFleetSummary, {})
+  const families = useApi(rpc.listFamilies, { pageSize: 1 }, { poll: POLL.never, enabled: summary.data?.agents === 0n })
+  const fleetIsEmpty = summary.data?.agents === 0n && summary.data.unreadablePartitions === 0n && !summary.isFetching
+  if (fleetIsEmpty && families.data?.families.length === 0) return <Navigate to="/connect" replace />
+
+  return (
+    <Page title="Overview">
+      <Loaded query={summary}>
+        {(fleet) => (
+          <>
+            <Unreadable partitions={fleet.unreadablePartitions} />
+            <div className="stats">
+              <Stat label="Agents" value={fleet.agents} note="in the inventory" to={paths.agents()} />
+              <Stat
+                label="Connected"
+                value={fleet.connected}
+                note={`${percent(fleet.connected, fleet.agents)} of agents`}
+                to={paths.agents({ state: 'connected' })}
+              />
+              <Stat
+                label="Healthy"
+                value={fleet.healthy}
+                tone="ok"
+                note={`${percent(fleet.healthy, fleet.connected)} of connected`}
+                to={paths.agents({ state: 'healthy' })}
+              />
+              <Stat
+                label="Unhealthy"
+                value={fleet.unhealthy}
+                tone="bad"
+                note="by their last report"
+                to={paths.agents({ state: 'unhealthy' })}
+              />
+              <Stat
+                label="Lost"
+                value={fleet.lost}
+                tone="warn"
+                note="stopped reporting"
+                to={paths.agents({ state: 'lost' })}
+              />
+              <Stat label="Left" value={fleet.left} note="disconnected cleanly" to={paths.agents({ state: 'left' })} />
+            </div>
+            <div className="grid-2">
+              <Attention fleet={fleet} />
+              <Errors />
+            </div>
+            <Rollouts />
+            <Distributions fleet={fleet} />
+            {fleet.agents > 0n && <Locations />}
+          </>
+        )}
+      </Loaded>
+    </Page>
+  )
+}
+
+function Errors() {
+  const errors = useApi(rpc.listErrors, { limit: ERRORS_SHOWN }, { poll: POLL.slow })
+  return (
+    <Card title="Most frequent errors" flush>
+      <Loaded query={errors}>
+        {({ groups }) =>
+          groups.length === 0 ? (
+            <Empty title="No agent reports an error" />
+          ) : (
+            <ul className="list">
+              {groups.map(({ error, exampleText, agents }) => (
+                <li key={error}>
+                  <Link to={paths.agents({ error })}>
+                    <code className="grow clamp" title={exampleText}>
+                      {exampleText}
+                    </code>
+                    <span className="badge" data-tone="bad">
+                      {plural(agents, 'agent')}
+                    </span>
+                  </Link>
+                </li>
+              ))}
+            </ul>
+          )
+        }
+      </Loaded>
+    </Card>
+  )
+}
+
+/** Open rollouts, or the latest ones when none is open. */
+function Rollouts() {
+  const open = useApi(rpc.listRollouts, { openOnly: true, pageSize: 20 })
+  const idle = open.data?.rollouts.length === 0
+  const recent = useApi(rpc.listRollouts, { pageSize: ROLLOUTS_SHOWN }, { enabled: idle })
+  return (
+    <Card title={idle ? 'Recent rollouts' : 'Open rollouts'} aside={<Link to="/rollouts">All rollouts</Link>} flush>
+      <Loaded query={idle ? recent : open}>
+        {({ rollouts }) => (
+          <RolloutTable
+            rollouts={rollouts}
+            empty={
+              <Empty title="No rollouts yet">
+                Preview a <Link to="/families">family</Link> to start one.
+              </Empty>
+            }
+          />
+        )}
+      </Loaded>
+    </Card>
+  )
+}
+
+function Distributions({ fleet }: { fleet: FleetSummary }) {
+  const states = fleet.states.filter(({ agents }) => agents > 0n)
+  const drift = fleet.drift.filter(({ agents }) => agents > 0n)
+  const allVersions = fleet.versions.length > VERSIONS_SHOWN ? `All ${count(fleet.versions.length)}` : 'Details'
+  return (
+    <div className="grid-3">
+      <Card title="Config status">
+        <BarList
+          segments={states.map(({ state, filter, agents }) => ({
+            ...agentStatus(state),
+            value: agents,
+            to: paths.agents({ state: filter }),
+          }))}
+        />
+      </Card>
+      <Card
+        title="Collector versions"
+        aside={<Link to={paths.agents({ view: 'groups', by: 'version' })}>{allVersions}</Link>}
+      >
+        <BarList
+          segments={fleet.versions.slice(0, VERSIONS_SHOWN).map(({ version, agents }) => ({
+            label: version || 'not reported',
+            tone: 'info',
+            value: agents,
+            to: paths.agents({ selector: term('service.version', version) }),
+          }))}
+        />
+      </Card>
+      <Card title="Drift">
+        {drift.length === 0 ? (
+          <Empty title="No drift" />
+        ) : (
+          <BarList
+            segments={drift.map(({ kind, filter, agents }) => ({
+              label: enumLabel(DriftKind, kind),
+              tone: 'warn',
+              value: agents,
+              to: paths.agents({ state: filter }),
+            }))}
+          />
+        )}
+      </Card>
+    </div>
+  )
+}
+
+function Locations() {
+  const keys = useApi(rpc.listAttributeKeys, {}, { poll: POLL.never })
+  const by = locationKey(keys.data?.keys.map(({ key }) => key) ?? [])
+  const groups = useApi(rpc.groupAgents, { by, limit: TILES_SHOWN }, { poll: POLL.slow, enabled: !keys.isPending })
+  return (
+    <Card title="Fleet map" aside={<Link to={paths.agents({ view: 'map', by })}>By {by}</Link>}>
+      <Loaded query={groups}>{(response) => <FleetMap response={response} by={by} filter={{}} />}</Loaded>
+    </Card>
+  )
+}

@@ -1,0 +1,122 @@
+import { useNavigate } from 'react-router'
+import { useDenial } from '../../api/caller'
+import { call, rpc } from '../../api/client'
+import { POLL, useApi } from '../../api/query'
+import { Approve, Reject } from '../../components/ReviewActions'
+import { usePreview } from '../../components/usePreview'
+import type { PreviewResponse } from '../../gen/muster/v1/families_pb'
+import { Permission, RequirementKind } from '../../gen/muster/v1/types_pb'
+import { plural, revision } from '../../model/format'
+import { requires, startBlocker } from '../../model/preview'
+import { paths } from '../../paths'
+import { Action } from '../../ui/Action'
+import { Button } from '../../ui/Button'
+import { Select, TextField } from '../../ui/fields'
+
+function requestOf({ family, revision, request }: PreviewResponse) {
+  return {
+    family,
+    revision,
+    plan: request?.plan ?? '',
+    back: request?.back ?? false,
+    supersede: request?.supersede ?? '',
+  }
+}
+
+const planName = ({ plan, back }: { plan?: string; back?: boolean }) => plan || (back ? 'rollback' : 'default')
+
+/** A preview is immutable, so changing an option makes a new one. */
+export function PreviewOptions({ preview }: { preview: PreviewResponse }) {
+  const next = usePreview()
+  const request = requestOf(preview)
+  const shown = next.pending ?? request
+  const plans = useApi(rpc.listPlans, {}, { poll: POLL.never }).data?.plans ?? []
+  return (
+    <div className="inline-fields">
+      <Select
+        label="Plan"
+        options={[...new Set([...plans.map(({ name }) => name), planName(shown)])]}
+        value={planName(shown)}
+        onChange={(event) => next.open({ ...request, plan: event.target.value })}
+      />
+      {(request.supersede || requires(preview, RequirementKind.OPEN_ROLLOUT)) && (
+        <Select
+          label="Open rollout"
+          options={[
+            ['', 'Do not replace it'],
+            ['restart', 'Replace it and restart from wave 1'],
+            ['continue', 'Replace it and continue after a canary'],
+          ]}
+          value={shown.supersede}
+          onChange={(event) => next.open({ ...request, supersede: event.target.value })}
+        />
+      )}
+      <Button disabledReason={next.busyReason} onClick={() => next.open(request)}>
+        Refresh preview
+      </Button>
+    </div>
+  )
+}
+
+export function PreviewActions({ preview }: { preview: PreviewResponse }) {
+  const navigate = useNavigate()
+  const request = requestOf(preview)
+  const subject = { family: preview.family, revision: preview.revision }
+  const needsApproval = requires(preview, RequirementKind.APPROVALS)
+  const plans = useApi(rpc.listPlans, {}, { poll: POLL.never }).data?.plans
+  const urgent = plans?.find(({ name }) => name === planName(request))?.urgent
+  const mayBreakGlass = useDenial(Permission.BREAK_GLASS) === undefined
+
+  return (
+    <>
+      <Reject
+        {...subject}
+        disabledReason={requires(preview, RequirementKind.REJECTED) ? 'The revision is already rejected.' : undefined}
+      />
+      <Approve
+        {...subject}
+        plan={planName(request)}
+        revisionHash={preview.revisionHash}
+        disabledReason={needsApproval ? undefined : 'This rollout needs no approval.'}
+      />
+      <Action
+        label="Start rollout"
+        variant="primary"
+        title={`Roll out ${preview.family} ${revision(preview.revision)}`}
+        description={`Changes the config of ${plural(preview.changed, 'agent')} with the plan ${planName(request)}.${needsApproval ? ' The rollout waits for its approvals.' : ''}`}
+        permission={Permission.MOVE_ROLLOUT}
+        disabledReason={startBlocker(preview)}
+        run={async ({ value, idempotencyKey }) => {
+          const { id } = await call(rpc.startRollout, {
+            ...request,
+            preview: preview.id,
+            reach: BigInt(value('reach')),
+            breakGlass: value('breakGlass'),
+            idempotencyKey,
+          })
+          await navigate(paths.rollout(id))
+          return undefined
+        }}
+      >
+        {preview.needsReach && (
+          <TextField
+            label="Confirm the number of agents"
+            name="reach"
+            hint={`This rollout exceeds the reach limit or takes over agents. Enter ${preview.members}.`}
+            inputMode="numeric"
+            pattern={String(preview.members)}
+            required
+            autoFocus
+          />
+        )}
+        {needsApproval && urgent && mayBreakGlass && (
+          <TextField
+            label="Reason to skip approvals"
+            name="breakGlass"
+            hint="Leave empty to wait for approvals. Another operator must review a skip afterwards."
+          />
+        )}
+      </Action>
+    </>
+  )
+}

@@ -1,0 +1,57 @@
+import { Link } from 'react-router'
+import { AgentLinks } from '../../components/AgentLinks'
+import { WAVE_COLUMNS } from '../../components/waveColumns'
+import type { RolePreview } from '../../gen/muster/v1/families_pb'
+import { count, plural } from '../../model/format'
+import { paths } from '../../paths'
+import { DataTable } from '../../ui/DataTable'
+import { Notice } from '../../ui/Notice'
+import { Card, Facts } from '../../ui/Page'
+
+export function RolePreviewCard({ role }: { role: RolePreview }) {
+  const waves = role.waves.map((wave, index) => ({ ...wave, number: index + 1 }))
+  const canaries = role.waves[0]?.examples ?? []
+  const newcomers = plural(role.baselineAgents, 'agent')
+  return (
+    <Card
+      title={`Role ${role.role}`}
+      flush
+      aside={
+        <>
+          <code className="pill">{role.selector}</code>
+          <Link to={paths.agents({ selector: role.selector })}>{plural(role.matched, 'matching agent')}</Link>
+        </>
+      }
+    >
+      <div className="card-body">
+        <Facts
+          facts={{
+            'Example match': role.why,
+            Canaries: canaries.length > 0 && <AgentLinks uids={canaries} />,
+            'A rollback delivers':
+              role.baselineAgents > 0n
+                ? `The role's baseline to ${newcomers} with no earlier revision, and the earlier config to any others.`
+                : "Each agent's earlier config.",
+          }}
+        />
+        {role.baselineAgents > 0n && role.defaultBaseline && (
+          <Notice tone="warn">
+            This role sets no <code>baseline</code>, so a rollback gives {newcomers} a pipeline that does nothing.
+          </Notice>
+        )}
+      </div>
+      {waves.length > 0 && (
+        <DataTable
+          label={`Waves of role ${role.role}`}
+          rows={waves}
+          rowId={({ number }) => String(number)}
+          columns={[
+            { header: 'Wave', cell: ({ number }) => number },
+            { header: 'Agents', cell: ({ agents }) => <b>{count(agents)}</b> },
+            ...WAVE_COLUMNS,
+          ]}
+        />
+      )}
+    </Card>
+  )
+}

@@ -1,0 +1,122 @@
+import { call, rpc } from '../../api/client'
+import type { CheckAnswer, RoleRollout, Rollout, WaveRollout } from '../../gen/muster/v1/rollouts_pb'
+import { CheckKind, Outcome, Permission, WaveState } from '../../gen/muster/v1/types_pb'
+import { capitalize, duration, plural } from '../../model/format'
+import { checkLabel, gateLabel } from '../../model/plan'
+import { buckets, isOpen } from '../../model/rollout'
+import { outcomeStatus, roleStatus, waveStatus } from '../../model/status'
+import { Action } from '../../ui/Action'
+import { Badge } from '../../ui/Badge'
+import { TextField } from '../../ui/fields'
+import { Legend, Meter } from '../../ui/Meter'
+import { Card } from '../../ui/Page'
+
+export function RoleWaves({ rollout, role }: { rollout: Rollout; role: RoleRollout }) {
+  return (
+    <Card
+      title={`Role ${role.role}`}
+      flush
+      aside={
+        <>
+          {plural(role.members, 'member')}
+          <Badge {...roleStatus(role.roleState)} />
+        </>
+      }
+    >
+      {role.waves.map((wave) => (
+        <Wave key={wave.number} rollout={rollout} wave={wave} />
+      ))}
+    </Card>
+  )
+}
+
+function Wave({ rollout, wave }: { rollout: Rollout; wave: WaveRollout }) {
+  const { waveState, spec, result, soakMs } = wave
+  const status = waveStatus(waveState)
+  const segments = buckets(wave.counts)
+  const soaked = wave.soakedMs < soakMs ? wave.soakedMs : soakMs
+  const current = waveState !== WaveState.WAITING && waveState !== WaveState.PASSED
+  const answerable = isOpen(rollout) && [WaveState.IN_FLIGHT, WaveState.SOAKING, WaveState.STOPPED].includes(waveState)
+  return (
+    <details className="wave" open={current}>
+      <summary>
+        <span className="wave-number" data-tone={status.tone}>
+          <span className="sr-only">Wave </span>
+          {String(wave.number)}
+        </span>
+        <span>{plural(wave.agents, 'agent')}</span>
+        <Meter segments={segments} />
+        <span className="muted wave-soak">
+          {soakMs > 0n &&
+            (waveState === WaveState.SOAKING
+              ? `${duration(soaked - (soaked % 1000n))} of ${duration(soakMs)}`
+              : `${duration(soakMs)} soak`)}
+        </span>
+        <Badge {...status} />
+      </summary>
+      <div className="wave-body">
+        <Legend segments={segments} />
+        <ul className="checks">
+          <li>
+            <Badge {...(result ? outcomeStatus(result.outcome) : { label: 'not run', tone: 'muted' })} />
+            <strong>Gate</strong>
+            <span className="muted">
+              {[result?.reason, spec?.gate && gateLabel(spec.gate)].filter(Boolean).join('\n')}
+            </span>
+          </li>
+          {wave.checks.map((check, index) => (
+            <Check key={index} check={check} rolloutId={answerable ? rollout.id : undefined} />
+          ))}
+        </ul>
+      </div>
+    </details>
+  )
+}
+
+/** `rolloutId` is set while a manual check can be answered. */
+function Check({ check: { spec, result, observe }, rolloutId }: { check: CheckAnswer; rolloutId?: string }) {
+  return (
+    <li>
+      <Badge {...(result ? outcomeStatus(result.outcome) : { label: 'not run', tone: 'muted' })} />
+      <span>
+        {capitalize(checkLabel(spec))}
+        {observe && <small> (observe)</small>}
+      </span>
+      <span className="muted">
+        {spec?.argument && <code className="block">{spec.argument}</code>}
+        {result?.reason}
+      </span>
+      {spec?.kind === CheckKind.MANUAL && rolloutId && (
+        <span className="row">
+          <Answer id={rolloutId} check={spec.argument} fail={false} answered={result?.outcome === Outcome.PASS} />
+          <Answer id={rolloutId} check={spec.argument} fail answered={result?.outcome === Outcome.FAIL} />
+        </span>
+      )}
+    </li>
+  )
+}
+
+function Answer({ answered, ...request }: { id: string; check: string; fail: boolean; answered: boolean }) {
+  const { fail, check } = request
+  const label = fail ? 'Fail' : 'Pass'
+  return (
+    <Action
+      label={label}
+      variant={fail ? 'danger' : 'primary'}
+      title={`${label} the manual check ${check}`}
+      description={
+        fail
+          ? 'The gate fails, and the rollout holds or rolls back as its plan says.'
+          : 'The operator who started the rollout cannot pass its checks.'
+      }
+      permission={Permission.MOVE_ROLLOUT}
+      disabledReason={answered ? 'This is the current answer.' : undefined}
+      run={async ({ value, idempotencyKey }) => {
+        await call(rpc.answerCheck, { ...request, reason: value('reason'), idempotencyKey })
+        return `${label}ed the check ${check}.`
+      }}
+    >
+      <TextField label="Reason" name="reason" required={fail} autoFocus />
+    </Action>
+  )
+}

@@ -1,0 +1,54 @@
+import { call, rpc } from '../../api/client'
+import type { Rollout } from '../../gen/muster/v1/rollouts_pb'
+import { Permission } from '../../gen/muster/v1/types_pb'
+import { verbBlocker } from '../../model/rollout'
+import { rolloutStatus } from '../../model/status'
+import { Action } from '../../ui/Action'
+import { TextField } from '../../ui/fields'
+
+const VERBS = [
+  {
+    verb: 'pause',
+    label: 'Pause',
+    method: rpc.pauseRollout,
+    description: 'Sends no more offers until you resume. Agents keep what they have.',
+  },
+  {
+    verb: 'resume',
+    label: 'Resume',
+    method: rpc.resumeRollout,
+    description: 'Resuming after a halt accepts the failures seen so far. New failures stop the rollout again.',
+  },
+  {
+    verb: 'halt',
+    label: 'Halt',
+    method: rpc.haltRollout,
+    description: 'Sends no more offers. A rollout that has not started is aborted.',
+  },
+  {
+    verb: 'rollback',
+    label: 'Roll back',
+    method: rpc.rollbackRollout,
+    description: 'Every agent that was offered the revision gets the config it would have had without this rollout.',
+  },
+] as const
+
+export function RolloutActions({ rollout }: { rollout: Rollout }) {
+  return VERBS.map(({ verb, label, method, description }) => (
+    <Action
+      key={verb}
+      label={label}
+      variant={verb === 'rollback' ? 'danger' : 'default'}
+      title={`${label} ${rollout.id}`}
+      description={description}
+      permission={Permission.MOVE_ROLLOUT}
+      disabledReason={verbBlocker(rollout, verb)}
+      run={async ({ value, idempotencyKey }) => {
+        const { id, rolloutState } = await call(method, { id: rollout.id, reason: value('reason'), idempotencyKey })
+        return `${id} is ${rolloutStatus(rolloutState).label}.`
+      }}
+    >
+      <TextField label="Reason" name="reason" hint="Recorded in the audit log." autoFocus />
+    </Action>
+  ))
+}

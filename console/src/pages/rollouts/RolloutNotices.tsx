@@ -1,0 +1,111 @@
+import { Link } from 'react-router'
+import { call, rpc } from '../../api/client'
+import { POLL, useApi } from '../../api/query'
+import { AgentLinks } from '../../components/AgentLinks'
+import { Approve, Reject } from '../../components/ReviewActions'
+import { usePreview } from '../../components/usePreview'
+import type { Rollout } from '../../gen/muster/v1/rollouts_pb'
+import { Permission, RolloutState } from '../../gen/muster/v1/types_pb'
+import { capitalize, plural } from '../../model/format'
+import { needsOperator } from '../../model/rollout'
+import { rolloutStatus } from '../../model/status'
+import { paths } from '../../paths'
+import { Action } from '../../ui/Action'
+import { Badge } from '../../ui/Badge'
+import { Button } from '../../ui/Button'
+import { TextField } from '../../ui/fields'
+import { Notice } from '../../ui/Notice'
+import { Card } from '../../ui/Page'
+
+const ERRORS_SHOWN = 10
+
+/** Why the rollout stopped, what it is waiting for and what failed. */
+export function RolloutNotices({ rollout }: { rollout: Rollout }) {
+  const { id, rolloutState, cause, waitingReasons, errors, debt, rollingBack } = rollout
+  const status = rolloutStatus(rolloutState)
+  const awaitsApproval = rolloutState === RolloutState.AWAITING_APPROVAL
+  return (
+    <>
+      {cause && status.tone !== 'info' && !awaitsApproval && (
+        <Notice tone={status.tone} title={capitalize(status.label) + (rollingBack && `: ${rollingBack}`)}>
+          {capitalize(cause)}
+        </Notice>
+      )}
+      {(waitingReasons.length > 0 || awaitsApproval) && (
+        <Notice
+          tone={needsOperator(rollout) ? 'warn' : 'info'}
+          title="Waiting for"
+          action={awaitsApproval && <Approval rollout={rollout} />}
+        >
+          {waitingReasons.map(({ message }) => message).join('\n')}
+        </Notice>
+      )}
+      {debt && !debt.reviewedBy && (
+        <Notice tone="warn" title={`${debt.actor} skipped the approvals`} action={<Review id={id} />}>
+          {debt.reason}
+        </Notice>
+      )}
+      {errors.length > 0 && (
+        <Card
+          title="Errors"
+          aside={errors.length > ERRORS_SHOWN && `${ERRORS_SHOWN} of ${plural(errors.length, 'group')}`}
+          flush
+        >
+          <ul className="list">
+            {errors.slice(0, ERRORS_SHOWN).map(({ kind, error, agents, examples }, index) => (
+              <li key={index} className="item">
+                <Badge tone="bad" label={kind} />
+                <div className="grow">
+                  <code className="block prewrap">{error}</code>
+                  <span className="muted">{plural(agents, 'agent')}: </span>
+                  <AgentLinks uids={examples} />{' '}
+                  {agents > 3n && <Link to={paths.agents({ rollout: id, bucket: kind })}>and more</Link>}
+                </div>
+              </li>
+            ))}
+          </ul>
+        </Card>
+      )}
+    </>
+  )
+}
+
+function Approval({ rollout: { family, to, plan, back, supersedes } }: { rollout: Rollout }) {
+  const preview = usePreview()
+  const hash = useApi(rpc.getFamily, { name: family, revision: to }, { poll: POLL.never }).data?.revision?.hash
+  return (
+    <>
+      <Button
+        disabledReason={preview.busyReason}
+        onClick={() => preview.open({ family, revision: to, plan, back, supersede: supersedes && 'restart' })}
+      >
+        Preview
+      </Button>
+      <Reject family={family} revision={to} />
+      <Approve
+        family={family}
+        revision={to}
+        plan={plan}
+        revisionHash={hash ?? ''}
+        disabledReason={hash ? undefined : 'Loading the revision.'}
+      />
+    </>
+  )
+}
+
+function Review({ id }: { id: string }) {
+  return (
+    <Action
+      label="Review"
+      title={`Review ${id}`}
+      description="Records that you have looked at this change. The operator who started it cannot review it."
+      permission={Permission.APPROVE}
+      run={async ({ value, idempotencyKey }) => {
+        await call(rpc.reviewRollout, { id, note: value('note'), idempotencyKey })
+        return `Reviewed ${id}.`
+      }}
+    >
+      <TextField label="Note" name="note" required autoFocus />
+    </Action>
+  )
+}

@@ -1,0 +1,133 @@
+import { Link, useParams } from 'react-router'
+import { rpc } from '../../api/client'
+import { POLL, useApi } from '../../api/query'
+import { FamilyLink, RevisionLink, RolloutLink } from '../../components/links'
+import type { Rollout } from '../../gen/muster/v1/rollouts_pb'
+import { count, duration, percent, plural } from '../../model/format'
+import { onStopLabel } from '../../model/plan'
+import { buckets, done, isOpen } from '../../model/rollout'
+import { rolloutStatus } from '../../model/status'
+import { paths } from '../../paths'
+import { Badge } from '../../ui/Badge'
+import { Loaded } from '../../ui/Loaded'
+import { Legend, Meter } from '../../ui/Meter'
+import { Card, Facts, Page } from '../../ui/Page'
+import { Time } from '../../ui/Time'
+import { ConvergenceChart } from './ConvergenceChart'
+import { RoleWaves } from './RoleWaves'
+import { RolloutActions } from './RolloutActions'
+import { RolloutNotices } from './RolloutNotices'
+
+export default function RolloutPage() {
+  const { id = '' } = useParams()
+  const query = useApi(
+    rpc.getRollout,
+    { id },
+    { poll: (rollout) => (rollout && isOpen(rollout) ? POLL.live : POLL.normal) },
+  )
+  const { data } = query
+  return (
+    <Page
+      title={data?.id ?? id}
+      parent={{ label: 'Rollouts', to: '/rollouts' }}
+      status={
+        <span role="status" aria-label="Rollout status">
+          {data && <Badge {...rolloutStatus(data.rolloutState)} />}
+        </span>
+      }
+      description={
+        data && (
+          <>
+            <FamilyLink name={data.family} /> from <RevisionLink family={data.family} number={data.from} />{' '}
+            {data.back ? 'back to' : 'to'} <RevisionLink family={data.family} number={data.to} /> with the plan{' '}
+            {data.plan}
+          </>
+        )
+      }
+      actions={data && <RolloutActions rollout={data} />}
+    >
+      <Loaded query={query}>
+        {(rollout) => (
+          <>
+            <RolloutNotices rollout={rollout} />
+            <div className="with-aside wide">
+              <div className="stack">
+                <Progress rollout={rollout} />
+                {rollout.roles.map((role) => (
+                  <RoleWaves key={role.role} rollout={rollout} role={role} />
+                ))}
+              </div>
+              <div className="stack">
+                <ConvergenceChart rollout={rollout} />
+                <Details rollout={rollout} />
+              </div>
+            </div>
+          </>
+        )}
+      </Loaded>
+    </Page>
+  )
+}
+
+function Progress({ rollout: { id, total } }: { rollout: Rollout }) {
+  const members = total?.members ?? 0n
+  const segments = buckets(total).map((bucket) => ({
+    ...bucket,
+    to: paths.agents({ rollout: id, bucket: bucket.label }),
+  }))
+  return (
+    <section className="card card-body progress" aria-label="Progress">
+      <div className="row between">
+        <span>
+          <b className="figure">{percent(done(total), members)}</b>{' '}
+          <span className="muted">converged or unchanged</span>
+        </span>
+        <Link to={paths.agents({ rollout: id })}>{plural(members, 'member')}</Link>
+      </div>
+      <Meter segments={segments} />
+      <Legend segments={segments} />
+    </section>
+  )
+}
+
+function Details({ rollout }: { rollout: Rollout }) {
+  const { id, family, from, to, startedMs, endedMs, debt } = rollout
+  return (
+    <Card
+      title="Details"
+      aside={
+        <>
+          {from > 0n && <Link to={paths.family(family, { tab: 'changes', from, revision: to })}>Diff</Link>}
+          <Link to={paths.audit({ object: `rollout/${id}` })}>Audit events</Link>
+        </>
+      }
+    >
+      <Facts
+        facts={{
+          By: rollout.actor,
+          Created: <Time ms={rollout.createdMs} />,
+          Ended: endedMs > 0n && <Time ms={endedMs} />,
+          Duration: startedMs > 0n && endedMs > startedMs && duration(endedMs - startedMs),
+          'If a gate fails': onStopLabel(rollout.stopAction),
+          Replaces: rollout.supersedes && <RolloutLink id={rollout.supersedes} />,
+          Absent: rollout.absent > 0n && (
+            <Link to={paths.agents({ rollout: id, bucket: 'absent' })}>{count(rollout.absent)}</Link>
+          ),
+          'Late joiners': rollout.late > 0n && count(rollout.late),
+          'Left behind': rollout.leftBehind > 0n && (
+            <Link to={paths.agents({ family, state: 'left behind' })}>{count(rollout.leftBehind)}</Link>
+          ),
+          Review: debt?.reviewedBy && `${debt.reviewedBy}: ${debt.note}`,
+        }}
+      />
+      <details>
+        <summary>Order and rollback</summary>
+        <ul className="bullets">
+          {rollout.schedule.map((step, index) => (
+            <li key={index}>{step}</li>
+          ))}
+        </ul>
+      </details>
+    </Card>
+  )
+}

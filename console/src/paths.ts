@@ -1,0 +1,38 @@
+import type { ListAgentsRequest } from './gen/muster/v1/agents_pb'
+
+/** The filters of the agent catalog. Each is a URL parameter and a field of ListAgentsRequest. */
+export const AGENT_FILTERS = [
+  'selector',
+  'text',
+  'state',
+  'family',
+  'error',
+  'rollout',
+  'bucket',
+] satisfies (keyof ListAgentsRequest)[]
+export type AgentFilter = Partial<Record<(typeof AGENT_FILTERS)[number], string>>
+
+type Params = Record<string, string | bigint | undefined>
+
+function withParams(path: string, params: Params = {}): string {
+  const search = new URLSearchParams()
+  for (const [key, value] of Object.entries(params)) if (value) search.set(key, String(value))
+  return search.size > 0 ? `${path}?${search.toString()}` : path
+}
+
+const segment = encodeURIComponent
+
+// `_new` cannot be the name of a family or a plan.
+export const paths = {
+  agents: (params?: AgentFilter & { view?: string; by?: string }) => withParams('/agents', params),
+  agent: (uid: string) => `/agents/${segment(uid)}`,
+  family: (name: string, params?: { revision?: bigint; from?: bigint; tab?: string }) =>
+    withParams(`/families/${segment(name)}`, params),
+  newFamily: (params?: { selector?: string; agent?: string; name?: string }) => withParams('/families/_new', params),
+  editFamily: (name: string) => `/families/${segment(name)}/edit`,
+  preview: (id: string) => `/previews/${segment(id)}`,
+  rollout: (id: string) => `/rollouts/${segment(id)}`,
+  newPlan: () => '/plans/_new',
+  editPlan: (name: string) => `/plans/${segment(name)}/edit`,
+  audit: (params?: { object?: string }) => withParams('/audit', params),
+}

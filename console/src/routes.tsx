@@ -1,0 +1,46 @@
+import type { ComponentType } from 'react'
+import { createBrowserRouter } from 'react-router'
+import { App } from './shell/App'
+import { NotFound, RouteError } from './shell/RouteError'
+import { Skeleton } from './ui/Loaded'
+
+const page = (path: string, load: () => Promise<{ default: ComponentType }>) => ({
+  path,
+  lazy: async () => ({ Component: (await load()).default }),
+})
+
+// The server returns index.html only for known prefixes, so a new top-level path must be added there too.
+export const router = createBrowserRouter([
+  {
+    Component: App,
+    HydrateFallback: Skeleton,
+    ErrorBoundary: RouteError,
+    children: [
+      {
+        ErrorBoundary: RouteError,
+        children: [
+          page('/', () => import('./pages/overview/OverviewPage')),
+          page('/agents', () => import('./pages/agents/AgentsPage')),
+          page('/agents/:uid', () => import('./pages/agent/AgentPage')),
+          page('/families', () => import('./pages/families/FamiliesPage')),
+          page('/families/_new', () => import('./pages/editor/NewFamilyPage')),
+          page('/families/:name', () => import('./pages/families/FamilyPage')),
+          page('/families/:name/edit', () => import('./pages/editor/EditFamilyPage')),
+          page('/previews/:id', () => import('./pages/preview/PreviewPage')),
+          page('/rollouts', () => import('./pages/rollouts/RolloutsPage')),
+          page('/rollouts/:id', () => import('./pages/rollouts/RolloutPage')),
+          page('/plans', () => import('./pages/PlansPage')),
+          page('/plans/_new', () => import('./pages/editor/PlanEditorPage')),
+          page('/plans/:name/edit', () => import('./pages/editor/PlanEditorPage')),
+          page('/freezes', () => import('./pages/FreezesPage')),
+          page('/pins', () => import('./pages/PinsPage')),
+          page('/audit', () => import('./pages/audit/AuditPage')),
+          page('/tokens', () => import('./pages/TokensPage')),
+          page('/cluster', () => import('./pages/ClusterPage')),
+          page('/connect', () => import('./pages/ConnectPage')),
+          { path: '*', Component: NotFound },
+        ],
+      },
+    ],
+  },
+])

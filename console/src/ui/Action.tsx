@@ -1,0 +1,105 @@
+import { useMutation } from '@tanstack/react-query'
+import { useRef, useState, type ReactNode } from 'react'
+import { useDenial } from '../api/caller'
+import { newIdempotencyKey } from '../api/client'
+import { errorMessage, isTransient } from '../api/errors'
+import { queryClient } from '../api/query'
+import type { Permission } from '../gen/muster/v1/types_pb'
+import { Button, type Variant } from './Button'
+import { Modal } from './Modal'
+import { Notice } from './Notice'
+import { toast } from './toast'
+
+export interface Submission {
+  /** The trimmed value of a form field; empty if the field is missing or unchecked. */
+  value: (name: string) => string
+  idempotencyKey: string
+}
+
+interface Props {
+  label: string
+  title: string
+  description?: ReactNode
+  permission?: Permission
+  disabledReason?: string
+  variant?: Variant
+  wide?: boolean
+  /** Makes the change, and may return a message for a toast. An error is shown in the form. */
+  run: (submission: Submission) => Promise<string | undefined>
+  children?: ReactNode
+}
+
+/** A button that confirms a change in a dialog, with `children` as its form fields. */
+export function Action(props: Props) {
+  const [open, setOpen] = useState(false)
+  const denial = useDenial(props.permission)
+  return (
+    <>
+      <Button variant={props.variant} disabledReason={denial ?? props.disabledReason} onClick={() => setOpen(true)}>
+        {props.label}
+      </Button>
+      {open && <ActionDialog {...props} onClose={() => setOpen(false)} />}
+    </>
+  )
+}
+
+function ActionDialog({
+  label,
+  title,
+  description,
+  variant,
+  wide,
+  run,
+  children,
+  onClose,
+}: Props & { onClose: () => void }) {
+  // A request that got no response may have been stored. Submitting the same values again reuses its key.
+  const unanswered = useRef<{ values: string; key: string }>(undefined)
+  const mutation = useMutation({
+    async mutationFn(form: FormData) {
+      const values = JSON.stringify([...form])
+      const key = unanswered.current?.values === values ? unanswered.current.key : newIdempotencyKey()
+      const value = (name: string) => {
+        const entry = form.get(name)
+        return typeof entry === 'string' ? entry.trim() : ''
+      }
+      try {
+        return await run({ value, idempotencyKey: key })
+      } catch (error) {
+        unanswered.current = isTransient(error) ? { values, key } : undefined
+        throw error
+      }
+    },
+    onSuccess(message) {
+      if (message) toast(message)
+      onClose()
+    },
+    onSettled: () => void queryClient.invalidateQueries(),
+  })
+
+  return (
+    <Modal title={title} wide={wide} onClose={onClose}>
+      <form
+        className="stack"
+        onSubmit={(event) => {
+          event.preventDefault()
+          if (!mutation.isPending) mutation.mutate(new FormData(event.currentTarget))
+        }}
+      >
+        {description && <p className="muted">{description}</p>}
+        {children}
+        {mutation.error && <Notice tone="bad">{errorMessage(mutation.error)}</Notice>}
+        <div className="row end">
+          <Button onClick={onClose}>Cancel</Button>
+          <Button
+            type="submit"
+            variant={variant === 'danger' ? 'danger' : 'primary'}
+            disabledReason={mutation.isPending ? 'Waiting for the server.' : undefined}
+          >
+            {label}
+          </Button>
+        </div>
+      </form>
+    </Modal>
+  )
+}

@@ -1,0 +1,99 @@
+import { getCoreRowModel, useReactTable, type ColumnDef, type RowSelectionState } from '@tanstack/react-table'
+import { ArrowDown, ArrowUp } from 'lucide-react'
+import type { ReactNode } from 'react'
+
+export interface Column<T> {
+  header: string
+  cell: (row: T) => ReactNode
+  /** The key that the server sorts this column by. */
+  sortKey?: string
+  layout?: 'number' | 'wrap' | 'actions'
+}
+
+interface Props<T> {
+  label: string
+  rows: T[]
+  columns: Column<T>[]
+  rowId: (row: T, index: number) => string
+  empty?: ReactNode
+  /** A sort key, with `-` before it for descending order. */
+  sort?: { value: string; onChange: (sort: string) => void }
+  selection?: { ids: string[]; onChange: (ids: string[]) => void; rowName: (row: T) => string }
+}
+
+/** One page of rows. The server sorts and pages. */
+export function DataTable<T>({ label, rows, columns, rowId, empty, sort, selection }: Props<T>) {
+  const rowSelection: RowSelectionState = Object.fromEntries((selection?.ids ?? []).map((id) => [id, true]))
+  const table = useReactTable({
+    data: rows,
+    columns: columns.map((_, index): ColumnDef<T> => ({ id: String(index) })),
+    getRowId: rowId,
+    getCoreRowModel: getCoreRowModel(),
+    manualPagination: true,
+    state: { rowSelection },
+    onRowSelectionChange: (update) =>
+      selection?.onChange(Object.keys(typeof update === 'function' ? update(rowSelection) : update)),
+  })
+
+  if (rows.length === 0 && empty) return empty
+  return (
+    <div className="table-scroll" tabIndex={0} role="group" aria-label={`${label} table`}>
+      <table aria-label={label}>
+        <thead>
+          <tr>
+            {selection && (
+              <th data-layout="select">
+                <input
+                  type="checkbox"
+                  aria-label="Select this page"
+                  checked={table.getIsAllRowsSelected()}
+                  onChange={table.getToggleAllRowsSelectedHandler()}
+                />
+              </th>
+            )}
+            {columns.map((column, index) => (
+              <Header key={index} column={column} sort={sort} />
+            ))}
+          </tr>
+        </thead>
+        <tbody>
+          {table.getRowModel().rows.map((row) => (
+            <tr key={row.id} data-selected={row.getIsSelected() || undefined}>
+              {selection && (
+                <td data-layout="select">
+                  <input
+                    type="checkbox"
+                    aria-label={`Select ${selection.rowName(row.original)}`}
+                    checked={row.getIsSelected()}
+                    onChange={row.getToggleSelectedHandler()}
+                  />
+                </td>
+              )}
+              {columns.map((column, index) => (
+                <td key={index} data-layout={column.layout}>
+                  {column.cell(row.original)}
+                </td>
+              ))}
+            </tr>
+          ))}
+        </tbody>
+      </table>
+    </div>
+  )
+}
+
+function Header<T>({ column: { header, sortKey, layout }, sort }: { column: Column<T>; sort: Props<T>['sort'] }) {
+  if (!sort || !sortKey) {
+    return <th data-layout={layout}>{layout === 'actions' ? <span className="sr-only">{header}</span> : header}</th>
+  }
+  const order = sort.value === sortKey ? 'ascending' : sort.value === `-${sortKey}` ? 'descending' : undefined
+  return (
+    <th data-layout={layout} aria-sort={order}>
+      <button type="button" onClick={() => sort.onChange(order === 'ascending' ? `-${sortKey}` : sortKey)}>
+        {header}
+        {order === 'ascending' && <ArrowUp aria-hidden />}
+        {order === 'descending' && <ArrowDown aria-hidden />}
+      </button>
+    </th>
+  )
+}

@@ -1,0 +1,76 @@
+import { defaultKeymap, history, historyKeymap } from '@codemirror/commands'
+import { yaml } from '@codemirror/lang-yaml'
+import { syntaxHighlighting } from '@codemirror/language'
+import { lintGutter, setDiagnostics, type Diagnostic } from '@codemirror/lint'
+import { EditorState } from '@codemirror/state'
+import { EditorView, highlightActiveLine, keymap, lineNumbers } from '@codemirror/view'
+import { classHighlighter } from '@lezer/highlight'
+import { useEffect, useEffectEvent, useImperativeHandle, useRef, type Ref } from 'react'
+import type { Problem } from '../model/manifest'
+
+export interface EditorHandle {
+  goToLine: (line: number) => void
+}
+
+interface Props {
+  label: string
+  /** A new value discards the edits. */
+  initialText: string
+  /** Without it, the text is read-only. */
+  onChange?: (text: string) => void
+  problems?: Problem[]
+  ref?: Ref<EditorHandle>
+}
+
+const nonce = document.querySelector<HTMLMetaElement>('meta[name="csp-nonce"]')?.content ?? ''
+
+const lineOf = ({ state: { doc } }: EditorView, line: number) => doc.line(Math.min(line, doc.lines))
+
+/** Tab moves the focus and does not indent, so that the editor is no keyboard trap. */
+export function YamlEditor({ label, initialText, onChange, problems, ref }: Props) {
+  const parent = useRef<HTMLDivElement>(null)
+  const view = useRef<EditorView>(undefined)
+  const editable = onChange !== undefined
+  const notify = useEffectEvent((text: string) => onChange?.(text))
+
+  useEffect(() => {
+    const editor = new EditorView({
+      parent: parent.current ?? undefined,
+      doc: initialText,
+      extensions: [
+        EditorView.cspNonce.of(nonce),
+        EditorView.contentAttributes.of({ 'aria-label': label, tabindex: '0' }),
+        EditorState.readOnly.of(!editable),
+        EditorView.updateListener.of((update) => update.docChanged && notify(update.state.doc.toString())),
+        editable
+          ? [lintGutter(), history(), highlightActiveLine(), keymap.of([...defaultKeymap, ...historyKeymap])]
+          : [],
+        lineNumbers(),
+        yaml(),
+        syntaxHighlighting(classHighlighter),
+      ],
+    })
+    view.current = editor
+    return () => editor.destroy()
+  }, [initialText, label, editable])
+
+  useEffect(() => {
+    const editor = view.current
+    if (!editor || !problems) return
+    const diagnostics = problems.flatMap(({ line, severity, message }): Diagnostic[] => {
+      if (line === undefined) return []
+      const { from, to, text } = lineOf(editor, line)
+      return [{ from: from + Math.max(0, text.search(/\S/)), to, severity, message }]
+    })
+    editor.dispatch(setDiagnostics(editor.state, diagnostics))
+  }, [problems])
+
+  useImperativeHandle(ref, () => ({
+    goToLine(line) {
+      view.current?.dispatch({ selection: { anchor: lineOf(view.current, line).to }, scrollIntoView: true })
+      view.current?.focus()
+    },
+  }))
+
+  return <div ref={parent} className="yaml" data-editable={editable || undefined} />
+}
