@@ -1,0 +1,92 @@
+import { AxeBuilder } from '@axe-core/playwright'
+import type { Page } from '@playwright/test'
+import { AgentService } from '../src/gen/muster/v1/agents_pb'
+import { FamilyService } from '../src/gen/muster/v1/families_pb'
+import { GovernanceService } from '../src/gen/muster/v1/governance_pb'
+import { RolloutService } from '../src/gen/muster/v1/rollouts_pb'
+import { button, heading, signIn } from './support/console'
+import { family, plan } from './support/manifests'
+import { OFTEN } from './support/server'
+import { expect, test } from './support/test'
+
+test.use({ requireTokens: true })
+
+const SCRIPT = 'agents: [{bad_when: debug/broken, does: [{rejects: {error: invalid exporter}}]}]'
+
+async function expectAccessible(page: Page, name: string) {
+  await expect(page.getByRole('status', { name: 'Loading' })).toHaveCount(0)
+  for (const colorScheme of ['light', 'dark'] as const) {
+    await page.emulateMedia({ colorScheme })
+    // Legacy mode runs in the page itself instead of opening another one. The themes differ only in colour.
+    const axe = new AxeBuilder({ page }).options({ resultTypes: ['violations'] }).setLegacyMode()
+    if (colorScheme === 'dark') axe.withRules(['color-contrast', 'link-in-text-block'])
+    const serious = (await axe.analyze()).violations
+      .filter(({ impact }) => impact === 'serious' || impact === 'critical')
+      .flatMap(({ id, nodes }) => nodes.map(({ html, failureSummary }) => `${id}: ${html}\n${failureSummary}`))
+    expect.soft(serious, `${name}, ${colorScheme}`).toEqual([])
+  }
+}
+
+test('no page has a serious accessibility finding in either theme', async ({ page, server }) => {
+  await server.simulate({ agent: 3 }, SCRIPT)
+  await server.apply(`${plan('quick')}---\n${family()}`)
+  const completed = await server.rollOut('logs', 'quick')
+  await server.apply(family({ exporter: 'debug/broken' }))
+  const preview = await server.api(FamilyService).preview({ family: 'logs', plan: 'quick' })
+  const halted = await server.api(RolloutService).startRollout({ family: 'logs', plan: 'quick' })
+  const failed = async () => (await server.api(AgentService).listAgents({ state: 'failed' })).agents[0]?.uid
+  await expect.poll(failed, OFTEN).toBeDefined()
+  const agent = `/agents/${await failed()}`
+  const window = { name: 'incident', reason: 'Investigating', untilMs: BigInt(Date.now() + 3_600_000) }
+  await server.api(GovernanceService).setFreeze(window)
+  await server.api(GovernanceService).setPin({ ...window, family: 'logs', selector: 'role = gateway' })
+
+  await page.goto('/')
+  await expect(heading(page, 'Sign in to Muster')).toBeVisible()
+  await expectAccessible(page, 'sign-in')
+  await signIn(page, server.adminToken)
+
+  // Each address with text that appears once its data has loaded.
+  const pages = {
+    '/': 'logs r2 is halted',
+    '/agents': 'agent-000002',
+    '/agents?view=groups': 'Drifted',
+    '/agents?view=map': '3 agents in',
+    [agent]: 'Attributes and labels',
+    [`${agent}?tab=config`]: 'What the agent reports',
+    [`${agent}?tab=ownership`]: 'matched because',
+    [`${agent}?tab=timeline`]: 'UTC',
+    '/families': halted.id,
+    '/families/logs': 'Revision r2',
+    '/families/logs?tab=changes': 'debug/broken',
+    '/families/logs?tab=settings': 'Deactivate or delete',
+    '/families/logs/edit': 'No problems found',
+    [`/previews/${preview.id}`]: 'Config changes',
+    '/rollouts': completed,
+    [`/rollouts/${halted.id}`]: 'invalid exporter',
+    '/plans': 'No budget',
+    '/freezes': 'Investigating',
+    '/pins': 'Investigating',
+    '/audit?object=rollout/': halted.id,
+    '/cluster': 'Raft groups',
+    '/connect': '3 agents connected',
+    '/tokens': 'never',
+  }
+  for (const [path, text] of Object.entries(pages)) {
+    await page.goto(path)
+    await expect(page.getByRole('main')).toContainText(text)
+    await expectAccessible(page, path)
+  }
+
+  await button(page, 'Create token').click()
+  await expect(page.getByRole('dialog')).toBeVisible()
+  await expectAccessible(page, 'a dialog')
+  await page.keyboard.press('Escape')
+
+  await page.keyboard.press('Control+k')
+  await page.getByRole('combobox', { name: 'Page, family or agent' }).fill('logs')
+  await expect(page.getByRole('option', { name: 'logs Family' })).toBeVisible()
+  await expectAccessible(page, 'go to')
+  await page.keyboard.press('Enter')
+  await expect(heading(page, 'Revision r2')).toBeVisible()
+})

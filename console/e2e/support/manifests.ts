@@ -1,0 +1,38 @@
+export const plan = (name: string, firstWave = '{size: 1}') => `apiVersion: muster/v1
+kind: Plan
+metadata: {name: ${name}}
+spec:
+  waves: [${firstWave}, {size: 100%}]
+  onStop: hold
+`
+
+export const family = ({
+  name = 'logs',
+  processors = 'batch',
+  exporter = 'debug',
+  precedence = 100,
+  spec = '',
+} = {}) => `apiVersion: muster/v1
+kind: Family
+metadata: {name: ${name}}
+spec:
+  precedence: ${precedence}
+  ${spec}
+  roles:
+    - name: agent
+      selector: role = agent
+      config: |
+        receivers:
+          otlp: {protocols: {grpc: {endpoint: "localhost:4317"}}}
+        processors:
+          batch: {}
+          ${processors.includes('redaction') ? 'redaction: {allow_all_keys: true, blocked_values: ["4[0-9]{15}"]}' : ''}
+        exporters:
+          ${exporter}: {}
+        service:
+          pipelines:
+            logs:
+              receivers: [otlp]
+              processors: [${processors}]
+              exporters: [${exporter}]
+`

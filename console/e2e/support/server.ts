@@ -1,0 +1,140 @@
+import { randomInt } from 'node:crypto'
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
+import { createServer } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import type { DescService } from '@bufbuild/protobuf'
+import { createClient } from '@connectrpc/connect'
+import { createGrpcWebTransport } from '@connectrpc/connect-web'
+import { expect } from '@playwright/test'
+import { AdminService } from '../../src/gen/muster/v1/admin_pb'
+import { AgentService } from '../../src/gen/muster/v1/agents_pb'
+import { FamilyService } from '../../src/gen/muster/v1/families_pb'
+import { RolloutService } from '../../src/gen/muster/v1/rollouts_pb'
+import { RolloutState } from '../../src/gen/muster/v1/types_pb'
+import { start, type Process } from './process'
+
+export const OFTEN = { intervals: [100] }
+
+/** Stays below the ephemeral range, so that no outgoing connection takes the port while the server restarts. */
+async function freePort(): Promise<number> {
+  for (;;) {
+    const port = randomInt(12_000, 32_000)
+    const probe = createServer()
+    const free = await new Promise((done) => {
+      probe.once('error', () => done(false)).listen(port, '127.0.0.1', () => probe.close(() => done(true)))
+    })
+    if (free) return port
+  }
+}
+
+/** A real server in a temporary directory, and an admin's API client for arranging tests. */
+export class Server {
+  adminToken = ''
+  private process?: Process
+  private readonly fleets: Process[] = []
+
+  private constructor(
+    private readonly directory: string,
+    private readonly apiAddress: string,
+    private readonly opampAddress: string,
+    private readonly requireTokens: boolean,
+  ) {}
+
+  static async create(requireTokens: boolean) {
+    const directory = await mkdtemp(join(tmpdir(), 'muster-console-'))
+    return new Server(directory, `127.0.0.1:${await freePort()}`, `127.0.0.1:${await freePort()}`, requireTokens)
+  }
+
+  get url() {
+    return `http://${this.apiAddress}`
+  }
+
+  get opampUrl() {
+    return `http://${this.opampAddress}/v1/opamp`
+  }
+
+  get log() {
+    return [this.process, ...this.fleets].map((child) => child?.output()).join('\n')
+  }
+
+  async start() {
+    const data = join(this.directory, 'data')
+    const server = start('muster', [
+      'serve',
+      `--data-dir=${data}`,
+      `--api-listen=${this.apiAddress}`,
+      `--opamp-listen=${this.opampAddress}`,
+      // No agent counts as lost during a test, however slow the machine is.
+      '--agent-interval=1s',
+      '--lost-after=100',
+      ...(this.requireTokens ? ['--require-tokens'] : []),
+    ])
+    this.process = server
+    const ready = async () => {
+      if (!server.running()) throw new Error(`The server exited:\n${server.output()}`)
+      try {
+        if (this.requireTokens) this.adminToken = (await readFile(join(data, 'admin.token'), 'utf8')).trim()
+        await this.api(AgentService).listAgents({})
+        return (await fetch(`${this.url}/readyz`)).status
+      } catch (error) {
+        return String(error)
+      }
+    }
+    await expect.poll(ready, OFTEN).toBe(200)
+  }
+
+  async kill() {
+    await this.process?.stop()
+  }
+
+  async dispose() {
+    await Promise.all([this.kill(), ...this.fleets.map((fleet) => fleet.stop())])
+    await rm(this.directory, { recursive: true, force: true })
+  }
+
+  api<S extends DescService>(service: S) {
+    const transport = createGrpcWebTransport({
+      baseUrl: this.url,
+      interceptors: [
+        (next) => (request) => {
+          if (this.adminToken) request.header.set('authorization', `Bearer ${this.adminToken}`)
+          return next(request)
+        },
+      ],
+    })
+    return createClient(service, transport)
+  }
+
+  async operatorToken(role: 'viewer' | 'editor' | 'approver') {
+    return (await this.api(AdminService).createToken({ name: role, kind: 'operator', role })).secret
+  }
+
+  /** Starts simulated agents and waits until all are healthy. `script` assigns them behaviours. */
+  async simulate(roles: Record<string, number>, script = 'agents: []') {
+    const scriptFile = join(this.directory, 'script.yaml')
+    await writeFile(scriptFile, script)
+    const token = this.requireTokens && (await this.api(AdminService).createToken({ name: 'fleet', kind: 'agent' }))
+    const counts = Object.entries(roles).map((role) => role.join('='))
+    const args = ['run', `--server=${this.opampUrl}`, `--roles=${counts.join()}`, `--script=${scriptFile}`]
+    const timing = ['--transport=ws', '--interval=1s', '--ramp=100ms', '--apply-timeout=200ms', '--duration=10m']
+    this.fleets.push(
+      start('muster-loadtest', [...args, ...timing], token ? { MUSTER_LOADTEST_TOKEN: token.secret } : {}),
+    )
+
+    const healthy = async () => Number((await this.api(AgentService).listAgents({ state: 'healthy' })).total)
+    await expect.poll(healthy, OFTEN).toBe(Object.values(roles).reduce((total, count) => total + count))
+  }
+
+  async apply(yaml: string, source = '') {
+    await this.api(FamilyService).apply({ manifests: [{ path: 'test.yaml', yaml }], source })
+  }
+
+  /** Rolls out a family's latest revision and waits until it is stable. */
+  async rollOut(family: string, plan: string) {
+    const rollouts = this.api(RolloutService)
+    const { id } = await rollouts.startRollout({ family, plan })
+    await expect.poll(async () => (await rollouts.getRollout({ id })).rolloutState, OFTEN).toBe(RolloutState.COMPLETED)
+    return id
+  }
+}
