@@ -14,7 +14,7 @@ PREFIX ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
 # The release whose API and stored data must keep working.
 RELEASED := 66291bb
 
-.PHONY: help setup build release run install dist docs test test-full test-dist interop upgrade lint simulate coverage fuzz bench
+.PHONY: help setup build release run install dist docs test test-full test-dist interop upgrade console examples lint simulate coverage fuzz bench
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{ printf "  make %-10s %s\n", $$1, $$2 }'
@@ -40,8 +40,9 @@ dist: release ## write a tarball, a .deb and their checksums to dist/
 	@scripts/setup dist
 	@scripts/dist "$(CARGO_TARGET_DIR)/release"
 
-docs: build ## regenerate docs/reference/cli.md
+docs: build ## regenerate the CLI and RPC references
 	@"$(CARGO_TARGET_DIR)/debug/muster" manual >docs/reference/cli.md
+	@scripts/api-reference
 
 test: build ## run unit, simulation and system tests; TESTS=name selects some
 	@scripts/test default $(TESTS)
@@ -60,6 +61,15 @@ interop: build ## test with the real Supervisor, collector, Prometheus and Pytho
 
 upgrade: build ## upgrade a cluster and a data directory of the released commit, or of OLD=commit
 	@scripts/upgrade $(or $(OLD),$(RELEASED))
+
+console: build ## lint, type-check and test the web console, in Chromium too
+	@scripts/setup console
+	@scripts/console
+
+examples: build ## run the API examples and check the manifest schema
+	@scripts/setup interop
+	@scripts/lint-examples
+	@MUSTER_BIN="$(CARGO_TARGET_DIR)/debug/muster" scripts/examples
 
 lint: setup ## check formatting, clippy, shell scripts, licences and API compatibility
 	@scripts/lint $(RELEASED)

@@ -1,12 +1,16 @@
 //! Generates Rust from the `.proto` files of this folder, without a protoc binary.
 
 use prost::Message;
+use prost_types::field_descriptor_proto::{Label, Type};
+use prost_types::{DescriptorProto, FileDescriptorSet};
+use tonic_prost_build::Builder;
 
-const FILES: [&str; 10] = [
+const FILES: [&str; 11] = [
     "opamp/v1/opamp.proto",
     "muster/edge/v1/edge.proto",
     "muster/cluster/v1/cluster.proto",
     "muster/store/v1/store.proto",
+    "muster/v1/types.proto",
     "muster/v1/agents.proto",
     "muster/v1/families.proto",
     "muster/v1/rollouts.proto",
@@ -19,17 +23,54 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     for file in FILES {
         println!("cargo:rerun-if-changed={file}");
     }
-    let descriptors = protox::compile(FILES, ["."])?;
+    let mut descriptors = protox::compile(FILES, ["."])?;
     let out = std::path::PathBuf::from(std::env::var("OUT_DIR")?);
     std::fs::write(out.join("descriptors.bin"), descriptors.encode_to_vec())?;
-    tonic_prost_build::configure()
+    let builder = tonic_prost_build::configure()
         // Sorted maps, so that equal messages have equal bytes.
         .btree_map(".")
         .bytes(".muster.edge.v1")
         .bytes(".muster.cluster.v1")
         .bytes(".opamp.proto.v1.AgentToServer.instance_uid")
-        // The console and `-o json` print what the API answers.
-        .type_attribute(".muster.v1", "#[derive(serde::Serialize)]")
-        .compile_fds(descriptors)?;
+        // `-o json` prints what the API answers.
+        .type_attribute(".muster.v1", "#[derive(serde::Serialize)]");
+    prepare_api(builder, &mut descriptors).compile_fds(descriptors)?;
     Ok(())
+}
+
+fn prepare_api(builder: Builder, descriptors: &mut FileDescriptorSet) -> Builder {
+    let files = descriptors.file.iter_mut();
+    files
+        .filter(|file| file.package() == "muster.v1")
+        .flat_map(|file| &mut file.message_type)
+        .fold(builder, |builder, message| {
+            prepare_message(builder, ".muster.v1", message)
+        })
+}
+
+/// Prints enum fields by name, and drops deprecation warnings: the server has to keep filling those fields.
+fn prepare_message(mut builder: Builder, scope: &str, message: &mut DescriptorProto) -> Builder {
+    let scope = format!("{scope}.{}", message.name());
+    for field in &mut message.field {
+        if let Some(options) = &mut field.options {
+            options.deprecated = None;
+        }
+        if field.r#type() == Type::Enum {
+            let function = match field.label() {
+                Label::Repeated => "names",
+                _ => "name",
+            };
+            let name = field.type_name().trim_start_matches(".muster.v1.");
+            builder = builder.field_attribute(
+                format!("{scope}.{}", field.name()),
+                format!(
+                    "#[serde(serialize_with = \"crate::enums::{function}::<crate::api::{name}, _>\")]"
+                ),
+            );
+        }
+    }
+    let nested = message.nested_type.iter_mut();
+    nested.fold(builder, |builder, nested| {
+        prepare_message(builder, &scope, nested)
+    })
 }

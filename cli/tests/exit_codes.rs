@@ -58,6 +58,7 @@ impl RolloutService for Scripted {
         {
             Some(b"Bearer good") => Ok(Response::new(ListRolloutsResponse {
                 rollouts: vec![rollout("r1", "running"); 20_000],
+                ..Default::default()
             })),
             _ => Err(Status::unauthenticated("a token is needed")),
         }
@@ -68,6 +69,15 @@ impl RolloutService for Scripted {
             "none" => Err(Status::not_found("no rollout or family `none`")),
             id => Ok(Response::new(rollout(id, "running"))),
         }
+    }
+
+    type WatchRolloutsStream = tokio_stream::Empty<Result<ListRolloutsResponse, Status>>;
+
+    async fn watch_rollouts(
+        &self,
+        _: Request<ListRolloutsRequest>,
+    ) -> Answer<Self::WatchRolloutsStream> {
+        Err(Status::unimplemented("no command uses it"))
     }
 
     type WatchRolloutStream = tokio_stream::Iter<std::vec::IntoIter<Result<Rollout, Status>>>;

@@ -1,4 +1,4 @@
-//! The operators' side: gRPC, gRPC-Web and pages on one port, with tokens, CORS, health and metrics.
+//! The operators' side: gRPC, gRPC-Web, JSON and pages on one port, with tokens, CORS, health and metrics.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use crate::limits::Limits;
 use crate::link::{Access, Operator, Role};
 use crate::listen::{Connection, Shared, Socket};
 use crate::metrics::Metrics;
-use crate::revocation;
+use crate::{json, revocation};
 
 /// Names the person where no tokens are needed.
 const USER_HEADER: &str = "muster-user";
@@ -155,28 +155,30 @@ impl<A: Access> Api<A> {
             (&Method::GET, "/readyz") => return self.ready(),
             _ => {}
         }
+        let is_json = json::is_call(&request);
         match self.operator(request.headers()) {
             Some(operator) => {
                 request.extensions_mut().insert(operator);
             }
             None if self.is_open(request.uri().path()) => {}
-            None if !self.access.is_known() => return unknown(request.headers()),
+            None if !self.access.is_known() => return unknown(request.headers(), is_json),
             None => {
                 self.access.denied("api", peer.ip());
-                return unauthenticated(request.headers());
+                return unauthenticated(request.headers(), is_json);
             }
         }
         if request.method() == Method::GET && request.uri().path() == "/metrics" {
             return self.metrics();
         }
         let (api, headers) = (self.clone(), request.headers().clone());
-        let is_watched = is_grpc(&headers) && request.extensions().get::<Operator>().is_some();
+        let is_watched =
+            (is_json || is_grpc(&headers)) && request.extensions().get::<Operator>().is_some();
         let watch = move |response| match is_watched {
             true => revocation::while_valid(response, move || api.operator(&headers).is_some()),
             false => response,
         };
         let router = ServiceExt::<Request<Body>>::map_response(self.services.router.clone(), watch);
-        if !is_grpc_web(request.headers()) {
+        if !is_json && !is_grpc_web(request.headers()) {
             return router
                 .oneshot(request)
                 .await
@@ -184,6 +186,9 @@ impl<A: Access> Api<A> {
         }
         let inner =
             router.map_request(|request: Request<tonic::body::Body>| request.map(Body::new));
+        if is_json {
+            return Box::pin(json::call(inner, request)).await;
+        }
         match GrpcWebLayer::new().layer(inner).oneshot(request).await {
             Ok(answer) => answer.map(Body::new),
             Err(never) => match never {},
@@ -276,9 +281,12 @@ fn is_grpc_web(headers: &HeaderMap) -> bool {
 }
 
 /// Nobody has told yet which tokens there are.
-fn unknown(headers: &HeaderMap) -> Response<Body> {
+fn unknown(headers: &HeaderMap, is_json: bool) -> Response<Body> {
     const WHY: &str = "this gateway has not reached any cluster node yet: check its log, and run `muster cluster \
                        status` through another gateway";
+    if is_json {
+        return json::error(&tonic::Status::unavailable(WHY));
+    }
     as_grpc(headers, tonic::Status::unavailable(WHY))
         .unwrap_or_else(|| plain(StatusCode::SERVICE_UNAVAILABLE, format!("{WHY}\n")))
 }
@@ -294,12 +302,15 @@ fn as_grpc(headers: &HeaderMap, status: tonic::Status) -> Option<Response<Body>>
 }
 
 /// gRPC clients read their status, all others read 401.
-fn unauthenticated(headers: &HeaderMap) -> Response<Body> {
+fn unauthenticated(headers: &HeaderMap, is_json: bool) -> Response<Body> {
     const WHY: &str = "a valid operator token is needed: authorization: Bearer <token>";
     if let Some(answer) = as_grpc(headers, tonic::Status::unauthenticated(WHY)) {
         return answer;
     }
-    let mut answer = plain(StatusCode::UNAUTHORIZED, format!("{WHY}\n"));
+    let mut answer = match is_json {
+        true => json::error(&tonic::Status::unauthenticated(WHY)),
+        false => plain(StatusCode::UNAUTHORIZED, format!("{WHY}\n")),
+    };
     answer.headers_mut().insert(
         header::WWW_AUTHENTICATE,
         HeaderValue::from_static("Bearer realm=\"muster\""),

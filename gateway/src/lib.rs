@@ -13,6 +13,7 @@ pub mod metrics;
 mod budget;
 mod gateway;
 mod guard;
+mod json;
 mod listen;
 mod opamp;
 mod revocation;

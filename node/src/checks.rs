@@ -39,6 +39,7 @@ pub fn warning(role: &str, message: String) -> Finding {
 fn finding(role: &str, severity: &str, message: String) -> Finding {
     Finding {
         severity: severity.to_owned(),
+        level: crate::typed::severity(severity).into(),
         message,
         role: role.to_owned(),
         ..Finding::default()
@@ -92,6 +93,7 @@ pub fn found(revision: &store::Revision) -> Vec<Finding> {
                     message,
                     role,
                 }| Finding {
+        level: crate::typed::severity(&severity).into(),
         severity,
         path,
         message,

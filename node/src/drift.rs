@@ -19,8 +19,8 @@ const FINDINGS: usize = 5;
 
 /// A family's agents, by version and by drift.
 pub struct FamilyDrift {
-    /// `12 × 0.151.0, 9 × 0.150.1`, newest first.
-    pub versions: String,
+    /// Agents by collector version.
+    pub versions: Spread,
     /// Agents outside of its version policy.
     pub outside: u64,
     /// Agents by kind of drift; kinds without any are left out.
@@ -61,18 +61,19 @@ pub fn of_family(node: &Node, family: &str) -> FamilyDrift {
     let count = |kind: &str| counts.get(kind).copied().unwrap_or(0);
     let kinds = KINDS.iter().map(|kind| api::DriftCount {
         kind: (*kind).to_owned(),
+        drift_kind: crate::typed::drift_kind(kind).into(),
         agents: count(kind),
     });
     FamilyDrift {
-        versions: norms.spread(family),
+        versions: norms.spread(family).cloned().unwrap_or_default(),
         outside: count("version"),
         kinds: kinds.filter(|kind| kind.agents > 0).collect(),
     }
 }
 
 /// For a preview: the collectors' versions of these agents, newest first.
-pub fn versions(node: &Node, members: &BTreeSet<Uid>) -> String {
-    spread(node, |row| members.contains(&row.uid)).to_string()
+pub fn versions(node: &Node, members: &BTreeSet<Uid>) -> Spread {
+    spread(node, |row| members.contains(&row.uid))
 }
 
 /// For a preview: which of these agents are outside of the version policy that the revision has.
@@ -113,11 +114,7 @@ fn findings(reasons: BTreeMap<String, (u64, String)>) -> Vec<api::Finding> {
         .skip(FINDINGS)
         .map(|(_, (agents, _))| agents)
         .sum();
-    let warning = |message: String| api::Finding {
-        severity: "warning".to_owned(),
-        message,
-        ..api::Finding::default()
-    };
+    let warning = |message: String| crate::checks::warning("", message);
     let subject = |agents: u64| match agents {
         1 => "1 agent is".to_owned(),
         agents => format!("{agents} agents are"),

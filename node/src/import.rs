@@ -8,6 +8,14 @@ use fleet::selector::Selector;
 use fleet::value::Value;
 use proto::api;
 
+/// Of an imported family, unless another is given.
+pub const DEFAULT_NAME: &str = "imported";
+
+/// A precedence above all of these, with room in between.
+pub fn next_precedence(taken: impl Iterator<Item = i64>) -> i64 {
+    taken.max().unwrap_or(0).saturating_add(10)
+}
+
 /// The name, if a family may have it.
 pub fn family_name(name: &str) -> Result<String, fleet::family::Error> {
     fleet::family::check_name("family", name).map(|()| name.to_owned())
@@ -89,4 +97,25 @@ spec:
     let config = proto::yaml::to_yaml(&import.config);
     lines.extend(config.lines().map(|line| format!("        {line}")));
     lines.join("\n") + "\n"
+}
+
+/// The variables to set and the warnings, a line each. `clean` makes an agent's text one printable line.
+pub fn notes(import: &Import, clean: impl Fn(&str) -> String) -> Vec<String> {
+    let mut notes = Vec::new();
+    if !import.variables.is_empty() {
+        notes.push("Set these variables in each Supervisor's environment (empty if the setting is unused):".to_owned());
+    }
+    notes.extend(
+        import
+            .variables
+            .iter()
+            .map(|v| format!("  {} for {}", v.name, clean(&v.path.to_string()))),
+    );
+    notes.extend(
+        import
+            .warnings
+            .iter()
+            .map(|warning| format!("warning: {}", clean(warning))),
+    );
+    notes
 }

@@ -9,6 +9,7 @@ pub mod cluster;
 pub mod edge;
 pub mod ledger;
 mod trace;
+mod typed;
 
 pub mod control;
 

@@ -34,9 +34,10 @@ use crate::ledger::now_ms;
 use crate::local::Node;
 use crate::manifest::{duration_text, settings_change, size_text};
 use crate::partition::Candidate;
+use crate::typed;
 pub use assignment::{Assignment, Unassignable, assign, put_ahead};
 use groups::Comparer;
-pub use kept::{KEPT_MS, differences, keep, kept};
+pub use kept::{KEPT_MS, differences, keep, kept, shown, shown_bytes};
 pub use matrix::{candidates, lacking};
 
 /// Uids named as examples.
@@ -168,15 +169,13 @@ pub fn make_with(
         let message = format!(
             "{unknown} agents do not report their components: whether they can run this is unknown"
         );
-        maker.shown.findings.push(api::Finding {
-            severity: "warning".to_owned(),
-            message,
-            ..api::Finding::default()
-        });
+        maker.shown.findings.push(checks::warning("", message));
     }
     let members = candidates.iter().flatten().filter(|c| c.role.is_some());
     let members: BTreeSet<Uid> = members.map(|c| c.uid).collect();
-    maker.shown.versions = crate::drift::versions(node, &members);
+    let versions = crate::drift::versions(node, &members);
+    maker.shown.versions = versions.to_string();
+    maker.shown.version_counts = typed::versions(&versions);
     let outside = crate::drift::outside(node, family, &settings.versions, &members);
     maker.shown.findings.extend(outside);
     // What a family with approvals says counts as `ask`.
@@ -241,6 +240,10 @@ pub fn make_with(
         .map(|(from, agents)| format!("{} from family {from}", plural(*agents, "agent")))
         .collect();
     for (from, agents) in &takeovers {
+        shown.takeover_counts.push(api::Takeover {
+            family: from.clone(),
+            agents: *agents,
+        });
         if !node.control.read().families.contains_key(from) {
             let message = format!(
                 "family {from} is deleted, and with it what {} ran there: a rollback gives them the baseline of their role",
@@ -265,6 +268,11 @@ pub fn make_with(
     shown.id = format!("pv-{}", short_id());
     shown.family = family.to_owned();
     shown.revision = stored.number;
+    shown.created_ms = now_ms();
+    shown.request = Some(api::PreviewRequest {
+        revision: stored.number,
+        ..asked.clone()
+    });
     shown.revision_hash = crate::control::digest(&stored.hash).to_string();
     let members = candidates.iter().flatten().filter(|c| c.role.is_some());
     let mut uids: Vec<Vec<u8>> = members.map(|c| c.uid.as_bytes().to_vec()).collect();
@@ -274,7 +282,7 @@ pub fn make_with(
         family: family.to_owned(),
         revision: stored.number,
         revision_hash: stored.hash.clone(),
-        created_ms: now_ms(),
+        created_ms: shown.created_ms,
         diff_groups: shown
             .groups
             .iter()
@@ -296,6 +304,7 @@ pub fn make_with(
         },
         plan_hash,
         parts: 0,
+        shown: vec![],
     };
     Ok(Preview {
         shown,
@@ -387,6 +396,8 @@ impl Maker<'_> {
                 role: role.name.clone(),
                 selector: role.selector.to_string(),
                 matched: members(candidates, i).count() as u64,
+                baseline_agents: baseline::agents(members(candidates, i)),
+                default_baseline: role.baseline.is_empty(),
                 ..api::RolePreview::default()
             };
             let mut before = 0;
@@ -402,6 +413,15 @@ impl Maker<'_> {
                     gate: judged
                         .map(|spec| gate_text(spec, wave == 0))
                         .unwrap_or_default(),
+                    spec: judged.map(|judged| match spec {
+                        Some(_) => typed::wave(judged, wave == 0),
+                        None => api::WaveSpec {
+                            size: None,
+                            selector: String::new(),
+                            zone: String::new(),
+                            ..typed::wave(judged, wave == 0)
+                        },
+                    }),
                     examples: examples(uids.map(|c| c.uid)),
                 });
                 before = *end;

@@ -65,6 +65,7 @@ pub use fleet::duration;
 
 pub mod batch;
 pub mod cluster_id;
+mod enums;
 pub mod protocol;
 pub mod sequence;
 pub mod text;

@@ -809,8 +809,14 @@ fn previews_are_frozen() {
         conflicts: texts(&["host-17"]),
         plan_hash: vec![3; 32],
         parts: 2,
+        shown: vec![],
     };
     frozen("preview", &preview);
+    let shown = store::Preview {
+        shown: vec![0x0a, 2, b'p', b'1'],
+        ..store::Preview::default()
+    };
+    frozen("preview-shown", &shown);
 }
 
 #[test]

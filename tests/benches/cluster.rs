@@ -394,7 +394,11 @@ async fn called_lost(cluster: &Cluster, fleet: &Fleet) -> usize {
     let asked = futures::stream::iter(fleet.uids()).map(|uid| {
         let (mut agents, uid) = (api.agents.clone(), uid.to_string());
         async move {
-            let request = AgentHistoryRequest { uid, limit: 0 };
+            let request = AgentHistoryRequest {
+                uid,
+                limit: 0,
+                ..Default::default()
+            };
             let history = agents.agent_history(request).await.unwrap().into_inner();
             history.transitions.iter().any(|step| step.to == "lost")
         }

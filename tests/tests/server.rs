@@ -593,6 +593,7 @@ async fn an_agent_that_flaps_writes_no_more_than_its_budget() {
     let history = AgentHistoryRequest {
         uid: agent.uid(),
         limit: 1_000,
+        ..Default::default()
     };
     let api = Api::new(server.api);
     let history = api.agents.clone().agent_history(history).await.unwrap();

@@ -110,6 +110,7 @@ pub async fn run(
         commit,
         activate,
         draft,
+        ..Default::default()
     };
     let answer = client
         .call("apply the manifests", async || {

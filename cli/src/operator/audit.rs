@@ -105,6 +105,7 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
                 since_ms,
                 until_ms,
                 action,
+                ..Default::default()
             };
             let answer = client
                 .call("list the audit log", async || {

@@ -6,7 +6,7 @@ use proto::api;
 use crate::exit::Failure;
 use crate::operator::client::{Client, idempotency_key};
 use crate::operator::moment::revision;
-use crate::operator::output::{Ending, Output, confirm};
+use crate::operator::output::{Ending, Output, confirm, talk};
 use crate::render::text::{clean, plural};
 use crate::render::{applied, families as render, family};
 
@@ -50,6 +50,17 @@ pub enum Command {
     List,
     /// Print a family manifest for the config that an agent runs
     Import(import::ImportArgs),
+    /// Print a revision as a manifest that `muster apply` accepts
+    #[command(
+        after_help = "Examples:\n  muster families export pii-redaction > family.yaml\n  muster families export pii-redaction --revision 3"
+    )]
+    Export {
+        /// Name of the family
+        family: String,
+        /// Revision to print [default: the latest]
+        #[arg(long, value_name = "N", value_parser = revision, default_value = "0", hide_default_value = true)]
+        revision: u64,
+    },
     /// Show one family: roles, selectors, revisions
     #[command(
         after_help = "Examples:\n  muster families get pii-redaction\n  muster families get pii-redaction --revision 3 --config"
@@ -109,12 +120,30 @@ pub enum Command {
 pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), Failure> {
     match command {
         Command::Import(args) => import::run(args, client, out).await,
+        Command::Export { family, revision } => {
+            let doing = format!("export family {family}");
+            let request = api::GetManifestRequest {
+                object: Some(api::get_manifest_request::Object::Family(family)),
+                revision,
+            };
+            let answer = client
+                .call(&doing, async || {
+                    client.families().get_manifest(request.clone()).await
+                })
+                .await?;
+            if answer.redacted {
+                talk(
+                    "warning: your role may not read secrets, so they are redacted and the manifest cannot be applied",
+                );
+            }
+            out.show(&answer, |answer, _| answer.yaml.clone())
+        }
         Command::List => {
             let answer = client
                 .call("list families", async || {
                     client
                         .families()
-                        .list_families(api::ListFamiliesRequest {})
+                        .list_families(api::ListFamiliesRequest::default())
                         .await
                 })
                 .await?;

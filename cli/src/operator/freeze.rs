@@ -84,10 +84,13 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
             out.show(&answer, render::freeze)
         }
         Command::List { past } => {
-            let request = api::ListFreezesRequest { past };
+            let request = api::ListFreezesRequest {
+                past,
+                ..Default::default()
+            };
             let answer = client
                 .call("list freezes", async || {
-                    client.governance().list_freezes(request).await
+                    client.governance().list_freezes(request.clone()).await
                 })
                 .await?;
             out.show(&answer, |answer, look| render::freezes(answer, past, look))

@@ -99,7 +99,10 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
             out.show(&answer, render::unpinned)
         }
         Command::List { family } => {
-            let request = api::ListPinsRequest { family };
+            let request = api::ListPinsRequest {
+                family,
+                ..Default::default()
+            };
             let answer = client
                 .call("list pins", async || {
                     client.governance().list_pins(request.clone()).await

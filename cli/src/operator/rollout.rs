@@ -139,6 +139,7 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
                 family,
                 open_only: open,
                 unreviewed,
+                ..Default::default()
             };
             let answer = client
                 .call("list rollouts", async || {

@@ -109,7 +109,10 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
         Command::List => {
             let answer = client
                 .call("list tokens", async || {
-                    client.admin().list_tokens(api::ListTokensRequest {}).await
+                    client
+                        .admin()
+                        .list_tokens(api::ListTokensRequest::default())
+                        .await
                 })
                 .await?;
             out.show(&answer, render::tokens)

@@ -336,6 +336,7 @@ mod tests {
             text: "1 key differs".into(),
             differences: vec!["exporters.otlp.endpoint: a → b (edited by hand)".into()],
             answer: "reported".into(),
+            ..Default::default()
         };
         let answer = api::AgentDetail {
             drift: vec![content],

@@ -145,6 +145,7 @@ family/old pruned
             path: "processors.foo".into(),
             message: "unused".into(),
             role: "agent".into(),
+            ..Default::default()
         };
         let result = api::apply_response::Result {
             kind: "Family".into(),

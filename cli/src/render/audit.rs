@@ -166,6 +166,7 @@ control     1,198      3   1,200   intact   ab12
         };
         let answer = api::ListAuditResponse {
             entries: vec![entry],
+            ..Default::default()
         };
         let mut look = Look::default();
         look.names.learn(uid.into(), "web-1".into());
@@ -194,6 +195,7 @@ control     1,198      3   1,200   intact   ab12
         let text = audit(
             &api::ListAuditResponse {
                 entries: vec![entry],
+                ..Default::default()
             },
             &Look::default(),
         );

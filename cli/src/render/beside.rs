@@ -266,6 +266,7 @@ mod tests {
             check: check.into(),
             observe,
             answer: answer.into(),
+            ..Default::default()
         };
         let mut rollout = running();
         let wave = &mut rollout.roles[0].waves[1];

@@ -150,6 +150,7 @@ mod tests {
         let text = list(
             &api::ListFamiliesResponse {
                 families: vec![family],
+                ..Default::default()
             },
             &Look::default(),
         );
@@ -175,11 +176,15 @@ mod tests {
             drift: vec![api::DriftCount {
                 kind: "content".into(),
                 agents: 3,
+                ..Default::default()
             }],
             versions: "12 × 0.151.0".into(),
             ..Default::default()
         };
-        let families = |families| api::ListFamiliesResponse { families };
+        let families = |families| api::ListFamiliesResponse {
+            families,
+            ..Default::default()
+        };
         let without = list(&families(vec![plain.clone()]), &Look::default());
         assert!(without.lines().next().unwrap().ends_with("ROLLOUT"));
         let with = list(&families(vec![plain.clone(), owned]), &Look::default());
@@ -209,6 +214,7 @@ mod tests {
             role: "agent".into(),
             text: "@@ -1 +1 @@\n-a: 1\n+a: 2\n".into(),
             changes: vec!["selector: `a` → `b`".into()],
+            ..Default::default()
         };
         let answer = api::DiffRevisionsResponse {
             from: 3,

@@ -271,6 +271,7 @@ mod tests {
             path: "exporters.debug".into(),
             message: "policy says no".into(),
             role: "agent".into(),
+            ..Default::default()
         }];
         let summary = api::RevisionSummary {
             number: 4,
@@ -315,10 +316,12 @@ mod tests {
                 api::DriftCount {
                     kind: "content".into(),
                     agents: 3,
+                    ..Default::default()
                 },
                 api::DriftCount {
                     kind: "version".into(),
                     agents: 2,
+                    ..Default::default()
                 },
             ],
             ..Default::default()

@@ -221,6 +221,7 @@ pub mod tests {
                 state: "running".into(),
                 members: 1_000,
                 waves: vec![passed, open, waiting],
+                ..Default::default()
             }],
             total: Some(Counts {
                 members: 1_000,

@@ -408,6 +408,7 @@ mod tests {
     fn freezes_stand_in_a_table_and_none_is_said() {
         let answer = api::ListFreezesResponse {
             freezes: vec![window()],
+            ..Default::default()
         };
         let text = freezes(&answer, false, &Look::default());
         assert!(
@@ -459,6 +460,7 @@ mod tests {
         let text = pins(
             &api::ListPinsResponse {
                 pins: vec![one, many],
+                ..Default::default()
             },
             &look,
         );

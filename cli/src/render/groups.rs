@@ -88,10 +88,12 @@ mod tests {
             agents,
             connected: agents,
             healthy: 1,
+            ..Default::default()
         };
         let answer = api::GroupAgentsResponse {
             groups: vec![group("prod", 1_200), group("", 3)],
             total: 1_203,
+            ..Default::default()
         };
         assert_eq!(
             counts(&answer, "env"),

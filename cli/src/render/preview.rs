@@ -223,6 +223,7 @@ mod tests {
                 matched: 9_447,
                 waves: vec![wave(1, "1"), wave(94, "1 %"), wave(9_352, "rest")],
                 why: "web-1 matches because role is agent".into(),
+                ..Default::default()
             }],
             groups: vec![
                 api::DiffGroup {

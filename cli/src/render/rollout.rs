@@ -163,6 +163,7 @@ mod tests {
         let text = list(
             &ListRolloutsResponse {
                 rollouts: vec![running(), first],
+                ..Default::default()
             },
             &Look {
                 now_ms: 300_000,
@@ -190,6 +191,7 @@ r1   pii      r4         careful   running     1,000          50        1   4m  
         let with = |debt| Rollout { debt, ..running() };
         let answer = ListRolloutsResponse {
             rollouts: vec![with(debt("")), with(debt("bob")), running()],
+            ..Default::default()
         };
         let text = list(&answer, &Look::default());
         let ends: Vec<&str> = text

@@ -57,18 +57,20 @@ pub async fn listen<L: Link, A: Access + Clone>(
     let exporting = tokio::spawn(export(figures, stop.clone()));
     let (reporter, health) = tonic_health::server::health_reporter();
     let reporting = tokio::spawn(report_health(reporter, behind.ready.clone(), stop.clone()));
-    let reflection = tonic_reflection::server::Builder::configure()
-        .register_encoded_file_descriptor_set(proto::DESCRIPTORS)
-        .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
-        .build_v1()
-        .context("the API's descriptors")?;
-    let own = tonic::service::Routes::new(reflection).add_service(health);
+    let own = tonic::service::Routes::new(health)
+        .add_service(reflection().build_v1().context("the API's descriptors")?)
+        .add_service(
+            reflection()
+                .build_v1alpha()
+                .context("the API's descriptors")?,
+        );
     let services = gateway::api::Services {
         router: own
             .prepare()
             .into_axum_router()
+            .merge(muster_console::router())
             .fallback_service(behind.api),
-        open_paths: vec![],
+        open_paths: muster_console::paths(),
         registry,
         ready: behind.ready,
     };
@@ -84,6 +86,21 @@ pub async fn listen<L: Link, A: Access + Clone>(
     stop.cancel();
     let (_ended, _too) = tokio::join!(exporting, reporting);
     Ok(())
+}
+
+/// Lists only what this listener serves; the descriptors also have the services between processes.
+fn reflection() -> tonic_reflection::server::Builder<'static> {
+    let builder = tonic_reflection::server::Builder::configure()
+        .register_encoded_file_descriptor_set(proto::DESCRIPTORS)
+        .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET);
+    let standard = [
+        "grpc.health.v1.Health",
+        "grpc.reflection.v1.ServerReflection",
+    ];
+    node::api::SERVICES
+        .into_iter()
+        .chain(standard)
+        .fold(builder, |builder, name| builder.with_service_name(name))
 }
 
 /// Keeps what gRPC's health service says true: serving while this is ready, and no more once it drains.

@@ -72,10 +72,11 @@ fn operators(node: &Arc<Node>) -> axum::Router {
         .into_axum_router()
         .layer(from_fn_with_state(node.clone(), middleware::bind_keys))
         .layer(from_fn_with_state(node.clone(), middleware::audit_denials))
-        .layer(axum::middleware::map_response(limit_error))
+        .layer(axum::middleware::map_response(finish_error))
 }
 
-async fn limit_error(mut response: axum::response::Response) -> axum::response::Response {
+async fn finish_error(mut response: axum::response::Response) -> axum::response::Response {
+    ::node::api::details::add_default(response.headers_mut());
     ::node::api::long_errors::limit(response.headers_mut());
     response
 }

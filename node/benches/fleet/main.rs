@@ -1,9 +1,11 @@
 //! What a large fleet costs the state cluster, on a real node: `tick` is one look of the controller at a rollout,
-//! `preview` a preview with grouped diffs. Each prints one JSON object; `scripts/bench` runs them.
+//! `preview` a preview with grouped diffs, `query` pages and counts of agents.
+//! Each prints one JSON object; `scripts/bench` runs them.
 //!
-//! Usage: fleet tick|preview AGENTS ROUNDS
+//! Usage: fleet tick|preview|query AGENTS ROUNDS
 
 mod preview;
+mod query;
 mod tick;
 mod world;
 
@@ -27,6 +29,7 @@ fn main() {
     let figures = match words.first().map(String::as_str) {
         Some("tick") => runtime.block_on(tick::run(number(1, 1_000_000), number(2, 10))),
         Some("preview") => runtime.block_on(preview::run(number(1, 100_000), number(2, 5))),
+        Some("query") => runtime.block_on(query::run(number(1, 1_000_000), number(2, 20))),
         // `cargo test --benches` runs it without a word: nothing is measured there.
         None => return,
         Some(_) => usage(),
@@ -35,7 +38,7 @@ fn main() {
 }
 
 fn usage() -> ! {
-    eprintln!("usage: fleet tick|preview AGENTS ROUNDS");
+    eprintln!("usage: fleet tick|preview|query AGENTS ROUNDS");
     std::process::exit(2);
 }
 

@@ -59,7 +59,8 @@ pub async fn run(agents: usize, rounds: usize) -> serde_json::Value {
     })
 }
 
-async fn fill(node: &Node, agents: usize) {
+/// Stores this many agents.
+pub async fn fill(node: &Node, agents: usize) {
     let bodies = Remembered::default();
     let mut bytes: Vec<Vec<u8>> = (0..OWN_CONFIGS)
         .map(|i| own_config(i).into_bytes())

@@ -2,7 +2,7 @@
 
 use std::ops::ControlFlow;
 
-use fleet::governance::actor::{Act, is_reserved};
+use fleet::governance::actor::{self, Act, Role, is_reserved};
 use proto::api;
 use proto::api::admin_service_server::AdminService;
 use proto::store::{self, ActRecord};
@@ -11,11 +11,11 @@ use tokio::sync::mpsc::Sender;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
-use super::{Api, broken, not_stored};
+use super::cursor::Cursor;
+use super::watch::Watch;
+use super::{Api, broken, heavy, not_stored};
 use crate::ledger::{Ledger, Mirror, act, entry, now_ms, once, put, table};
-
-const AUDIT: usize = 100;
-const AUDIT_MAX: usize = 10_000;
+use crate::typed;
 
 /// Whoever has not got the answer of a call repeats it within this.
 pub(super) const REPEATED_MS: u64 = 600_000;
@@ -49,10 +49,14 @@ pub(super) fn token_view(t: &store::Token) -> api::Token {
             .filter(|end| t.revoked_ms == 0 && *end > now_ms())
             .unwrap_or(0),
         last_admin: false,
+        operator_role: Role::parse(&t.role)
+            .map(typed::operator_role)
+            .unwrap_or_default()
+            .into(),
     }
 }
 
-fn entry_view(group: &str, record: ActRecord) -> api::AuditEntry {
+pub(super) fn entry_view(group: &str, record: ActRecord) -> api::AuditEntry {
     let act = record.act.unwrap_or_default();
     api::AuditEntry {
         group: group.to_owned(),
@@ -67,7 +71,7 @@ fn entry_view(group: &str, record: ActRecord) -> api::AuditEntry {
     }
 }
 
-fn is_wanted(act: &store::Act, request: &api::ListAuditRequest) -> bool {
+pub(super) fn is_wanted(act: &store::Act, request: &api::ListAuditRequest) -> bool {
     act.object.starts_with(&request.object)
         && act.action.starts_with(&request.action)
         && (request.actor.is_empty() || act.actor == request.actor)
@@ -79,7 +83,7 @@ fn is_within(at_ms: u64, since_ms: u64, until_ms: u64) -> bool {
     at_ms >= since_ms && (until_ms == 0 || at_ms <= until_ms)
 }
 
-fn check_span(since_ms: u64, until_ms: u64) -> Result<(), Status> {
+pub(super) fn check_span(since_ms: u64, until_ms: u64) -> Result<(), Status> {
     if until_ms == 0 || since_ms <= until_ms {
         return Ok(());
     }
@@ -119,26 +123,6 @@ fn export<M: Mirror>(
     flow
 }
 
-fn audit_of<M: Mirror>(
-    ledger: &Ledger<M>,
-    limit: usize,
-    request: &api::ListAuditRequest,
-) -> Result<Vec<api::AuditEntry>, Status> {
-    let wanted = |record: &ActRecord| {
-        record
-            .act
-            .as_ref()
-            .is_some_and(|act| is_wanted(act, request))
-    };
-    let found = ledger
-        .audit(limit, wanted)
-        .map_err(|error| broken(&error))?;
-    Ok(found
-        .into_iter()
-        .map(|record| entry_view(ledger.name(), record))
-        .collect())
-}
-
 fn verified<M: Mirror>(ledger: &Ledger<M>) -> Result<api::VerifyAuditResponse, Status> {
     let group = ledger.name().to_owned();
     Ok(match ledger.verify().map_err(|error| broken(&error))? {
@@ -171,6 +155,28 @@ fn group_info<M: Mirror>(ledger: &Ledger<M>, agents: u64) -> api::GroupInfo {
 
 #[tonic::async_trait]
 impl AdminService for Api {
+    async fn get_caller(
+        &self,
+        request: Request<api::GetCallerRequest>,
+    ) -> Result<Response<api::Caller>, Status> {
+        let caller = self.caller(&request)?;
+        let grants = typed::PERMISSIONS.map(|(permission, act)| {
+            let refused = actor::check(&caller.name, caller.role, act).err();
+            api::caller::Grant {
+                permission: permission.into(),
+                allowed: refused.is_none(),
+                reason: refused
+                    .map(|refused| refused.to_string())
+                    .unwrap_or_default(),
+            }
+        });
+        Ok(Response::new(api::Caller {
+            role: typed::operator_role(caller.role).into(),
+            name: caller.name,
+            grants: grants.into(),
+        }))
+    }
+
     async fn create_token(
         &self,
         request: Request<api::CreateTokenRequest>,
@@ -278,15 +284,21 @@ impl AdminService for Api {
         request: Request<api::ListTokensRequest>,
     ) -> Result<Response<api::ListTokensResponse>, Status> {
         self.actor(&request, Act::ManageTokens)?;
-        let tokens = self
-            .node
-            .control
-            .read()
-            .tokens
-            .values()
-            .map(|t| token_view(&t.value))
-            .collect();
-        Ok(Response::new(api::ListTokensResponse { tokens }))
+        let request = request.into_inner();
+        let documents = self.node.control.read();
+        let (tokens, next_page_token) = Cursor::new(&["tokens"]).page(
+            documents.tokens.values(),
+            |token| token.value.name.clone(),
+            false,
+            (request.page_size, &request.page_token),
+        )?;
+        Ok(Response::new(api::ListTokensResponse {
+            tokens: tokens
+                .iter()
+                .map(|token| token_view(&token.value))
+                .collect(),
+            next_page_token,
+        }))
     }
 
     async fn rotate_token(
@@ -351,25 +363,19 @@ impl AdminService for Api {
         request: Request<api::ListAuditRequest>,
     ) -> Result<Response<api::ListAuditResponse>, Status> {
         self.actor(&request, Act::Read)?;
-        let request = request.into_inner();
-        check_span(request.since_ms, request.until_ms)?;
-        let limit = if request.limit == 0 {
-            AUDIT
-        } else {
-            (request.limit as usize).min(AUDIT_MAX)
-        };
-        let mut entries = audit_of(&self.node.control_ledger, limit, &request)?;
-        for partition in self.node.partitions.iter() {
-            entries.extend(audit_of(&partition.ledger, limit, &request)?);
-        }
-        entries.sort_by(|a, b| {
-            b.at_ms
-                .cmp(&a.at_ms)
-                .then_with(|| a.group.cmp(&b.group))
-                .then_with(|| b.seq.cmp(&a.seq))
-        });
-        entries.truncate(limit);
-        Ok(Response::new(api::ListAuditResponse { entries }))
+        Ok(Response::new(heavy::run(|| {
+            self.audit_page(request.get_ref())
+        })?))
+    }
+
+    type WatchAuditStream = Watch<api::AuditEntry>;
+
+    async fn watch_audit(
+        &self,
+        request: Request<api::WatchAuditRequest>,
+    ) -> Result<Response<Self::WatchAuditStream>, Status> {
+        self.actor(&request, Act::Read)?;
+        Ok(Response::new(self.audit_watch(request.into_inner())?))
     }
 
     type VerifyAuditStream = ReceiverStream<Result<api::VerifyAuditResponse, Status>>;

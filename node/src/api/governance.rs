@@ -12,6 +12,7 @@ use proto::store::{self, RevisionState};
 use proto::{api, uid::Uid};
 use tonic::{Request, Response, Status};
 
+use super::cursor::Cursor;
 use super::families::summary;
 use super::{Api, not_stored, short};
 use crate::checks;
@@ -165,10 +166,10 @@ fn unknown_revision(family: &str, revision: u64) -> Status {
 }
 
 fn freeze_view(stored: &store::Freeze, now: u64) -> api::Freeze {
-    let state = match (stored.from_ms > now, stored.until_ms > now) {
-        (_, false) => "over",
-        (true, true) => "coming",
-        (false, true) => "holds",
+    let (state, typed) = match (stored.from_ms > now, stored.until_ms > now) {
+        (_, false) => ("over", api::WindowState::Ended),
+        (true, true) => ("coming", api::WindowState::Scheduled),
+        (false, true) => ("holds", api::WindowState::Active),
     };
     api::Freeze {
         name: stored.name.clone(),
@@ -178,6 +179,7 @@ fn freeze_view(stored: &store::Freeze, now: u64) -> api::Freeze {
         families: stored.families.clone(),
         created_by: stored.created_by.clone(),
         state: state.to_owned(),
+        freeze_state: typed.into(),
     }
 }
 
@@ -240,6 +242,10 @@ impl Api {
             until_ms: stored.until_ms,
             created_by: stored.created_by.clone(),
             state: if stored.ended { "over" } else { "holds" }.to_owned(),
+            pin_state: match stored.ended {
+                true => api::WindowState::Ended.into(),
+                false => api::WindowState::Active.into(),
+            },
             agents,
             elsewhere,
         }
@@ -553,7 +559,8 @@ impl GovernanceService for Api {
         request: Request<api::ListFreezesRequest>,
     ) -> Result<Response<api::ListFreezesResponse>, Status> {
         self.actor(&request, Act::Read)?;
-        let (past, now) = (request.into_inner().past, now_ms());
+        let request = request.into_inner();
+        let (past, now) = (request.past, now_ms());
         let mut freezes: Vec<api::Freeze> = {
             let documents = self.node.control.read();
             let all = documents
@@ -563,7 +570,16 @@ impl GovernanceService for Api {
             all.filter(|f| past || f.state != "over").collect()
         };
         freezes.sort_by_key(|f| f.from_ms);
-        Ok(Response::new(api::ListFreezesResponse { freezes }))
+        let (freezes, next_page_token) = Cursor::new(&["freezes", &past.to_string()]).page(
+            freezes,
+            |freeze| format!("{:020}{}", freeze.from_ms, freeze.name),
+            false,
+            (request.page_size, &request.page_token),
+        )?;
+        Ok(Response::new(api::ListFreezesResponse {
+            freezes,
+            next_page_token,
+        }))
     }
 
     async fn set_pin(
@@ -716,7 +732,8 @@ impl GovernanceService for Api {
         request: Request<api::ListPinsRequest>,
     ) -> Result<Response<api::ListPinsResponse>, Status> {
         self.actor(&request, Act::Read)?;
-        let family = request.into_inner().family;
+        let request = request.into_inner();
+        let family = request.family;
         let stored: Vec<_> = {
             let documents = self.node.control.read();
             let wanted = |p: &&control::Doc<store::Pin>| {
@@ -725,8 +742,17 @@ impl GovernanceService for Api {
             let wanted = documents.pins.values().filter(wanted);
             wanted.map(|p| p.value.clone()).collect()
         };
+        let (stored, next_page_token) = Cursor::new(&["pins", &family]).page(
+            stored,
+            |pin| pin.name.clone(),
+            false,
+            (request.page_size, &request.page_token),
+        )?;
         let pins = stored.iter().map(|p| self.pin_view(p)).collect();
-        Ok(Response::new(api::ListPinsResponse { pins }))
+        Ok(Response::new(api::ListPinsResponse {
+            pins,
+            next_page_token,
+        }))
     }
 }
 

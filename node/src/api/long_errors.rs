@@ -38,6 +38,7 @@ pub(super) fn in_full(message: &str) -> ExplainApplyResponse {
     ExplainApplyResponse {
         errors,
         patch: patch.to_owned(),
+        problems: vec![],
     }
 }
 

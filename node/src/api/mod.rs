@@ -3,8 +3,11 @@
 pub mod admin;
 mod agents;
 mod answers;
+mod audit;
 mod cluster;
+mod cursor;
 mod deletion;
+pub mod details;
 mod families;
 pub mod governance;
 mod heavy;
@@ -14,6 +17,7 @@ mod rollouts;
 mod rotation;
 mod secrets;
 pub mod start;
+mod watch;
 
 use std::sync::Arc;
 
@@ -46,6 +50,7 @@ pub struct Actor {
 #[derive(Clone)]
 pub struct Api {
     node: Arc<Node>,
+    summary: Arc<agents::SummaryCache>,
 }
 
 /// Full names of the services, for health checks.
@@ -64,7 +69,10 @@ pub const REQUEST_BYTES_MAX: usize = 32 << 20;
 impl Api {
     /// Over this node.
     pub fn new(node: Arc<Node>) -> Self {
-        Api { node }
+        Api {
+            node,
+            summary: Arc::default(),
+        }
     }
 
     /// The services as routes.
@@ -85,8 +93,7 @@ impl Api {
     /// The caller, if it may do this.
     fn actor<T>(&self, request: &Request<T>, act: actor::Act) -> Result<String, Status> {
         let caller = self.caller(request)?;
-        actor::check(&caller.name, caller.role, act)
-            .map_err(|refused| Status::permission_denied(refused.to_string()))?;
+        actor::check(&caller.name, caller.role, act).map_err(|refused| denied(&refused))?;
         Ok(caller.name)
     }
 
@@ -146,6 +153,20 @@ impl Api {
     }
 }
 
+fn denied(refused: &actor::Refused) -> Status {
+    let needed = crate::typed::PERMISSIONS
+        .iter()
+        .filter(|(_, act)| *act == refused.act);
+    let metadata: Vec<_> = needed
+        .map(|(permission, _)| ("permission", permission.as_str_name().to_owned()))
+        .collect();
+    details::with_reason(
+        Status::permission_denied(refused.to_string()),
+        "PERMISSION_REQUIRED",
+        &metadata,
+    )
+}
+
 /// A change that was not stored, for the caller.
 fn not_stored(error: &ProposeError) -> Status {
     let text = chain(error);
@@ -196,5 +217,5 @@ fn selector(text: &str) -> Result<Option<fleet::selector::Selector>, Status> {
     let parsed = fleet::selector::Selector::parse(text);
     parsed
         .map(|selector| Some(selector.with_version_spellings()))
-        .map_err(|error| Status::invalid_argument(error.to_string()))
+        .map_err(|error| details::bad_field("selector", "INVALID_SELECTOR", error.to_string()))
 }

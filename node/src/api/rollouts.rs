@@ -3,11 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use fleet::bucket::{ALL, Bucket, Counts};
+use fleet::bucket::{ALL, Counts};
 use fleet::governance::actor::Act;
 use fleet::governance::urgent::Debt;
-use fleet::offer::Failure;
-use fleet::rollout::{Answer, CheckSpec, Inconclusive, Observed, Signs, State, Verdict};
+use fleet::rollout::{Observed, Signs, State};
 use proto::api;
 use proto::api::rollout_service_server::RolloutService;
 use proto::store;
@@ -15,21 +14,26 @@ use proto::uid::Uid;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
+use super::cursor::Cursor;
 use super::families::on_stop_word;
 use super::start::schedule_lines;
-use super::{Api, broken, not_stored, short};
+use super::watch::Watch;
+use super::{Api, broken, heavy, not_stored, short};
 use crate::control::rollout_state;
 use crate::controller::verbs::{Verb, VerbError, order};
 use crate::controller::{observe, window};
 use crate::folding::error_groups;
 use crate::ledger::{act, entry, now_ms, once, put, table};
 use crate::partition::MemberView;
-use crate::preview::gate_text;
+use crate::typed;
+use waves::{counts_view, role_view};
+
+mod waves;
 
 /// How often a watched rollout is looked at.
 const WATCH: Duration = Duration::from_millis(500);
 
-/// Selects the agents that were absent when a rollout opened. They are not members, so it is no [`Bucket`].
+/// Selects the agents that were absent when a rollout opened. They are not members, so it is no [`fleet::bucket::Bucket`].
 const ABSENT: &str = "absent";
 
 pub(super) fn unknown(id: &str) -> Status {
@@ -110,7 +114,7 @@ impl Api {
             .filter(|_| domain.state == State::RollingBack);
         let waiting = self.node.waiting.of(&stored.id);
         let waiting = waiting.iter().filter(|_| !domain.state.is_final());
-        let waiting = waiting.map(ToString::to_string).collect();
+        let waiting_reasons: Vec<_> = waiting.map(typed::waiting).collect();
         api::Rollout {
             id: stored.id.clone(),
             family: stored.family.clone(),
@@ -126,7 +130,14 @@ impl Api {
             actor: stored.actor.clone(),
             roles: roles.collect(),
             total: Some(counts_view(&total)),
-            waiting,
+            waiting: waiting_reasons
+                .iter()
+                .map(|why| why.message.clone())
+                .collect(),
+            waiting_reasons,
+            rollout_state: typed::rollout_state(domain.state).into(),
+            stop_action: typed::on_stop(domain.plan.on_stop).into(),
+            convergence: vec![], // see get_rollout
             created_ms: stored.created_ms,
             started_ms: stored.started_ms,
             ended_ms: stored.ended_ms,
@@ -145,6 +156,50 @@ impl Api {
             schedule: schedule_lines(&domain),
             left_behind: 0, // looks at every agent: see get_rollout
         }
+    }
+
+    /// One page, newest first.
+    async fn rollouts(
+        &self,
+        request: &api::ListRolloutsRequest,
+    ) -> Result<api::ListRolloutsResponse, Status> {
+        let stored: Vec<_> = {
+            let documents = self.node.control.read();
+            let family = &request.family;
+            let is_known = documents.families.contains_key(family)
+                || documents.of_family(family).next().is_some();
+            if !family.is_empty() && !is_known {
+                return Err(Status::not_found(format!(
+                    "there is no family `{family}`: list them with `muster families list`"
+                )));
+            }
+            let wanted = |r: &&crate::control::Doc<store::Rollout>| {
+                let open = !rollout_state(r.value.state()).is_final();
+                (request.family.is_empty() || r.value.family == request.family)
+                    && (open || !request.open_only)
+                    && (!request.unreviewed || r.value.debt.as_ref().is_some_and(is_owed))
+            };
+            documents
+                .rollouts
+                .values()
+                .rev()
+                .filter(wanted)
+                .map(|r| r.value.clone())
+                .collect()
+        };
+        let filters = format!("{} {}", request.open_only, request.unreviewed);
+        let (stored, next_page_token) = Cursor::new(&["rollouts", &request.family, &filters])
+            .page(
+                stored,
+                |rollout| rollout.id.clone(),
+                true,
+                (request.page_size, &request.page_token),
+            )?;
+        let rollouts = heavy::scan(|| stored.iter().map(|r| self.rollout_view(r)).collect()).await;
+        Ok(api::ListRolloutsResponse {
+            rollouts,
+            next_page_token,
+        })
     }
 
     /// Agents at another revision once the family's newest rollout has ended.
@@ -235,159 +290,6 @@ fn as_ended(stored: &store::Rollout) -> Observed {
     observed
 }
 
-fn counts_view(counts: &Counts) -> api::Counts {
-    let failed = |failure| counts.of(Bucket::Failed(failure));
-    api::Counts {
-        members: counts.members(),
-        waiting: counts.of(Bucket::Waiting),
-        pending_pickup: counts.of(Bucket::PendingPickup),
-        applying: counts.of(Bucket::Applying),
-        soaking: counts.of(Bucket::Soaking),
-        converged: counts.of(Bucket::Converged),
-        unchanged: counts.of(Bucket::Unchanged),
-        rejected: failed(Failure::Rejected),
-        crashed: failed(Failure::Crashed),
-        rolled_back_by_agent: failed(Failure::RolledBackByAgent),
-        unhealthy: failed(Failure::Unhealthy),
-        was_unhealthy: counts.of(Bucket::WasUnhealthy),
-        no_answer: failed(Failure::NoAnswer),
-        vanished: failed(Failure::Vanished),
-        not_reached: counts.of(Bucket::NotReached),
-        unverifiable: counts.of(Bucket::Unverifiable),
-        left: counts.of(Bucket::Left),
-        deleted: counts.of(Bucket::Deleted),
-        refused: counts.of(Bucket::Refused),
-        excluded: counts.of(Bucket::Excluded),
-        returned: counts.of(Bucket::Returned),
-        pinned: counts.of(Bucket::Pinned),
-        flow_lost: failed(Failure::FlowLost),
-        drifted: counts.of(Bucket::Drifted),
-    }
-}
-
-fn role_view(
-    rollout: &fleet::rollout::Rollout,
-    role: &fleet::rollout::Role,
-    progress: &store::RoleProgress,
-    observed: &Observed,
-) -> api::RoleRollout {
-    let none = Counts::default();
-    let seen = observed.waves(&role.name);
-    let mut waves = Vec::new();
-    for wave in 0..u32::try_from(role.wave_ends.len()).unwrap_or(0) {
-        let spec = rollout.wave(role, wave);
-        let counts = seen.get(wave as usize).unwrap_or(&none);
-        let verdict = rollout.judge(role, wave, observed);
-        let newest = wave + 1 == role.open_waves;
-        let back = rollout
-            .roll_back
-            .as_ref()
-            .is_some_and(|back| back.scope.has(&role.name, wave as usize));
-        let state = if wave >= role.open_waves {
-            "waiting"
-        } else if back && rollout.state == State::RollingBack {
-            "going back"
-        } else if back && rollout.is_halted_on_its_way_back() {
-            "halted on its way back"
-        } else if back {
-            "returned"
-        } else if !newest || role.done {
-            "passed"
-        } else if rollout.state != State::Running {
-            "stopped"
-        } else if verdict == Verdict::Pass {
-            "soaking"
-        } else {
-            "in flight"
-        };
-        waves.push(api::WaveRollout {
-            number: u64::from(wave) + 1,
-            agents: match observed.evidence_age_ms {
-                Some(_) => counts.members(),
-                None => role.wave_size(wave),
-            },
-            state: state.to_owned(),
-            counts: Some(counts_view(counts)),
-            gate: gate_text(&spec, wave == 0),
-            verdict: if wave < role.open_waves {
-                verdict_text(&verdict)
-            } else {
-                String::new()
-            },
-            soaked_ms: if newest && !role.done {
-                role.soaked_ms
-            } else {
-                0
-            },
-            soak_ms: spec.soak_ms,
-            checks: if role.judged().contains(&wave) && !rollout.state.is_final() {
-                checks(rollout, role, wave, observed)
-            } else {
-                vec![]
-            },
-        });
-    }
-    let state = match (role.done, role.open_waves) {
-        _ if rollout.state == State::RolledBack && role.open_waves > 0 => "returned",
-        (true, _) => "done",
-        (false, 0) if rollout.state.is_final() => "not begun",
-        (false, 0) => "waiting",
-        (false, _) if rollout.state == State::RollingBack => "rolling back",
-        (false, _) if rollout.state == State::Running => "running",
-        (false, _) => "stopped",
-    };
-    api::RoleRollout {
-        role: role.name.clone(),
-        state: state.to_owned(),
-        members: match observed.evidence_age_ms {
-            Some(_) => seen.iter().map(Counts::members).sum(),
-            None => progress.members,
-        },
-        waves,
-    }
-}
-
-/// The checks of a wave whose gate decides now; a wave that has passed needs them no more.
-fn checks(
-    rollout: &fleet::rollout::Rollout,
-    role: &fleet::rollout::Role,
-    wave: u32,
-    observed: &Observed,
-) -> Vec<api::CheckAnswer> {
-    let view = |(spec, answer): (CheckSpec, Answer)| api::CheckAnswer {
-        check: spec.check.to_string(),
-        observe: spec.observe,
-        answer: answer.to_string(),
-    };
-    let answers = rollout.answers(role, wave, observed);
-    answers.into_iter().map(view).collect()
-}
-
-fn verdict_text(verdict: &Verdict) -> String {
-    match verdict {
-        Verdict::Pass => "pass".to_owned(),
-        Verdict::Fail { cause } => format!("fail: {cause}"),
-        Verdict::Inconclusive {
-            why: Inconclusive::OnTheirWay { needed },
-        } => format!("inconclusive: {needed} have to converge"),
-        Verdict::Inconclusive {
-            why: Inconclusive::TooFew { needed },
-        } => format!("inconclusive: {needed} have to converge, and no member is on its way"),
-        Verdict::Inconclusive {
-            why: Inconclusive::Unreachable { members, left_ms },
-        } => format!(
-            "inconclusive: {members} silent, waited for another {} s",
-            left_ms.div_ceil(1_000)
-        ),
-        Verdict::Inconclusive {
-            why: Inconclusive::Person(who),
-        } => format!("inconclusive: {who} has to say yes"),
-        Verdict::Inconclusive {
-            why: Inconclusive::NoEvidence(why),
-        } => format!("inconclusive: {why}"),
-    }
-}
-
 fn back_text(back: &store::RollBack) -> String {
     if back.all {
         "all".to_owned()
@@ -435,33 +337,22 @@ impl RolloutService for Api {
         request: Request<api::ListRolloutsRequest>,
     ) -> Result<Response<api::ListRolloutsResponse>, Status> {
         self.actor(&request, Act::Read)?;
+        Ok(Response::new(self.rollouts(request.get_ref()).await?))
+    }
+
+    type WatchRolloutsStream = Watch<api::ListRolloutsResponse>;
+
+    async fn watch_rollouts(
+        &self,
+        request: Request<api::ListRolloutsRequest>,
+    ) -> Result<Response<Self::WatchRolloutsStream>, Status> {
+        self.actor(&request, Act::Read)?;
         let request = request.into_inner();
-        let stored: Vec<_> = {
-            let documents = self.node.control.read();
-            let family = &request.family;
-            let is_known = documents.families.contains_key(family)
-                || documents.of_family(family).next().is_some();
-            if !family.is_empty() && !is_known {
-                return Err(Status::not_found(format!(
-                    "there is no family `{family}`: list them with `muster families list`"
-                )));
-            }
-            let wanted = |r: &&crate::control::Doc<store::Rollout>| {
-                let open = !rollout_state(r.value.state()).is_final();
-                (request.family.is_empty() || r.value.family == request.family)
-                    && (open || !request.open_only)
-                    && (!request.unreviewed || r.value.debt.as_ref().is_some_and(is_owed))
-            };
-            documents
-                .rollouts
-                .values()
-                .rev()
-                .filter(wanted)
-                .map(|r| r.value.clone())
-                .collect()
+        let read = move |api: Api| {
+            let request = request.clone();
+            async move { api.rollouts(&request).await }
         };
-        let rollouts = stored.iter().map(|r| self.rollout_view(r)).collect();
-        Ok(Response::new(api::ListRolloutsResponse { rollouts }))
+        Ok(Response::new(self.changes(read)?))
     }
 
     async fn get_rollout(
@@ -470,8 +361,11 @@ impl RolloutService for Api {
     ) -> Result<Response<api::Rollout>, Status> {
         self.actor(&request, Act::Read)?;
         let stored = self.stored_rollout(&request.into_inner().id)?;
-        let mut shown = self.rollout_view(&stored);
-        shown.left_behind = self.left_behind(&stored);
+        let shown = heavy::run(|| api::Rollout {
+            left_behind: self.left_behind(&stored),
+            convergence: window::curve(&self.node, &stored),
+            ..self.rollout_view(&stored)
+        });
         Ok(Response::new(shown))
     }
 

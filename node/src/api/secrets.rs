@@ -2,12 +2,13 @@
 
 use fleet::governance::actor::Act;
 use fleet::redact::{literal_secrets, redact, redact_text};
+use fleet::rollout::Check;
 use proto::{api, store, yaml};
 use tonic::{Request, Status};
 
 use super::{Actor, Api};
 use crate::checks;
-use crate::manifest::FamilySpec;
+use crate::manifest::{FamilySpec, Manifest};
 use crate::partition::merged_config;
 
 impl Api {
@@ -98,6 +99,43 @@ pub(super) fn hide_in_roles<'a>(roles: impl Iterator<Item = &'a mut store::Role>
         for file in files {
             file.body = without_secrets(&file.body);
         }
+    }
+}
+
+/// Returns whether anything was hidden.
+pub(super) fn hide_in_manifest(manifest: &mut Manifest) -> bool {
+    let before = manifest.clone();
+    match manifest {
+        Manifest::Family(family) => {
+            let configs = family
+                .roles
+                .iter_mut()
+                .flat_map(|role| [&mut role.config, &mut role.baseline]);
+            for file in configs.flat_map(|config| config.values_mut()) {
+                if has_secrets(&file.body) {
+                    file.body = without_secrets(&file.body);
+                }
+            }
+        }
+        Manifest::Plan { spec, .. } => {
+            for spec in spec.waves.iter_mut().flat_map(|wave| &mut wave.gate.checks) {
+                if let Check::Webhook(text) | Check::Unknown { text, .. } = &mut spec.check {
+                    *text = redact_text(text);
+                }
+            }
+        }
+        Manifest::Budget(_) => {}
+    }
+    *manifest != before
+}
+
+pub(super) fn hide_in_list(response: &mut api::ListAgentsResponse) {
+    for value in response
+        .agents
+        .iter_mut()
+        .flat_map(|agent| agent.attributes.values_mut())
+    {
+        *value = redact_text(value);
     }
 }
 

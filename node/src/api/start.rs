@@ -11,7 +11,7 @@ use proto::store::{self, RevisionState, RolloutState};
 use tonic::Status;
 
 use super::governance::{asked_by_owners, check_approvals};
-use super::{Actor, Api, broken, not_stored, short};
+use super::{Actor, Api, broken, details, not_stored, short};
 use crate::checks;
 use crate::control::{Doc, Documents, plan_to_store, rollout_state, stored_rollout_state};
 use crate::controller::prepare::led_to;
@@ -254,12 +254,13 @@ impl Api {
                 ..now
             });
         }
-        Err(Status::failed_precondition(format!(
+        let stale = Status::failed_precondition(format!(
             "preview {} is stale: {}; create a new one with `{}`",
             before.id,
             differences.join("; "),
             preview_again(request, before.revision)
-        )))
+        ));
+        Err(details::with_reason(stale, "STALE_PREVIEW", &[]))
     }
 }
 
@@ -291,7 +292,14 @@ impl Api {
         let documents = self.node.control.read();
         shown.schedule = schedule_lines(rollout);
         let at_least = asked_by_owners(&documents, takeovers);
-        shown.needs = needs(&documents, request, shown.revision, (rollout, at_least));
+        shown.requirements = needs(&documents, request, shown.revision, (rollout, at_least));
+        let reach = Reach {
+            family: request.family.clone(),
+            owned: shown.owned,
+            members: shown.members,
+            takeovers: takeovers.to_vec(),
+        };
+        shown.needs_reach = check_reach(&reach, None).is_err();
     }
 }
 
@@ -306,38 +314,54 @@ fn needs(
     request: &api::PreviewRequest,
     revision: u64,
     (rollout, at_least): (&Rollout, u32),
-) -> Vec<String> {
+) -> Vec<api::Requirement> {
+    use api::RequirementKind as Kind;
     let mut needs = Vec::new();
     if let Some(revision) = documents.revision(&request.family, revision) {
         if !revision.value.rejected.is_empty() {
-            needs.push(format!("it was rejected {}", revision.value.rejected));
+            needs.push(requirement(
+                Kind::Rejected,
+                format!("it was rejected {}", revision.value.rejected),
+            ));
         }
         if checks::draft_refusal(&revision.value).is_some() {
             let (family, number) = (&request.family, revision.value.number);
-            needs.push(format!(
+            needs.push(requirement(Kind::Draft, format!(
                 "it is a draft, with the errors below: fix them and apply it again, or, if their cause is gone, \
                  revalidate it with `muster families validate {family} --revision {number}`"
-            ));
+            )));
         }
         let family = documents.families.get(&request.family);
         if let Some(family) = family.filter(|_| !request.back) {
             let forward = check_goes_forward(documents, &family.value, &revision.value);
-            needs.extend(forward.err().map(|refused| refused.message().to_owned()));
+            needs.extend(
+                forward
+                    .err()
+                    .map(|why| requirement(Kind::OlderRevision, why.message())),
+            );
         }
         let approvals = (at_least, request.back);
         let missing = check_approvals(documents, &revision.value, &rollout.plan, approvals);
-        needs.extend(missing.err().map(|missing| missing.to_string()));
+        needs.extend(missing.err().map(|why| requirement(Kind::Approvals, why)));
     }
     if let Some(open) = documents.find_rollout(&request.family) {
         let open = &open.value;
         let state = (rollout_state(open.state()), open.prepared);
         let how = how(&request.supersede).unwrap_or_default();
         let refused = supersede::check(&request.family, &open.id, state, how);
-        needs.extend(refused.err().map(|refused| refused.to_string()));
+        needs.extend(refused.err().map(|why| requirement(Kind::OpenRollout, why)));
     }
     let freeze = documents.freeze(&request.family, rollout, now_ms());
-    needs.extend(freeze.map(|freeze| format!("no wave starts before the end of freeze {freeze}")));
+    let freeze = freeze.map(|freeze| format!("no wave starts before the end of freeze {freeze}"));
+    needs.extend(freeze.map(|why| requirement(Kind::Freeze, why)));
     needs
+}
+
+pub(super) fn requirement(kind: api::RequirementKind, message: impl ToString) -> api::Requirement {
+    api::Requirement {
+        kind: kind.into(),
+        message: message.to_string(),
+    }
 }
 
 /// Is this what a person has seen and said, and is there anybody to roll out to?
@@ -350,8 +374,13 @@ fn check(request: &api::StartRolloutRequest, bound: &Preview) -> Result<(), Stat
         members: bound.kept.members.len() as u64,
         takeovers: bound.takeovers.clone(),
     };
-    check_reach(&reach, (request.reach != 0).then_some(request.reach))
-        .map_err(|error| refused(&error))?;
+    check_reach(&reach, (request.reach != 0).then_some(request.reach)).map_err(|error| {
+        details::with_reason(
+            refused(&error),
+            "REACH_LIMIT",
+            &[("reach", reach.members.to_string())],
+        )
+    })?;
     // The way back is not held up by it: who lacks something is left out there.
     if let Some(lacking) = bound.blocked.as_ref().filter(|_| !request.back) {
         return Err(Status::failed_precondition(format!(

@@ -8,6 +8,42 @@ use crate::local::Node;
 
 /// How long the members of this rollout took until now. Reads every member.
 pub fn of(node: &Node, stored: &store::Rollout) -> store::Window {
+    let (converged, open) = converged(node, stored);
+    window(stored.started_ms, &converged, open)
+}
+
+/// How many members had converged at each time. Reads every member.
+pub fn curve(node: &Node, stored: &store::Rollout) -> Vec<api::ConvergencePoint> {
+    let (converged, _) = converged(node, stored);
+    points(
+        converged
+            .iter()
+            .map(|(at, _)| at.saturating_sub(stored.started_ms))
+            .collect(),
+    )
+}
+
+/// Points of a curve, at most.
+const POINTS: usize = 100;
+
+fn points(mut elapsed_ms: Vec<u64>) -> Vec<api::ConvergencePoint> {
+    elapsed_ms.sort_unstable();
+    // Equal spans of time, so that the pause after a small first wave shows.
+    let span = elapsed_ms.last().map_or(1, |last| last / POINTS as u64 + 1);
+    let mut converged = 0;
+    let spans = elapsed_ms.chunk_by(|a, b| a / span == b / span);
+    spans
+        .map(|times| {
+            converged += times.len() as u64;
+            api::ConvergencePoint {
+                elapsed_ms: times[times.len() - 1],
+                converged,
+            }
+        })
+        .collect()
+}
+
+fn converged(node: &Node, stored: &store::Rollout) -> (Vec<(u64, Uid)>, u64) {
     let mut converged = Vec::new();
     let mut open = 0;
     for partition in node.partitions.iter() {
@@ -15,7 +51,7 @@ pub fn of(node: &Node, stored: &store::Rollout) -> store::Window {
         converged.extend(done);
         open += rest;
     }
-    window(stored.started_ms, &converged, open)
+    (converged, open)
 }
 
 /// For people: as it was stored when the rollout ended, else as it is now.
@@ -78,6 +114,16 @@ mod tests {
             (2_000, 8_000, 8_000)
         );
         assert_eq!((window.converged, window.open), (3, 4));
+    }
+
+    #[test]
+    fn a_curve_keeps_its_canary_and_its_end() {
+        let curve = points([500].into_iter().chain(60_000..1_000_000).collect());
+        assert!(curve.len() <= POINTS);
+        assert_eq!((curve[0].elapsed_ms, curve[0].converged), (500, 1));
+        let last = curve.last().unwrap();
+        assert_eq!((last.elapsed_ms, last.converged), (999_999, 940_001));
+        assert_eq!(points(vec![]), []);
     }
 
     #[test]

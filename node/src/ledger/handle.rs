@@ -296,11 +296,24 @@ impl<M: Mirror> Ledger<M> {
         limit: usize,
         wanted: impl Fn(&ActRecord) -> bool,
     ) -> Result<Vec<ActRecord>, Fatal> {
+        self.audit_among((1..=self.audit_head()?).rev(), limit, wanted)
+    }
+
+    /// Sequence number of the newest audit entry. Entries are dense from 1 to it.
+    pub fn audit_head(&self) -> Result<u64, Fatal> {
+        Ok(head_of(&self.name, &self.group.view()?)?.seq)
+    }
+
+    /// The first `limit` wanted entries among those with these sequence numbers.
+    pub fn audit_among(
+        &self,
+        seqs: impl Iterator<Item = u64>,
+        limit: usize,
+        wanted: impl Fn(&ActRecord) -> bool,
+    ) -> Result<Vec<ActRecord>, Fatal> {
         let view = self.group.view()?;
-        let head = head_of(&self.name, &view)?;
         let mut found = Vec::new();
-        // Backwards by numbers: entries are dense from 1 to the head.
-        for seq in (1..=head.seq).rev() {
+        for seq in seqs {
             let Some(bytes) = view.get(table::AUDIT, &seq.to_be_bytes())? else {
                 continue;
             };

@@ -2,6 +2,7 @@
 
 mod budget;
 mod family;
+mod inline;
 mod plan;
 mod reader;
 mod scalar;
@@ -19,6 +20,7 @@ use fleet::rollout::PlanSpec;
 use fleet::validate::Policy;
 
 pub use family::policy_text;
+pub use inline::inline;
 pub use plan::size_text;
 pub use settings::{
     drift_word, missing_word, owner_change_word, settings_change, settings_text, versions_text,
@@ -90,6 +92,18 @@ pub struct Mistake {
     pub document: usize,
     /// What is wrong and what to do.
     pub message: String,
+}
+
+impl Mistake {
+    /// The field that the message begins with, such as `spec.roles[0].selector`; empty if it names none.
+    pub fn field(&self) -> &str {
+        let first = self.message.split([' ', ':']).next().unwrap_or_default();
+        let root = first.split(['.', '[']).next().unwrap_or_default();
+        match root {
+            "apiVersion" | "kind" | "metadata" | "spec" => first,
+            _ => "",
+        }
+    }
 }
 
 /// Reads all documents of a file. `files` are the contents that `configFile` keys name.

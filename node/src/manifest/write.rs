@@ -26,9 +26,19 @@ const DIFF_TIME: Duration = Duration::from_millis(200);
 /// By relative path: the manifest, and the configs that it names.
 pub fn files(manifest: &Manifest) -> BTreeMap<String, String> {
     let mut files = BTreeMap::new();
+    let (path, document) = document(manifest, Some(&mut files));
+    files.insert(path, proto::yaml::to_yaml(&document));
+    files
+}
+
+/// Where configs that stand beside the manifest go; none: they stay in it.
+type Beside<'a> = Option<&'a mut BTreeMap<String, String>>;
+
+/// The manifest's relative path and its document.
+pub(super) fn document(manifest: &Manifest, files: Beside<'_>) -> (String, Value) {
     let (kind, name, owner, spec) = match manifest {
         Manifest::Family(spec) => {
-            let fields = family(spec, &mut files);
+            let fields = family(spec, files);
             ("Family", spec.name.as_str(), spec.owner.as_str(), fields)
         }
         Manifest::Plan { name, spec } => ("Plan", name.as_str(), "", plan(spec)),
@@ -44,10 +54,10 @@ pub fn files(manifest: &Manifest) -> BTreeMap<String, String> {
         ("metadata", Value::Map(metadata)),
         ("spec", Value::Map(spec)),
     ]);
-    let body = proto::yaml::to_yaml(&Value::Map(document));
-    let path = format!("{}/{name}.yaml", kind.to_lowercase());
-    files.insert(path, body);
-    files
+    (
+        format!("{}/{name}.yaml", kind.to_lowercase()),
+        Value::Map(document),
+    )
 }
 
 /// The way from one manifest to another as a unified diff of their files; empty: they say the same.
@@ -67,7 +77,7 @@ pub fn patch(before: &Manifest, after: &Manifest) -> String {
     patch
 }
 
-fn family(spec: &FamilySpec, files: &mut BTreeMap<String, String>) -> Map {
+fn family(spec: &FamilySpec, mut files: Beside<'_>) -> Map {
     let FamilySpec {
         name,
         owner: _,
@@ -77,7 +87,10 @@ fn family(spec: &FamilySpec, files: &mut BTreeMap<String, String>) -> Map {
         approvals,
         settings,
     } = spec;
-    let roles = roles.iter().map(|r| role(name, r, files)).collect();
+    let roles = roles
+        .iter()
+        .map(|r| role(name, r, files.as_deref_mut()))
+        .collect();
     let mut fields = map([
         ("precedence", Value::Int(*precedence)),
         ("roles", Value::List(roles)),
@@ -131,7 +144,7 @@ fn settings_fields(settings: &Settings) -> Map {
     fields
 }
 
-fn role(family: &str, role: &Role, files: &mut BTreeMap<String, String>) -> Value {
+fn role(family: &str, role: &Role, mut files: Beside<'_>) -> Value {
     let Role {
         name,
         selector,
@@ -148,22 +161,25 @@ fn role(family: &str, role: &Role, files: &mut BTreeMap<String, String>) -> Valu
         fields.insert("after".to_owned(), Value::List(after));
     }
     for (key, config) in [("config", config), ("baseline", baseline)] {
-        fields.extend(body(&format!("{family}/{name}"), key, config, files));
+        fields.extend(body(
+            &format!("{family}/{name}"),
+            key,
+            config,
+            files.as_deref_mut(),
+        ));
     }
     Value::Map(fields)
 }
 
 /// One file under the usual name stands beside the manifest; several stand in it, as they have no other form.
-fn body(
-    folder: &str,
-    key: &str,
-    config: &ConfigMap,
-    files: &mut BTreeMap<String, String>,
-) -> Option<(String, Value)> {
+fn body(folder: &str, key: &str, config: &ConfigMap, files: Beside<'_>) -> Option<(String, Value)> {
     if config.is_empty() {
         return None;
     }
     if let (1, Some(file)) = (config.len(), config.get(CONFIG_NAME)) {
+        let Some(files) = files else {
+            return Some((key.to_owned(), text(&file.body)));
+        };
         // The manifest's path is `family/NAME.yaml`, and files are read relative to it.
         let path = format!("{folder}/{key}.yaml");
         files.insert(format!("family/{path}"), file.body.clone());

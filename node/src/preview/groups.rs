@@ -45,6 +45,7 @@ type Reported = (usize, Arc<str>);
 struct Compared {
     digest: Digest,
     text: String,
+    changes: Arc<[Change]>,
     same: bool,
     against: String,
 }
@@ -130,6 +131,7 @@ impl<'a> Comparer<'a> {
                 let Compared {
                     digest,
                     text,
+                    changes,
                     same,
                     against,
                 } = match known.entry((i, base)) {
@@ -143,6 +145,7 @@ impl<'a> Comparer<'a> {
                     role: role.name.clone(),
                     digest: digest.to_hex(),
                     diff: text,
+                    changes: changes.iter().map(crate::typed::change).collect(),
                     unchanged: same || candidate.unchanged,
                     against,
                     ..api::DiffGroup::default()
@@ -289,16 +292,15 @@ impl<'a> Comparer<'a> {
         }
         // Taken before redaction, so that changes of different secrets stay different groups.
         let digest = group_digest(role, &text);
+        let changes = redact_changes(&changes, &before, to);
         if !changes.is_empty() {
-            text = redact_changes(&changes, &before, to)
-                .iter()
-                .map(|change| format!("{change}\n"))
-                .collect();
+            text = changes.iter().map(|change| format!("{change}\n")).collect();
         }
         Ok(Compared {
             digest,
             same: changes.is_empty() && !reported,
             text,
+            changes: changes.into(),
             against,
         })
     }

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use fleet::membership::reach_limit;
 use fleet::wording::plural;
-use proto::store;
+use prost::Message;
+use proto::{api, store};
 
 use super::Error;
 use crate::control::{Documents, rollout_state};
@@ -24,15 +25,50 @@ const KEPT: usize = 1_000;
 /// Previews are kept for a day.
 pub const KEPT_MS: u64 = 24 * 3600 * 1000;
 
+/// Bytes of a stored response, at most. It shares a log entry with [`PART`] members.
+const SHOWN_BYTES_MAX: usize = 512 << 10;
+
+/// Bytes of a member in a stored preview.
+const MEMBER_BYTES: usize = 16;
+
+/// The response as it is stored: without its diffs if it is too large, and not at all if that does not help.
+pub fn shown_bytes(shown: &api::PreviewResponse) -> Vec<u8> {
+    let mut shown = shown.clone();
+    if shown.encoded_len() > SHOWN_BYTES_MAX {
+        shown.truncated = true;
+        for group in &mut shown.groups {
+            group.diff.clear();
+            group.changes.clear();
+        }
+    }
+    Some(shown.encode_to_vec())
+        .filter(|bytes| bytes.len() <= SHOWN_BYTES_MAX)
+        .unwrap_or_default()
+}
+
+/// The stored response of a preview; none: it has expired, or none was stored.
+pub fn shown(documents: &Documents, id: &str) -> Option<api::PreviewResponse> {
+    let stored = &documents.previews.get(id)?.value;
+    let is_there = !stored.shown.is_empty() && stored.created_ms + KEPT_MS >= now_ms();
+    api::PreviewResponse::decode(stored.shown.as_slice())
+        .ok()
+        .filter(|_| is_there)
+}
+
+/// What a preview counts towards [`KEPT_MEMBERS`].
+fn weight(preview: &store::Preview) -> usize {
+    preview.members.len() + preview.shown.len() / MEMBER_BYTES
+}
+
 /// Keeps a preview so that an activation can be bound to it; old ones go.
 pub async fn keep(node: &Arc<Node>, preview: &store::Preview) -> Result<(), Error> {
     let old: Vec<store::Write> = {
         let documents = node.control.read();
         let mut newest: Vec<_> = documents.previews.values().map(|p| &p.value).collect();
         newest.sort_by_key(|p| std::cmp::Reverse(p.created_ms));
-        let mut members = preview.members.len();
+        let mut members = weight(preview);
         let old = newest.into_iter().enumerate().filter(|(i, p)| {
-            members += p.members.len();
+            members += weight(p);
             *i >= KEPT || members > KEPT_MEMBERS || p.created_ms + KEPT_MS < now_ms()
         });
         // A rollout that waits for its approvals is held against its preview before it begins.

@@ -225,10 +225,9 @@ impl Norms {
         }
     }
 
-    /// What was measured of it, for people; empty: nothing.
-    pub fn spread(&self, family: &str) -> String {
-        let norm = self.0.get(family);
-        norm.map(|norm| norm.spread.to_string()).unwrap_or_default()
+    /// What was measured of it; none: there is no such family.
+    pub fn spread(&self, family: &str) -> Option<&Spread> {
+        self.0.get(family).map(|norm| &norm.spread)
     }
 
     /// What its family does about drift.

@@ -1,5 +1,6 @@
 //! An agent in the column index: what decisions, filters and counts need, with every text interned.
 
+use std::borrow::Cow;
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -310,10 +311,15 @@ impl Row {
 
     /// Name for people: host, else instance id, else uid.
     pub fn name(&self) -> String {
+        self.name_text().into_owned()
+    }
+
+    /// As [`Row::name`], without a copy.
+    pub fn name_text(&self) -> Cow<'_, str> {
         let named = ["host.name", "k8s.pod.name", "service.instance.id"]
             .iter()
             .find_map(|key| self.get(key));
-        named.map_or_else(|| self.uid.to_string(), str::to_owned)
+        named.map_or_else(|| self.uid.to_string().into(), Cow::Borrowed)
     }
 
     /// Has it converged on its last offer at some time? Without config statuses, its effective config is the evidence.

@@ -223,6 +223,11 @@ pub fn state_of(row: &Row, desired: &Desired, beside: Beside) -> &'static str {
     }
 }
 
+/// Whether this result of [`state_of`] means that the agent's config did not take.
+pub fn is_failing(state: &str) -> bool {
+    matches!(state, "failed" | "rolled back" | "no answer" | "refused")
+}
+
 #[cfg(test)]
 mod tests {
     use fleet::digest::Digest;

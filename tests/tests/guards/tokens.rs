@@ -87,7 +87,7 @@ async fn a_node_requires_tokens_whatever_its_gateway_says() {
 
     let listed = Api::new(cluster.api())
         .admin
-        .list_tokens(ListTokensRequest {})
+        .list_tokens(ListTokensRequest::default())
         .await;
     assert_eq!(listed.unwrap_err().code(), Code::Unauthenticated);
     let report = Script::new("tokenless").full();
@@ -102,7 +102,7 @@ async fn a_node_requires_tokens_whatever_its_gateway_says() {
     await_denial(&admin, "listener/opamp");
 
     // What an older gateway without --require-tokens sends to the node.
-    let mut call = Request::new(ListTokensRequest {});
+    let mut call = Request::new(ListTokensRequest::default());
     call.metadata_mut()
         .insert(edge::ACTOR_HEADER, "local/user".parse().unwrap());
     call.metadata_mut()

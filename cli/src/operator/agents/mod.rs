@@ -35,6 +35,7 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
             let request = api::AgentHistoryRequest {
                 uid: uid(client, &agent).await?,
                 limit,
+                ..Default::default()
             };
             let doing = format!("read the history of agent {agent}");
             let answer = client
@@ -72,7 +73,10 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
         Command::Start(args) => orders::start(args, client, out).await,
         Command::At(args) => at(args, client, out).await,
         Command::Errors { selector } => {
-            let request = api::ListErrorsRequest { selector };
+            let request = api::ListErrorsRequest {
+                selector,
+                ..Default::default()
+            };
             let answer = client
                 .call("list errors", async || {
                     client.agents().list_errors(request.clone()).await
@@ -95,6 +99,7 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
                 text,
                 by,
                 state,
+                ..Default::default()
             };
             let answer = client
                 .call("count agents", async || {
@@ -146,6 +151,7 @@ async fn list(args: ListArgs, client: &Client, out: Output) -> Result<(), Failur
         state,
         rollout,
         bucket,
+        ..Default::default()
     };
     let mut all = api::ListAgentsResponse::default();
     let bar = pages();

@@ -1,6 +1,8 @@
 //! `muster families import`: a family manifest from an agent's effective config. Changes nothing on the server.
 
-use node::import::{Import, family_name, imported, manifest, own_selector};
+use node::import::{
+    DEFAULT_NAME, family_name, imported, manifest, next_precedence, notes, own_selector,
+};
 use node::selector::Selector;
 use proto::api;
 use serde_json::json;
@@ -26,7 +28,7 @@ pub struct ImportArgs {
     /// Agent name, uid or uid prefix
     agent: String,
     /// Name of the family
-    #[arg(long, default_value = "imported", value_parser = family_name)]
+    #[arg(long, default_value = DEFAULT_NAME, value_parser = family_name)]
     name: String,
     /// Agents that the family selects [default: this agent's host]
     #[arg(long, short = 'l', value_parser = Selector::parse)]
@@ -62,19 +64,14 @@ pub async fn run(args: ImportArgs, client: &Client, out: Output) -> Result<(), F
             let list = async || {
                 client
                     .families()
-                    .list_families(api::ListFamiliesRequest {})
+                    .list_families(api::ListFamiliesRequest::default())
                     .await
             };
             let families = client.call(&doing, list).await?.families;
-            families
-                .iter()
-                .map(|family| family.precedence)
-                .max()
-                .unwrap_or(0)
-                .saturating_add(10)
+            next_precedence(families.iter().map(|family| family.precedence))
         }
     };
-    let notes = notes(&import);
+    let notes = notes(&import, |text| clean(text).to_string());
     let manifest = manifest(&args.name, precedence, &selector, &import, &notes);
     if out.for_programs() {
         let variables: Vec<_> = import
@@ -89,24 +86,4 @@ pub async fn run(args: ImportArgs, client: &Client, out: Output) -> Result<(), F
     out.text(&manifest)?;
     notes.iter().for_each(talk);
     Ok(())
-}
-
-fn notes(import: &Import) -> Vec<String> {
-    let mut notes = Vec::new();
-    if !import.variables.is_empty() {
-        notes.push("Set these variables in each Supervisor's environment (empty if the setting is unused):".to_owned());
-    }
-    notes.extend(
-        import
-            .variables
-            .iter()
-            .map(|v| format!("  {} for {}", v.name, v.path)),
-    );
-    notes.extend(
-        import
-            .warnings
-            .iter()
-            .map(|warning| format!("warning: {}", clean(warning))),
-    );
-    notes
 }

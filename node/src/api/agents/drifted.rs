@@ -48,6 +48,7 @@ impl Api {
         let policy = norms.policy(row);
         let told = |drift: &Drift| api::Drift {
             kind: drift.kind().to_owned(),
+            drift_kind: crate::typed::drift_kind(drift.kind()).into(),
             text: text(drift),
             differences: differences(drift),
             answer: seen.answer(drift, desired, policy).to_string(),

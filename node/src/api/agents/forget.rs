@@ -7,7 +7,7 @@ use proto::uid::Uid;
 use tonic::Status;
 
 use super::CHANGES;
-use super::query::Filter;
+use super::filter::Filter;
 use crate::api::{Api, broken, not_stored};
 use crate::control::Documents;
 use crate::ledger::{act, once};

@@ -1,11 +1,15 @@
 //! The fleet as it is: questions about it, and what a person may do to an agent.
 
+mod counts;
 mod drifted;
+mod filter;
 mod forget;
 mod moment;
 mod owner;
-mod query;
+mod page;
+mod scan;
 mod show;
+mod summary;
 
 use std::collections::BTreeMap;
 
@@ -19,9 +23,12 @@ use proto::store;
 use proto::uid::Uid;
 use tonic::{Request, Response, Status};
 
-use super::{Api, secrets, short};
+use super::watch::Watch;
+use super::{Api, heavy, secrets, short};
 use crate::ledger::{act, now_ms, once};
 use crate::partition::{Decided, chain, merge};
+
+pub(super) use summary::SummaryCache;
 
 const HISTORY: usize = 100;
 
@@ -150,7 +157,46 @@ impl AgentService for Api {
         request: Request<api::ListAgentsRequest>,
     ) -> Result<Response<api::ListAgentsResponse>, Status> {
         self.actor(&request, Act::Read)?;
-        Ok(Response::new(self.page(request.get_ref())?))
+        let mut page = heavy::scan(|| self.page(request.get_ref())).await?;
+        if Api::hides_secrets(&request) {
+            page = secrets::redacted(page, secrets::hide_in_list).await?;
+        }
+        Ok(Response::new(page))
+    }
+
+    async fn list_attribute_keys(
+        &self,
+        request: Request<api::ListAttributeKeysRequest>,
+    ) -> Result<Response<api::ListAttributeKeysResponse>, Status> {
+        self.actor(&request, Act::Read)?;
+        heavy::scan(|| self.attribute_keys(request.get_ref()))
+            .await
+            .map(Response::new)
+    }
+
+    async fn get_fleet_summary(
+        &self,
+        request: Request<api::GetFleetSummaryRequest>,
+    ) -> Result<Response<api::FleetSummary>, Status> {
+        self.actor(&request, Act::Read)?;
+        self.fleet_summary().await.map(Response::new)
+    }
+
+    type WatchFleetStream = Watch<api::FleetSummary>;
+
+    async fn watch_fleet(
+        &self,
+        request: Request<api::WatchFleetRequest>,
+    ) -> Result<Response<Self::WatchFleetStream>, Status> {
+        self.actor(&request, Act::Read)?;
+        let read = |api: Api| async move {
+            let summary = api.fleet_summary().await?;
+            Ok(api::FleetSummary {
+                age_ms: 0,
+                ..summary
+            })
+        };
+        self.changes(read).map(Response::new)
     }
 
     async fn group_agents(
@@ -158,7 +204,7 @@ impl AgentService for Api {
         request: Request<api::GroupAgentsRequest>,
     ) -> Result<Response<api::GroupAgentsResponse>, Status> {
         self.actor(&request, Act::Read)?;
-        let mut groups = self.groups(request.get_ref())?;
+        let mut groups = heavy::scan(|| self.groups(request.get_ref())).await?;
         if Api::hides_secrets(&request) {
             groups = secrets::redacted(groups, secrets::hide_in_groups).await?;
         }
@@ -170,7 +216,9 @@ impl AgentService for Api {
         request: Request<api::ListErrorsRequest>,
     ) -> Result<Response<api::ListErrorsResponse>, Status> {
         self.actor(&request, Act::Read)?;
-        Ok(Response::new(self.errors(&request.get_ref().selector)?))
+        heavy::scan(|| self.errors(request.get_ref()))
+            .await
+            .map(Response::new)
     }
 
     async fn get_agent(
@@ -213,9 +261,11 @@ impl AgentService for Api {
         } else {
             request.limit as usize
         };
+        let (transitions, next_page_token) = self.history(uid, limit, &request.page_token)?;
         Ok(Response::new(api::AgentHistoryResponse {
             uid: uid.to_string(),
-            transitions: self.history(uid, limit)?,
+            transitions,
+            next_page_token,
         }))
     }
 

@@ -11,7 +11,7 @@ use proto::store::{self, Transition};
 use proto::uid::Uid;
 use tonic::{Code, Status};
 
-use super::query::Filter;
+use super::filter::Filter;
 use super::show::link_word;
 use crate::api::{Api, broken};
 use crate::inventory::{Interner, Row, state};

@@ -8,6 +8,7 @@ use proto::store::{self, Link};
 use proto::uid::Uid;
 use tonic::Status;
 
+use crate::api::cursor::Cursor;
 use crate::api::{Api, broken};
 use crate::inventory::Row;
 use crate::ledger::{now_ms, table};
@@ -15,9 +16,10 @@ use crate::partition::{
     Beside, Partition, body, claimed_beside, desired_of, doubt_text, excluded_text, place_of,
     state_of,
 };
+use crate::typed;
 
 /// What is wrong with it, by its own words; empty: nothing.
-pub(super) fn error(row: &Row) -> String {
+pub(super) fn error(row: &Row) -> &str {
     let delivery = row.delivery.as_ref();
     let failed = delivery.map(|d| &d.error).filter(|e| !e.is_empty());
     // A Supervisor reports its own shutdown as a health error.
@@ -25,7 +27,7 @@ pub(super) fn error(row: &Row) -> String {
         true => &row.config_error,
         false => &row.health_error,
     };
-    failed.unwrap_or(otherwise).to_string()
+    failed.unwrap_or(otherwise)
 }
 
 /// Does its collector restart again and again?
@@ -53,6 +55,7 @@ pub(super) fn view(row: &Row, desired: &Desired, beside: Beside) -> api::Agent {
     if in_loop(row, beside.now_ms) {
         conditions.push("restart loop: its collector restarts again and again".to_owned());
     }
+    let state = state_of(row, desired, beside);
     api::Agent {
         uid: row.uid.to_string(),
         name: row.name(),
@@ -63,8 +66,10 @@ pub(super) fn view(row: &Row, desired: &Desired, beside: Beside) -> api::Agent {
         link: link_word(row.link).to_owned(),
         healthy: row.counts_as_healthy(),
         health_status: row.health_status.to_string(),
-        error: error(row),
-        state: state_of(row, desired, beside).to_owned(),
+        error: error(row).to_owned(),
+        state: state.to_owned(),
+        agent_state: typed::agent_state(state).into(),
+        connection: typed::connection(row.link).into(),
         family: delivery.map(|d| d.family.to_string()).unwrap_or_default(),
         role: delivery.map(|d| d.role.to_string()).unwrap_or_default(),
         revision: delivery.map_or(0, |d| d.revision),
@@ -81,7 +86,7 @@ pub(super) fn view(row: &Row, desired: &Desired, beside: Beside) -> api::Agent {
         },
         conditions,
         labels: row.labels().collect(),
-        drift: vec![],
+        ..api::Agent::default()
     }
 }
 
@@ -229,6 +234,7 @@ impl Api {
         detail.drift = self.drift(&row, &desired, &detail.effective);
         let mut shown = api::Agent {
             drift: detail.drift.iter().map(|d| d.kind.clone()).collect(),
+            drift_kinds: detail.drift.iter().map(|d| d.drift_kind).collect(),
             ..view(&row, &desired, beside)
         };
         shown.conditions.extend(remarks);
@@ -236,7 +242,7 @@ impl Api {
             .conditions
             .extend(self.report_conditions(&row, agent, &detail.effective));
         detail.agent = Some(self.completed(shown, uid));
-        detail.history = self.history(uid, 20)?;
+        detail.history = self.history(uid, 20, "")?.0;
         Ok(detail)
     }
 
@@ -357,8 +363,13 @@ impl Api {
         Ok(kept.and_then(|(_, kept)| body::open(&kept)))
     }
 
-    /// Newest first.
-    pub(super) fn history(&self, uid: Uid, limit: usize) -> Result<Vec<api::Transition>, Status> {
+    /// One page, newest first, and the token of the next.
+    pub(super) fn history(
+        &self,
+        uid: Uid,
+        limit: usize,
+        token: &str,
+    ) -> Result<(Vec<api::Transition>, String), Status> {
         let view = self
             .node
             .partition(uid)
@@ -368,20 +379,21 @@ impl Api {
         let rows: Result<Vec<_>, _> = view
             .scan::<store::Transition>(table::HISTORY, uid.as_bytes())
             .collect();
-        let mut transitions: Vec<api::Transition> = rows
-            .map_err(|e| broken(&e))?
-            .into_iter()
-            .map(|(_, _, t)| api::Transition {
-                at_ms: t.at_ms,
-                kind: t.kind,
-                from: t.from,
-                to: t.to,
-                detail: t.detail,
-            })
-            .collect();
-        transitions.reverse();
-        transitions.truncate(limit);
-        Ok(transitions)
+        let rows = rows.map_err(|e| broken(&e))?.into_iter().rev();
+        let (rows, next) = Cursor::new(&["history", &uid.to_string()]).take(
+            rows,
+            |(key, ..)| hex::encode(key),
+            true,
+            (limit, token),
+        )?;
+        let transitions = rows.into_iter().map(|(_, _, t)| api::Transition {
+            at_ms: t.at_ms,
+            kind: t.kind,
+            from: t.from,
+            to: t.to,
+            detail: t.detail,
+        });
+        Ok((transitions.collect(), next))
     }
 }
 

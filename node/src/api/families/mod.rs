@@ -4,6 +4,7 @@ mod apply;
 mod collectors;
 mod input;
 mod lent;
+mod manifests;
 mod show;
 mod sources;
 mod validate;
@@ -13,13 +14,15 @@ use std::collections::BTreeMap;
 use fleet::governance::actor::{self, Act};
 use fleet::source::check_activation;
 use prost::Message;
+use proto::api::agent_service_server::AgentService;
 use proto::api::family_service_server::FamilyService;
 use proto::api::{self, apply_response};
 use proto::store;
 use tonic::{Request, Response, Status};
 
+use super::cursor::Cursor;
 use super::governance::as_it_counts;
-use super::start::{check_goes_back, how, take_way_back};
+use super::start::{check_goes_back, how, requirement, take_way_back};
 use super::{Actor, Api, broken, heavy, long_errors, not_stored, secrets};
 use crate::control::{BUDGET_KEY, Documents};
 use crate::ledger::{ProposeError, entry, once};
@@ -64,6 +67,7 @@ impl Api {
         };
         // Before the agents, so that what has changed since then has a newer version.
         let documents = self.node.control.read().clone();
+        manifests::check_expected(&documents, manifests, &request.expected_revisions)?;
         let mut seen = Seen {
             findings: findings.clone(),
             ..Seen::default()
@@ -300,7 +304,7 @@ impl FamilyService for Api {
         let request = request.into_inner();
         if request.activate {
             actor::check(&caller.name, caller.role, Act::MoveRollout)
-                .map_err(|refused| Status::permission_denied(refused.to_string()))?;
+                .map_err(|refused| super::denied(&refused))?;
         }
         sources::check_request(&request)?;
         sources::check_applier(&self.node.control.read(), &request.source, &actor)?;
@@ -336,12 +340,14 @@ impl FamilyService for Api {
     ) -> Result<Response<api::ExplainApplyResponse>, Status> {
         request.get_mut().dry_run = true;
         request.get_mut().idempotency_key.clear();
+        let sent = request.get_ref().manifests.clone();
         match self.apply(request).await {
             Ok(_) => Ok(Response::new(api::ExplainApplyResponse::default())),
             Err(status) => match status.code() {
                 tonic::Code::InvalidArgument | tonic::Code::FailedPrecondition => {
-                    Ok(Response::new(heavy::run(|| {
-                        long_errors::in_full(status.message())
+                    Ok(Response::new(heavy::run(|| api::ExplainApplyResponse {
+                        problems: manifests::problems(&sent),
+                        ..long_errors::in_full(status.message())
                     })))
                 }
                 _ => Err(status),
@@ -371,8 +377,46 @@ impl FamilyService for Api {
             .values()
             .map(|f| f.value.clone())
             .collect();
-        let families = heavy::run(|| stored.iter().map(|f| self.family_view(f)).collect());
-        Ok(Response::new(api::ListFamiliesResponse { families }))
+        let request = request.into_inner();
+        let (stored, next_page_token) = Cursor::new(&["families"]).page(
+            stored,
+            |family| family.name.clone(),
+            false,
+            (request.page_size, &request.page_token),
+        )?;
+        let families = heavy::scan(|| stored.iter().map(|f| self.family_view(f)).collect()).await;
+        Ok(Response::new(api::ListFamiliesResponse {
+            families,
+            next_page_token,
+        }))
+    }
+
+    async fn get_manifest(
+        &self,
+        request: Request<api::GetManifestRequest>,
+    ) -> Result<Response<api::GetManifestResponse>, Status> {
+        self.actor(&request, Act::Read)?;
+        let documents = self.node.control.read().clone();
+        let hides_secrets = Api::hides_secrets(&request);
+        heavy::run(|| manifests::export(&documents, request.get_ref(), hides_secrets))
+            .map(Response::new)
+    }
+
+    async fn import_family(
+        &self,
+        request: Request<api::ImportFamilyRequest>,
+    ) -> Result<Response<api::ImportFamilyResponse>, Status> {
+        let (metadata, extensions, request) = request.into_parts();
+        let agent = api::GetAgentRequest {
+            uid: request.agent.clone(),
+            why: String::new(),
+        };
+        // As the caller, so that the manifest has nothing that GetAgent would hide from them.
+        let detail = self
+            .get_agent(Request::from_parts(metadata, extensions, agent))
+            .await?;
+        let documents = self.node.control.read().clone();
+        heavy::run(|| manifests::import(&documents, &request, detail.get_ref())).map(Response::new)
     }
 
     async fn get_family(
@@ -414,11 +458,12 @@ impl FamilyService for Api {
             let revisions: Vec<_> = newest_first.map(|r| summary(&r)).collect();
             (family, as_it_counts(&documents, &revision), revisions)
         };
-        let mut detail = api::FamilyDetail {
+        let mut detail = heavy::scan(|| api::FamilyDetail {
             family: Some(self.family_view(&family)),
             revision: Some(self.revision_view(&revision)),
             revisions,
-        };
+        })
+        .await;
         if hides_secrets {
             detail = secrets::redacted(detail, secrets::hide_in_family).await?;
         }
@@ -455,7 +500,6 @@ impl FamilyService for Api {
         if request.back {
             check_goes_back(&self.node.control.read(), &made)?;
         }
-        self.keep_preview(&made.kept).await?;
         let mut shown = made.shown;
         let warnings = self
             .node
@@ -469,10 +513,40 @@ impl FamilyService for Api {
         );
         self.complete(&request, &made.rollout, &made.takeovers, &mut shown);
         if !request.back {
-            shown.needs.extend(made.against);
-            shown.needs.extend(made.blocked);
+            let policies = made
+                .against
+                .iter()
+                .map(|why| requirement(api::RequirementKind::Policy, why));
+            let components = made
+                .blocked
+                .map(|why| requirement(api::RequirementKind::Components, why));
+            shown.requirements.extend(policies.chain(components));
         }
+        shown.needs = shown
+            .requirements
+            .iter()
+            .map(|need| need.message.clone())
+            .collect();
+        let kept = store::Preview {
+            shown: preview::shown_bytes(&shown),
+            ..made.kept
+        };
+        self.keep_preview(&kept).await?;
         Ok(Response::new(shown))
+    }
+
+    async fn get_preview(
+        &self,
+        request: Request<api::GetPreviewRequest>,
+    ) -> Result<Response<api::PreviewResponse>, Status> {
+        self.actor(&request, Act::Read)?;
+        let id = &request.get_ref().id;
+        let shown = preview::shown(&self.node.control.read(), id);
+        shown.map(Response::new).ok_or_else(|| {
+            Status::not_found(format!(
+                "there is no preview `{id}`: previews are kept for 24 hours; make a new one with `muster preview`"
+            ))
+        })
     }
 
     async fn list_plans(

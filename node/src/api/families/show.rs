@@ -25,7 +25,8 @@ use crate::manifest::{
     drift_word, duration_text, missing_word, owner_change_word, policy_text, settings_text,
     size_text, versions_text,
 };
-use crate::partition::{Beside, merged_config, state_of};
+use crate::partition::{Beside, is_failing, merged_config, state_of};
+use crate::typed;
 
 impl Api {
     pub(super) fn family_view(&self, stored: &store::Family) -> api::Family {
@@ -84,14 +85,12 @@ impl Api {
                 let state = state_of(row, &desired, beside);
                 view.owned += 1;
                 view.converged += u64::from(state == "converged");
-                view.failed += u64::from(matches!(
-                    state,
-                    "failed" | "rolled back" | "no answer" | "refused"
-                ));
+                view.failed += u64::from(is_failing(state));
             }
         }
         let drift = crate::drift::of_family(&self.node, &stored.name);
-        view.versions = drift.versions;
+        view.versions = drift.versions.to_string();
+        view.version_counts = typed::versions(&drift.versions);
         view.outside_versions = drift.outside;
         view.drift = drift.kinds;
         view
@@ -130,6 +129,7 @@ impl Api {
             number: stored.number,
             hash: hex::encode(&stored.hash),
             state: state_word(stored).to_owned(),
+            revision_state: typed::revision_state(state_word(stored)).into(),
             author: stored.author.clone(),
             created_ms: stored.created_ms,
             roles: roles.collect(),
@@ -193,6 +193,7 @@ pub(in crate::api) fn summary(stored: &store::Revision) -> api::RevisionSummary 
         number: stored.number,
         hash: hex::encode(&stored.hash),
         state: state_word(stored).to_owned(),
+        revision_state: typed::revision_state(state_word(stored)).into(),
         author: stored.author.clone(),
         created_ms: stored.created_ms,
         note: stored.note.clone(),
@@ -284,6 +285,11 @@ fn plan_view(name: &str, plan: &fleet::rollout::PlanSpec, source: &str) -> api::
         name: name.to_owned(),
         waves: plan.waves.iter().map(wave).collect(),
         on_stop: on_stop_word(plan.on_stop).to_owned(),
+        stop_action: typed::on_stop(plan.on_stop).into(),
+        wave_specs: (plan.waves.iter().enumerate())
+            .map(|(at, wave)| typed::wave(wave, at == 0))
+            .collect(),
+        built_in: BUILT_IN_PLANS.contains(&name),
         interleave: plan.interleave,
         urgent: plan.urgent,
         source: source.to_owned(),
@@ -411,7 +417,8 @@ fn role_diff(
         role.and_then(|r| merged_config(&crate::control::config_map(&r.config)))
             .unwrap_or(fleet::value::Value::Null)
     };
-    let changes = fleet::diff::diff(&value(before), &value(after))
+    let diff = fleet::diff::diff(&value(before), &value(after));
+    let changes = diff
         .changes()
         .iter()
         .map(ToString::to_string)
@@ -421,5 +428,6 @@ fn role_diff(
         role: name.to_owned(),
         text: unified,
         changes,
+        config_changes: diff.changes().iter().map(typed::change).collect(),
     }
 }

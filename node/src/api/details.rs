@@ -1,0 +1,87 @@
+//! `google.rpc` error details, so that programs need not read messages.
+
+use std::collections::HashMap;
+
+use http::HeaderMap;
+use tonic::{Code, Status};
+use tonic_types::{ErrorDetails, StatusExt};
+
+const DOMAIN: &str = "muster";
+
+/// Details repeat the message, and both must fit into the 4 KiB that nginx allows for response headers.
+const MESSAGE_BYTES_MAX: usize = 700;
+
+/// The same status with an `ErrorInfo` of this reason.
+pub(super) fn with_reason(status: Status, reason: &str, metadata: &[(&str, String)]) -> Status {
+    let metadata = metadata.iter();
+    let metadata: HashMap<_, _> = metadata
+        .map(|(key, value)| ((*key).to_owned(), value.clone()))
+        .collect();
+    attach(
+        status,
+        ErrorDetails::with_error_info(reason, DOMAIN, metadata),
+    )
+}
+
+/// INVALID_ARGUMENT for one field of the request.
+pub(super) fn bad_field(field: &str, reason: &str, message: String) -> Status {
+    let mut details = ErrorDetails::with_error_info(reason, DOMAIN, HashMap::new());
+    details.add_bad_request_violation(field, "see the status message");
+    attach(Status::invalid_argument(message), details)
+}
+
+fn attach(status: Status, details: ErrorDetails) -> Status {
+    match status.message().len() {
+        0..=MESSAGE_BYTES_MAX => {
+            Status::with_error_details(status.code(), status.message(), details)
+        }
+        _ => status,
+    }
+}
+
+/// Gives the error in these response headers its code as the reason, unless it has details.
+pub fn add_default(headers: &mut HeaderMap) {
+    let status = Status::from_header_map(headers);
+    if let Some(status) = status.filter(|s| s.code() != Code::Ok && s.details().is_empty()) {
+        let plain = Status::new(status.code(), status.message());
+        // On failure the headers keep the status without details.
+        let _ = with_reason(plain, &code_name(status.code()), &[]).add_header(headers);
+    }
+}
+
+/// `NotFound` as `NOT_FOUND`.
+fn code_name(code: Code) -> String {
+    let mut name = String::new();
+    for letter in format!("{code:?}").chars() {
+        if letter.is_uppercase() && !name.is_empty() {
+            name.push('_');
+        }
+        name.push(letter.to_ascii_uppercase());
+    }
+    name
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn reason(status: &Status) -> Option<String> {
+        let mut headers = HeaderMap::new();
+        status.add_header(&mut headers).unwrap();
+        add_default(&mut headers);
+        let received = Status::from_header_map(&headers).unwrap();
+        assert_eq!(
+            (received.code(), received.message()),
+            (status.code(), status.message())
+        );
+        received.get_details_error_info().map(|info| info.reason)
+    }
+
+    #[test]
+    fn an_error_has_its_own_reason_or_its_code() {
+        assert_eq!(reason(&Status::not_found("x")).unwrap(), "NOT_FOUND");
+        let own = bad_field("selector", "INVALID_SELECTOR", "x".to_owned());
+        assert_eq!(reason(&own).unwrap(), "INVALID_SELECTOR");
+        assert_eq!(reason(&Status::not_found("x".repeat(701))), None);
+    }
+}
