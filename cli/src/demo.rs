@@ -2,18 +2,15 @@
 //!
 //! Each step runs this binary with the arguments that it prints, so the demo shows only commands that work.
 
+mod fleet;
 mod sandbox;
+mod topology;
 
-use std::time::Duration;
-
-use anyhow::Context;
-use muster_loadtest::fleet::Transport;
-use muster_loadtest::script::{Behaviour, Rule};
-use muster_loadtest::{Fleet, FleetConfig};
 use tokio_util::sync::CancellationToken;
 
 use crate::exit::Code;
 use crate::operator::output::talk;
+use fleet::DemoFleet;
 use sandbox::Sandbox;
 
 const MANIFESTS: [(&str, &str); 4] = [
@@ -32,9 +29,6 @@ const MANIFESTS: [(&str, &str); 4] = [
     ),
 ];
 
-/// The misspelled key in `broken.yaml`.
-const TYPO: &str = "blocked_valuse";
-
 /// Printed at the end, and run by `--exit`.
 const SUGGESTIONS: [&str; 4] = [
     "agents list -l role=gateway",
@@ -42,6 +36,8 @@ const SUGGESTIONS: [&str; 4] = [
     "rollout back pii-redaction 1 --plan demo --yes --wait",
     "audit list --object rollout/",
 ];
+
+const UNHEALTHY: &str = "--state unhealthy";
 
 /// Options of `muster demo`.
 #[derive(clap::Args)]
@@ -68,14 +64,12 @@ pub async fn run(args: DemoArgs) -> anyhow::Result<()> {
 async fn present(args: &DemoArgs, sandbox: &mut Sandbox) -> anyhow::Result<()> {
     let agents = usize::from(args.agents);
     heading(&format!(
-        "1. A server and {agents} simulated agents in three roles"
+        "1. A server and {agents} simulated agents in four Kubernetes clusters and on VMs"
     ));
     sandbox.ready().await?;
-    let fleet = Fleet::start(fleet_config(sandbox.opamp_url(), agents))?;
-    fleet
-        .connected(Duration::from_secs(60))
-        .await
-        .context("the simulated agents did not connect")?;
+    let console = format!("Console: {}", sandbox.console_url());
+    talk(&console);
+    let mut fleet = DemoFleet::start(sandbox.opamp_url(), agents).await?;
     sandbox.run("agents count --by role", Code::Ok).await?;
 
     let start = "rollout start pii-redaction --plan demo --yes --wait --timeout 3m";
@@ -84,7 +78,7 @@ async fn present(args: &DemoArgs, sandbox: &mut Sandbox) -> anyhow::Result<()> {
         .run("apply -f plan.yaml -f plain.yaml", Code::Ok)
         .await?;
     sandbox
-        .run(&format!("{start} --reach {agents}"), Code::Ok)
+        .run(&format!("{start} --reach {}", fleet.pods()), Code::Ok)
         .await?;
 
     heading("3. Revision 2 masks personal data: preview, canary, then waves");
@@ -102,36 +96,34 @@ async fn present(args: &DemoArgs, sandbox: &mut Sandbox) -> anyhow::Result<()> {
         .await?;
     sandbox.run("families list", Code::Ok).await?;
 
+    // Faults and churn come last, so that they cannot change the outcome of a scripted rollout.
     if args.exit {
-        heading("5. More commands to try");
+        heading("More commands to try");
         for command in SUGGESTIONS {
             sandbox.run(command, Code::Ok).await?;
         }
+    }
+    heading("5. A few collectors become unhealthy, and Kubernetes starts to replace pods");
+    let unhealthy = fleet.inject_faults().await;
+    sandbox.until_listed(UNHEALTHY, unhealthy).await?;
+    sandbox
+        .run(&format!("agents list {UNHEALTHY}"), Code::Ok)
+        .await?;
+    // After the listing, because a collector that shuts down also reports itself unhealthy.
+    fleet.replace_pod().await;
+    if args.exit {
         return Ok(());
     }
+
     heading("The fleet stays up until Ctrl-C. Try these in another terminal:");
     for command in SUGGESTIONS {
         talk(format!("  {} {command}", sandbox.invocation()));
     }
-    Err(sandbox.server_failure().await)
-}
-
-fn fleet_config(url: String, agents: usize) -> FleetConfig {
-    let mut config = FleetConfig::new(url, agents);
-    let roles = [("gateway", 2), ("cluster", 3), ("agent", agents - 5)];
-    config.roles = roles.map(|(role, count)| (role.to_owned(), count)).into();
-    config.transport = Transport::Mixed;
-    config.options.interval = Duration::from_secs(1);
-    config.options.apply_timeout = Duration::from_secs(1);
-    // Simulated collectors do not know the keys of a processor, so they are told what a real one refuses.
-    config.scripts.agents.push(Rule {
-        does: vec![Behaviour::Rejects {
-            error: format!("'processors' error reading configuration for \"redaction\": '' has invalid keys: {TYPO}"),
-        }],
-        bad_when: Some(TYPO.to_owned()),
-        ..Rule::default()
-    });
-    config
+    talk(format!("\n{console}"));
+    tokio::select! {
+        failure = sandbox.server_failure() => Err(failure),
+        never = fleet.churn() => match never {},
+    }
 }
 
 fn heading(text: &str) {

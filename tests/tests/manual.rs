@@ -34,6 +34,9 @@ fn the_demo_stops_the_typo_ignores_the_users_settings_and_leaves_nothing_behind(
         "is halted",
         "1 rejected",
         "has invalid keys: blocked_valuse",
+        "Console: http://127.0.0.1:",
+        "checkout.log: permission denied",
+        "data refused due to high memory usage",
     ] {
         assert!(printed.contains(expected), "no `{expected}` in {printed}");
     }

@@ -17,6 +17,7 @@ use crate::server::ENDS_WITH_PARENT;
 const OPAMP_PORT: u16 = 4320;
 const API_PORT: u16 = 4321;
 const START_TIMEOUT: Duration = Duration::from_secs(60);
+const REPORT_TIMEOUT: Duration = Duration::from_secs(60);
 const LOG: &str = "server.log";
 
 pub struct Sandbox {
@@ -41,6 +42,8 @@ impl Sandbox {
         let server = command(&program, directory.path())
             .args(["serve", "--data-dir=data", "--agent-interval=1s"])
             .args(["--lost-after=30", "--offer-timeout=90s"])
+            // Replaced pods would otherwise fill the inventory of a demo that is left running.
+            .arg("--keep-absent=5m")
             .arg(format!("--opamp-listen={opamp}"))
             .arg(format!("--api-listen={api}"))
             .env(ENDS_WITH_PARENT, "1")
@@ -76,6 +79,10 @@ impl Sandbox {
         Ok(())
     }
 
+    pub fn console_url(&self) -> String {
+        format!("http://{}/", self.api)
+    }
+
     pub fn opamp_url(&self) -> String {
         format!("http://{}/v1/opamp", self.opamp)
     }
@@ -94,17 +101,34 @@ impl Sandbox {
     /// Prints and runs `muster <arguments>`, which must exit with `expected`.
     pub async fn run(&self, arguments: &str, expected: Code) -> anyhow::Result<()> {
         talk(format!("\n$ muster {arguments}"));
-        let status = command(&self.program, self.directory.path())
-            .args(arguments.split(' '))
-            .env("MUSTER_SERVER", format!("http://{}", self.api))
-            .status()
-            .await?;
+        let status = self.client(arguments).status().await?;
         ensure!(
             status.code() == Some(expected as i32),
             "`muster {arguments}` ended with {status}; expected {}",
             expected as i32
         );
         Ok(())
+    }
+
+    /// Waits until `muster agents list <filter>` finds `count` agents. Prints nothing.
+    pub async fn until_listed(&self, filter: &str, count: usize) -> anyhow::Result<()> {
+        let arguments = format!("agents list {filter} -o json");
+        let deadline = Instant::now() + REPORT_TIMEOUT;
+        loop {
+            let output = self.client(&arguments).output().await?;
+            let page: serde_json::Value =
+                serde_json::from_slice(&output.stdout).unwrap_or_default();
+            let listed = page["agents"].as_array().map_or(0, Vec::len);
+            if listed >= count {
+                return Ok(());
+            }
+            ensure!(
+                Instant::now() < deadline,
+                "`muster {arguments}` found {listed} agents; expected {count}\n{}",
+                String::from_utf8_lossy(&output.stderr)
+            );
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
     }
 
     /// Resolves if the server exits by itself.
@@ -117,6 +141,14 @@ impl Sandbox {
     pub async fn stop(mut self) -> std::io::Result<()> {
         self.server.kill().await?;
         self.directory.close()
+    }
+
+    fn client(&self, arguments: &str) -> Command {
+        let mut client = command(&self.program, self.directory.path());
+        client
+            .args(arguments.split(' '))
+            .env("MUSTER_SERVER", format!("http://{}", self.api));
+        client
     }
 
     fn log(&self) -> String {
