@@ -1,0 +1,210 @@
+"""The manifest schema agrees with the server and accepts the manual's manifests. Run by scripts/examples."""
+
+import copy
+import json
+import os
+import re
+import subprocess
+import tempfile
+import unittest
+from pathlib import Path
+from typing import Any
+
+import yaml
+from jsonschema import Draft7Validator
+
+ROOT = Path(__file__).resolve().parents[2]
+SCHEMA = json.loads((ROOT / "docs/reference/manifest.schema.json").read_text(encoding="utf-8"))
+VALIDATOR = Draft7Validator(SCHEMA)
+
+CONFIG = """\
+receivers: {otlp: {protocols: {grpc: {endpoint: "127.0.0.1:4317"}}}}
+processors: {batch: {}}
+exporters: {nop: {}}
+service: {pipelines: {logs: {receivers: [otlp], processors: [batch], exporters: [nop]}}}
+"""
+ROLE = {"name": "agent", "selector": "role = schema-test", "config": CONFIG}
+
+# Valid manifests with a map at every level. Each case below changes one value.
+BASES: dict[str, dict[str, Any]] = {
+    "Family": {
+        "metadata": {"name": "schema-test"},
+        "spec": {
+            "precedence": 7,
+            "versions": {},
+            "roles": [ROLE],
+            "policies": [
+                {"require": {"pipeline": "logs", "processor": "batch"}},
+                {"forbid": {"kind": "exporter", "component": "debug"}},
+            ],
+        },
+    },
+    "Plan": {
+        "metadata": {"name": "schema-test"},
+        "spec": {"waves": [{"size": 1, "soak": "1m", "gate": {"checks": [{"check": "converged"}]}}, {"size": "100%"}]},
+    },
+    "Budget": {"metadata": {"name": "fleet"}, "spec": {}},
+}
+
+ABSENT = object()
+WAVE = "Plan.spec.waves.0"
+GATE = f"{WAVE}.gate"
+
+# The path of a value, values that are valid there, and values that are not.
+CASES: list[tuple[str, list[object], list[object]]] = [
+    ("Family.apiVersion", ["muster/v1"], ["muster/v2"]),
+    ("Family.kind", [], ["family", ABSENT]),
+    ("Family.metadata.name", ["a", "a" * 63], ["Logs", "logs-", "1st", "a" * 64, ABSENT]),
+    ("Family.metadata.owner", ["platform", 42], [["platform"]]),
+    ("Family.metadata.labels", [{"app": "muster"}], []),
+    ("Family.spec.precedence", [-5, "12", 12.0], [1.5, "high", ABSENT]),
+    ("Family.spec.approvals", [10, "2"], [11, "11", -1]),
+    ("Family.spec.ownerChange", ["ask", "auto"], ["always"]),
+    ("Family.spec.drift", ["report", "re-offer"], ["heal"]),
+    ("Family.spec.missingComponents", ["exclude", "block"], ["ignore"]),
+    ("Family.spec.identity", [list("abcdefgh")], [list("abcdefghi"), [" "], "host.name"]),
+    ("Family.spec.versions.from", ["0.150", "v0.150.0-rc.1"], [0.15, "latest"]),
+    ("Family.spec.versions.behind", [0], [-1]),
+    ("Family.spec.roles", [], [[], ABSENT, [{**ROLE, "name": f"r{n}"} for n in range(33)]]),
+    ("Family.spec.roles.0", [{"name": "a", "selector": "a = b", "configFile": "collector.yaml"}], ["agent"]),
+    ("Family.spec.roles.0.name", [], ["Agent", ABSENT]),
+    ("Family.spec.roles.0.selector", [], [{"role": "agent"}, ABSENT]),
+    ("Family.spec.roles.0.after", [[]], ["gateway"]),
+    ("Family.spec.roles.0.config", [{"main.yaml": CONFIG}], [{"receivers": {"otlp": {}}}, ABSENT]),
+    ("Family.spec.roles.0.configFile", [], ["collector.yaml"]),
+    ("Family.spec.roles.0.baseline", [CONFIG], [[CONFIG]]),
+    ("Family.spec.policies.0", [], [{}]),
+    ("Family.spec.policies.0.where", ["env = prod"], [["env"]]),
+    ("Family.spec.policies.0.forbid", [], [{"kind": "exporter", "component": "debug"}]),
+    ("Family.spec.policies.0.require.pipeline", ["logs/audit"], ["events", ABSENT]),
+    ("Family.spec.policies.1.forbid.kind", ["connector", "exporters"], ["pipeline"]),
+    ("Plan.metadata.name", [], ["default", "urgent", "rollback"]),
+    ("Plan.spec.waves", [[{"size": "100%"}]], [[], ABSENT, [{"size": n + 1} for n in range(33)]]),
+    ("Plan.spec.onStop", ["hold", "roll back the wave", "roll back all", "roll-back-wave", "roll-back-all"], ["stop"]),
+    ("Plan.spec.interleave", [True, "False"], ["yes", 1]),
+    ("Plan.spec.urgent", [True], []),
+    (f"{WAVE}.size", ["5", "0.5%", "10 %"], [0, "0%", "101%", 1.5, "half", ABSENT]),
+    (f"{WAVE}.soak", [0, "0", "1.5h", "1h 30m", "90 minutes", "1w"], [30, "30", "1M", "-1h", "soon"]),
+    (f"{WAVE}.zone", ["eu-west-1a"], [["a"]]),
+    (f"{WAVE}.maxInFlight", [1], [0, "10%"]),
+    (f"{WAVE}.maxUnreachable", [0, "5%"], [-1]),
+    (f"{GATE}.success", ["100%", "99.9%"], [99, "99", "0%", "101%"]),
+    (f"{GATE}.maxFailures", [2, "1%"], [0, "0%"]),
+    (f"{GATE}.minSample", [0], ["20%"]),
+    (
+        f"{GATE}.checks",
+        [
+            ["converged", "healthy", "no restart loop"],
+            ["converged", {"check": "flow", "observe": True}, {"check": "resource regression", "observe": True}],
+            [{"person": "sre"}],
+            [{"promql": "up == 1"}, {"webhook": "http://127.0.0.1/gate"}],
+        ],
+        [[], ["fast"], ["promql"], [{"person": " "}], [{"webhook": "127.0.0.1"}], [{"person": "a", "check": "flow"}]],
+    ),
+    ("Budget.metadata.name", ["fleet"], ["prod"]),
+    ("Budget.spec", [], [ABSENT]),
+    ("Budget.spec.label", ["rack"], [""]),
+    ("Budget.spec.size", [3, "50%"], [0, "0%"]),
+    ("Budget.spec.urgent", ["100%"], ["101%"]),
+]
+
+# Where each closed map of the schema occurs in a manifest.
+LEVELS = {
+    "familyMetadata": "Family.metadata",
+    "family": "Family.spec",
+    "role": "Family.spec.roles.0",
+    "policy": "Family.spec.policies.0",
+    "require": "Family.spec.policies.0.require",
+    "forbid": "Family.spec.policies.1.forbid",
+    "versions": "Family.spec.versions",
+    "planMetadata": "Plan.metadata",
+    "plan": "Plan.spec",
+    "wave": WAVE,
+    "gate": GATE,
+    "check": f"{GATE}.checks.0",
+    "budgetMetadata": "Budget.metadata",
+    "budget": "Budget.spec",
+}
+
+EXIT_REFUSED = 1
+
+
+def manifest_with(path: str, value: object) -> dict[str, Any]:
+    kind, *steps = path.split(".")
+    manifest = {"apiVersion": "muster/v1", "kind": kind, **copy.deepcopy(BASES[kind])}
+    *parents, last = [int(step) if step.isdigit() else step for step in steps]
+    parent: Any = manifest
+    for step in parents:
+        parent = parent[step]
+    if value is ABSENT:
+        del parent[last]
+    else:
+        parent[last] = value
+    return manifest
+
+
+def schema_errors(manifest: Any) -> list[str]:
+    return [f"{error.json_path}: {error.message}" for error in VALIDATOR.iter_errors(manifest)]
+
+
+def dry_run(manifest: dict[str, Any]) -> subprocess.CompletedProcess[str]:
+    with tempfile.TemporaryDirectory() as directory:
+        Path(directory, "manifest.json").write_text(json.dumps(manifest))
+        Path(directory, "collector.yaml").write_text(CONFIG)
+        command = [os.environ["MUSTER_BIN"], "apply", "--dry-run", "-f", "manifest.json"]
+        return subprocess.run(command, cwd=directory, capture_output=True, text=True, timeout=120)
+
+
+def manifests_in_page(page: Path) -> list[Any]:
+    """A manifest in the manual ends with its code block or here-document."""
+    blocks = re.findall(r"^(apiVersion: muster/v1\n.*?)^(?:```|EOF)$", page.read_text(encoding="utf-8"), re.M | re.S)
+    return [manifest for block in blocks for manifest in yaml.safe_load_all(block)]
+
+
+class ManifestSchemaTest(unittest.TestCase):
+    def test_the_schema_is_valid_and_describes_every_key(self) -> None:
+        Draft7Validator.check_schema(SCHEMA)
+        for level in [SCHEMA, *SCHEMA["definitions"].values()]:
+            self.assertIn("description", level)
+            for key, value in level.get("properties", {}).items():
+                self.assertTrue("description" in value or "$ref" in value, key)
+
+    def test_the_demo_and_the_manual_match_the_schema(self) -> None:
+        files = [*ROOT.glob("deploy/demo/**/*.yaml"), ROOT / "examples/family.yaml"]
+        in_files = [(path, each) for path in files for each in yaml.safe_load_all(path.read_text(encoding="utf-8"))]
+        pages = [ROOT / "README.md", *ROOT.glob("docs/**/*.md")]
+        in_pages = [(page, each) for page in pages for each in manifests_in_page(page)]
+        self.assertEqual({manifest["kind"] for _, manifest in in_files}, {"Family", "Plan"})
+        self.assertEqual({manifest["kind"] for _, manifest in in_pages}, set(BASES))
+        for path, manifest in in_files + in_pages:
+            with self.subTest(path=str(path.relative_to(ROOT))):
+                self.assertEqual(schema_errors(manifest), [])
+
+    def test_schema_and_server_accept_the_valid_cases(self) -> None:
+        for path, valid, _ in CASES:
+            for value in valid:
+                with self.subTest(path=path, value=value):
+                    manifest = manifest_with(path, value)
+                    self.assertEqual(schema_errors(manifest), [])
+                    result = dry_run(manifest)
+                    self.assertEqual(result.returncode, 0, result.stderr)
+
+    def test_schema_and_server_refuse_the_invalid_cases(self) -> None:
+        for path, _, invalid in CASES:
+            for value in invalid:
+                with self.subTest(path=path, value="absent" if value is ABSENT else value):
+                    manifest = manifest_with(path, value)
+                    self.assertNotEqual(schema_errors(manifest), [])
+                    result = dry_run(manifest)
+                    self.assertEqual(result.returncode, EXIT_REFUSED, result.stderr)
+
+    def test_the_schema_has_the_keys_that_the_server_names(self) -> None:
+        definitions = SCHEMA["definitions"]
+        self.assertEqual(set(LEVELS), {name for name, level in definitions.items() if "properties" in level})
+        for level, path in [(SCHEMA, "Family"), *((definitions[name], path) for name, path in LEVELS.items())]:
+            with self.subTest(path=path):
+                manifest = manifest_with(f"{path}.misspelled", 1)
+                self.assertNotEqual(schema_errors(manifest), [])
+                message = dry_run(manifest).stderr
+                named = re.findall(r"unknown key `misspelled`: valid keys are ([\w, ]+)", message)
+                self.assertEqual([set(keys.split(", ")) for keys in named], [set(level["properties"])], message)
