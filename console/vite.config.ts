@@ -10,7 +10,7 @@ export default defineConfig({
     assetsInlineLimit: 0,
     reportCompressedSize: false,
     // Libraries mark modules "use client", which means nothing without server rendering.
-    rolldownOptions: { onwarn: (warning, warn) => warning.code !== 'MODULE_LEVEL_DIRECTIVE' && warn(warning) },
+    rolldownOptions: { onLog: (level, log, report) => log.code !== 'MODULE_LEVEL_DIRECTIVE' && report(level, log) },
   },
   server: { proxy: { '^/muster\\.v1\\.': server } },
   test: { include: ['src/**/*.test.ts'] },

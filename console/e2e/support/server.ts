@@ -117,7 +117,7 @@ export class Server {
     const token = this.requireTokens && (await this.api(AdminService).createToken({ name: 'fleet', kind: 'agent' }))
     const counts = Object.entries(roles).map((role) => role.join('='))
     const args = ['run', `--server=${this.opampUrl}`, `--roles=${counts.join()}`, `--script=${scriptFile}`]
-    const timing = ['--transport=ws', '--interval=1s', '--ramp=100ms', '--apply-timeout=200ms', '--duration=10m']
+    const timing = ['--transport=ws', '--interval=1s', '--ramp=100ms', '--apply-timeout=1s', '--duration=10m']
     this.fleets.push(
       start('muster-loadtest', [...args, ...timing], token ? { MUSTER_LOADTEST_TOKEN: token.secret } : {}),
     )

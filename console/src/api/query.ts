@@ -63,10 +63,12 @@ export function useApi<I extends DescMessage, O extends DescMessage>(
     enabled,
     ...(uncached && { gcTime: 0 }),
     placeholderData: keepPrevious ? keepPreviousData : undefined,
-    refetchOnWindowFocus: poll !== POLL.never,
+    // Refetching would reset the sign-in form just as the user returns with a token.
+    refetchOnWindowFocus: ({ state }) => poll !== POLL.never && !hasCode(state.error, Code.Unauthenticated),
     refetchInterval({ state }) {
       if (isTransient(state.error)) return RECONNECT_MS
-      if (hasCode(state.error, Code.Unauthenticated, Code.PermissionDenied, Code.InvalidArgument)) return false
+      if (hasCode(state.error, Code.Unauthenticated, Code.PermissionDenied, Code.InvalidArgument, Code.NotFound))
+        return false
       const interval = typeof poll === 'function' ? poll(state.data) : poll
       if (interval === POLL.never) return false
       return Math.min(MAX_INTERVAL_MS, Math.max(interval, (durationsMs.get(method.name) ?? 0) * IDLE_FACTOR))

@@ -1,18 +1,17 @@
 import type { ReactNode } from 'react'
+import { Link } from 'react-router'
 import type { Rollout } from '../gen/muster/v1/rollouts_pb'
-import { count, revision } from '../model/format'
-import { buckets, done } from '../model/rollout'
+import { count } from '../model/format'
+import { buckets, done, rolloutTitle } from '../model/rollout'
 import { rolloutStatus } from '../model/status'
+import { paths } from '../paths'
 import { Badge } from '../ui/Badge'
 import { DataTable, type Column } from '../ui/DataTable'
 import { Meter } from '../ui/Meter'
 import { Time } from '../ui/Time'
-import { FamilyLink, RolloutLink } from './links'
 
 const COLUMNS: Column<Rollout>[] = [
-  { header: 'Rollout', cell: ({ id }) => <RolloutLink id={id} /> },
-  { header: 'Family', cell: ({ family }) => <FamilyLink name={family} /> },
-  { header: 'Change', cell: ({ from, to }) => `${revision(from)} → ${revision(to)}` },
+  { header: 'Rollout', cell: (rollout) => <Link to={paths.rollout(rollout.id)}>{rolloutTitle(rollout)}</Link> },
   { header: 'Status', cell: ({ rolloutState }) => <Badge {...rolloutStatus(rolloutState)} /> },
   {
     header: 'Progress',
@@ -28,6 +27,7 @@ const COLUMNS: Column<Rollout>[] = [
   { header: 'Plan', cell: ({ plan }) => plan },
   { header: 'By', cell: ({ actor }) => actor },
   { header: 'Created', cell: ({ createdMs }) => <Time ms={createdMs} /> },
+  { header: 'ID', cell: ({ id }) => <code className="muted">{id}</code> },
 ]
 
 export function RolloutTable({ rollouts, empty }: { rollouts: Rollout[]; empty: ReactNode }) {

@@ -62,6 +62,14 @@ export function attentionItems(
       to: paths.agents({ state: filter }),
     })
   }
+  if (fleet.connected > fleet.healthy) {
+    items.push({
+      tone: 'warn',
+      title: `${plural(fleet.connected - fleet.healthy, 'connected agent')}: unhealthy`,
+      detail: 'Telemetry may not be flowing.',
+      to: paths.agents({ state: 'unhealthy' }),
+    })
+  }
   for (const { filter, agents } of fleet.conditions) {
     const detail = ADVICE.get(filter)
     if (detail && agents > 0n)

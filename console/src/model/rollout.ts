@@ -1,5 +1,6 @@
 import type { Counts, Rollout } from '../gen/muster/v1/rollouts_pb'
 import { RolloutState, WaitingKind } from '../gen/muster/v1/types_pb'
+import { revision } from './format'
 import { rolloutStatus, type Tone } from './status'
 
 type CountField = Exclude<keyof Counts, '$typeName' | '$unknown' | 'members'>
@@ -39,6 +40,9 @@ export function buckets(counts: Counts | undefined) {
     .filter((bucket) => bucket.value > 0n)
 }
 
+export const rolloutTitle = ({ family, from, to }: Rollout) =>
+  `${family} ${from > 0n ? `${revision(from)} → ` : ''}${revision(to)}`
+
 export const done = (counts: Counts | undefined) => (counts ? counts.converged + counts.unchanged : 0n)
 
 const { PLANNED, AWAITING_APPROVAL, RUNNING, PAUSED, HALTED, ROLLING_BACK } = RolloutState
@@ -46,6 +50,9 @@ const { PLANNED, AWAITING_APPROVAL, RUNNING, PAUSED, HALTED, ROLLING_BACK } = Ro
 export const isOpen = (rollout: Rollout) =>
   [PLANNED, AWAITING_APPROVAL, RUNNING, PAUSED, HALTED, ROLLING_BACK].includes(rollout.rolloutState)
 
+export const takesAnswers = (rollout: Rollout) => [RUNNING, PAUSED].includes(rollout.rolloutState)
+
+/** Follows `can_move_to` in the server's rollout state machine. */
 const ALLOWED_IN = {
   pause: [RUNNING],
   resume: [PAUSED, HALTED],

@@ -7,7 +7,8 @@ export interface Column<T> {
   cell: (row: T) => ReactNode
   /** The key that the server sorts this column by. */
   sortKey?: string
-  layout?: 'number' | 'wrap' | 'actions'
+  /** `fill` takes the width that the other columns leave, and truncates. */
+  layout?: 'number' | 'wrap' | 'fill' | 'actions'
 }
 
 interface Props<T> {

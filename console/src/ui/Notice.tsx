@@ -1,6 +1,7 @@
 import { CircleAlert, CircleCheck, Info, TriangleAlert } from 'lucide-react'
 import type { ReactNode } from 'react'
 import type { Tone } from '../model/status'
+import { Message } from './Message'
 
 const ICONS = { ok: CircleCheck, info: Info, muted: Info, warn: TriangleAlert, bad: CircleAlert }
 
@@ -25,7 +26,9 @@ export function Notice({
       <ToneIcon tone={tone} />
       <div className="grow">
         {title && <strong>{title}</strong>}
-        {children && <div className="prewrap">{children}</div>}
+        {children && (
+          <div className="prewrap">{typeof children === 'string' ? <Message text={children} /> : children}</div>
+        )}
       </div>
       {action && <div className="row">{action}</div>}
     </div>

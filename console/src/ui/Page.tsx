@@ -23,7 +23,7 @@ export function Page({ title, parent, status, description, actions, children }: 
               </Link>
             )}
             <h1>{title}</h1>
-            {status}
+            {status && <span className="row">{status}</span>}
           </div>
           {description && <p className="muted">{description}</p>}
         </div>
@@ -60,7 +60,7 @@ export function Facts({ facts }: { facts: Record<string, ReactNode> }) {
   return (
     <dl className="facts">
       {Object.entries(facts)
-        .filter(([, value]) => value)
+        .filter(([, value]) => Boolean(value))
         .map(([name, value]) => (
           <div key={name}>
             <dt>{name}</dt>

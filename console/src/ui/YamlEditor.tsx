@@ -1,9 +1,10 @@
 import { defaultKeymap, history, historyKeymap } from '@codemirror/commands'
-import { yaml } from '@codemirror/lang-yaml'
+import { yamlLanguage } from '@codemirror/lang-yaml'
 import { syntaxHighlighting } from '@codemirror/language'
 import { lintGutter, setDiagnostics, type Diagnostic } from '@codemirror/lint'
 import { EditorState } from '@codemirror/state'
 import { EditorView, highlightActiveLine, keymap, lineNumbers } from '@codemirror/view'
+import { parseMixed } from '@lezer/common'
 import { classHighlighter } from '@lezer/highlight'
 import { useEffect, useEffectEvent, useImperativeHandle, useRef, type Ref } from 'react'
 import type { Problem } from '../model/manifest'
@@ -23,6 +24,11 @@ interface Props {
 }
 
 const nonce = document.querySelector<HTMLMetaElement>('meta[name="csp-nonce"]')?.content ?? ''
+
+/** A manifest holds collector configs as block strings, which are highlighted as YAML too. */
+const language = yamlLanguage.configure({
+  wrap: parseMixed(({ name }) => (name === 'BlockLiteralContent' ? { parser: yamlLanguage.parser } : null)),
+})
 
 const lineOf = ({ state: { doc } }: EditorView, line: number) => doc.line(Math.min(line, doc.lines))
 
@@ -46,7 +52,8 @@ export function YamlEditor({ label, initialText, onChange, problems, ref }: Prop
           ? [lintGutter(), history(), highlightActiveLine(), keymap.of([...defaultKeymap, ...historyKeymap])]
           : [],
         lineNumbers(),
-        yaml(),
+        language,
+        EditorView.lineWrapping,
         syntaxHighlighting(classHighlighter),
       ],
     })

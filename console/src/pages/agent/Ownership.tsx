@@ -7,6 +7,7 @@ import { DataTable } from '../../ui/DataTable'
 import { Select } from '../../ui/fields'
 import { useUrlState } from '../../ui/hooks'
 import { Loaded } from '../../ui/Loaded'
+import { Message } from '../../ui/Message'
 import { Empty } from '../../ui/Notice'
 import { Card, Facts } from '../../ui/Page'
 
@@ -64,7 +65,7 @@ export function Ownership({ agent, detail }: { agent: Agent; detail: AgentDetail
                       <Badge tone={matched ? 'ok' : 'muted'} label={matched ? 'match' : 'no match'} />
                     ),
                   },
-                  { header: 'Explanation', layout: 'wrap', cell: (match) => match.why },
+                  { header: 'Explanation', layout: 'wrap', cell: (match) => <Message text={match.why} /> },
                 ]}
               />
             )}

@@ -35,7 +35,8 @@ function arrange({ nodes, edges }: PipelineGraph) {
     }),
   )
   boxes.forEach((box, id) => graph.setNode(id, box))
-  edges.forEach(([from, to]) => graph.setEdge(from, to, {}))
+  const routes = edges.map(([from, to]) => ({ from, to, points: [] as { x: number; y: number }[] }))
+  routes.forEach((route) => graph.setEdge(route.from, route.to, route))
   layout(graph)
 
   const curve = line().curve(curveBumpX)
@@ -44,17 +45,11 @@ function arrange({ nodes, edges }: PipelineGraph) {
     boxes: placed,
     width: Math.max(...placed.map(({ x, width }) => x + width / 2)),
     height: Math.max(...placed.map(({ y }) => y + NODE_HEIGHT / 2)),
-    curves: edges.map(([from, to]) => {
+    curves: routes.map(({ from, to, points }) => {
       const [a, b] = [boxes.get(from), boxes.get(to)]
-      return (
-        (a &&
-          b &&
-          curve([
-            [a.x + a.width / 2, a.y],
-            [b.x - b.width / 2, b.y],
-          ])) ??
-        ''
-      )
+      // An edge that skips a column passes through the gap that the layout left for it.
+      const gaps = points.slice(2, -2).map(({ x, y }): [number, number] => [x, y])
+      return (a && b && curve([[a.x + a.width / 2, a.y], ...gaps, [b.x - b.width / 2, b.y]])) ?? ''
     }),
   }
 }

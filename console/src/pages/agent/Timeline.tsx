@@ -1,7 +1,7 @@
 import { Link } from 'react-router'
 import { rpc } from '../../api/client'
 import { useApi } from '../../api/query'
-import { timestamp } from '../../model/format'
+import { capitalize, timestamp } from '../../model/format'
 import { paths } from '../../paths'
 import { useUrlState } from '../../ui/hooks'
 import { Loaded } from '../../ui/Loaded'
@@ -22,8 +22,11 @@ export function Timeline({ uid }: { uid: string }) {
                 <li key={index}>
                   <span className="muted">{timestamp(atMs)}</span>
                   <div>
-                    <span className="muted">{kind}</span> {from && `${from} → `}
-                    <strong>{to}</strong>
+                    <strong>{capitalize(kind)}</strong>
+                    <span className="muted">
+                      {to && to !== kind && `: ${to}`}
+                      {from && ` (was ${from})`}
+                    </span>
                     {detail && <code className="block muted">{detail}</code>}
                   </div>
                 </li>

@@ -84,7 +84,10 @@ function FilterBar() {
           aria-label="Search"
           placeholder="Search names, attributes and errors"
           value={text}
-          onChange={(event) => setText(event.target.value)}
+          onChange={({ target: { value } }) => {
+            setText(value)
+            if (value === '' && url.get('text')) url.set({ text: '' })
+          }}
         />
         <Button type="submit">Filter</Button>
         {(chips.length > 0 || url.get('selector') || url.get('text')) && (

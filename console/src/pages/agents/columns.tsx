@@ -77,7 +77,7 @@ export const BUILT_IN_COLUMNS = [
   column('platform', 'Platform', ({ os, arch }) => [os, arch].filter(Boolean).join('/')),
   column('transport', 'Transport', ({ transport }) => transport),
   UID_COLUMN,
-  column('error', 'Error', ({ error }) => error),
+  column('error', 'Error', ({ error }) => error, { layout: 'fill' }),
 ]
 
 export const attributeKeys = (ids: string[]) =>

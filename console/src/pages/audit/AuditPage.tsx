@@ -11,7 +11,10 @@ import { Loaded } from '../../ui/Loaded'
 import { Empty } from '../../ui/Notice'
 import { Page } from '../../ui/Page'
 import { PAGE_SIZE, Pager } from '../../ui/Pager'
+import { Tabs } from '../../ui/Tabs'
 import { VerifyAudit } from './VerifyAudit'
+
+const KINDS = { '': 'All', 'family/': 'Families', 'rollout/': 'Rollouts', 'agent/': 'Agents' }
 
 const OBJECT_PAGES = new Map<string, (name: string) => string>([
   ['agent', paths.agent],
@@ -67,7 +70,12 @@ export default function AuditPage() {
     <Page
       title="Audit"
       description="Operator actions, rollout steps and offers, newest first."
-      actions={<VerifyAudit />}
+      actions={
+        <>
+          <Tabs compact label="Kind of object" param="object" options={KINDS} />
+          <VerifyAudit />
+        </>
+      }
     >
       <div className="filters" role="search">
         <FilterField label="Object starts with" placeholder="family/" {...filter('object')} />

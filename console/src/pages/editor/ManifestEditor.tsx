@@ -15,6 +15,7 @@ import { download } from '../../ui/download'
 import { TextField } from '../../ui/fields'
 import { useDebounced } from '../../ui/hooks'
 import { Loaded } from '../../ui/Loaded'
+import { Message } from '../../ui/Message'
 import { Notice, ToneIcon } from '../../ui/Notice'
 import { Card, Page } from '../../ui/Page'
 import { YamlEditor, type EditorHandle } from '../../ui/YamlEditor'
@@ -179,7 +180,9 @@ function Problems({ problems, onSelect }: { problems: Problem[]; onSelect: (line
                 Line {line}
               </button>
             )}
-            <span className="block">{message}</span>
+            <span className="block">
+              <Message text={message} />
+            </span>
           </span>
         </li>
       ))}

@@ -9,6 +9,7 @@ import { revisionStatus } from '../../model/status'
 import { paths } from '../../paths'
 import { Action } from '../../ui/Action'
 import { Badge } from '../../ui/Badge'
+import { Message } from '../../ui/Message'
 import { Notice } from '../../ui/Notice'
 import { Card, Facts } from '../../ui/Page'
 
@@ -54,7 +55,11 @@ export function RevisionView({ family, revision }: { family: Family; revision: R
                 {[revision.approvals > 0 ? `${revision.approvals} required` : 'None required', ...approvals].join('\n')}
               </span>
             ),
-            Policies: revision.policies.length > 0 && <span className="prewrap">{revision.policies.join('\n')}</span>,
+            Policies: revision.policies.length > 0 && (
+              <span className="prewrap">
+                <Message text={revision.policies.join('\n')} />
+              </span>
+            ),
           }}
         />
       </Card>

@@ -71,8 +71,12 @@ export default function OverviewPage() {
               <Errors />
             </div>
             <Rollouts />
-            <Distributions fleet={fleet} />
-            {fleet.agents > 0n && <Locations />}
+            {fleet.agents > 0n && (
+              <>
+                <Locations />
+                <Distributions fleet={fleet} />
+              </>
+            )}
           </>
         )}
       </Loaded>

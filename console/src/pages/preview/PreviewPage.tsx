@@ -70,14 +70,23 @@ function Preview({ preview }: { preview: PreviewResponse }) {
         <Stat label="Members" value={members} note={`${count(preview.owned)} owned now`} />
         <Stat label="Changed" value={changed} tone="info" note="get a new config" />
         <Stat label="Unchanged" value={members - changed} note="are sent nothing" />
-        <Stat label="Left out" value={sum(leftOut.map(({ agents }) => agents))} tone="warn" note="keep their config" />
+        <Stat
+          label="Left out"
+          value={sum(leftOut.map(({ agents }) => agents))}
+          tone="warn"
+          note={`${count(preview.absent)} absent`}
+        />
         <Stat
           label="Taken over"
           value={sum(takeoverCounts.map(({ agents }) => agents))}
           tone="warn"
           note="from other families"
         />
-        <Stat label="Absent" value={preview.absent} note="lost or left" />
+        <Stat
+          label="Waves"
+          value={BigInt(preview.roles.flatMap(({ waves }) => waves).length)}
+          note={`in ${plural(preview.roles.length, 'role')}`}
+        />
       </div>
       {leftOut.length > 0 && (
         <Card title="Left out" flush>

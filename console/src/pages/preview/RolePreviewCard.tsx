@@ -5,6 +5,7 @@ import type { RolePreview } from '../../gen/muster/v1/families_pb'
 import { count, plural } from '../../model/format'
 import { paths } from '../../paths'
 import { DataTable } from '../../ui/DataTable'
+import { Message } from '../../ui/Message'
 import { Notice } from '../../ui/Notice'
 import { Card, Facts } from '../../ui/Page'
 
@@ -26,7 +27,7 @@ export function RolePreviewCard({ role }: { role: RolePreview }) {
       <div className="card-body">
         <Facts
           facts={{
-            'Example match': role.why,
+            'Example match': role.why && <Message text={role.why} />,
             Canaries: canaries.length > 0 && <AgentLinks uids={canaries} />,
             'A rollback delivers':
               role.baselineAgents > 0n

@@ -3,7 +3,7 @@ import type { CheckAnswer, RoleRollout, Rollout, WaveRollout } from '../../gen/m
 import { CheckKind, Outcome, Permission, WaveState } from '../../gen/muster/v1/types_pb'
 import { capitalize, duration, plural } from '../../model/format'
 import { checkLabel, gateLabel } from '../../model/plan'
-import { buckets, isOpen } from '../../model/rollout'
+import { buckets, takesAnswers } from '../../model/rollout'
 import { outcomeStatus, roleStatus, waveStatus } from '../../model/status'
 import { Action } from '../../ui/Action'
 import { Badge } from '../../ui/Badge'
@@ -36,7 +36,7 @@ function Wave({ rollout, wave }: { rollout: Rollout; wave: WaveRollout }) {
   const segments = buckets(wave.counts)
   const soaked = wave.soakedMs < soakMs ? wave.soakedMs : soakMs
   const current = waveState !== WaveState.WAITING && waveState !== WaveState.PASSED
-  const answerable = isOpen(rollout) && [WaveState.IN_FLIGHT, WaveState.SOAKING, WaveState.STOPPED].includes(waveState)
+  const answerable = takesAnswers(rollout) && [WaveState.IN_FLIGHT, WaveState.SOAKING].includes(waveState)
   return (
     <details className="wave" open={current}>
       <summary>

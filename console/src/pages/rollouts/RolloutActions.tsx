@@ -1,7 +1,7 @@
 import { call, rpc } from '../../api/client'
 import type { Rollout } from '../../gen/muster/v1/rollouts_pb'
 import { Permission } from '../../gen/muster/v1/types_pb'
-import { verbBlocker } from '../../model/rollout'
+import { rolloutTitle, verbBlocker } from '../../model/rollout'
 import { rolloutStatus } from '../../model/status'
 import { Action } from '../../ui/Action'
 import { TextField } from '../../ui/fields'
@@ -39,13 +39,13 @@ export function RolloutActions({ rollout }: { rollout: Rollout }) {
       key={verb}
       label={label}
       variant={verb === 'rollback' ? 'danger' : 'default'}
-      title={`${label} ${rollout.id}`}
+      title={`${label} ${rolloutTitle(rollout)}`}
       description={description}
       permission={Permission.MOVE_ROLLOUT}
       disabledReason={verbBlocker(rollout, verb)}
       run={async ({ value, idempotencyKey }) => {
-        const { id, rolloutState } = await call(method, { id: rollout.id, reason: value('reason'), idempotencyKey })
-        return `${id} is ${rolloutStatus(rolloutState).label}.`
+        const { rolloutState } = await call(method, { id: rollout.id, reason: value('reason'), idempotencyKey })
+        return `The rollout is ${rolloutStatus(rolloutState).label}.`
       }}
     >
       <TextField label="Reason" name="reason" hint="Recorded in the audit log." autoFocus />

@@ -5,7 +5,7 @@ import { FamilyLink, RevisionLink, RolloutLink } from '../../components/links'
 import type { Rollout } from '../../gen/muster/v1/rollouts_pb'
 import { count, duration, percent, plural } from '../../model/format'
 import { onStopLabel } from '../../model/plan'
-import { buckets, done, isOpen } from '../../model/rollout'
+import { buckets, done, isOpen, rolloutTitle } from '../../model/rollout'
 import { rolloutStatus } from '../../model/status'
 import { paths } from '../../paths'
 import { Badge } from '../../ui/Badge'
@@ -28,21 +28,12 @@ export default function RolloutPage() {
   const { data } = query
   return (
     <Page
-      title={data?.id ?? id}
+      title={data ? rolloutTitle(data) : id}
       parent={{ label: 'Rollouts', to: '/rollouts' }}
       status={
         <span role="status" aria-label="Rollout status">
           {data && <Badge {...rolloutStatus(data.rolloutState)} />}
         </span>
-      }
-      description={
-        data && (
-          <>
-            <FamilyLink name={data.family} /> from <RevisionLink family={data.family} number={data.from} />{' '}
-            {data.back ? 'back to' : 'to'} <RevisionLink family={data.family} number={data.to} /> with the plan{' '}
-            {data.plan}
-          </>
-        )
       }
       actions={data && <RolloutActions rollout={data} />}
     >
@@ -104,6 +95,15 @@ function Details({ rollout }: { rollout: Rollout }) {
     >
       <Facts
         facts={{
+          ID: <code>{id}</code>,
+          Family: <FamilyLink name={family} />,
+          Revision: (
+            <>
+              {rollout.back && 'Back to '}
+              <RevisionLink family={family} number={to} />
+            </>
+          ),
+          Plan: rollout.plan,
           By: rollout.actor,
           Created: <Time ms={rollout.createdMs} />,
           Ended: endedMs > 0n && <Time ms={endedMs} />,
