@@ -102,7 +102,7 @@ impl Client {
     fn watch(&self, method: &str, request: &Value) -> Watch {
         let mut curl = self.curl(method, "application/json", &request.to_string());
         let mut curl = curl
-            .arg("--include")
+            .args(["--dump-header", "-"])
             .stdout(Stdio::piped())
             .spawn()
             .unwrap();

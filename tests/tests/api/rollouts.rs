@@ -46,7 +46,16 @@ async fn a_rollout_can_be_previewed_followed_and_answered_without_reading_prose(
     );
     assert_eq!(check["result"]["outcome"], "OUTCOME_INCONCLUSIVE");
 
-    client.ok("RolloutService/AnswerCheck", &id);
+    let mut answer = client.curl(
+        "RolloutService/AnswerCheck",
+        "application/json",
+        &id.to_string(),
+    );
+    let answered = answer
+        .args(["--fail-with-body", "--header", "muster-user: sre"])
+        .output()
+        .unwrap();
+    assert!(answered.status.success(), "{answered:?}");
     rollouts.until(|page| page["rollouts"][0]["rolloutState"] == "ROLLOUT_STATE_COMPLETED");
     let ended = client.ok("RolloutService/GetRollout", &id);
     assert_eq!(

@@ -157,7 +157,8 @@ pub(super) fn is_in(seen: &Seen<'_>, state: &str) -> bool {
         "left" => row.link == Link::Left,
         "absent" => row.link != Link::Connected,
         "healthy" => row.counts_as_healthy(),
-        "unhealthy" => !row.healthy,
+        // A Supervisor reports itself unhealthy as it shuts down.
+        "unhealthy" => !row.healthy && row.link != Link::Left,
         "failing" => is_failing(seen.state()),
         "conflict" => row.word.conflict.is_some(),
         "duplicate uid" => row.duplicate,

@@ -64,7 +64,7 @@ impl Api {
             summary.lost += u64::from(row.link == Link::Lost);
             summary.left += u64::from(row.link == Link::Left);
             summary.healthy += u64::from(row.counts_as_healthy());
-            summary.unhealthy += u64::from(!row.healthy);
+            summary.unhealthy += u64::from(is_in(seen, "unhealthy"));
             *states.entry(seen.state()).or_default() += 1;
             for kind in seen.drift(&norms) {
                 *drift.entry(kind).or_default() += 1;
