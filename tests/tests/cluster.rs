@@ -150,6 +150,33 @@ async fn the_metrics_of_a_cluster_show_its_leaders_lines_and_recalls() {
     .await;
 }
 
+/// During an outage a gateway drops messages. If each gap then cost a wait for other gateways, an agent that sends faster
+/// than that would never catch up, and its answer to an offer would come too late.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_gap_within_one_websocket_is_not_looked_for_at_other_gateways() {
+    let cluster = Cluster::start(&NODE, &[]);
+    let described = cluster.described();
+    let mut agent = Script::new("hasty");
+    let mut socket = Ws::connect(described.gateways[0].opamp).await;
+    socket.ask(&agent.full()).await;
+    let _dropped = agent.bare();
+    assert_ne!(socket.ask(&agent.bare()).await.flags & FULL_STATE, 0);
+
+    // A real move is recalled, which shows that the metrics are current.
+    let mut other = Http::connect(described.gateways[1].opamp).await;
+    other.ask(&agent.full()).await;
+    let unanswered = eventually(SOON, "the move to be counted", async || {
+        let nodes = described.nodes.iter().map(|node| Exposed::at(node.addr));
+        let nodes: Vec<Exposed> = nodes.collect();
+        let sum = |name| nodes.iter().map(|node| node.total(name)).sum::<f64>();
+        let recalls = sum("muster_partition_recalls_total");
+        holds(recalls >= 1.0, recalls).map(|()| sum("muster_partition_recalls_unanswered_total"))
+    })
+    .await;
+    assert_eq!(unanswered, 0.0);
+    cluster.stop();
+}
+
 /// A gateway and a node have certificates that would open it for whoever they passed it on for.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_nodes_say_to_each_other_nobody_can_say_through_a_gateway_or_another_node() {

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 
 use fleet::program::Desired;
 use fleet::selector::Facts;
-use proto::edge::{Answer, Notice, Report, Unsent, notice};
+use proto::edge::{Answer, Notice, Report, Transport, Unsent, notice};
 use proto::sequence::is_fresh;
 use proto::store;
 use proto::uid::Uid;
@@ -73,7 +73,11 @@ impl Partition {
         let message = report.message.as_ref().filter(|m| !is_fresh(m));
         let number = message.map(|message| message.sequence_num);
         let follows = |core: &Core| follows(core, uid, here, number);
-        if before.is_none() && (!self.others || follows(&self.core())) {
+        // No other gateway has seen what is missing within one WebSocket. Waiting would hold up the agent's next messages
+        // until its gateway drops some, and each of those gaps would be waited for again.
+        let stayed = report.transport() == Transport::Websocket
+            && self.core().connection(uid) == Some(report.connection);
+        if before.is_none() && (!self.others || stayed || follows(&self.core())) {
             return;
         }
         self.recalls.fetch_add(1, Ordering::Relaxed);
