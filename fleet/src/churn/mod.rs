@@ -97,8 +97,22 @@ pub struct Findings {
     pub failure: Option<String>,
     /// Its members may have just been replaced, so it must not pass yet.
     pub unconfirmed: bool,
-    /// All its members are gone and no agent is left to draw.
-    pub exhausted: bool,
+    /// Whether it gets new members, if it has lost them all.
+    pub refill: Refill,
+}
+
+/// The prospects of a wave that has lost its members.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Refill {
+    /// Successors or other agents are still expected.
+    #[default]
+    Pending,
+    /// No agent can be drawn now, and the wave must not pass without one.
+    Stalled,
+    /// No agent is left to draw, members departed after their offer, and none of the role has finished a soak.
+    Untested,
+    /// No agent is left to draw, and the wave holds nothing up.
+    Exhausted,
 }
 
 /// Members of a wave that are between one pod and the next. A large fleet always has some.

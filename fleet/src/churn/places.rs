@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Agent, Entry, Findings, Identity, Outcome, Times, VANISHED, departures};
+use super::{Agent, Entry, Findings, Identity, Outcome, Refill, Times, VANISHED, departures};
 use crate::bucket::Bucket;
 use crate::rollout::{Role, Rollout, WaveSpec};
 use crate::waves::{Size, share};
@@ -314,7 +314,13 @@ impl Pass<'_> {
                 .agents
                 .iter()
                 .all(|agent| agent.bucket != Bucket::Converged);
-        let exhausted = spares.is_empty() && self.holders(wave).next().is_none() && !is_outage;
+        let refill = if is_outage || !spares.is_empty() || self.holders(wave).next().is_some() {
+            Refill::Stalled
+        } else if self.is_untested(wave) {
+            Refill::Untested
+        } else {
+            Refill::Exhausted
+        };
         let wait_ms = match spares.is_empty() {
             true => self.times.lost_after_ms,
             false => self.times.lost_after_ms.min(SUCCESSOR_WAIT_MS),
@@ -323,8 +329,10 @@ impl Pass<'_> {
             self.findings(wave).unconfirmed = gone().any(|agent| agent.offered_ms.is_some());
             return;
         }
-        self.findings(wave).exhausted = exhausted;
         spares.retain(|at| self.agents[*at].eligible);
+        if spares.is_empty() {
+            self.findings(wave).refill = refill;
+        }
         spares.sort_by_key(|at| (self.suspects.contains(at), Reverse(self.agents[*at].wave())));
         spares.truncate(usize::try_from(self.headroom(wave)).unwrap_or(0).max(1));
         for (old, new) in vacancies.into_iter().zip(spares) {
@@ -332,6 +340,17 @@ impl Pass<'_> {
             self.vacate(old, self.was_absent(&self.agents[old]));
             self.outcome.refilled = Some(wave);
         }
+    }
+
+    /// The revision may have killed the wave's members, and no member of the role has outlived a soak with it.
+    fn is_untested(&self, wave: u32) -> bool {
+        let has_soaked = self.role.soaked_ms >= self.rollout.wave(self.role, wave).soak_ms;
+        let is_soaked = |own: u32| own < self.role.judged().start || own == wave && has_soaked;
+        let mut tested = self.those(|agent| agent.converged && agent.wave().is_some_and(is_soaked));
+        tested.next().is_none()
+            && self
+                .vacancies(wave)
+                .any(|at| !departures::of_place(&self.agents[at], self.times).is_empty())
     }
 
     fn was_absent(&self, agent: &Agent) -> bool {

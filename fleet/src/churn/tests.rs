@@ -223,15 +223,48 @@ fn refills_are_bounded_even_where_churn_explains_them() {
     }
 }
 
-#[test]
-fn a_role_that_left_holds_nothing_up_but_an_outage_does() {
-    for lost in [false, true] {
-        let mut world = World::new(40, 1);
-        (0..40).for_each(|at| world.leave(at, lost));
-        assert!(!world.pass(false).waves[&0].exhausted);
-        world.wait(90);
-        assert_eq!(world.pass(false).waves[&0].exhausted, !lost);
+/// A role whose waves soak for a minute, with `open_waves` of them open, after all its agents have departed.
+fn deserted(open_waves: u32, lost: bool) -> World {
+    let mut world = World::new(40, open_waves);
+    for wave in &mut world.rollout.plan.waves {
+        wave.soak_ms = 60_000;
     }
+    (0..40).for_each(|at| world.leave(at, lost));
+    // Fewer departures than any rule fails a gate for.
+    world.agents.truncate(2);
+    world
+}
+
+#[test]
+fn a_role_that_left_after_a_soak_holds_nothing_up_but_an_outage_does() {
+    for (lost, refill) in [(false, Refill::Exhausted), (true, Refill::Stalled)] {
+        let mut world = deserted(2, lost);
+        assert_eq!(world.pass(false).waves[&1].refill, Refill::Pending);
+        world.wait(90);
+        assert_eq!(world.pass(false).waves[&1].refill, refill);
+    }
+}
+
+#[test]
+fn a_role_that_left_with_the_revision_before_any_soak_ended_holds_the_rollout() {
+    let after = |change: fn(&mut World)| {
+        let mut world = deserted(1, false);
+        world.wait(90);
+        change(&mut world);
+        world.pass(false)
+    };
+    let refill = |change| after(change).waves[&0].refill;
+    assert_eq!(refill(|_| {}), Refill::Untested);
+    let never_offered: fn(&mut World) = |world| world.agents[0].offered_ms = None;
+    let soaked: fn(&mut World) = |world| world.rollout.roles[0].soaked_ms = 60_000;
+    let resumed: fn(&mut World) = |world| world.times.accepted_ms = world.times.now_ms;
+    for change in [never_offered, soaked, resumed] {
+        assert_eq!(refill(change), Refill::Exhausted);
+    }
+    let replaced = after(|world| {
+        world.arrive(world.agents[0].identity);
+    });
+    assert_eq!(replaced.refilled, Some(0));
 }
 
 #[test]

@@ -6,7 +6,7 @@ use super::checks::{Answer, Check, CheckSpec, Finding, Signs, UNREADABLE};
 use super::spec::WaveSpec;
 use super::{EVIDENCE_AGE_MS_MAX, Forgiven};
 use crate::bucket::{self, Bucket, Counts};
-use crate::churn;
+use crate::churn::{self, Refill};
 use crate::offer::Failure;
 use crate::waves::{Size, WHOLE};
 use crate::wording::plural;
@@ -329,8 +329,12 @@ impl WaveSpec {
         // The last wave may pass without, where those before it prove the config: nothing follows that could be harmed, and
         // whoever is silent converges on return. A lone laptop that sleeps holds nobody up.
         let forgiven = wave.forgiven.failures + wave.forgiven.drifted;
-        let exhausted = wave.churn.is_some_and(|churn| churn.exhausted);
-        if wave.reachable() == 0 && members > forgiven && !wave.proven && !exhausted {
+        let refill = wave.churn.map(|churn| churn.refill).unwrap_or_default();
+        if wave.reachable() == 0
+            && members > forgiven
+            && !wave.proven
+            && refill != Refill::Exhausted
+        {
             let counts = wave.counts.by_bucket().iter().zip(bucket::ALL);
             let there = counts.filter(|(n, bucket)| **n > 0 && *bucket != Bucket::Unchanged);
             let there: Vec<String> = there.map(|(n, b)| format!("{n} {}", b.name())).collect();
@@ -346,6 +350,17 @@ impl WaveSpec {
             };
             let gone = [Bucket::Left, Bucket::Deleted].map(|bucket| wave.counts.of(bucket));
             let wait = match gone.iter().sum::<u64>() == members {
+                _ if refill == Refill::Untested => {
+                    return Some(no_evidence(
+                        "its members departed after they got the revision, and none finished a soak: wait for a \
+                         replacement, roll back, or accept the departures with `muster rollout halt` and `resume`",
+                    ));
+                }
+                true if refill == Refill::Pending => {
+                    return Some(no_evidence(
+                        "its members departed: waiting for the wave to be refilled",
+                    ));
+                }
                 true => "wait for the wave to be refilled, or ",
                 false if wave.counts.of(Bucket::NotReached) > 0 => {
                     "wait for one of them, forget those that are gone for good (`muster agents forget`), or "

@@ -48,6 +48,37 @@ fn a_wave_goes_on_soaking_while_a_minority_of_successors_catch_up() {
     }
 }
 
+#[test]
+fn a_wave_without_members_says_what_it_waits_for() {
+    use crate::churn::{Findings, Refill};
+    for (refill, advice) in [
+        (Refill::Pending, Some("waiting for the wave to be refilled")),
+        (Refill::Untested, Some("`muster rollout halt` and `resume`")),
+        (Refill::Stalled, Some("go first")),
+        (Refill::Exhausted, None),
+    ] {
+        let churn = Findings {
+            refill,
+            ..Findings::default()
+        };
+        let wave = WaveView {
+            counts: counts(&[(Bucket::Left, 1)]),
+            churn: Some(&churn),
+            ..good(&[])
+        };
+        match (WaveSpec::default().judge(&wave), advice) {
+            (Verdict::Pass, None) => {}
+            (
+                Verdict::Inconclusive {
+                    why: Inconclusive::NoEvidence(why),
+                },
+                Some(advice),
+            ) => assert!(why.ends_with(advice), "{why}"),
+            other => panic!("{other:?}"),
+        }
+    }
+}
+
 fn failed_once() -> Forgiven {
     Forgiven {
         failures: 1,
