@@ -2,39 +2,98 @@
 
 use crate::components::Kind;
 use crate::merge::over;
-use crate::validate::validate;
+use crate::validate::{Finding, validate};
 use crate::value::{Map, Value};
 
-/// Whether `config` is complete on a host that was sent `delivered` and reports `effective`.
+/// Whether a host's local files supply what a config lacks.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Local {
+    Complete,
+    Incomplete,
+    /// The config needs keys that the running revision sets, which hides whether the local files have them too.
+    Hidden(Vec<Finding>),
+}
+
+/// Checks `config` on a host that was sent `delivered` and reports `effective`.
 ///
-/// Components and pipelines that were not delivered are local, so the next config is merged over them too.
-pub fn completes(config: &Value, delivered: &Value, effective: &Value) -> bool {
-    let local = |keys: &[&str]| {
-        let mut running = effective
+/// Components and pipeline keys that were not delivered are local, so the next config is merged over them too.
+pub fn check(config: &Value, delivered: &Value, effective: &Value) -> Local {
+    let (Some(config), Some(mut running)) = (config.as_map(), effective.as_map().cloned()) else {
+        return Local::Incomplete;
+    };
+    remove_placeholder(&mut running);
+    let running = Value::Map(running);
+    let lacking = |host: Map| {
+        let mut findings = validate(&Value::Map(over(host, config)));
+        findings.retain(|finding| finding.incomplete);
+        findings
+    };
+    let local = undelivered(&running, delivered);
+    let has_pipelines = local["service"]
+        .at(&["pipelines"])
+        .and_then(Value::as_map)
+        .is_some_and(|all| !all.is_empty());
+    let mut findings = lacking(local);
+    if findings.is_empty() {
+        return Local::Complete;
+    }
+    if !has_pipelines || !lacking(undelivered(&running, &Value::Null)).is_empty() {
+        return Local::Incomplete;
+    }
+    for finding in &mut findings {
+        finding.message += ". The running revision sets it, so Muster cannot tell whether the hosts' local files do too: \
+                            keep it in the config, where `{}` leaves a component's local settings as they are";
+    }
+    Local::Hidden(findings)
+}
+
+/// The components and pipelines of `running`, without what `delivered` sets.
+fn undelivered(running: &Value, delivered: &Value) -> Map {
+    let map_at = |keys: &[&str]| {
+        running
             .at(keys)
             .and_then(Value::as_map)
             .cloned()
-            .unwrap_or_default();
+            .unwrap_or_default()
+    };
+    let rest = |keys: &[&str]| {
+        let mut rest = map_at(keys);
         match delivered.at(keys) {
             None => {}
-            Some(Value::Map(sent)) => running.retain(|id, _| !sent.contains_key(id)),
-            Some(_) => running.clear(),
+            Some(Value::Map(sent)) => rest.retain(|key, _| !sent.contains_key(key)),
+            Some(_) => rest.clear(),
         }
-        Value::Map(running)
+        rest
     };
-    let mut host =
-        Map::from(Kind::ALL.map(|kind| (kind.section().to_owned(), local(&[kind.section()]))));
-    let service = Map::from([("pipelines".to_owned(), local(&["service", "pipelines"]))]);
+    let mut host = Map::from(Kind::ALL.map(|kind| {
+        (
+            kind.section().to_owned(),
+            Value::Map(rest(&[kind.section()])),
+        )
+    }));
+    let mut pipelines = Map::new();
+    if delivered
+        .at(&["service", "pipelines"])
+        .is_none_or(|sent| sent.as_map().is_some())
+    {
+        for id in map_at(&["service", "pipelines"]).into_keys() {
+            let mut lists = rest(&["service", "pipelines", &id]);
+            // A collector also reports the lists that no file sets.
+            lists.retain(|_, list| {
+                !list.is_null() && list.as_list().is_none_or(|ids| !ids.is_empty())
+            });
+            if !lists.is_empty() {
+                pipelines.insert(id, Value::Map(lists));
+            }
+        }
+    }
+    let service = Map::from([("pipelines".to_owned(), Value::Map(pipelines))]);
     host.insert("service".to_owned(), Value::Map(service));
-    config.as_map().is_some_and(|config| {
-        let findings = validate(&Value::Map(over(host, config)));
-        !findings.iter().any(|finding| finding.incomplete)
-    })
+    host
 }
 
 /// Removes the `nop` pipeline that a Supervisor runs until its first remote config. It is not from a local file.
-pub fn remove_placeholder(effective: &mut Value) {
-    let Value::Map(root) = effective else { return };
+pub(crate) fn remove_placeholder(root: &mut Map) {
     let Some(Value::Map(service)) = root.get_mut("service") else {
         return;
     };
@@ -59,6 +118,43 @@ pub fn remove_placeholder(effective: &mut Value) {
 mod tests {
     use super::*;
     use crate::value::testing::flow;
+
+    fn completes(config: &Value, delivered: &Value, effective: &Value) -> bool {
+        check(config, delivered, effective) == Local::Complete
+    }
+
+    #[test]
+    fn a_config_that_extends_a_local_pipeline_can_be_edited() {
+        let config = flow("{processors: {p: {}}, service: {pipelines: {logs: {processors: [p]}}}}");
+        let running = flow(
+            "{receivers: {a: {}}, processors: {p: {}}, exporters: {b: {}},
+              service: {pipelines: {logs: {receivers: [a], processors: [p], exporters: [b]}}}}",
+        );
+        assert!(completes(&config, &config, &running));
+        assert_eq!(check(&config, &running, &running), Local::Incomplete);
+    }
+
+    #[test]
+    fn a_delivered_component_that_a_local_pipeline_needs_is_named() {
+        let delivered = flow(
+            "{receivers: {a: {}}, service: {pipelines: {logs/r: {receivers: [a], exporters: [b]}}}}",
+        );
+        let running = flow(
+            "{receivers: {a: {}}, exporters: {b: {}}, service: {pipelines: {
+              logs: {receivers: [a], exporters: [b]}, logs/r: {receivers: [a], processors: [], exporters: [b]}}}}",
+        );
+        let Local::Hidden(findings) = check(&flow("{processors: {p: {}}}"), &delivered, &running)
+        else {
+            panic!("the receiver is not known to be local");
+        };
+        assert_eq!(findings.len(), 1);
+        assert!(findings[0].message.contains("receivers.a is not defined"));
+        assert!(completes(
+            &flow("{receivers: {a: {}}}"),
+            &delivered,
+            &running
+        ));
+    }
 
     #[test]
     fn only_what_was_not_delivered_outlives_the_next_config() {

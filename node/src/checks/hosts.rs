@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use fleet::family::Role;
+use fleet::host::Local;
 use fleet::validate::{Severity, validate};
 use fleet::value::Value;
 use proto::api::Finding;
@@ -26,14 +27,21 @@ pub fn incomplete(node: &Node, roles: &[Role]) -> Vec<Finding> {
         for config in configs.filter_map(merged_config) {
             let mut found = validate(&config);
             found.retain(|finding| finding.incomplete);
-            if !found.is_empty() && hosts_complete(node, role, &config) {
-                for finding in &mut found {
-                    finding.severity = Severity::Warning;
-                    finding.message = format!(
-                        "{} relies on the hosts' local config files: the connected agents have what it needs, but new hosts must too",
-                        finding.path
-                    );
+            if found.is_empty() {
+                continue;
+            }
+            match on_hosts(node, role, &config) {
+                Local::Complete => {
+                    for finding in &mut found {
+                        finding.severity = Severity::Warning;
+                        finding.message = format!(
+                            "{} relies on the hosts' local config files: the connected agents have what it needs, but new hosts must too",
+                            finding.path
+                        );
+                    }
                 }
+                Local::Hidden(hidden) => found = hidden,
+                Local::Incomplete => {}
             }
             findings.extend(super::told(role, found));
         }
@@ -41,7 +49,7 @@ pub fn incomplete(node: &Node, roles: &[Role]) -> Vec<Finding> {
     findings
 }
 
-fn hosts_complete(node: &Node, role: &Role, config: &Value) -> bool {
+fn on_hosts(node: &Node, role: &Role, config: &Value) -> Local {
     let mut distinct = BTreeMap::new();
     for partition in node.partitions.iter() {
         let columns = partition.index().read();
@@ -57,10 +65,14 @@ fn hosts_complete(node: &Node, role: &Role, config: &Value) -> bool {
             distinct.entry(key).or_insert_with(|| row.clone());
         }
     }
-    !distinct.is_empty()
-        && distinct
-            .values()
-            .all(|row| completes(node, row, config) == Some(true))
+    if distinct.is_empty() {
+        return Local::Incomplete;
+    }
+    distinct
+        .values()
+        .map(|row| on_host(node, row, config).unwrap_or(Local::Incomplete))
+        .find(|local| *local != Local::Complete)
+        .unwrap_or(Local::Complete)
 }
 
 /// Local keys can be told apart only if the remote config that the agent runs is known.
@@ -73,7 +85,7 @@ fn is_evidence(row: &Row) -> bool {
 }
 
 /// `None`: one of the configs cannot be read.
-fn completes(node: &Node, row: &Row, config: &Value) -> Option<bool> {
+fn on_host(node: &Node, row: &Row, config: &Value) -> Option<Local> {
     let delivered = match &row.delivery {
         None => Value::Null,
         Some(d) => {
@@ -102,7 +114,6 @@ fn completes(node: &Node, row: &Row, config: &Value) -> Option<bool> {
         );
         files.insert(file.name, proto::yaml::parse(&text).ok()?);
     }
-    let mut effective = fleet::merge::merge(&files).ok()?;
-    fleet::host::remove_placeholder(&mut effective);
-    Some(fleet::host::completes(config, &delivered, &effective))
+    let effective = fleet::merge::merge(&files).ok()?;
+    Some(fleet::host::check(config, &delivered, &effective))
 }
