@@ -92,24 +92,41 @@ fn undelivered(running: &Value, delivered: &Value) -> Map {
     host
 }
 
-/// Removes the `nop` pipeline that a Supervisor runs until its first remote config. It is not from a local file.
+/// Removes the `nop` pipeline and components that a Supervisor runs until its first remote config. They are not from a
+/// local file. A local `traces` pipeline replaces that pipeline and leaves the components.
 pub(crate) fn remove_placeholder(root: &mut Map) {
-    let Some(Value::Map(service)) = root.get_mut("service") else {
+    let (nop, sides) = (Value::from("nop"), ["receivers", "exporters"]);
+    let is_defined = sides.iter().all(|side| {
+        root.get(*side)
+            .is_some_and(|all| all.at(&["nop"]).is_some())
+    });
+    let Some(Value::Map(service)) = root.get_mut("service").filter(|_| is_defined) else {
         return;
     };
     let Some(Value::Map(pipelines)) = service.get_mut("pipelines") else {
         return;
     };
-    let (nop, sides) = (Value::List(vec!["nop".into()]), ["receivers", "exporters"]);
-    if pipelines
-        .get("traces")
-        .is_some_and(|traces| sides.iter().all(|side| traces.at(&[side]) == Some(&nop)))
-    {
-        pipelines.remove("traces");
-        for side in sides {
-            if let Some(Value::Map(section)) = root.get_mut(side) {
-                section.remove("nop");
-            }
+    let ids = |pipeline: &Value, side: &str| {
+        pipeline
+            .at(&[side])
+            .and_then(Value::as_list)
+            .unwrap_or_default()
+            .to_vec()
+    };
+    pipelines.retain(|id, pipeline| {
+        id != "traces"
+            || sides
+                .iter()
+                .any(|side| ids(pipeline, side) != [nop.clone()])
+    });
+    let used = sides.map(|side| {
+        pipelines
+            .values()
+            .any(|pipeline| ids(pipeline, side).contains(&nop))
+    });
+    for (side, used) in sides.into_iter().zip(used) {
+        if !used && let Some(Value::Map(section)) = root.get_mut(side) {
+            section.remove("nop");
         }
     }
 }

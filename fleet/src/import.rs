@@ -4,6 +4,7 @@
 //! and "on, with defaults" in a config.
 
 use crate::components::{Kind, is_same_type, type_of};
+use crate::host::remove_placeholder;
 use crate::redact::redact;
 use crate::value::{Map, Path, Value};
 
@@ -108,6 +109,7 @@ fn overlay(base: &mut Map, top: Map) {
 }
 
 fn remove_supervisor_keys(config: &mut Map, attributes: &[&str]) {
+    remove_placeholder(config);
     if let Some(extensions) = child(config, "extensions") {
         extensions.remove("opamp");
     }
@@ -202,5 +204,26 @@ mod tests {
             "{receivers: {hostmetrics: {scrapers: {cpu: null}}}}",
         );
         assert_eq!(known.warnings, [""; 0]);
+    }
+
+    #[test]
+    fn the_supervisors_placeholder_is_left_out_unless_a_local_pipeline_uses_it() {
+        let logs = "{receivers: [a], exporters: [nop]}";
+        let placeholder = "traces: {receivers: [nop], exporters: [nop]}";
+        for (reported, kept) in [
+            (
+                format!("logs: {logs}, {placeholder}"),
+                format!("logs: {logs}"),
+            ),
+            (format!("traces: {logs}"), format!("traces: {logs}")),
+        ] {
+            let config = |receivers: &str, pipelines: &str| {
+                format!(
+                    "{{receivers: {receivers}, exporters: {{nop: null}}, service: {{pipelines: {{{pipelines}}}}}}}"
+                )
+            };
+            let import = imported(&config("{a: null, nop: null}", &reported), "null");
+            assert_eq!(import.config, flow(&config("{a: null}", &kept)));
+        }
     }
 }
