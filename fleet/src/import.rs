@@ -18,6 +18,9 @@ const UNREPORTED: [(&str, &str); 2] = [
     ("receiver_creator", "receivers"),
 ];
 
+/// The `queue_size` of an exporter that sets none.
+const QUEUE_SIZE_DEFAULT: Value = Value::Int(1_000);
+
 /// A deliverable config, and what the operator must do before rolling it out.
 #[derive(Debug)]
 pub struct Import {
@@ -157,7 +160,30 @@ fn unreported(config: &Value) -> Vec<String> {
             }
         }
     }
+    if let Some(exporters) = config.at(&["exporters"]) {
+        unreported_sizers(exporters, &Path::of(["exporters"]), &mut warnings);
+    }
     warnings
+}
+
+/// Queues can be nested, as in the `load_balancing` exporter.
+fn unreported_sizers(settings: &Value, path: &Path, warnings: &mut Vec<String>) {
+    for (key, value) in settings.as_map().into_iter().flatten() {
+        let path = path.key(key);
+        if key != "sending_queue" {
+            unreported_sizers(value, &path, warnings);
+            continue;
+        }
+        let is_sized = value
+            .at(&["queue_size"])
+            .is_some_and(|size| *size != QUEUE_SIZE_DEFAULT);
+        let batch = value.at(&["batch"]).and_then(Value::as_map);
+        if is_sized && value.at(&["sizer"]).is_none()
+            || batch.is_some_and(|batch| !batch.contains_key("sizer"))
+        {
+            warnings.push(format!("{path} may lack a `sizer`, because the collector does not report it: if the host's config sets one on the queue or its batch, copy it, or the sizes change their unit"));
+        }
+    }
 }
 
 #[cfg(test)]
@@ -224,6 +250,25 @@ mod tests {
             };
             let import = imported(&config("{a: null, nop: null}", &reported), "null");
             assert_eq!(import.config, flow(&config("{a: null}", &kept)));
+        }
+    }
+
+    #[test]
+    fn a_queue_whose_sizes_depend_on_an_unreported_sizer_is_named() {
+        let exporter = |queue: &str| format!("{{exporters: {{a: {{sending_queue: {queue}}}}}}}");
+        for (queue, delivered, warnings) in [
+            ("{queue_size: 1000}", "{}", 0),
+            ("{queue_size: 50000000}", "{}", 1),
+            ("{queue_size: 50000000}", "{sizer: bytes}", 0),
+            ("{queue_size: 1000, batch: {min_size: 9}}", "{}", 1),
+        ] {
+            let found = imported(&exporter(queue), &exporter(delivered)).warnings;
+            assert_eq!(found.len(), warnings, "{queue}");
+            assert!(
+                found
+                    .iter()
+                    .all(|text| text.starts_with("exporters.a.sending_queue may lack a `sizer`"))
+            );
         }
     }
 }
