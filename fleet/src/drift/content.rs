@@ -358,6 +358,30 @@ fn is_empty(value: &Value) -> bool {
 // === impl Content ===
 
 impl Content {
+    /// Counts differences in these [unstable keys](super::unstable_keys) as not comparable. `keys` runs only on drift.
+    #[must_use]
+    pub fn ignoring(mut self, keys: impl FnOnce() -> BTreeSet<Path>) -> Self {
+        if !self.is_drift() {
+            return self;
+        }
+        let keys = keys();
+        let keys: BTreeSet<&[Segment]> = keys.iter().map(Path::segments).collect();
+        for found in self.found.iter_mut().filter(|found| found.is_drift()) {
+            let is_unstable = |(leaf, _): &(Path, &Value)| {
+                let path = [found.path.segments(), leaf.segments()].concat();
+                (1..=path.len()).any(|end| keys.contains(&path[..end]))
+            };
+            if found
+                .delivered
+                .as_ref()
+                .is_some_and(|sent| sent.leaves().iter().all(is_unstable))
+            {
+                (found.sort, found.origin) = (Sort::NotComparable, Origin::Delivered);
+            }
+        }
+        self
+    }
+
     /// Everything that is not as delivered, also what is nobody's fault.
     pub fn all(&self) -> &[Difference] {
         &self.found

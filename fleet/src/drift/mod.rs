@@ -1,6 +1,7 @@
 //! Drift: what an agent runs is not what it should run, in one of five ways. Reported, never healed silently.
 
 mod content;
+mod unstable;
 
 use std::fmt;
 
@@ -10,6 +11,7 @@ use crate::program::RevisionNumber;
 use crate::versions::Violation;
 
 pub use content::{Content, Difference, Layer, Origin, Sort, content};
+pub use unstable::unstable_keys;
 
 /// One way in which an agent is not what it should be.
 #[derive(Clone, Debug, PartialEq, Eq)]

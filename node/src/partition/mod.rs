@@ -39,7 +39,7 @@ pub use state::partition::timing::{GRANT_LIFE, LEASE, LEASE_OVER};
 pub use state::partition::{
     Beside, SERVER_CAPABILITIES, body, claimed_beside, delivered_config, desired_config,
     desired_of, doubt_text, excluded_text, history_key, is_quiet, merge, merged_config, millis,
-    place_of, places_of, room, state_of,
+    place_of, places_of, room, state_of, unstable_keys,
 };
 
 use crate::control::Control;

@@ -1,9 +1,10 @@
 //! The config map that an agent is sent, from the documents.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::family::ConfigMap;
 use fleet::program::{Desired, Reason};
+use fleet::value::{Path, Value};
 
 use crate::control::{Documents, config_map, role as to_role};
 
@@ -49,10 +50,18 @@ pub fn desired_config(documents: &Documents, desired: &Desired) -> Option<Config
 }
 
 /// The config map as one document, as a supervisor merges it.
-pub fn merged_config(config: &ConfigMap) -> Option<fleet::value::Value> {
-    let parsed: Result<BTreeMap<_, _>, _> = config
+pub fn merged_config(config: &ConfigMap) -> Option<Value> {
+    fleet::merge::merge(&parsed(config)?).ok()
+}
+
+/// The keys of the config map that the config loader drops at random.
+pub fn unstable_keys(config: &ConfigMap) -> BTreeSet<Path> {
+    fleet::drift::unstable_keys(&parsed(config).unwrap_or_default())
+}
+
+fn parsed(config: &ConfigMap) -> Option<BTreeMap<String, Value>> {
+    config
         .iter()
-        .map(|(name, file)| proto::yaml::parse(&file.body).map(|value| (name.clone(), value)))
-        .collect();
-    fleet::merge::merge(&parsed.ok()?).ok()
+        .map(|(name, file)| Some((name.clone(), proto::yaml::parse(&file.body).ok()?)))
+        .collect()
 }

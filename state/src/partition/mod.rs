@@ -27,7 +27,7 @@ pub mod withdraw;
 
 use std::time::Duration;
 
-pub use config::{delivered_config, desired_config, merged_config};
+pub use config::{delivered_config, desired_config, merged_config, unstable_keys};
 pub use due::{Beside, claimed_beside, desired_of, is_due, next_for, state_of};
 pub use evaluate::{SERVER_CAPABILITIES, history_key};
 pub use liveness::is_quiet;

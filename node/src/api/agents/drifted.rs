@@ -17,7 +17,7 @@ use crate::api::Api;
 use crate::control::config_map;
 use crate::drift::{Norms, Seen};
 use crate::inventory::{Delivery, Row};
-use crate::partition::{delivered_config, merged_config};
+use crate::partition::{delivered_config, merged_config, unstable_keys};
 
 /// Other revisions in which a value that was not delivered is looked for, newest first.
 const ORIGINS: usize = 8;
@@ -92,13 +92,16 @@ impl Api {
             delivery.revision,
             &delivery.rollout,
         );
-        let delivered = delivered.filter(|config| delivery_hash(config) == delivery.hash)?;
-        let delivered = redact(&merged_config(&delivered)?);
+        let files = delivered.filter(|config| delivery_hash(config) == delivery.hash)?;
+        let delivered = redact(&merged_config(&files)?);
         let effective = merged(effective)?;
-        let found = content(&delivered, &effective, &[]);
+        let compare = |layers: &[Layer]| {
+            content(&delivered, &effective, layers).ignoring(|| unstable_keys(&files))
+        };
+        let found = compare(&[]);
         // Where it comes from is looked for where there is something.
         Some(match found.is_drift() {
-            true => content(&delivered, &effective, &self.others(delivery)),
+            true => compare(&self.others(delivery)),
             false => found,
         })
     }

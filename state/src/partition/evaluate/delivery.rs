@@ -13,7 +13,7 @@ use proto::store::{self, DeliveryState, Match};
 use super::Turn;
 use crate::control::digest;
 use crate::inventory::{is_healthy, reported, state, state_word, state_word_stored, stored_state};
-use crate::partition::config::merged_config;
+use crate::partition::config::{merged_config, unstable_keys};
 use crate::partition::liveness::receipt_of;
 use crate::partition::merge::{cut, transition};
 
@@ -103,7 +103,7 @@ impl Turn<'_> {
         let Some(sent) = merged_config(&config) else {
             return Match::Unknown;
         };
-        let content = content(&sent, effective, &[]);
+        let content = content(&sent, effective, &[]).ignoring(|| unstable_keys(&config));
         match content.consistency() {
             Consistency::Agrees if content.additions().next().is_some() => Match::More,
             Consistency::Agrees => Match::Yes,
