@@ -10,10 +10,9 @@ const CREDENTIALS: [&str; 7] = [
 ];
 
 pub(super) fn check(config: &Value) -> Vec<Finding> {
-    let marked = config
-        .leaves()
-        .into_iter()
-        .filter(|(path, leaf)| leaf.as_str().is_some_and(is_marked) && !rewrites_data(path));
+    let marked = config.leaves().into_iter().filter(|(path, leaf)| {
+        leaf.as_str().is_some_and(|text| is_mark(path, text)) && !rewrites_data(path)
+    });
     let finding = |(path, _)| {
         let message = format!(
             "{path} contains a redaction mark such as [REDACTED], which would replace the real secret: use a reference such as ${{env:NAME}}"
@@ -21,6 +20,19 @@ pub(super) fn check(config: &Value) -> Vec<Finding> {
         Finding::error(path, message)
     };
     marked.map(finding).collect()
+}
+
+/// Without quotes, YAML reads `[REDACTED]` as a list. In a URL, a mark may be percent-encoded.
+fn is_mark(path: &Path, text: &str) -> bool {
+    let is_item = matches!(path.segments().last(), Some(Segment::Index(_)));
+    let escapes = [("%5B", "["), ("%5D", "]"), ("%3C", "<"), ("%3E", ">")];
+    let decoded = escapes
+        .iter()
+        .fold(text.to_owned(), |text, (escape, sign)| {
+            text.replace(escape, sign)
+                .replace(&escape.to_ascii_lowercase(), sign)
+        });
+    is_marked(&decoded) || is_item && is_marked(&format!("[{text}]"))
 }
 
 /// Whether the setting rewrites telemetry. There, `[REDACTED]` is an ordinary replacement text.

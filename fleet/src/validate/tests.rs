@@ -116,6 +116,9 @@ fn what_breaks_a_supervised_collector_is_an_error() {
         "{exporters: {debug: just-text}}",
         r#"{exporters: {debug: {headers: [{name: a, value: "[REDACTED]"}]}}}"#,
         r#"{receivers: {otlp: {url: "http://u:<secret>@h"}}}"#,
+        "{exporters: {debug: {headers: {authorization: [REDACTED]}}}}",
+        r#"{exporters: {debug: {endpoint: "https://u:%5BREDACTED%5D@h"}}}"#,
+        r#"{exporters: {debug: {endpoint: "https://u:%3csecret%3e@h"}}}"#,
         r#"{processors: {batch: {hmac_key: "[REDACTED]"}}}"#,
     ] {
         assert_eq!(worst(file, &[]), Some(Severity::Error), "{file}");
