@@ -108,8 +108,17 @@ fn walk(node: &Value, place: &Place) -> Value {
 
 fn walk_list(list: &[Value], place: &Place) -> Value {
     let mut redacted: Vec<Value> = Vec::with_capacity(list.len());
+    let mut program = false;
     for item in list {
         let flag = redacted.last().and_then(Value::as_str).unwrap_or_default();
+        program |= arguments::takes_password(flag);
+        if let Some((flag, secret)) = item
+            .as_str()
+            .and_then(|word| arguments::attached(word, program))
+        {
+            redacted.push(Value::String(format!("{flag}{}", hide::hide(secret))));
+            continue;
+        }
         redacted.push(match item {
             Value::String(text) if arguments::is_secret(flag, text) => {
                 Value::String(hide::hide(text))

@@ -1,9 +1,37 @@
-//! Secrets passed as the argument after a command-line flag: `--password x`, `-u user:x`.
+//! Secrets passed with a command-line flag: `--password x`, `-u user:x`, `-pX`.
 
 use std::ops::Range;
 
 use super::keys::{self, Class};
 use super::{pairs, prose};
+
+const QUOTES: [char; 3] = ['"', '\'', '\\'];
+
+/// Prefixes of the programs for which `-pX` is always a password.
+const PASSWORD_PROGRAMS: [&str; 4] = ["mysql", "mariadb", "sshpass", "7z"];
+
+/// Whether `word` names such a program.
+pub(super) fn takes_password(word: &str) -> bool {
+    let name = word
+        .rsplit(['/', '\\', '=', '"', '\'', '`', '('])
+        .next()
+        .unwrap_or(word);
+    PASSWORD_PROGRAMS
+        .iter()
+        .any(|program| name.starts_with(program))
+}
+
+/// Splits a short flag from a secret that is attached to it. `takes_password` is that of an earlier word.
+pub(super) fn attached(word: &str, takes_password: bool) -> Option<(&str, &str)> {
+    let (flag, value) = word.split_at_checked(2)?;
+    let is_hidden = match flag {
+        "-p" if takes_password => !value.is_empty(),
+        // With `=`, it is a long flag with one dash.
+        "-p" | "-u" => !value.contains('=') && is_secret(flag, value),
+        _ => false,
+    };
+    is_hidden.then_some((flag, value))
+}
 
 /// Whether `value` is secret because it follows `flag`.
 pub(super) fn is_secret(flag: &str, value: &str) -> bool {
@@ -29,14 +57,25 @@ pub(super) fn is_secret(flag: &str, value: &str) -> bool {
 
 /// Adds the secret arguments of a command line, or of a printed list of arguments.
 pub(super) fn find(line: &str, found: &mut Vec<Range<usize>>) {
-    let (mut at, mut flag) = (0, "");
+    let (mut at, mut flag, mut program) = (0, "", false);
     while let Some(gap) = line[at..].find(|c| !" \t,[".contains(c)) {
-        let start = at + gap;
-        let rest = &line[start..];
-        let end_of = |stops: &str| start + rest.find(|c| stops.contains(c)).unwrap_or(rest.len());
-        at = end_of(" \t,[");
-        let word = line[start..at].trim_matches(['"', '\'', '\\']);
-        if is_secret(flag, word) && !prose::is_error_word(&line[start..end_of(" \t\"'")]) {
+        let mut start = at + gap;
+        let end_of = |from: usize, stops: &str| {
+            line[from..]
+                .find(|c| stops.contains(c))
+                .map_or(line.len(), |end| from + end)
+        };
+        at = end_of(start, " \t,[");
+        let unquoted = line[start..at].trim_start_matches(QUOTES);
+        let word = unquoted.trim_end_matches(QUOTES);
+        let short = attached(word, program).map(|(flag, _)| flag);
+        if let Some(short) = short {
+            start = at - unquoted.len() + short.len();
+        }
+        if short.is_some()
+            || is_secret(flag, word) && !prose::is_error_word(&line[start..end_of(start, " \t\"'")])
+        {
+            let rest = &line[start..];
             let quote = ["\\\"", "\"", "'"]
                 .into_iter()
                 .find(|quote| rest.starts_with(quote));
@@ -45,11 +84,12 @@ pub(super) fn find(line: &str, found: &mut Vec<Range<usize>>) {
                     let inner = start + quote.len();
                     inner..inner + pairs::closing(&line[inner..], quote)
                 }
-                None => start..end_of(" \t\"'"),
+                None => start..end_of(start, " \t\"'"),
             };
             at = at.max(value.end);
             found.push(value);
         }
         flag = word;
+        program |= takes_password(word);
     }
 }

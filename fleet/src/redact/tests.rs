@@ -327,6 +327,8 @@ fn ordinary_paths_flags_and_error_causes_stay() {
         "https://h/services/${env:HOOK_PATH_2026_01_05}",
         "run --password-file /run/pw -p 5432 --user 1000:1000 --no-password db --token ${env:T}",
         "flag --password is required",
+        "mysql -u root -p db -P3306 -p${env:PW}",
+        "find -print0 -path x -port=8080abcd -p8080:80 -url=h:a",
         "failed to get token: connection refused",
         "failed to load credentials: permission denied",
         "credentials: permission denied",
@@ -355,6 +357,11 @@ fn secrets_in_error_texts_and_command_lines_are_hidden() {
         ("exec \"tool -api-key SECRET\": failed", PLANTED),
         (r#"["tool","--token","SECRET","-v"]"#, PLANTED),
         ("curl -u SECRET h", "bob:Pl4nted"),
+        ("curl -uSECRET h", "bob:Pl4nted"),
+        ("exec: mysql -u root -pSECRET failed", "swordfish"),
+        ("/usr/bin/mysqldump -p'SECRET' db", "two words"),
+        (r#"["mariadb","-pSECRET","db"]"#, "a,b"),
+        ("tool -pSECRET", "Pl4nted0Pl4nted"),
         ("PGPASSWORD=SECRET psql", PLANTED),
     ] {
         assert_eq!(
@@ -362,6 +369,10 @@ fn secrets_in_error_texts_and_command_lines_are_hidden() {
             template.replace("SECRET", REDACTED)
         );
     }
+    assert_redacted(
+        r#"{command: [mysql, "-pswordfish"]}"#,
+        r#"{command: [mysql, "-p[REDACTED]"]}"#,
+    );
     assert_redacted(
         r#"{args: ["--password", Pl4nted, "--token", 1234, "--port", 1], env: {PGPASSWORD: Pl4nted}}"#,
         r#"{args: ["--password", "[REDACTED]", "--token", "[REDACTED]", "--port", 1], env: {PGPASSWORD: "[REDACTED]"}}"#,
