@@ -46,6 +46,15 @@ impl Pattern {
         Self::anchored(&alternatives.join("|"), Source::AnyOf(operands))
     }
 
+    /// The same list with each operand replaced by its `spellings`. A regular expression stays as it is.
+    pub(super) fn respelled(&self, spellings: impl Fn(&Operand) -> Vec<Operand>) -> Self {
+        match &self.source {
+            Source::AnyOf(operands) => Self::any_of(operands.iter().flat_map(spellings).collect())
+                .unwrap_or_else(|_| self.clone()),
+            Source::Regex(_) => self.clone(),
+        }
+    }
+
     fn anchored(regex: &str, source: Source) -> Result<Self, String> {
         let compiled = Arc::new(compile(&format!("^(?:{regex})$"))?);
         Ok(Pattern { source, compiled })

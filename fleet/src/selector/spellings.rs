@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use super::pattern::Operand;
 use super::{Selector, Term, Test, Version};
 
 impl Selector {
@@ -27,11 +28,27 @@ fn expand(term: &Term) -> Term {
         Test::NotEqual(value) if is_version(value) => Test::NotIn(spellings(value)),
         Test::In(values) => Test::In(all(values)),
         Test::NotIn(values) => Test::NotIn(all(values)),
+        Test::Matches(pattern) => Test::Matches(pattern.respelled(operands)),
+        Test::NotMatches(pattern) => Test::NotMatches(pattern.respelled(operands)),
         other => other.clone(),
     };
     Term {
         test,
         ..term.clone()
+    }
+}
+
+fn operands(operand: &Operand) -> Vec<Operand> {
+    match operand {
+        Operand::Literal(value) => spellings(value).into_iter().map(Operand::Literal).collect(),
+        Operand::Glob(glob) => {
+            let mut all = vec![glob.clone()];
+            let bare = glob.trim_start_matches(['v', 'V']);
+            if bare.starts_with(|c: char| c.is_ascii_digit()) && bare.contains('.') {
+                all.extend([bare.to_owned(), format!("v{bare}")]);
+            }
+            all.into_iter().map(Operand::Glob).collect()
+        }
     }
 }
 

@@ -353,6 +353,11 @@ fn version_spellings_are_listed_and_stored_text_stays_literal() {
             "app_version in (1.2.3-rc1, dev)",
             "app_version in (1.2.3-rc1, dev, v1.2.3-rc1)",
         ),
+        ("version = v0.150.*", "version in (0.150.*, v0.150.*)"),
+        (
+            "version notin (1.2.3, v2*)",
+            "version notin (1.2.3, v1.2.3, v2*)",
+        ),
         ("version = v2, ip = 10.0.0.1", "version = v2, ip = 10.0.0.1"),
     ] {
         let once = parse(written).with_version_spellings();
