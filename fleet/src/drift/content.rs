@@ -223,8 +223,9 @@ impl Compare<'_> {
         let read = sent_text.replace("$$", "$");
         let hidden = is_marked(&read) || is_marked(&there_text);
         let decoded = within_component(path);
-        // Receivers add the leading slash to a URL path.
-        let rooted = there_text.strip_prefix('/') == Some(&read)
+        // Receivers add the leading slash to a URL path, and drop its query and fragment.
+        let url_path = read.split(['?', '#']).next().unwrap_or_default();
+        let rooted = (there_text == url_path || there_text.strip_prefix('/') == Some(url_path))
             && keys(path)
                 .last()
                 .is_some_and(|key| key.ends_with("url_path"));

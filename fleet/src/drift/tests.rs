@@ -315,3 +315,19 @@ fn a_reference_is_not_drift_whatever_it_resolves_to() {
         assert!(content(&flow(sent), &effective, &[]).is_drift(), "{sent}");
     }
 }
+
+#[test]
+fn a_url_path_is_compared_without_its_query() {
+    let config = |path: &str| {
+        flow(&format!(
+            r#"{{receivers: {{otlp: {{traces_url_path: "{path}"}}}}}}"#
+        ))
+    };
+    for (sent, drifts) in [("/a/b?x=1", false), ("a/b#x", false), ("/a/c?x=1", true)] {
+        assert_eq!(
+            content(&config(sent), &config("/a/b"), &[]).is_drift(),
+            drifts,
+            "{sent}"
+        );
+    }
+}
