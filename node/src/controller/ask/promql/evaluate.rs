@@ -59,9 +59,24 @@ impl<'a> Results<'a> {
         match condition {
             Condition::Compare {
                 subject,
+                unmatched,
                 operator,
                 bound,
-            } => self.compare(*subject, *operator, bound),
+            } => {
+                let mut outcomes = self.compare(*subject, *operator, bound);
+                // An empty subject is "no data", for which the check may have a fallback.
+                if let Some(query) = unmatched.filter(|_| !self.samples[*subject].is_empty()) {
+                    outcomes.extend(self.samples[query].iter().map(|sample| {
+                        let why = format!(
+                            "{} has no match on the other side of an operator in {}",
+                            self.series_name(query, &sample.labels),
+                            self.quote(*subject)
+                        );
+                        (&sample.labels, Truth::Unknown(why))
+                    }));
+                }
+                outcomes
+            }
             Condition::Absent(query) => overall(match self.samples[*query].is_empty() {
                 true => Truth::False(format!(
                     "{} is false: the series exists",

@@ -5,6 +5,7 @@
 //! compares every series.
 
 mod evaluate;
+mod operands;
 mod parse;
 
 use std::collections::BTreeMap;
@@ -37,6 +38,8 @@ enum Condition {
     /// Every series of `subject` satisfies `operator bound`.
     Compare {
         subject: usize,
+        /// The series that `subject` loses to vector matching, as `a / b` does where `b` has none.
+        unmatched: Option<usize>,
         operator: TokenType,
         bound: Bound,
     },

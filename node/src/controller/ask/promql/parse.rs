@@ -1,18 +1,20 @@
 //! Splits a PromQL expression into conditions and the queries that they need.
 
-use promql_parser::parser::token::{
-    T_COUNT, T_GTE, T_GTR, T_LAND, T_LOR, T_LSS, T_LTE, T_NEQ, T_SUM, TokenType,
-};
+use promql_parser::parser::token::{T_GTE, T_GTR, T_LAND, T_LOR, T_LSS, T_LTE, T_NEQ, TokenType};
 use promql_parser::parser::value::ValueType;
 use promql_parser::parser::{self, BinaryExpr, Expr, LabelModifier, VectorMatchCardinality};
 
+use super::operands::{count_from_zero, hides_series, unfiltered, unmatched};
 use super::{Assertion, Bound, Condition, Matching};
 
 const TEXT_BYTES_MAX: usize = 16 << 10;
 /// Bounds the depth of the syntax tree, which the parser and this module walk recursively.
 const OPERATORS_MAX: usize = 200;
-/// Requests to Prometheus for one evaluation.
-const QUERIES_MAX: usize = 16;
+/// Each operand takes one request to Prometheus for an evaluation, or two if it matches vectors.
+const OPERANDS_MAX: usize = 16;
+
+const NESTED_FILTER: &str = "a nested comparison only filters series, so violations would go unnoticed: remove it, or \
+                             count them, as in `count(up == 0) < 1`";
 
 impl Assertion {
     /// Rejects invalid PromQL, and expressions whose comparison would not decide the result.
@@ -32,13 +34,13 @@ impl Assertion {
         }
         let mut queries = Queries::default();
         let condition = queries.condition(&expr)?;
-        if queries.0.len() > QUERIES_MAX {
+        if queries.all.len() - queries.auxiliary > OPERANDS_MAX {
             return Err(format!(
-                "the expression needs more than {QUERIES_MAX} queries: split it into several checks"
+                "the expression has more than {OPERANDS_MAX} operands: split it into several checks"
             ));
         }
         Ok(Assertion {
-            queries: queries.0,
+            queries: queries.all,
             condition,
         })
     }
@@ -78,17 +80,24 @@ fn operators(text: &str) -> usize {
 }
 
 #[derive(Default)]
-struct Queries(Vec<String>);
+struct Queries {
+    all: Vec<String>,
+    /// How many of them look for unmatched series.
+    auxiliary: usize,
+}
 
 impl Queries {
     fn add(&mut self, expr: &Expr) -> usize {
-        let text = unwrapped(expr).to_string();
-        self.0
+        self.add_text(unwrapped(expr).to_string())
+    }
+
+    fn add_text(&mut self, text: String) -> usize {
+        self.all
             .iter()
             .position(|known| *known == text)
             .unwrap_or_else(|| {
-                self.0.push(text);
-                self.0.len() - 1
+                self.all.push(text);
+                self.all.len() - 1
             })
     }
 
@@ -98,24 +107,60 @@ impl Queries {
         self.add(&expr)
     }
 
+    fn compare(
+        &mut self,
+        subject: &Expr,
+        operator: TokenType,
+        bound: impl FnOnce(&mut Self) -> Bound,
+    ) -> Result<Condition, String> {
+        let mut subject = subject.clone();
+        count_from_zero(&mut subject);
+        if hides_series(&subject) {
+            return Err(NESTED_FILTER.to_owned());
+        }
+        let dropped: Vec<String> = unmatched(&subject).iter().map(Expr::to_string).collect();
+        let (subject, bound) = (self.add(&subject), bound(self));
+        let operands = self.all.len();
+        let unmatched = (!dropped.is_empty()).then(|| self.add_text(dropped.join(" or ")));
+        self.auxiliary += self.all.len() - operands;
+        Ok(Condition::Compare {
+            subject,
+            unmatched,
+            operator,
+            bound,
+        })
+    }
+
     fn condition(&mut self, expr: &Expr) -> Result<Condition, String> {
         match unwrapped(expr) {
-            Expr::Binary(binary) if binary.op.is_comparison_operator() => Ok(self.comparison(binary).0),
+            Expr::Binary(binary) if binary.op.is_comparison_operator() => {
+                Ok(self.comparison(binary)?.0)
+            }
             Expr::Binary(binary) if is_condition(expr) => self.combination(binary),
-            _ if is_absent(expr) => Ok(Condition::Absent(self.add(expr))),
-            _ if has_filter(expr) => Err(
-                "a nested comparison only filters series, so violations would go unnoticed: compare the result, as in \
-                 `count(up == 0) < 1`".to_owned(),
-            ),
-            _ => Ok(Condition::Compare { subject: self.add(expr), operator: TokenType::new(T_NEQ), bound: Bound::Number(0.0) }),
+            Expr::Call(call) if is_absent(expr) => {
+                let absent = Condition::Absent(self.add(expr));
+                let Some(filtered) = call.args.args.first().filter(|arg| has_filter(arg)) else {
+                    return Ok(absent);
+                };
+                // `absent(x > 1)` also holds without any `x`, which is no evidence.
+                let data = unfiltered(match unwrapped(filtered) {
+                    Expr::Subquery(subquery) => &subquery.expr,
+                    other => other,
+                });
+                let any = |_: &mut Self| Bound::Number(f64::NEG_INFINITY);
+                let has_data = self.compare(&data, TokenType::new(T_GTE), any)?;
+                Ok(Condition::And(absent.into(), has_data.into()))
+            }
+            _ if has_filter(expr) => Err(NESTED_FILTER.to_owned()),
+            _ => self.compare(expr, TokenType::new(T_NEQ), |_| Bound::Number(0.0)),
         }
     }
 
     /// Also returns the operand whose series are tested, for chains such as `0 < x < 10`.
-    fn comparison<'e>(&mut self, binary: &'e BinaryExpr) -> (Condition, &'e Expr) {
+    fn comparison<'e>(&mut self, binary: &'e BinaryExpr) -> Result<(Condition, &'e Expr), String> {
         let (earlier, left) = match &*binary.lhs {
             Expr::Binary(inner) if is_filter(inner) => {
-                let (condition, subject) = self.comparison(inner);
+                let (condition, subject) = self.comparison(inner)?;
                 (Some(condition), subject)
             }
             left => (None, left),
@@ -123,26 +168,22 @@ impl Queries {
         let right = &*binary.rhs;
         let cardinality = binary.modifier.as_ref().map(|modifier| &modifier.card);
         let group_right = matches!(cardinality, Some(VectorMatchCardinality::OneToMany(_)));
-        let (subject, operator, bound) = match group_right || (is_scalar(left) && !is_scalar(right))
-        {
-            true => (right, mirrored(binary.op), left),
-            false => (left, binary.op, right),
-        };
-        let compare = Condition::Compare {
-            subject: self.operand(subject),
-            operator,
-            bound: match unwrapped(bound) {
-                Expr::NumberLiteral(number) => Bound::Number(number.val),
-                _ if is_scalar(bound) => {
-                    Bound::Query(self.operand(bound), Some(LabelModifier::include(vec![])))
-                }
-                _ => Bound::Query(self.operand(bound), matching(binary)),
-            },
-        };
-        match earlier {
+        let (subject, operator, bound) =
+            match group_right || (is_scalar(left) && (!is_scalar(right) || is_constant(left))) {
+                true => (right, mirrored(binary.op), left),
+                false => (left, binary.op, right),
+            };
+        let compare = self.compare(subject, operator, |queries| match unwrapped(bound) {
+            Expr::NumberLiteral(number) => Bound::Number(number.val),
+            _ if is_scalar(bound) => {
+                Bound::Query(queries.operand(bound), Some(LabelModifier::include(vec![])))
+            }
+            _ => Bound::Query(queries.operand(bound), matching(binary)),
+        })?;
+        Ok(match earlier {
             Some(earlier) => (Condition::And(earlier.into(), compare.into()), subject),
             None => (compare, subject),
-        }
+        })
     }
 
     fn combination(&mut self, binary: &BinaryExpr) -> Result<Condition, String> {
@@ -173,27 +214,7 @@ impl Queries {
     }
 }
 
-/// Rewrites `count(up == 0)`, which is empty when every target is up, to `sum(up == bool 0)`, which is 0.
-fn count_from_zero(expr: &mut Expr) {
-    match expr {
-        Expr::Paren(paren) => count_from_zero(&mut paren.expr),
-        Expr::Binary(binary) if !binary.op.is_set_operator() => {
-            count_from_zero(&mut binary.lhs);
-            count_from_zero(&mut binary.rhs);
-        }
-        Expr::Aggregate(count) if count.op.id() == T_COUNT => {
-            if let Expr::Binary(filter) = &mut *count.expr
-                && is_filter(filter)
-            {
-                filter.modifier.get_or_insert_default().return_bool = true;
-                count.op = TokenType::new(T_SUM);
-            }
-        }
-        _ => {}
-    }
-}
-
-fn unwrapped(mut expr: &Expr) -> &Expr {
+pub(super) fn unwrapped(mut expr: &Expr) -> &Expr {
     while let Expr::Paren(paren) = expr {
         expr = &paren.expr;
     }
@@ -215,7 +236,7 @@ fn is_absent(expr: &Expr) -> bool {
 }
 
 /// `vector(1)` or `vector(0) < 1`. As an alternative it would pass every check, so it can only mean a default.
-fn is_constant(expr: &Expr) -> bool {
+pub(super) fn is_constant(expr: &Expr) -> bool {
     match unwrapped(expr) {
         Expr::NumberLiteral(_) => true,
         Expr::Call(call) => {
@@ -226,15 +247,15 @@ fn is_constant(expr: &Expr) -> bool {
     }
 }
 
-fn is_scalar(expr: &Expr) -> bool {
+pub(super) fn is_scalar(expr: &Expr) -> bool {
     expr.value_type() == ValueType::Scalar
 }
 
-fn is_filter(binary: &BinaryExpr) -> bool {
+pub(super) fn is_filter(binary: &BinaryExpr) -> bool {
     binary.op.is_comparison_operator() && !binary.return_bool()
 }
 
-/// True if a filter decides the value. One below a `bool` comparison only selects what is compared.
+/// True if a filter decides the value, or whether there is one. [`hides_series`] judges those below a `bool` comparison.
 fn has_filter(expr: &Expr) -> bool {
     match unwrapped(expr) {
         Expr::Binary(binary) if binary.op.is_comparison_operator() => is_filter(binary),
@@ -247,7 +268,7 @@ fn has_filter(expr: &Expr) -> bool {
     }
 }
 
-fn matching(binary: &BinaryExpr) -> Matching {
+pub(super) fn matching(binary: &BinaryExpr) -> Matching {
     binary.modifier.as_ref()?.matching.clone()
 }
 
@@ -271,7 +292,10 @@ mod tests {
             ("sum(rate(x[5m])) < 1", &["sum(rate(x[5m]))"][..]),
             ("0 < x < 10", &["x"]),
             ("# it's\nx{a=`#\\d\"`} < 1", &[r##"x{a="#\\d\""}"##]),
-            ("a / (b > 0) < bool c", &["a / (b > 0)", "c"]),
+            (
+                "a / (b > 0) < bool c",
+                &["a / (b > 0)", "c", "(a) unless (b > bool 0)"],
+            ),
             ("count(up == 0) < 1", &["sum(up == bool 0)"]),
         ] {
             assert_eq!(Assertion::parse(text).unwrap().queries, queries);
@@ -287,6 +311,14 @@ mod tests {
             ("x < 1 or up", "right side of `or`"),
             ("up unless up == 0", "left side of `unless`"),
             ("min(up == 1)", "only filters"),
+            ("sum by (host) (up == 1) > 0", "only filters"),
+            ("count by (host) (up == 1 and x) > 0", "only filters"),
+            ("max(x < 1) < 1", "only filters"),
+            ("1 > bool scalar(max(x < 1))", "only filters"),
+            ("(up == 1) == 1", "only filters"),
+            ("(x > 0) >= 50", "only filters"),
+            ("min((up == 1) == bool 1)", "only filters"),
+            ("((x < 1) / y or vector(0)) < 1", "only filters"),
         ] {
             let error = Assertion::parse(text).unwrap_err();
             assert!(error.contains(expected), "{text}: {error}");
