@@ -10,6 +10,18 @@ const ERROR_WORDS: &str = "a access already an and argument authentication autho
     such tcp the timed timeout tls too unable unauthenticated unauthorized unavailable unexpected unknown unmarshal \
     unreachable unsupported value was write wrong x509 yaml";
 
+/// Whole messages that are causes even after a name that starts its line.
+const CAUSES: [&str; 5] = [
+    "must be set",
+    "must be specified",
+    "must be provided",
+    "AccessDenied",
+    "AccessDeniedException",
+];
+
+/// How Go's HTTP client starts an error. The URL is redacted like any other.
+const REQUESTS: [&str; 3] = ["Get \"http", "Post \"http", "Put \"http"];
+
 /// Stems of verbs for obtaining a secret. When that fails, the message has no secret to quote.
 const OBTAINING: [&str; 14] = [
     "get", "fetch", "load", "read", "refresh", "retriev", "obtain", "acquir", "request", "renew",
@@ -38,6 +50,9 @@ pub(super) fn is_error_word(word: &str) -> bool {
 /// Whether the text after `name: ` explains an error. A name that starts its line may be a YAML key, and needs more
 /// evidence.
 pub(super) fn is_cause(before: &str, after: &str, starts_line: bool) -> bool {
+    if CAUSES.contains(&after) || REQUESTS.iter().any(|start| after.starts_with(start)) {
+        return true;
+    }
     let mut words = after[..after.floor_char_boundary(CONTEXT)].split(' ');
     let (first, second) = (words.next().unwrap_or_default(), words.next());
     let continues = second.is_some_and(is_error_word);
