@@ -327,9 +327,14 @@ fn ordinary_paths_flags_and_error_causes_stay() {
         "https://h/services/${env:HOOK_PATH_2026_01_05}",
         "run --password-file /run/pw -p 5432 --user 1000:1000 --no-password db --token ${env:T}",
         "flag --password is required",
+        "mysql -u root -p db -P3306 -p${env:PW}",
+        "find -print0 -path x -port=8080abcd -p8080:80 -url=h:a",
         "failed to get token: connection refused",
         "failed to load credentials: permission denied",
         "credentials: permission denied",
+        "api_key: must be set",
+        "credentials: AccessDenied",
+        "token: Post \"https://idp/token\": dial tcp 192.0.2.1:443: i/o timeout",
         "open /var/run/secrets/token: no such file or directory",
         "failed to get security token: oauth2: cannot fetch token: 401 Unauthorized",
         "error retrieving credentials: NoCredentialProviders: no valid providers in chain",
@@ -350,11 +355,21 @@ fn secrets_in_error_texts_and_command_lines_are_hidden() {
             "swordfish",
         ),
         ("password: SECRET", "open sesame"),
+        ("password: SECRET", "must be set to Pl4nted"),
+        (
+            "token: Post \"https://idp/t?client_secret=SECRET\": EOF",
+            PLANTED,
+        ),
         ("psql --password SECRET -h db", "a,Pl4nted"),
         ("psql --password 'SECRET' -h db", "two Pl4nted"),
         ("exec \"tool -api-key SECRET\": failed", PLANTED),
         (r#"["tool","--token","SECRET","-v"]"#, PLANTED),
         ("curl -u SECRET h", "bob:Pl4nted"),
+        ("curl -uSECRET h", "bob:Pl4nted"),
+        ("exec: mysql -u root -pSECRET failed", "swordfish"),
+        ("/usr/bin/mysqldump -p'SECRET' db", "two words"),
+        (r#"["mariadb","-pSECRET","db"]"#, "a,b"),
+        ("tool -pSECRET", "Pl4nted0Pl4nted"),
         ("PGPASSWORD=SECRET psql", PLANTED),
     ] {
         assert_eq!(
@@ -362,6 +377,10 @@ fn secrets_in_error_texts_and_command_lines_are_hidden() {
             template.replace("SECRET", REDACTED)
         );
     }
+    assert_redacted(
+        r#"{command: [mysql, "-pswordfish"]}"#,
+        r#"{command: [mysql, "-p[REDACTED]"]}"#,
+    );
     assert_redacted(
         r#"{args: ["--password", Pl4nted, "--token", 1234, "--port", 1], env: {PGPASSWORD: Pl4nted}}"#,
         r#"{args: ["--password", "[REDACTED]", "--token", "[REDACTED]", "--port", 1], env: {PGPASSWORD: "[REDACTED]"}}"#,
