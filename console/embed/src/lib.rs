@@ -83,10 +83,14 @@ async fn asset(Path(name): Path<String>, request: HeaderMap) -> Response {
     let Some(index) = find(&name).filter(|_| name != INDEX) else {
         return (StatusCode::NOT_FOUND, "no such file: reload the console\n").into_response();
     };
+    // Every other file has the hash of its content in its name.
+    let caching = match name.as_str() {
+        "licenses.txt" => "no-cache",
+        _ => "public, max-age=31536000, immutable",
+    };
     let headers = [
         (header::CONTENT_TYPE, content_type(&name)),
-        // A file's name has the hash of its content.
-        (header::CACHE_CONTROL, "public, max-age=31536000, immutable"),
+        (header::CACHE_CONTROL, caching),
         (header::VARY, "accept-encoding"),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
     ];
@@ -122,7 +126,7 @@ fn content_type(name: &str) -> &'static str {
         Some("css") => "text/css; charset=utf-8",
         Some("svg") => "image/svg+xml",
         Some("png") => "image/png",
-        Some("txt" | "md") => "text/plain; charset=utf-8",
+        Some("txt") => "text/plain; charset=utf-8",
         Some("woff2") => "font/woff2",
         _ => "application/octet-stream",
     }
