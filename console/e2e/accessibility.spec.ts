@@ -1,5 +1,5 @@
-import { AxeBuilder } from '@axe-core/playwright'
 import type { Page } from '@playwright/test'
+import axe from 'axe-core'
 import { AgentService } from '../src/gen/muster/v1/agents_pb'
 import { FamilyService } from '../src/gen/muster/v1/families_pb'
 import { GovernanceService } from '../src/gen/muster/v1/governance_pb'
@@ -13,14 +13,36 @@ test.use({ requireTokens: true })
 
 const SCRIPT = 'agents: [{bad_when: debug/broken, does: [{rejects: {error: invalid exporter}}]}]'
 
+declare global {
+  interface Window {
+    axe: typeof axe
+  }
+}
+
+const OPTIONS: Record<'light' | 'dark', axe.RunOptions> = {
+  light: { resultTypes: ['violations'] },
+  // The themes differ only in colour.
+  dark: { resultTypes: ['violations'], runOnly: ['color-contrast', 'link-in-text-block'] },
+}
+
+/** Navigates without loading the application and axe again, which would take most of the test's time. */
+async function open(page: Page, path: string) {
+  const push = (url: string) => {
+    history.pushState(null, '', url)
+    dispatchEvent(new PopStateEvent('popstate'))
+  }
+  // Going through an empty page ensures that no text of the previous one is taken for the next.
+  await page.evaluate(push, '/nowhere')
+  await expect(heading(page, 'Page not found')).toBeVisible()
+  await page.evaluate(push, path)
+}
+
 async function expectAccessible(page: Page, name: string) {
   await expect(page.getByRole('status', { name: 'Loading' })).toHaveCount(0)
   for (const colorScheme of ['light', 'dark'] as const) {
     await page.emulateMedia({ colorScheme })
-    // Legacy mode runs in the page itself instead of opening another one. The themes differ only in colour.
-    const axe = new AxeBuilder({ page }).options({ resultTypes: ['violations'] }).setLegacyMode()
-    if (colorScheme === 'dark') axe.withRules(['color-contrast', 'link-in-text-block'])
-    const serious = (await axe.analyze()).violations
+    const { violations } = await page.evaluate((options) => window.axe.run(options), OPTIONS[colorScheme])
+    const serious = violations
       .filter(({ impact }) => impact === 'serious' || impact === 'critical')
       .flatMap(({ id, nodes }) => nodes.map(({ html, failureSummary }) => `${id}: ${html}\n${failureSummary}`))
     expect.soft(serious, `${name}, ${colorScheme}`).toEqual([])
@@ -43,6 +65,7 @@ test('no page has a serious accessibility finding in either theme', async ({ pag
 
   await page.goto('/')
   await expect(heading(page, 'Sign in to Muster')).toBeVisible()
+  await page.evaluate(axe.source)
   await expectAccessible(page, 'sign-in')
   await signIn(page, server.adminToken)
 
@@ -65,6 +88,7 @@ test('no page has a serious accessibility finding in either theme', async ({ pag
     '/rollouts': completed,
     [`/rollouts/${halted.id}`]: 'invalid exporter',
     '/plans': 'No budget',
+    '/plans/quick/edit': 'No problems found',
     '/freezes': 'Investigating',
     '/pins': 'Investigating',
     '/audit?object=rollout/': halted.id,
@@ -73,7 +97,7 @@ test('no page has a serious accessibility finding in either theme', async ({ pag
     '/tokens': 'never',
   }
   for (const [path, text] of Object.entries(pages)) {
-    await page.goto(path)
+    await open(page, path)
     await expect(page.getByRole('main')).toContainText(text)
     await expectAccessible(page, path)
   }
@@ -81,7 +105,8 @@ test('no page has a serious accessibility finding in either theme', async ({ pag
   await button(page, 'Create token').click()
   await expect(page.getByRole('dialog')).toBeVisible()
   await expectAccessible(page, 'a dialog')
-  await page.keyboard.press('Escape')
+  await button(page.getByRole('dialog'), 'Cancel').click()
+  await expect(page.getByRole('dialog')).toBeHidden()
 
   await page.keyboard.press('Control+k')
   await page.getByRole('combobox', { name: 'Page, family or agent' }).fill('logs')

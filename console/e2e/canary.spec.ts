@@ -26,7 +26,7 @@ test('a bad canary is diagnosed and rolled back', async ({ page, server }) => {
   await card(page, 'Errors')
     .getByRole('link', { name: /^agent-/ })
     .click()
-  await expect(page.getByRole('alert')).toContainText(ERROR)
+  await expect(page.getByRole('alert').filter({ hasText: 'The collector reports an error' })).toContainText(ERROR)
   await page.goBack()
 
   await act(page, 'Roll back', { Reason: 'Bad exporter' })

@@ -1,12 +1,12 @@
 import { readFile } from 'node:fs/promises'
 import { act, button, card, goTo, heading, typeManifest } from './support/console'
-import { family } from './support/manifests'
+import { family, plan } from './support/manifests'
 import { expect, test } from './support/test'
 
 test('an edit does not overwrite a revision that was saved meanwhile', async ({ page, server }) => {
   await server.apply(family())
   await page.goto('/families/logs/edit')
-  await typeManifest(page, family({ spec: 'aprovals: 1' }))
+  await typeManifest(page, family({ spec: 'approvals: many' }))
   await expect(button(card(page, 'Validation'), 'Line 6')).toBeVisible()
   await expect(button(page, 'Save')).toBeDisabled()
 
@@ -33,4 +33,12 @@ test('editing a family that Git owns yields a patch', async ({ page, server }) =
   const download = page.waitForEvent('download')
   await button(page, 'Download patch').click()
   expect(await readFile(await (await download).path(), 'utf8')).toMatch(/^\+\s+precedence: 250$/m)
+})
+
+test('a new plan does not replace one of the same name', async ({ page, server }) => {
+  await server.apply(plan('my-plan'))
+  await page.goto('/plans/_new')
+  await button(page, 'Save').click()
+  await button(page.getByRole('dialog'), 'Save').click()
+  await expect(page.getByRole('alert')).toContainText('The plan my-plan already exists')
 })

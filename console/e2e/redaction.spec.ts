@@ -49,6 +49,7 @@ test('an editor and an approver roll out redaction, from the catalog to the audi
 
   await test.step('approve, pass the manual check and converge', async () => {
     await button(page, 'Sign out').click()
+    await page.waitForURL('/')
     await signIn(page, await server.operatorToken('approver'))
     await card(page, 'Needs attention')
       .getByRole('link', { name: /pii r1 is awaiting approval/ })

@@ -62,7 +62,13 @@ test('an admin manages tokens, freezes and pins', async ({ page, server }) => {
   await server.apply(`${plan('quick')}---\n${family()}`)
   await server.rollOut('logs', 'quick')
   await goTo(page, 'Pins')
-  await act(page, 'Set pin', { Name: 'debugging', Agent: 'agent-000001', Reason: 'Incident', 'Until (UTC)': tomorrow })
+  await act(page, 'Set pin', {
+    Name: 'debugging',
+    Family: 'logs',
+    Agent: 'agent-000001',
+    Reason: 'Incident',
+    'Until (UTC)': tomorrow,
+  })
   await expect(link(page.getByRole('row', { name: /^debugging active/ }), 'agent-000001')).toBeVisible()
   await act(page, 'Remove')
   await expect(page.getByText('No pins')).toBeVisible()

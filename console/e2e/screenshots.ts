@@ -51,7 +51,7 @@ async function save(page: Page, name: string) {
 test.use({ viewport: { width: 1440, height: 960 } })
 
 test('screenshots', async ({ page }) => {
-  const demo = start('muster', ['demo', '--agents=120'])
+  const demo = start('muster', ['demo', '--agents=120'], { USER: 'demo' })
   try {
     await expect.poll(demo.output, { timeout: 240_000 }).toContain('The fleet stays up')
     const { origin } = new URL(/Console: (\S+)/.exec(demo.output())?.[1] ?? '')

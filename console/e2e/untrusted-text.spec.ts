@@ -1,6 +1,8 @@
 import { readFile } from 'node:fs/promises'
+import { AgentService } from '../src/gen/muster/v1/agents_pb'
 import { button, card, goTo, heading, link } from './support/console'
 import { reportOnce } from './support/opamp'
+import { OFTEN } from './support/server'
 import { expect, test } from './support/test'
 
 const MARKUP = '<img src=x data-injected>'
@@ -11,6 +13,7 @@ const SELECTOR_SYNTAX = 'a", env != *\\'
 test('markup, formulas and selector syntax from an agent stay text', async ({ page, server }) => {
   await reportOnce(server.opampUrl, { 'host.name': MARKUP, team: FORMULA, zone: SELECTOR_SYNTAX }, ERROR)
   await reportOnce(server.opampUrl, { 'host.name': 'plain', zone: 'a' }, 'failed')
+  await expect.poll(async () => (await server.api(AgentService).getFleetSummary({})).agents, OFTEN).toBe(2n)
   const injected = page.locator('[data-injected]')
 
   const response = await page.goto('/')
@@ -22,7 +25,7 @@ test('markup, formulas and selector syntax from an agent stay text', async ({ pa
   await expect(heading(page, '1 agent')).toBeVisible()
   await link(page, MARKUP).click()
   await expect(heading(page, MARKUP)).toBeVisible()
-  await expect(page.getByRole('alert')).toContainText(ERROR)
+  await expect(page.getByRole('alert').filter({ hasText: ERROR })).toBeVisible()
   await expect(link(page, FORMULA)).toBeVisible()
   await expect(injected).toHaveCount(0)
 

@@ -18,7 +18,11 @@ export async function signIn(page: Page, token: string) {
 export async function act(page: Page, name: string, fields: Record<string, string> = {}) {
   await button(page, name).click()
   const dialog = page.getByRole('dialog')
-  for (const [label, value] of Object.entries(fields)) await dialog.getByLabel(label, { exact: true }).fill(value)
+  for (const [label, value] of Object.entries(fields)) {
+    const field = dialog.getByLabel(label, { exact: true })
+    const isSelect = await field.evaluate((element) => element instanceof HTMLSelectElement)
+    await (isSelect ? field.selectOption(value) : field.fill(value))
+  }
   await button(dialog, name).click()
   await expect(dialog).toBeHidden()
 }

@@ -17,9 +17,9 @@ import { start, type Process } from './process'
 export const OFTEN = { intervals: [100] }
 
 /** Stays below the ephemeral range, so that no outgoing connection takes the port while the server restarts. */
-async function freePort(): Promise<number> {
+async function freePort(from: number): Promise<number> {
   for (;;) {
-    const port = randomInt(12_000, 32_000)
+    const port = randomInt(from, from + 10_000)
     const probe = createServer()
     const free = await new Promise((done) => {
       probe.once('error', () => done(false)).listen(port, '127.0.0.1', () => probe.close(() => done(true)))
@@ -43,7 +43,12 @@ export class Server {
 
   static async create(requireTokens: boolean) {
     const directory = await mkdtemp(join(tmpdir(), 'muster-console-'))
-    return new Server(directory, `127.0.0.1:${await freePort()}`, `127.0.0.1:${await freePort()}`, requireTokens)
+    return new Server(
+      directory,
+      `127.0.0.1:${await freePort(12_000)}`,
+      `127.0.0.1:${await freePort(22_000)}`,
+      requireTokens,
+    )
   }
 
   get url() {

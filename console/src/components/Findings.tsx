@@ -6,7 +6,8 @@ import { Notice } from '../ui/Notice'
 export function Findings({ findings }: { findings: Finding[] }) {
   return findings.map(({ level, role, path, message }, index) => (
     <Notice key={index} tone={level === Severity.ERROR ? 'bad' : 'warn'}>
-      {(role || path) && <code>{[role, path].filter(Boolean).join(' · ')} </code>}
+      {role && `Role ${role}: `}
+      {path && <code>{path}: </code>}
       <Message text={message} />
     </Notice>
   ))

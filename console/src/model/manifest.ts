@@ -60,6 +60,10 @@ export function readManifest(text: string) {
   return {
     families,
 
+    plans: documents
+      .filter(({ contents }) => textAt(contents, ['kind']) === 'Plan')
+      .map(({ contents }) => textAt(contents, ['metadata', 'name'])),
+
     syntaxErrors: documents.flatMap(({ errors }) =>
       errors.map((error): Problem => ({
         severity: 'error',

@@ -1,6 +1,6 @@
 import type { Counts, Rollout } from '../gen/muster/v1/rollouts_pb'
-import { RolloutState, WaitingKind } from '../gen/muster/v1/types_pb'
-import { revision } from './format'
+import { CheckKind, RolloutState, WaitingKind } from '../gen/muster/v1/types_pb'
+import { count, plural, revision } from './format'
 import { rolloutStatus, type Tone } from './status'
 
 type CountField = Exclude<keyof Counts, '$typeName' | '$unknown' | 'members'>
@@ -44,6 +44,21 @@ export const rolloutTitle = ({ family, from, to }: Rollout) =>
   `${family} ${from > 0n ? `${revision(from)} → ` : ''}${revision(to)}`
 
 export const done = (counts: Counts | undefined) => (counts ? counts.converged + counts.unchanged : 0n)
+
+/** The counts behind a built-in check that passes. The server explains only the other outcomes. */
+export function passEvidence(kind: CheckKind | undefined, counts: Counts | undefined): string {
+  if (!counts) return ''
+  switch (kind) {
+    case CheckKind.CONVERGED:
+      return `${count(counts.converged)} of ${plural(counts.members, 'member')} converged`
+    case CheckKind.HEALTHY:
+      return `${count(counts.unhealthy)} became unhealthy`
+    case CheckKind.NO_RESTART_LOOP:
+      return 'Restart loops are below the failure limit'
+    default:
+      return ''
+  }
+}
 
 const { PLANNED, AWAITING_APPROVAL, RUNNING, PAUSED, HALTED, ROLLING_BACK } = RolloutState
 

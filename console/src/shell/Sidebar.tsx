@@ -47,7 +47,12 @@ export function Sidebar({ caller }: { caller: Caller }) {
         <div className="account">
           <div>
             <div className="truncate">{caller.name}</div>
-            <small>{enumLabel(OperatorRole, caller.role)}</small>
+            <small className="row between">
+              {enumLabel(OperatorRole, caller.role)}
+              <a href="/assets/licenses.txt" target="_blank" rel="noreferrer">
+                Licences
+              </a>
+            </small>
           </div>
           <div className="row between">
             <ThemeSwitch />

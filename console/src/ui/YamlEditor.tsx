@@ -30,6 +30,15 @@ const language = yamlLanguage.configure({
   wrap: parseMixed(({ name }) => (name === 'BlockLiteralContent' ? { parser: yamlLanguage.parser } : null)),
 })
 
+/** When Chromium itself replaces a selection, it inserts an inline style, which the content security policy forbids. */
+const typeOverSelection = EditorView.domEventHandlers({
+  beforeinput({ inputType, data }, view) {
+    if (inputType !== 'insertText' || data === null || view.state.selection.main.empty) return false
+    view.dispatch(view.state.replaceSelection(data), { userEvent: 'input.type', scrollIntoView: true })
+    return true
+  },
+})
+
 const lineOf = ({ state: { doc } }: EditorView, line: number) => doc.line(Math.min(line, doc.lines))
 
 /** Tab moves the focus and does not indent, so that the editor is no keyboard trap. */
@@ -49,11 +58,17 @@ export function YamlEditor({ label, initialText, onChange, problems, ref }: Prop
         EditorState.readOnly.of(!editable),
         EditorView.updateListener.of((update) => update.docChanged && notify(update.state.doc.toString())),
         editable
-          ? [lintGutter(), history(), highlightActiveLine(), keymap.of([...defaultKeymap, ...historyKeymap])]
+          ? [
+              lintGutter(),
+              history(),
+              typeOverSelection,
+              highlightActiveLine(),
+              keymap.of([...defaultKeymap, ...historyKeymap]),
+            ]
           : [],
         lineNumbers(),
         language,
-        EditorView.lineWrapping,
+
         syntaxHighlighting(classHighlighter),
       ],
     })

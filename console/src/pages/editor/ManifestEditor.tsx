@@ -21,7 +21,7 @@ import { Card, Page } from '../../ui/Page'
 import { YamlEditor, type EditorHandle } from '../../ui/YamlEditor'
 import { LeaveGuard, SAVED } from './LeaveGuard'
 import { RoleMatches } from './RoleMatches'
-import { asManifests, validate } from './validate'
+import { asManifests, refuseExistingPlans, validate } from './validate'
 
 const DEBOUNCE_MS = 500
 const PROBLEMS_SHOWN = 50
@@ -64,10 +64,10 @@ export function ManifestEditor({ title, parent, initialText, existing, children 
   }
 
   async function save({ value, idempotencyKey }: Submission) {
-    // Any other family in the text must be new, so that a changed name cannot overwrite one.
-    const expected = readManifest(text).families.map(
-      ({ name }) => [name, name === existing?.name ? existing.revision : 0n] as const,
-    )
+    // Any other object in the text must be new, so that a changed name cannot overwrite one.
+    const { families, plans } = readManifest(text)
+    await refuseExistingPlans(plans.filter((name) => name !== existing?.name))
+    const expected = families.map(({ name }) => [name, name === existing?.name ? existing.revision : 0n] as const)
     const { results } = await call(rpc.apply, {
       manifests: asManifests(text),
       note: value('note'),

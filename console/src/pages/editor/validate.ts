@@ -36,7 +36,7 @@ export async function validate(text: string, signal: AbortSignal): Promise<Valid
     if (patch) return { problems: [], storable: false, patch }
     const located = problems.map(({ document, field, message }): Problem => ({
       severity: 'error',
-      message: field ? `${field}: ${message}` : message,
+      message,
       line: manifest.fieldLine(document, field),
     }))
     // `errors` repeats `problems` as text.
@@ -46,4 +46,11 @@ export async function validate(text: string, signal: AbortSignal): Promise<Valid
     }))
     return { problems: located.length > 0 ? located : unlocated, storable: false, patch: '' }
   }
+}
+
+/** Plans have no revisions, so Apply would replace one of the same name without notice. */
+export async function refuseExistingPlans(names: string[]) {
+  if (names.length === 0) return
+  const taken = (await call(rpc.listPlans, {})).plans.find(({ name }) => names.includes(name))
+  if (taken) throw new Error(`The plan ${taken.name} already exists. Choose another name, or edit it under Plans.`)
 }

@@ -1,9 +1,10 @@
-import { useParams } from 'react-router'
+import { Link, useParams } from 'react-router'
 import { rpc } from '../../api/client'
 import { POLL, useApi } from '../../api/query'
 import { AgentLinks } from '../../components/AgentLinks'
 import { Findings } from '../../components/Findings'
 import type { PreviewResponse } from '../../gen/muster/v1/families_pb'
+import { RequirementKind } from '../../gen/muster/v1/types_pb'
 import { capitalize, count, plural, revision, shortHash, sum, timestamp } from '../../model/format'
 import { isBlocking } from '../../model/preview'
 import { paths } from '../../paths'
@@ -46,7 +47,14 @@ function Preview({ preview }: { preview: PreviewResponse }) {
       <PreviewOptions preview={preview} />
       {preview.requirements.map((requirement, index) => (
         <Notice key={index} tone={isBlocking(requirement) ? 'bad' : 'info'}>
-          {capitalize(requirement.message)}
+          {requirement.kind === RequirementKind.OPEN_ROLLOUT ? (
+            <>
+              This family has an <Link to={paths.family(preview.family, { tab: 'rollouts' })}>open rollout</Link>.
+              Finish it, roll it back, or choose above how to replace it.
+            </>
+          ) : (
+            capitalize(requirement.message)
+          )}
         </Notice>
       ))}
       {conflicts.length > 0 && (
@@ -107,7 +115,7 @@ function Preview({ preview }: { preview: PreviewResponse }) {
         <RolePreviewCard key={role.role} role={role} />
       ))}
       <Card title="Order and rollback">
-        <ul className="bullets">
+        <ul className="schedule">
           {preview.schedule.map((step, index) => (
             <li key={index}>{step}</li>
           ))}

@@ -1,13 +1,14 @@
 import { call, rpc } from '../../api/client'
-import type { CheckAnswer, RoleRollout, Rollout, WaveRollout } from '../../gen/muster/v1/rollouts_pb'
+import type { CheckAnswer, Counts, RoleRollout, Rollout, WaveRollout } from '../../gen/muster/v1/rollouts_pb'
 import { CheckKind, Outcome, Permission, WaveState } from '../../gen/muster/v1/types_pb'
 import { capitalize, duration, plural } from '../../model/format'
 import { checkLabel, gateLabel } from '../../model/plan'
-import { buckets, takesAnswers } from '../../model/rollout'
+import { buckets, passEvidence, takesAnswers } from '../../model/rollout'
 import { outcomeStatus, roleStatus, waveStatus } from '../../model/status'
 import { Action } from '../../ui/Action'
 import { Badge } from '../../ui/Badge'
 import { TextField } from '../../ui/fields'
+import { Message } from '../../ui/Message'
 import { Legend, Meter } from '../../ui/Meter'
 import { Card } from '../../ui/Page'
 
@@ -23,6 +24,9 @@ export function RoleWaves({ rollout, role }: { rollout: Rollout; role: RoleRollo
         </>
       }
     >
+      {role.waves.length === 0 && role.members > 0n && (
+        <p className="card-body muted">No waves: no member needs a new config.</p>
+      )}
       {role.waves.map((wave) => (
         <Wave key={wave.number} rollout={rollout} wave={wave} />
       ))}
@@ -35,7 +39,7 @@ function Wave({ rollout, wave }: { rollout: Rollout; wave: WaveRollout }) {
   const status = waveStatus(waveState)
   const segments = buckets(wave.counts)
   const soaked = wave.soakedMs < soakMs ? wave.soakedMs : soakMs
-  const current = waveState !== WaveState.WAITING && waveState !== WaveState.PASSED
+  const current = ![WaveState.WAITING, WaveState.PASSED, WaveState.RETURNED].includes(waveState)
   const answerable = takesAnswers(rollout) && [WaveState.IN_FLIGHT, WaveState.SOAKING].includes(waveState)
   return (
     <details className="wave" open={current}>
@@ -61,11 +65,11 @@ function Wave({ rollout, wave }: { rollout: Rollout; wave: WaveRollout }) {
             <Badge {...(result ? outcomeStatus(result.outcome) : { label: 'not run', tone: 'muted' })} />
             <strong>Gate</strong>
             <span className="muted">
-              {[result?.reason, spec?.gate && gateLabel(spec.gate)].filter(Boolean).join('\n')}
+              <Message text={[result?.reason, spec?.gate && gateLabel(spec.gate)].filter(Boolean).join('\n')} />
             </span>
           </li>
           {wave.checks.map((check, index) => (
-            <Check key={index} check={check} rolloutId={answerable ? rollout.id : undefined} />
+            <Check key={index} check={check} counts={wave.counts} rolloutId={answerable ? rollout.id : undefined} />
           ))}
         </ul>
       </div>
@@ -74,7 +78,15 @@ function Wave({ rollout, wave }: { rollout: Rollout; wave: WaveRollout }) {
 }
 
 /** `rolloutId` is set while a manual check can be answered. */
-function Check({ check: { spec, result, observe }, rolloutId }: { check: CheckAnswer; rolloutId?: string }) {
+function Check({
+  check: { spec, result, observe },
+  counts,
+  rolloutId,
+}: {
+  check: CheckAnswer
+  counts?: Counts
+  rolloutId?: string
+}) {
   return (
     <li>
       <Badge {...(result ? outcomeStatus(result.outcome) : { label: 'not run', tone: 'muted' })} />
@@ -84,7 +96,7 @@ function Check({ check: { spec, result, observe }, rolloutId }: { check: CheckAn
       </span>
       <span className="muted">
         {spec?.argument && <code className="block">{spec.argument}</code>}
-        {result?.reason}
+        {result?.outcome === Outcome.PASS && !result.reason ? passEvidence(spec?.kind, counts) : result?.reason}
       </span>
       {spec?.kind === CheckKind.MANUAL && rolloutId && (
         <span className="row">

@@ -122,7 +122,7 @@ function Details({ rollout }: { rollout: Rollout }) {
       />
       <details>
         <summary>Order and rollback</summary>
-        <ul className="bullets">
+        <ul className="schedule">
           {rollout.schedule.map((step, index) => (
             <li key={index}>{step}</li>
           ))}
