@@ -285,5 +285,9 @@ async fn a_long_scan_crosses_pages() {
     assert_eq!(view.scan_from(TABLE, b"08990").count(), 10);
     assert_eq!(view.scan_prefix(TABLE, b"0899").count(), 10);
     assert_eq!(view.scan_prefix(TABLE + 1, b"").count(), 0);
-    assert_eq!(view.applied_index(), group.status().applied);
+    // The status is published after the proposals are answered.
+    eventually("the status to reach the view", || {
+        group.status().applied == view.applied_index()
+    })
+    .await;
 }
