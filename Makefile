@@ -14,7 +14,7 @@ PREFIX ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
 # The release whose API and stored data must keep working.
 RELEASED := 66291bb
 
-.PHONY: help setup build release run install dist docs test test-full test-dist interop upgrade console examples lint simulate coverage fuzz bench
+.PHONY: help setup build release run install dist docs test test-full test-dist interop polling upgrade console examples lint simulate coverage fuzz bench
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{ printf "  make %-10s %s\n", $$1, $$2 }'
@@ -58,6 +58,10 @@ interop: build ## test with the real Supervisor, collector, Prometheus and Pytho
 	@scripts/setup interop
 	@cd tests/linearizable && CGO_ENABLED=0 GOWORK=off GOFLAGS=-buildvcs=false go test ./...
 	@scripts/test interop $(TESTS)
+
+polling: build ## repeat the Supervisor tests over HTTP polling
+	@scripts/setup interop
+	@scripts/test polling $(TESTS)
 
 upgrade: build ## upgrade a cluster and a data directory of the released commit, or of OLD=commit
 	@scripts/upgrade $(or $(OLD),$(RELEASED))
