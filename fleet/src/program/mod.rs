@@ -629,12 +629,14 @@ impl ProgramFamily {
     fn before(&self, role: &str, facts: &impl Facts) -> Option<RevisionNumber> {
         let rollout = self.rollout.as_ref();
         // A relabelled agent returns to its old role, so it must not get the revision of the role that it matches now.
-        let role = match self.is_relabelled(role, facts) {
+        let is_relabelled = self.is_relabelled(role, facts);
+        let role = match is_relabelled {
             true => role,
             false => self.in_rollout(role, facts),
         };
-        // Others send what only the new revision takes.
+        // Others send what only the new revision takes. No wave of that role would have reached a relabelled agent.
         let in_use = rollout.filter(|r| r.in_use.contains(role) && !r.has_turned(role));
+        let in_use = in_use.filter(|_| !is_relabelled);
         let in_use = in_use.map(|rollout| rollout.to);
         let led = || rollout.and_then(|rollout| rollout.leads_to(role));
         let from = || rollout.and_then(|rollout| rollout.from);
