@@ -148,6 +148,9 @@ def main():
     agent.start()
     emit("started", instance_uid=client._instance_uid.hex())
     wait_for_the_end()
+    # stop() says goodbye before it ends its threads, so a heartbeat could follow and bring the agent back.
+    agent._stop.set()
+    agent._worker.join()
     agent.stop(timeout=5)
     # The library stops again at exit, which would be a second agent_disconnect.
     atexit.unregister(agent.stop)
