@@ -290,15 +290,6 @@ impl<M: Mirror> Ledger<M> {
         Ok(())
     }
 
-    /// Newest audit entries first, as many as `take` says yes to; it ends at the first `None`.
-    pub fn audit(
-        &self,
-        limit: usize,
-        wanted: impl Fn(&ActRecord) -> bool,
-    ) -> Result<Vec<ActRecord>, Fatal> {
-        self.audit_among((1..=self.audit_head()?).rev(), limit, wanted)
-    }
-
     /// Sequence number of the newest audit entry. Entries are dense from 1 to it.
     pub fn audit_head(&self) -> Result<u64, Fatal> {
         Ok(head_of(&self.name, &self.group.view()?)?.seq)
