@@ -4,6 +4,7 @@
 //! agents; `controller` moves rollouts; `api` answers operators; `backup` keeps all of it in a file. It never speaks OpAMP
 //! to a socket: that is `gateway`.
 
+pub mod client;
 mod clock;
 pub mod cluster;
 pub mod edge;

@@ -17,6 +17,7 @@ use tokio::sync::broadcast;
 use tokio_util::sync::CancellationToken;
 
 use crate::backup;
+use crate::client::{PartitionClient, Query};
 use crate::cluster::compare::{Compared, found_differing, found_disputed};
 use crate::cluster::group::{AnyGroup, any};
 use crate::cluster::{Cluster, Wires, handover, members};
@@ -264,6 +265,21 @@ impl Node {
     /// Does this node lead the control group? Only there operators are answered and rollouts moved.
     pub fn leads(&self) -> bool {
         self.control_ledger.leads()
+    }
+
+    /// The client of the partition that holds this agent.
+    pub fn client(&self, uid: Uid) -> &impl PartitionClient {
+        &*self.partitions[self.partition_index(uid)]
+    }
+
+    /// A client for each partition, in order of [`Node::partition_index`].
+    pub fn clients(&self) -> impl ExactSizeIterator<Item = &impl PartitionClient> + Clone {
+        self.partitions.iter().map(|partition| &**partition)
+    }
+
+    /// Each partition's reply to a query.
+    pub fn gather<Q: Query>(&self, query: &Q) -> impl Iterator<Item = Q::Reply> {
+        self.clients().map(move |client| client.query(query))
     }
 
     /// The partition that keeps this agent.
