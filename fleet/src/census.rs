@@ -1,7 +1,7 @@
 //! What the agents that there are make of a family as it is written: who matches two of its roles, and for which roles
 //! the conditions of its policies count. Agents are seen one by one, so that a fleet need not be copied.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::family::{Error, Role};
 use crate::selector::Facts;
@@ -22,9 +22,15 @@ struct Overlap {
 pub struct Census<'a> {
     roles: &'a [Role],
     policies: &'a [Policy],
+    seen: Seen,
+}
+
+/// What a census has found in some of the agents.
+#[derive(Clone, Debug, Default)]
+pub struct Seen {
     overlaps: BTreeMap<Vec<usize>, Overlap>,
-    /// Has the role any agents?
-    peopled: Vec<bool>,
+    /// Roles that have agents.
+    peopled: BTreeSet<usize>,
     /// By role and policy: the first agent of the role that the policy is about.
     met: BTreeMap<(usize, usize), String>,
 }
@@ -46,9 +52,7 @@ impl<'a> Census<'a> {
         Census {
             roles,
             policies,
-            overlaps: BTreeMap::new(),
-            peopled: vec![false; roles.len()],
-            met: BTreeMap::new(),
+            seen: Seen::default(),
         }
     }
 
@@ -65,19 +69,37 @@ impl<'a> Census<'a> {
             .map(|(i, _)| i)
             .collect();
         for role in &matching {
-            self.peopled[*role] = true;
+            self.seen.peopled.insert(*role);
             for (i, policy) in self.policies.iter().enumerate() {
                 if policy.only.as_ref().is_some_and(|only| only.matches(facts)) {
-                    self.met.entry((*role, i)).or_insert_with(&name);
+                    self.seen.met.entry((*role, i)).or_insert_with(&name);
                 }
             }
         }
         if matching.len() > 1 {
-            let overlap = self.overlaps.entry(matching).or_default();
+            let overlap = self.seen.overlaps.entry(matching).or_default();
             overlap.agents += 1;
             if overlap.examples.len() < EXAMPLES_MAX {
                 overlap.examples.push(name());
             }
+        }
+    }
+
+    pub fn into_seen(self) -> Seen {
+        self.seen
+    }
+
+    /// Adds what a census of the same roles and policies has found in other agents.
+    pub fn merge(&mut self, other: Seen) {
+        self.seen.peopled.extend(other.peopled);
+        for (key, agent) in other.met {
+            self.seen.met.entry(key).or_insert(agent);
+        }
+        for (roles, other) in other.overlaps {
+            let overlap = self.seen.overlaps.entry(roles).or_default();
+            overlap.agents += other.agents;
+            overlap.examples.extend(other.examples);
+            overlap.examples.truncate(EXAMPLES_MAX);
         }
     }
 
@@ -89,7 +111,7 @@ impl<'a> Census<'a> {
             agents: overlap.agents,
             examples: overlap.examples.clone(),
         };
-        self.overlaps.iter().map(error).collect()
+        self.seen.overlaps.iter().map(error).collect()
     }
 
     /// The policies with a condition that count for this role: it has an agent that satisfies the condition, or has none
@@ -98,8 +120,9 @@ impl<'a> Census<'a> {
         let policies = self.policies.iter().enumerate();
         policies.filter_map(move |(i, policy)| {
             let only = policy.only.as_ref()?;
-            let agent = self.met.get(&(role, i)).map(String::as_str);
-            let expected = || !self.peopled[role] && self.roles[role].selector.implies(only);
+            let agent = self.seen.met.get(&(role, i)).map(String::as_str);
+            let expected =
+                || !self.seen.peopled.contains(&role) && self.roles[role].selector.implies(only);
             (agent.is_some() || expected()).then_some(Counting { policy, agent })
         })
     }
@@ -165,6 +188,8 @@ mod tests {
             census.see(&agent(&[("role", "gateway")]), || format!("h{n}"));
         }
         assert!(said(&census).contains("the same 7 agents, e.g. h0, h1, h2, h3, h4: "));
+        census.merge(census.clone().into_seen());
+        assert!(said(&census).contains("the same 14 agents, e.g. h0, h1, h2, h3, h4: "));
         assert!(!Census::of(&roles[..1], &[no_debug_in(None)]).asks());
     }
 

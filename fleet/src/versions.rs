@@ -109,11 +109,16 @@ pub fn is_unvalidated(reported: &str, validated: &BTreeSet<String>) -> bool {
 impl Spread {
     /// Of agents that report these versions.
     pub fn of<'a>(reported: impl IntoIterator<Item = &'a str>) -> Self {
+        Spread::counted(reported.into_iter().map(|text| (text, 1)))
+    }
+
+    /// Of so many agents for each reported version.
+    pub fn counted<'a>(reported: impl IntoIterator<Item = (&'a str, u64)>) -> Self {
         let mut spread = Spread::default();
-        for text in reported {
+        for (text, agents) in reported {
             match Version::parse(text) {
-                Some(version) => *spread.versions.entry(version).or_default() += 1,
-                None => spread.unknown += 1,
+                Some(version) => *spread.versions.entry(version).or_default() += agents,
+                None => spread.unknown += agents,
             }
         }
         spread

@@ -11,10 +11,11 @@ use fleet::validate::{self, Policy, Severity, check_policies};
 use proto::api::Finding;
 use proto::store::{self, RevisionState};
 
+use crate::client::Query;
 use crate::control::{Documents, is_draft};
 use crate::local::Node;
 use crate::manifest::{FamilySpec, Manifest};
-use crate::partition::merged_config;
+use crate::partition::{Partition, merged_config};
 
 mod hosts;
 
@@ -285,11 +286,23 @@ pub fn census<'a>(node: &Node, roles: &'a [Role], policies: &'a [Policy]) -> Cen
     if !census.asks() {
         return census;
     }
-    for partition in node.partitions.iter() {
+    for seen in node.gather(&TakeCensus(roles, policies)) {
+        census.merge(seen);
+    }
+    census
+}
+
+struct TakeCensus<'a>(&'a [Role], &'a [Policy]);
+
+impl Query for TakeCensus<'_> {
+    type Reply = fleet::census::Seen;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        let mut census = Census::of(self.0, self.1);
         let columns = partition.index().read();
         for row in columns.rows.values().filter(|row| !row.alias) {
             census.see(row, || row.name());
         }
+        census.into_seen()
     }
-    census
 }

@@ -9,10 +9,12 @@ use state::drift::version;
 
 pub use state::drift::{KINDS, Norms, Seen};
 
+use crate::client::Query;
+use crate::client::agents::{Tallies, Tally};
 use crate::control::Documents;
 use crate::inventory::Row;
 use crate::local::Node;
-use crate::partition::{desired_of, place_of};
+use crate::partition::Partition;
 
 /// Findings about versions in one preview; versions with most agents go first.
 const FINDINGS: usize = 5;
@@ -27,35 +29,42 @@ pub struct FamilyDrift {
     pub kinds: Vec<api::DriftCount>,
 }
 
-/// What every family says. Looks at all agents when a family limits how far they may be behind.
+/// What every family says.
 pub fn norms(node: &Node) -> Norms {
     let mut norms = Norms::of(&node.control.read());
     for family in norms.limiting() {
-        norms.measure(&family, spread(node, |row| owns(&family, row)));
+        norms.measure(&family, spread(&tallies(node, &family)));
     }
     norms
 }
 
 /// What one family says, with what its agents run.
 pub fn norms_of(node: &Node, family: &str) -> Norms {
+    measured(node, family, &tallies(node, family))
+}
+
+/// A family's agents by status.
+pub fn tallies(node: &Node, family: &str) -> Vec<Tally> {
+    node.gather(&Tallies {
+        family: Some(family),
+    })
+    .flatten()
+    .collect()
+}
+
+fn measured(node: &Node, family: &str, tallies: &[Tally]) -> Norms {
     let mut norms = Norms::of(&node.control.read()).only(family);
-    norms.measure(family, spread(node, |row| owns(family, row)));
+    norms.measure(family, spread(tallies));
     norms
 }
 
 /// A family's agents by version and by drift.
-pub fn of_family(node: &Node, family: &str) -> FamilyDrift {
-    let norms = norms_of(node, family);
+pub fn of_family(node: &Node, family: &str, tallies: &[Tally]) -> FamilyDrift {
+    let norms = measured(node, family, tallies);
     let mut counts: BTreeMap<&str, u64> = BTreeMap::new();
-    for partition in node.partitions.iter() {
-        let program = partition.program();
-        let columns = partition.index().read();
-        for row in columns.rows.values().filter(|row| owns(family, row)) {
-            let place = place_of(&columns, &program, row.uid, row.whose());
-            let desired = desired_of(row, place, &program);
-            for found in norms.drift(row, &desired) {
-                *counts.entry(found.kind()).or_default() += 1;
-            }
+    for tally in tallies {
+        for kind in tally.status.drift(&norms) {
+            *counts.entry(kind).or_default() += tally.agents;
         }
     }
     let count = |kind: &str| counts.get(kind).copied().unwrap_or(0);
@@ -73,7 +82,7 @@ pub fn of_family(node: &Node, family: &str) -> FamilyDrift {
 
 /// For a preview: the collectors' versions of these agents, newest first.
 pub fn versions(node: &Node, members: &BTreeSet<Uid>) -> Spread {
-    spread(node, |row| members.contains(&row.uid))
+    spread_of(&by_version(node, members, None))
 }
 
 /// For a preview: which of these agents are outside of the version policy that the revision has.
@@ -87,19 +96,15 @@ pub fn outside(
         return vec![];
     }
     // How far one is behind is told by those that are to come, too: a new family has none yet.
-    let spread = spread(node, |row| owns(family, row) || members.contains(&row.uid));
+    let spread = spread_of(&by_version(node, members, Some(family)));
     // How many are outside for one reason, and the name of one of them.
     let mut reasons: BTreeMap<String, (u64, String)> = BTreeMap::new();
-    for uid in members {
-        let columns = node.partition(*uid).index().read();
-        let Some(row) = columns.rows.get(uid) else {
-            continue;
-        };
-        if let Some(violation) = policy.violation(version(row), &spread) {
-            let reason = reasons
+    for (version, (agents, example)) in by_version(node, members, None) {
+        if let Some(violation) = policy.violation(&version, &spread) {
+            reasons
                 .entry(violation.to_string())
-                .or_insert_with(|| (0, row.name()));
-            reason.0 += 1;
+                .or_insert((0, example))
+                .0 += agents;
         }
     }
     findings(reasons)
@@ -152,14 +157,53 @@ pub fn unvalidated(documents: &Documents, agent: &api::Agent) -> Option<String> 
     })
 }
 
-fn spread(node: &Node, counts: impl Fn(&Row) -> bool) -> Spread {
-    let mut reported: Vec<std::sync::Arc<str>> = Vec::new();
-    for partition in node.partitions.iter() {
+fn spread(tallies: &[Tally]) -> Spread {
+    Spread::counted(
+        tallies
+            .iter()
+            .map(|tally| (&*tally.status.version, tally.agents)),
+    )
+}
+
+fn spread_of(versions: &[(String, (u64, String))]) -> Spread {
+    Spread::counted(
+        versions
+            .iter()
+            .map(|(version, (agents, _))| (version.as_str(), *agents)),
+    )
+}
+
+fn by_version(
+    node: &Node,
+    members: &BTreeSet<Uid>,
+    family: Option<&str>,
+) -> Vec<(String, (u64, String))> {
+    node.gather(&ByVersion(members, family)).flatten().collect()
+}
+
+/// Counts these agents, and those of a family, by version, with the name of one for each.
+struct ByVersion<'a>(&'a BTreeSet<Uid>, Option<&'a str>);
+
+impl Query for ByVersion<'_> {
+    type Reply = BTreeMap<String, (u64, String)>;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
         let columns = partition.index().read();
-        let counted = columns.rows.values().filter(|row| counts(row));
-        reported.extend(counted.map(|row| row.shared("service.version").unwrap_or_default()));
+        let counts = |row: &&Row| {
+            self.0.contains(&row.uid) || self.1.is_some_and(|family| owns(family, row))
+        };
+        let mut versions: BTreeMap<&str, (u64, String)> = BTreeMap::new();
+        for row in columns.rows.values().filter(counts) {
+            versions
+                .entry(version(row))
+                .or_insert_with(|| (0, row.name()))
+                .0 += 1;
+        }
+        versions
+            .into_iter()
+            .map(|(version, found)| (version.to_owned(), found))
+            .collect()
     }
-    Spread::of(reported.iter().map(|version| &**version))
 }
 
 fn owns(family: &str, row: &Row) -> bool {

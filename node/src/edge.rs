@@ -147,7 +147,7 @@ impl Edge for EdgeDoor {
         );
         let (down, stream) = mpsc::channel(WAITING);
         let (answers, answered) = mpsc::channel(REPORTS);
-        let queues = node.partitions.iter().map(|_| mpsc::channel(SIGNS));
+        let queues = node.hosted().iter().map(|_| mpsc::channel(SIGNS));
         let (signs, told) = queues.unzip();
         let conversation = Conversation {
             node: node.clone(),
@@ -222,7 +222,7 @@ impl Conversation {
         }
         tokio::time::sleep(GONE).await;
         if !node.gateways.has(&gateway) {
-            for partition in node.partitions.iter() {
+            for partition in node.hosted() {
                 partition.gateway_gone(&gateway);
             }
         }
@@ -328,17 +328,17 @@ impl Conversation {
 
     fn heard(&self, presences: &Presences) {
         if presences.turned_away {
-            for partition in self.node.partitions.iter() {
+            for partition in self.node.hosted() {
                 partition.turned_away();
             }
         }
-        let mut by_partition = vec![Vec::new(); self.node.partitions.len()];
+        let mut by_partition = vec![Vec::new(); self.node.hosted().len()];
         for presence in &presences.agents {
             if let Ok(uid) = Uid::from_wire(&presence.instance_uid) {
                 by_partition[self.node.partition_index(uid)].push(presence.clone());
             }
         }
-        for (partition, batch) in self.node.partitions.iter().zip(by_partition) {
+        for (partition, batch) in self.node.hosted().iter().zip(by_partition) {
             if !batch.is_empty() {
                 if presences.introduction {
                     partition.introduced(&self.hello.gateway, &batch);
@@ -366,7 +366,7 @@ impl Conversation {
     }
 
     async fn note(&self, told: Vec<mpsc::Receiver<(Uid, Sign)>>) {
-        let noting = self.node.partitions.iter().zip(told);
+        let noting = self.node.hosted().iter().zip(told);
         let noting = noting.map(|(partition, mut told)| async move {
             let mut signs = Vec::new();
             while told.recv_many(&mut signs, TOGETHER).await > 0 {
@@ -455,7 +455,7 @@ fn kind(error: &Error) -> refused::Kind {
 
 impl Node {
     fn gateway_is_here(&self, gateway: &str, here: bool) {
-        for partition in self.partitions.iter() {
+        for partition in self.hosted() {
             partition.gateway_is_here(gateway, here);
         }
     }

@@ -17,7 +17,9 @@ use tokio::sync::broadcast;
 use tokio_util::sync::CancellationToken;
 
 use crate::backup;
-use crate::client::{PartitionClient, Query};
+use crate::client::agents::Tallies;
+use crate::client::rollouts::CountLate;
+use crate::client::{GroupClient, Info, PartitionClient, PartitionInfo, Query};
 use crate::cluster::compare::{Compared, found_differing, found_disputed};
 use crate::cluster::group::{AnyGroup, any};
 use crate::cluster::{Cluster, Wires, handover, members};
@@ -126,7 +128,7 @@ pub struct Node {
     /// Its documents.
     pub control: Control,
     /// Every inventory group.
-    pub partitions: Arc<[Arc<Partition>]>,
+    partitions: Arc<[Arc<Partition>]>,
     /// The other nodes; none: this one is alone.
     pub cluster: Option<Arc<Cluster>>,
     /// The gateways that are connected.
@@ -282,12 +284,23 @@ impl Node {
         self.clients().map(move |client| client.query(query))
     }
 
-    /// The partition that keeps this agent.
+    /// A client for each group, the control group first.
+    pub fn group_clients(&self) -> impl Iterator<Item = &dyn GroupClient> {
+        std::iter::once(&self.control_ledger as &dyn GroupClient)
+            .chain(self.clients().map(PartitionClient::group))
+    }
+
+    /// The replicas that this node runs, for the code that serves and maintains them. Fleet-wide code uses [`Node::clients`].
+    pub fn hosted(&self) -> &[Arc<Partition>] {
+        &self.partitions
+    }
+
+    /// The hosted replica that keeps this agent.
     pub fn partition(&self, uid: Uid) -> &Arc<Partition> {
         &self.partitions[self.partition_index(uid)]
     }
 
-    /// Its index among [`Node::partitions`].
+    /// Its index among [`Node::hosted`] and [`Node::clients`].
     pub fn partition_index(&self, uid: Uid) -> usize {
         (u32::from(uid.slot()) * PARTITIONS / 1024) as usize
     }
@@ -310,18 +323,23 @@ impl Node {
 
     /// Agents that have joined since this rollout's lists were made: see [`Partition::late`].
     pub(crate) fn late(&self, rollout: &str) -> u64 {
-        self.partitions.iter().map(|p| p.late(rollout)).sum()
+        self.gather(&CountLate(rollout)).sum()
     }
 
     /// Agents of a family that run what no rollout brings any more.
     pub fn left_behind(&self, family: &str) -> u64 {
-        self.partitions.iter().map(|p| p.left_behind(family)).sum()
+        let query = Tallies {
+            family: Some(family),
+        };
+        let tallies = self.gather(&query).flatten();
+        let behind = tallies.filter(|tally| tally.status.conditions.contains(&"left behind"));
+        behind.map(|tally| tally.agents).sum()
     }
 
     /// Partitions whose leader has not been heard of lately: lists show what was known of their agents then.
     pub(crate) fn unreadable(&self) -> u64 {
-        let stale = |p: &&Arc<Partition>| p.evidence_age_ms() > partition::millis(STALE);
-        self.partitions.iter().filter(stale).count() as u64
+        let stale = |info: &PartitionInfo| info.evidence_age_ms > partition::millis(STALE);
+        self.gather(&Info).filter(stale).count() as u64
     }
 
     /// The partition of an inventory group.

@@ -99,7 +99,7 @@ impl Metrics {
     /// Looks at every agent and rollout of the node, and shows this node from now on. Call it every few seconds.
     pub fn refresh(&self, node: &Arc<Node>) {
         let mut agents = BTreeMap::from(["connected", "lost", "left"].map(|link| (link, 0)));
-        for partition in node.partitions.iter() {
+        for partition in node.hosted() {
             let columns = partition.index().read();
             for row in columns.rows.values().filter(|row| !row.alias) {
                 let link = match row.link {
@@ -155,11 +155,7 @@ impl Metrics {
             groups: (0..=PARTITIONS)
                 .filter_map(|id| OneGroup::of(&node, GroupId(id)))
                 .collect(),
-            partitions: node
-                .partitions
-                .iter()
-                .map(|p| OnePartition::of(p))
-                .collect(),
+            partitions: node.hosted().iter().map(|p| OnePartition::of(p)).collect(),
             disk: node.disk_use(),
             streams: node.gateways.streams(),
             notices: node.notices_waiting(),

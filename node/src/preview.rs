@@ -26,6 +26,8 @@ use proto::store;
 use proto::uid::Uid;
 
 use crate::checks;
+use crate::client::agents::GetRow;
+use crate::client::{PartitionClient, Query};
 use crate::control::{
     self, Documents, Settings, built_in_plan, is_draft, plan_spec, plan_to_store, policy,
     revision_settings, role,
@@ -34,6 +36,7 @@ use crate::ledger::now_ms;
 use crate::local::Node;
 use crate::manifest::{duration_text, settings_change, size_text};
 use crate::partition::Candidate;
+use crate::partition::Partition;
 use crate::typed;
 pub use assignment::{Assignment, Unassignable, assign, put_ahead};
 use groups::Comparer;
@@ -327,16 +330,22 @@ fn failed_before(documents: &Documents, revision: &store::Revision) -> BTreeSet<
 
 /// Agents of the family that no role among these matches.
 fn without_role(node: &Node, family: &str, roles: &[Role]) -> usize {
-    let partitions = node.partitions.iter();
-    let kept = partitions.map(|partition| {
+    node.gather(&WithoutRole(family, roles)).sum()
+}
+
+struct WithoutRole<'a>(&'a str, &'a [Role]);
+
+impl Query for WithoutRole<'_> {
+    type Reply = usize;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
         let columns = partition.index().read();
         let rows = columns.rows.values().filter(|row| {
-            let owned = row.owner().is_some_and(|(owner, _)| owner == family);
-            owned && !roles.iter().any(|role| role.selector.matches(*row))
+            let owned = row.owner().is_some_and(|(owner, _)| owner == self.0);
+            owned && !self.1.iter().any(|role| role.selector.matches(*row))
         });
         rows.count()
-    });
-    kept.sum()
+    }
 }
 
 /// Members that another family owns now, by family. Who only changes its role is nobody's loss.
@@ -360,18 +369,31 @@ fn workloads_taken(
     family: &str,
     identity: &[String],
 ) -> usize {
-    let foreign = candidates
-        .iter()
-        .flatten()
-        .filter(|c| c.role.is_some() && !c.owned);
-    let taken = foreign.filter(|c| c.taken_from.as_ref().is_some_and(|from| from.0 == family));
-    let workloads = taken.map(|c| {
-        let columns = node.partition(c.uid).index().read();
-        let row = columns.rows.get(&c.uid);
-        row.and_then(|row| Identity::of(identity, &row.token, row))
-            .ok_or(c.uid)
-    });
-    workloads.collect::<BTreeSet<_>>().len().max(1)
+    let mut workloads = BTreeSet::new();
+    for (client, candidates) in node.clients().zip(candidates) {
+        let foreign = candidates.iter().filter(|c| c.role.is_some() && !c.owned);
+        let taken = foreign.filter(|c| c.taken_from.as_ref().is_some_and(|from| from.0 == family));
+        let uids: Vec<Uid> = taken.map(|c| c.uid).collect();
+        workloads.extend(client.query(&Workloads(&uids, identity)));
+    }
+    workloads.len().max(1)
+}
+
+/// The identity of each of these agents by these keys, or its uid if it has none.
+struct Workloads<'a>(&'a [Uid], &'a [String]);
+
+impl Query for Workloads<'_> {
+    type Reply = Vec<Result<Identity, Uid>>;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        let columns = partition.index().read();
+        let workload = |uid: &Uid| {
+            let row = columns.rows.get(uid);
+            row.and_then(|row| Identity::of(self.1, &row.token, row))
+                .ok_or(*uid)
+        };
+        self.0.iter().map(workload).collect()
+    }
 }
 
 struct Maker<'a> {
@@ -435,11 +457,8 @@ impl Maker<'_> {
         let Some(uid) = members(candidates, i).next().map(|c| c.uid) else {
             return String::new();
         };
-        let columns = self.node.partition(uid).index().read();
-        columns
-            .rows
-            .get(&uid)
-            .map(|row| format!("{}: {}", row.name(), role.selector.explain(row)))
+        let row = self.node.client(uid).query(&GetRow(uid));
+        row.map(|row| format!("{}: {}", row.name(), role.selector.explain(&row)))
             .unwrap_or_default()
     }
 

@@ -7,6 +7,7 @@
 
 pub mod ledger;
 
+pub mod catalog;
 pub mod control;
 pub mod inheritance;
 pub mod inventory;

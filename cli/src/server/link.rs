@@ -58,14 +58,13 @@ impl Link for Embedded {
     }
 
     async fn presence(&self, batch: Vec<edge::Presence>) {
-        let mut by_partition: Vec<Vec<edge::Presence>> =
-            vec![Vec::new(); self.node.partitions.len()];
+        let mut by_partition: Vec<Vec<edge::Presence>> = vec![Vec::new(); self.node.hosted().len()];
         for presence in batch {
             if let Ok(uid) = Uid::from_wire(&presence.instance_uid) {
                 by_partition[self.node.partition_index(uid)].push(presence);
             }
         }
-        for (partition, batch) in self.node.partitions.iter().zip(by_partition) {
+        for (partition, batch) in self.node.hosted().iter().zip(by_partition) {
             if !batch.is_empty() {
                 let back = partition.heard(super::serve::NAME, &batch);
                 partition.note(back).await;
@@ -74,7 +73,7 @@ impl Link for Embedded {
     }
 
     async fn turned_away(&self) {
-        for partition in self.node.partitions.iter() {
+        for partition in self.node.hosted() {
             partition.turned_away();
         }
     }

@@ -47,6 +47,11 @@ impl Term {
         &self.key
     }
 
+    /// True for `label:key`, which ignores what the agent reports.
+    pub fn labels_only(&self) -> bool {
+        self.labels_only
+    }
+
     pub fn test(&self) -> &Test {
         &self.test
     }

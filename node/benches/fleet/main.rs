@@ -29,7 +29,7 @@ fn main() {
     let figures = match words.first().map(String::as_str) {
         Some("tick") => runtime.block_on(tick::run(number(1, 1_000_000), number(2, 10))),
         Some("preview") => runtime.block_on(preview::run(number(1, 100_000), number(2, 5))),
-        Some("query") => runtime.block_on(query::run(number(1, 1_000_000), number(2, 20))),
+        Some("query") => runtime.block_on(query::run(number(1, 1_000_000), number(2, 100))),
         // `cargo test --benches` runs it without a word: nothing is measured there.
         None => return,
         Some(_) => usage(),

@@ -60,20 +60,20 @@ pub async fn run(agents: usize, rounds: usize) -> serde_json::Value {
 }
 
 /// Stores this many agents.
-pub async fn fill(node: &Node, agents: usize) {
+async fn fill(node: &Node, agents: usize) {
     let bodies = Remembered::default();
     let mut bytes: Vec<Vec<u8>> = (0..OWN_CONFIGS)
         .map(|i| own_config(i).into_bytes())
         .collect();
     let lists = [components(true), components(false)];
     bytes.extend(lists.iter().cloned());
-    let mut agents_of: Vec<Vec<store::Write>> = vec![vec![]; node.partitions.len()];
+    let mut agents_of: Vec<Vec<store::Write>> = vec![vec![]; node.hosted().len()];
     for i in 0..agents {
         let uid = world::uid(i);
         let write = put(table::AGENT, *uid.as_bytes(), 0, &agent(i, &lists));
         agents_of[node.partition_index(uid)].push(write);
     }
-    for (partition, agents) in node.partitions.iter().zip(agents_of) {
+    for (partition, agents) in node.hosted().iter().zip(agents_of) {
         let bodies = bytes.iter().filter_map(|bytes| bodies.write(bytes));
         let mut entries = vec![entry(bodies.collect(), vec![])];
         entries.extend(

@@ -1,93 +1,157 @@
 //! The agent queries of the console, called on the API service without a network in between.
+//!
+//! A rollout over all agents is in its last wave, and one agent in a thousand changes before each call.
 
 use std::time::Instant;
 
 use node::api::{Actor, Api, Role};
+use node::ledger::Mirror;
 use proto::api::agent_service_server::AgentService;
-use proto::api::{GroupAgentsRequest, ListAgentsRequest};
+use proto::api::family_service_server::FamilyService;
+use proto::api::rollout_service_server::RolloutService;
+use proto::api::{
+    GetFleetSummaryRequest, GetRolloutRequest, GroupAgentsRequest, ListAgentsRequest,
+    ListAttributeKeysRequest, ListFamiliesRequest,
+};
 
-use super::{figure, ms, preview, world};
+use super::tick::{self, ROLLOUT, Stage};
+use super::{ms, world};
+
+/// One agent in so many changes before each call.
+const CHANGES: usize = 1000;
 
 /// Measures each query so many times over this many agents.
 pub async fn run(agents: usize, rounds: usize) -> serde_json::Value {
     let dir = tempfile::tempdir().expect("a directory");
     let node = world::start(dir.path()).await;
     world::family(&node).await;
-    preview::fill(&node, agents).await;
+    let mut mirrors = tick::fill(&node, agents, Stage::LastWave).await;
     let api = Api::new(node.clone());
     let list = async |request: &ListAgentsRequest| {
         let page = api.list_agents(as_viewer(request.clone())).await;
         page.expect("a page").into_inner()
     };
-
     let all = ListAgentsRequest::default();
-    let first = list(&all).await;
-    assert_eq!(first.total, agents as u64, "every agent is listed");
+    assert_eq!(
+        list(&all).await.total,
+        agents as u64,
+        "every agent is listed"
+    );
+
+    // Paused, so that the controller does not end a rollout whose simulated agents never answer.
+    tick::open(
+        &node,
+        agents,
+        Stage::LastWave,
+        proto::store::RolloutState::Paused,
+    )
+    .await;
+    let began = Instant::now();
+    let second = list(&all).await.next_page_token;
+    let after_new_desired_state = ms(began.elapsed());
+
+    let mut figures = serde_json::Map::new();
+    let mut measure = |name: &str, matches: &dyn Fn() -> u64| {
+        let mut times = Vec::new();
+        // The first call of a kind is not counted: it may fill a cache that the controller would have filled.
+        for round in 0..=rounds {
+            for i in (round % CHANGES..agents).step_by(CHANGES) {
+                tick::write(&node, &mut mirrors, i, Stage::LastWave);
+            }
+            mirrors.iter_mut().for_each(Mirror::publish);
+            let began = Instant::now();
+            assert!(matches() > 0, "`{name}` matches some agents");
+            times.push(ms(began.elapsed()));
+        }
+        figures.insert(name.to_owned(), percentiles(times.split_off(1)));
+    };
+    let with = |change: &dyn Fn(&mut ListAgentsRequest)| {
+        let mut request = all.clone();
+        change(&mut request);
+        request
+    };
     let pages = [
         ("first page", all.clone()),
+        ("next page", with(&|r| r.page_token.clone_from(&second))),
         (
-            "next page",
-            ListAgentsRequest {
-                page_token: first.next_page_token,
-                ..all.clone()
-            },
+            "sort by name, descending",
+            with(&|r| r.sort = "-name".into()),
         ),
+        ("sort by state", with(&|r| r.sort = "state".into())),
+        ("sort by last seen", with(&|r| r.sort = "seen".into())),
         (
             "selector",
-            ListAgentsRequest {
-                selector: "env = prod, zone in (zone-1, zone-2)".into(),
-                ..all.clone()
-            },
+            with(&|r| r.selector = "env = prod, zone in (zone-1, zone-2)".into()),
         ),
         (
-            "state",
-            ListAgentsRequest {
-                state: "converged".into(),
-                ..all.clone()
-            },
+            "selector with a glob on names",
+            with(&|r| r.selector = "host.name = host-7*".into()),
         ),
+        ("state", with(&|r| r.state = "converged".into())),
+        ("text", with(&|r| r.text = "host-77".into())),
+        ("text that could be a uid", with(&|r| r.text = "abc".into())),
         (
-            "text",
-            ListAgentsRequest {
-                text: "host-77".into(),
-                ..all.clone()
-            },
+            "rollout bucket",
+            with(&|r| (r.rollout, r.bucket) = (ROLLOUT.into(), "converged".into())),
         ),
     ];
-    let mut figures = serde_json::Map::new();
     for (name, request) in pages {
-        figures.insert(
-            name.into(),
-            measure(rounds, async || list(&request).await.total).await,
-        );
+        measure(name, &|| wait(list(&request)).total);
     }
-    for by in ["zone", "state"] {
-        let group = async || {
-            let request = GroupAgentsRequest {
-                by: by.into(),
-                limit: 100,
-                ..GroupAgentsRequest::default()
-            };
-            api.group_agents(as_viewer(request))
-                .await
+    for by in ["zone", "state", "revision", "host.name"] {
+        let request = GroupAgentsRequest {
+            by: by.into(),
+            limit: 100,
+            ..GroupAgentsRequest::default()
+        };
+        let group = || {
+            wait(api.group_agents(as_viewer(request.clone())))
                 .expect("groups")
                 .into_inner()
                 .total
         };
-        figures.insert(format!("group by {by}"), measure(rounds, group).await);
+        measure(&format!("group by {by}"), &group);
     }
+    let keys = || {
+        wait(api.list_attribute_keys(as_viewer(ListAttributeKeysRequest::default()))).expect("keys")
+    };
+    measure("attribute keys", &|| keys().into_inner().keys.len() as u64);
+    let summary = || {
+        wait(api.get_fleet_summary(as_viewer(GetFleetSummaryRequest::default())))
+            .expect("a summary")
+    };
+    measure("fleet summary", &|| summary().into_inner().agents);
+    let families =
+        || wait(api.list_families(as_viewer(ListFamiliesRequest::default()))).expect("families");
+    measure("families", &|| families().into_inner().families[0].owned);
+    let request = GetRolloutRequest {
+        id: ROLLOUT.into(),
+        ..GetRolloutRequest::default()
+    };
+    let rollout = || {
+        wait(api.get_rollout(as_viewer(request.clone())))
+            .expect("a rollout")
+            .into_inner()
+    };
+    measure("rollout", &|| rollout().convergence.len() as u64);
     node.stop().await;
-    serde_json::json!({"agents": agents, "rounds": rounds, "wall_ms": figures})
+    serde_json::json!({
+        "agents": agents,
+        "rounds": rounds,
+        "wall_ms": figures,
+        "after_new_desired_state_ms": after_new_desired_state.round(),
+    })
 }
 
-async fn measure(rounds: usize, matches: impl AsyncFn() -> u64) -> serde_json::Value {
-    let mut times = Vec::new();
-    for _ in 0..rounds {
-        let began = Instant::now();
-        assert!(matches().await > 0, "the query matches some agents");
-        times.push(ms(began.elapsed()));
-    }
-    figure(times)
+fn wait<T>(call: impl Future<Output = T>) -> T {
+    tokio::task::block_in_place(|| tokio::runtime::Handle::current().block_on(call))
+}
+
+fn percentiles(mut values: Vec<f64>) -> serde_json::Value {
+    values.sort_by(f64::total_cmp);
+    let at =
+        |percent: usize| (values[(values.len() * percent).div_ceil(100) - 1] * 10.0).round() / 10.0;
+    serde_json::json!({"p50": at(50), "p99": at(99), "max": at(100)})
 }
 
 fn as_viewer<T>(message: T) -> tonic::Request<T> {

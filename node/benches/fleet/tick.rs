@@ -26,7 +26,7 @@ use state::partition::room::Limits;
 use super::world::{self, FAMILY};
 use super::{figure, ms};
 
-const ROLLOUT: &str = "ro-bench";
+pub const ROLLOUT: &str = "ro-bench";
 
 /// Documents that one publish makes visible.
 const BATCH: usize = 10_000;
@@ -36,7 +36,7 @@ const SPEAKS: usize = 100;
 
 /// How far the rollout is.
 #[derive(Clone, Copy)]
-enum Stage {
+pub enum Stage {
     FirstWave,
     LastWave,
 }
@@ -58,7 +58,7 @@ async fn measure(agents: usize, rounds: usize, stage: Stage) -> serde_json::Valu
     let node = world::start(dir.path()).await;
     world::family(&node).await;
     let mut mirrors = fill(&node, agents, stage).await;
-    let stored = open(&node, agents, stage).await;
+    let stored = open(&node, agents, stage, store::RolloutState::Running).await;
     let rollout = node.control.read().domain(&stored);
     let mut planned = Vec::new();
     let mut buckets = serde_json::Value::Null;
@@ -82,7 +82,7 @@ async fn measure(agents: usize, rounds: usize, stage: Stage) -> serde_json::Valu
     let (anew, anew_looks) = found_anew(&node, stored, rounds);
     limit(&node).await;
     let count = || {
-        let seen = node.partitions.iter().map(|p| p.occupancy());
+        let seen = node.hosted().iter().map(|p| p.occupancy());
         let domains = seen.flat_map(|seen| seen.domains.into_values());
         let counted: u64 = domains.map(|domain| domain.agents).sum();
         assert_eq!(counted, agents as u64, "every agent is in a domain");
@@ -91,7 +91,7 @@ async fn measure(agents: usize, rounds: usize, stage: Stage) -> serde_json::Valu
     let back = |round: usize| {
         // All findings rest on it. No agent has anything of these rollouts.
         let back: BTreeSet<String> = [format!("ro-bench-{round}")].into();
-        for partition in node.partitions.iter() {
+        for partition in node.hosted() {
             let limits = partition.rooms().limits();
             let back = BTreeSet::clone(&back);
             partition.rooms().follow(Limits { back, ..limits });
@@ -169,13 +169,13 @@ async fn limit(node: &Node) {
     let write = put(table::BUDGET, node::control::BUDGET_KEY, 0, &budget);
     let stored = node.control_ledger.propose(entry(vec![write], vec![]));
     stored.await.expect("a budget");
-    for partition in node.partitions.iter() {
+    for partition in node.hosted() {
         partition.take_program();
     }
 }
 
 /// Writes an agent's record.
-fn write(node: &Node, mirrors: &mut [IndexMirror], i: usize, stage: Stage) {
+pub fn write(node: &Node, mirrors: &mut [IndexMirror], i: usize, stage: Stage) {
     let uid = world::uid(i);
     let mirror = &mut mirrors[node.partition_index(uid)];
     let agent = agent(i, stage).encode_to_vec();
@@ -183,9 +183,9 @@ fn write(node: &Node, mirrors: &mut [IndexMirror], i: usize, stage: Stage) {
 }
 
 /// Puts agents and their list into the partitions' memory.
-async fn fill(node: &Node, agents: usize, stage: Stage) -> Vec<IndexMirror> {
+pub async fn fill(node: &Node, agents: usize, stage: Stage) -> Vec<IndexMirror> {
     let mut mirrors: Vec<_> = node
-        .partitions
+        .hosted()
         .iter()
         .map(|partition| partition.index().mirror())
         .collect();
@@ -220,8 +220,8 @@ async fn fill(node: &Node, agents: usize, stage: Stage) -> Vec<IndexMirror> {
             mirror.put(table::MEMBERS, &key, 1, &list.encode_to_vec());
         }
         mirror.publish();
-        let back = node.partitions[at].heard("bench", &heard[at]);
-        node.partitions[at].note(back).await;
+        let back = node.hosted()[at].heard("bench", &heard[at]);
+        node.hosted()[at].note(back).await;
     }
     mirrors
 }
@@ -255,7 +255,12 @@ fn wave(i: usize) -> u32 {
 }
 
 /// The rollout with its first wave open, or all of them.
-async fn open(node: &Node, agents: usize, stage: Stage) -> store::Rollout {
+pub async fn open(
+    node: &Node,
+    agents: usize,
+    stage: Stage,
+    state: store::RolloutState,
+) -> store::Rollout {
     let progress = |role: &str, index: u32| {
         let mut sizes = [0u64; 4];
         for i in (0..agents).filter(|i| world::role(*i).0 == index) {
@@ -283,7 +288,7 @@ async fn open(node: &Node, agents: usize, stage: Stage) -> store::Rollout {
         family: FAMILY.into(),
         from: 1,
         to: 2,
-        state: store::RolloutState::Running.into(),
+        state: state.into(),
         prepared: true,
         started_ms: now_ms(),
         roles: vec![progress("gateway", 0), progress("agent", 1)],
@@ -305,7 +310,7 @@ async fn open(node: &Node, agents: usize, stage: Stage) -> store::Rollout {
     ];
     let opened = node.control_ledger.propose(entry(writes, vec![])).await;
     opened.expect("a rollout");
-    for partition in node.partitions.iter() {
+    for partition in node.hosted() {
         partition.take_program();
     }
     stored

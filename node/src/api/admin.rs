@@ -14,7 +14,9 @@ use tonic::{Request, Response, Status};
 use super::cursor::Cursor;
 use super::watch::Watch;
 use super::{Api, broken, heavy, not_stored};
-use crate::ledger::{Ledger, Mirror, act, entry, now_ms, once, put, table};
+use crate::client::agents::Tallies;
+use crate::client::{GroupClient, PartitionClient};
+use crate::ledger::{act, entry, now_ms, once, put, table};
 use crate::typed;
 
 /// Whoever has not got the answer of a call repeats it within this.
@@ -102,13 +104,13 @@ fn exported(group: &str, record: ActRecord) -> api::AuditEntry {
 }
 
 /// Sends a group's entries of this time, oldest first. Break: nobody listens any more, or the group cannot be read.
-fn export<M: Mirror>(
-    ledger: &Ledger<M>,
+fn export(
+    ledger: &dyn GroupClient,
     span: &api::ExportAuditRequest,
     send: &Sender<Result<api::AuditEntry, Status>>,
 ) -> ControlFlow<()> {
     let mut flow = ControlFlow::Continue(());
-    let read = ledger.each_audit(|record| {
+    let read = ledger.each_audit(&mut |record| {
         let at_ms = record.act.as_ref().map_or(0, |act| act.at_ms);
         if is_within(at_ms, span.since_ms, span.until_ms) {
             let sent = send.blocking_send(Ok(exported(ledger.name(), record)));
@@ -123,7 +125,7 @@ fn export<M: Mirror>(
     flow
 }
 
-fn verified<M: Mirror>(ledger: &Ledger<M>) -> Result<api::VerifyAuditResponse, Status> {
+fn verified(ledger: &dyn GroupClient) -> Result<api::VerifyAuditResponse, Status> {
     let group = ledger.name().to_owned();
     Ok(match ledger.verify().map_err(|error| broken(&error))? {
         Ok(head) => api::VerifyAuditResponse {
@@ -142,8 +144,8 @@ fn verified<M: Mirror>(ledger: &Ledger<M>) -> Result<api::VerifyAuditResponse, S
     })
 }
 
-fn group_info<M: Mirror>(ledger: &Ledger<M>, agents: u64) -> api::GroupInfo {
-    let status = ledger.group().status();
+fn group_info(ledger: &dyn GroupClient, agents: u64) -> api::GroupInfo {
+    let status = ledger.status();
     api::GroupInfo {
         name: ledger.name().to_owned(),
         term: status.leadership.term,
@@ -388,11 +390,8 @@ impl AdminService for Api {
         let (send, receive) = tokio::sync::mpsc::channel(4);
         let node = self.node.clone();
         tokio::task::spawn_blocking(move || {
-            if send.blocking_send(verified(&node.control_ledger)).is_err() {
-                return;
-            }
-            for partition in node.partitions.iter() {
-                if send.blocking_send(verified(&partition.ledger)).is_err() {
+            for group in node.group_clients() {
+                if send.blocking_send(verified(group)).is_err() {
                     return;
                 }
             }
@@ -410,15 +409,16 @@ impl AdminService for Api {
             ..Default::default()
         };
         info.groups.push(group_info(&self.node.control_ledger, 0));
-        for partition in self.node.partitions.iter() {
-            let columns = partition.index().read();
-            let rows = || columns.rows.values().filter(|row| !row.alias);
-            info.agents += rows().count() as u64;
-            info.connected += rows()
-                .filter(|row| row.link == store::Link::Connected)
-                .count() as u64;
-            info.groups
-                .push(group_info(&partition.ledger, rows().count() as u64));
+        for client in self.node.clients() {
+            let mut agents = 0;
+            for tally in heavy::run(|| client.query(&Tallies { family: None })) {
+                agents += tally.agents;
+                if tally.status.link == store::Link::Connected {
+                    info.connected += tally.agents;
+                }
+            }
+            info.agents += agents;
+            info.groups.push(group_info(client.group(), agents));
         }
         info.epoch = self.node.control.read().epoch().0;
         Ok(Response::new(info))
@@ -436,10 +436,9 @@ impl AdminService for Api {
         let (send, receive) = tokio::sync::mpsc::channel(EXPORTED);
         let node = self.node.clone();
         tokio::task::spawn_blocking(move || {
-            let mut flow = export(&node.control_ledger, &span, &send);
-            for partition in node.partitions.iter() {
-                if flow.is_continue() {
-                    flow = export(&partition.ledger, &span, &send);
+            for group in node.group_clients() {
+                if export(group, &span, &send).is_break() {
+                    return;
                 }
             }
         });

@@ -12,7 +12,7 @@ use super::admin::{check_span, entry_view, is_wanted};
 use super::cursor::{self, Cursor, Position};
 use super::watch::Watch;
 use super::{Api, broken, heavy};
-use crate::ledger::{Ledger, Mirror};
+use crate::client::GroupClient;
 
 const PAGE: usize = 100;
 const PAGE_MAX: usize = 10_000;
@@ -20,55 +20,31 @@ const PAGE_MAX: usize = 10_000;
 /// Entries of one group that a watch reads at a time.
 const WATCH_BATCH: u64 = 10_000;
 
-/// One group's audit chain, whatever the kind of group.
-trait Chain {
-    fn head(&self) -> Result<u64, Fatal>;
-    fn entries(
-        &self,
-        seqs: &mut dyn Iterator<Item = u64>,
-        limit: usize,
-        filter: &api::ListAuditRequest,
-    ) -> Result<Vec<api::AuditEntry>, Fatal>;
-}
-
-impl<M: Mirror> Chain for Ledger<M> {
-    fn head(&self) -> Result<u64, Fatal> {
-        self.audit_head()
-    }
-
-    fn entries(
-        &self,
-        seqs: &mut dyn Iterator<Item = u64>,
-        limit: usize,
-        filter: &api::ListAuditRequest,
-    ) -> Result<Vec<api::AuditEntry>, Fatal> {
-        let wanted = |record: &ActRecord| {
-            record
-                .act
-                .as_ref()
-                .is_some_and(|act| is_wanted(act, filter))
-        };
-        let found = self.audit_among(seqs, limit, wanted)?.into_iter();
-        Ok(found
-            .map(|record| entry_view(self.name(), record))
-            .collect())
-    }
+fn read_entries(
+    group: &dyn GroupClient,
+    seqs: &mut dyn Iterator<Item = u64>,
+    limit: usize,
+    filter: &api::ListAuditRequest,
+) -> Result<Vec<api::AuditEntry>, Fatal> {
+    let wanted = |record: &ActRecord| {
+        record
+            .act
+            .as_ref()
+            .is_some_and(|act| is_wanted(act, filter))
+    };
+    let found = group.audit_among(seqs, limit, &wanted)?.into_iter();
+    Ok(found
+        .map(|record| entry_view(group.name(), record))
+        .collect())
 }
 
 impl Api {
-    fn chains(&self) -> Vec<&dyn Chain> {
-        let partitions = self
-            .node
-            .partitions
-            .iter()
-            .map(|partition| &partition.ledger as &dyn Chain);
-        std::iter::once(&self.node.control_ledger as &dyn Chain)
-            .chain(partitions)
-            .collect()
-    }
-
     fn heads(&self) -> Result<Vec<u64>, Status> {
-        let heads: Result<_, _> = self.chains().iter().map(|chain| chain.head()).collect();
+        let heads: Result<_, _> = self
+            .node
+            .group_clients()
+            .map(GroupClient::audit_head)
+            .collect();
         heads.map_err(|error| broken(&error))
     }
 
@@ -100,9 +76,9 @@ impl Api {
             }
         }
         let mut groups = Vec::new();
-        for (chain, start) in self.chains().into_iter().zip(starts) {
+        for (chain, start) in self.node.group_clients().zip(starts) {
             // One more than the page can take, so that each group's next entry is known.
-            let found = chain.entries(&mut (1..=start).rev(), limit + 1, request);
+            let found = read_entries(chain, &mut (1..=start).rev(), limit + 1, request);
             groups.push(VecDeque::from(found.map_err(|error| broken(&error))?));
         }
         // Taking only from the front of each group keeps the position exact even where timestamps go backwards.
@@ -159,9 +135,14 @@ impl Api {
         filter: &api::ListAuditRequest,
     ) -> Result<Vec<api::AuditEntry>, Fatal> {
         let mut entries = Vec::new();
-        for (chain, sent) in self.chains().into_iter().zip(sent) {
-            let end = chain.head()?.clamp(*sent, *sent + WATCH_BATCH);
-            entries.extend(chain.entries(&mut (*sent + 1..=end), usize::MAX, filter)?);
+        for (chain, sent) in self.node.group_clients().zip(sent) {
+            let end = chain.audit_head()?.clamp(*sent, *sent + WATCH_BATCH);
+            entries.extend(read_entries(
+                chain,
+                &mut (*sent + 1..=end),
+                usize::MAX,
+                filter,
+            )?);
             *sent = end;
         }
         Ok(entries)

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use fleet::governance::actor::Act;
 use fleet::governance::approval::{self, Approval};
 use fleet::governance::{freeze, pin};
-use fleet::program::{PinTarget, RevisionNumber};
+use fleet::program::RevisionNumber;
 use fleet::rollout::{PlanSpec, State};
 use proto::api::governance_service_server::GovernanceService;
 use proto::store::{self, RevisionState};
@@ -14,10 +14,10 @@ use tonic::{Request, Response, Status};
 
 use super::cursor::Cursor;
 use super::families::summary;
+use super::pinned::Pinned;
 use super::{Api, not_stored, short};
 use crate::checks;
 use crate::control::{self, Documents, revision_key};
-use crate::inventory::Delivery;
 use crate::ledger::{ProposeError, act, entry, now_ms, once, put, table};
 use crate::preview::plan_of;
 
@@ -211,24 +211,13 @@ impl Api {
         let held = control::pin(stored).filter(|_| !stored.ended);
         let (mut agents, mut elsewhere) = (0, 0);
         if let Some(pin) = held {
-            let matches = |row: &&crate::inventory::Row| match &pin.held.target {
-                PinTarget::Agent(uid) => row.uid.as_bytes() == uid,
-                PinTarget::Selected(selector) => selector.matches(*row),
+            let query = Pinned {
+                stored,
+                target: &pin.held.target,
             };
-            for partition in self.node.partitions.iter() {
-                let program = partition.program();
-                let family = program.family(&stored.family);
-                let is_there = |d: &Delivery| {
-                    let role = family.and_then(|f| f.role(pin.held.revision, &d.role));
-                    d.revision == stored.revision || role.is_some_and(|r| r.delivery == d.hash)
-                };
-                let columns = partition.index().read();
-                let rows = columns.rows.values().filter(matches);
-                let ours = rows.filter_map(|row| row.delivery.as_ref());
-                for delivery in ours.filter(|d| *d.family == *stored.family) {
-                    agents += 1;
-                    elsewhere += u64::from(!is_there(delivery));
-                }
+            for (held, behind) in self.node.gather(&query) {
+                agents += held;
+                elsewhere += behind;
             }
         }
         api::Pin {

@@ -13,6 +13,7 @@ pub mod governance;
 mod heavy;
 pub mod idempotency;
 pub mod long_errors;
+mod pinned;
 mod rollouts;
 mod rotation;
 mod secrets;
@@ -29,8 +30,6 @@ use proto::api::cluster_service_server::ClusterServiceServer;
 use proto::api::family_service_server::FamilyServiceServer;
 use proto::api::governance_service_server::GovernanceServiceServer;
 use proto::api::rollout_service_server::RolloutServiceServer;
-use proto::store::Link;
-use proto::uid::Uid;
 use tonic::{Request, Status};
 
 use crate::ledger::ProposeError;
@@ -50,7 +49,6 @@ pub struct Actor {
 #[derive(Clone)]
 pub struct Api {
     node: Arc<Node>,
-    summary: Arc<agents::SummaryCache>,
 }
 
 /// Full names of the services, for health checks.
@@ -69,10 +67,7 @@ pub const REQUEST_BYTES_MAX: usize = 32 << 20;
 impl Api {
     /// Over this node.
     pub fn new(node: Arc<Node>) -> Self {
-        Api {
-            node,
-            summary: Arc::default(),
-        }
+        Api { node }
     }
 
     /// The services as routes.
@@ -104,52 +99,6 @@ impl Api {
                 "the request is not authenticated: pass a token with --token-file",
             )
         })
-    }
-
-    /// A uid, or a prefix or name that names one agent only. A name shared with absent agents means the one present.
-    fn find(&self, text: &str) -> Result<Uid, Status> {
-        if let Ok(uid) = text.parse::<Uid>() {
-            return Ok(uid);
-        }
-        if text.is_empty() {
-            return Err(Status::invalid_argument(
-                "no agent specified: provide a UID, UID prefix or host name",
-            ));
-        }
-        let mut found = Vec::new();
-        for partition in self.node.partitions.iter() {
-            let columns = partition.index().read();
-            let named = columns.rows.values().filter(|row| {
-                !row.alias && (row.uid.to_string().starts_with(text) || row.name() == text)
-            });
-            found.extend(named.map(|row| (row.uid, row.name() == text, row.link)));
-        }
-        // A pod that was replaced without a goodbye is silent for a while before it counts as lost.
-        let rank = |(uid, by_name, link): (Uid, bool, Link)| {
-            let connected = by_name && link == Link::Connected;
-            let reporting = connected && self.node.partition(uid).silent(&[uid]).is_empty();
-            ((by_name, connected, reporting), uid)
-        };
-        let ranked: Vec<_> = found.into_iter().map(rank).collect();
-        let best = ranked.iter().map(|(rank, _)| *rank).max();
-        let found: Vec<Uid> = ranked
-            .into_iter()
-            .filter_map(|(rank, uid)| (Some(rank) == best).then_some(uid))
-            .collect();
-        match found.as_slice() {
-            [] => Err(Status::not_found(format!(
-                "there is no agent `{text}`: list them with `muster agents list`"
-            ))),
-            [uid] => Ok(*uid),
-            several => {
-                let several: Vec<String> =
-                    several.iter().take(3).map(ToString::to_string).collect();
-                Err(Status::failed_precondition(format!(
-                    "`{text}` matches several agents, e.g. {}: use a UID",
-                    several.join(", ")
-                )))
-            }
-        }
     }
 }
 

@@ -1,6 +1,5 @@
 //! Change on its way.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use fleet::bucket::{ALL, Counts};
@@ -19,6 +18,7 @@ use super::families::on_stop_word;
 use super::start::schedule_lines;
 use super::watch::Watch;
 use super::{Api, broken, heavy, not_stored, short};
+use crate::client::rollouts::{CountChunks, Failed};
 use crate::control::rollout_state;
 use crate::controller::verbs::{Verb, VerbError, order};
 use crate::controller::{observe, window};
@@ -34,7 +34,7 @@ mod waves;
 const WATCH: Duration = Duration::from_millis(500);
 
 /// Selects the agents that were absent when a rollout opened. They are not members, so it is no [`fleet::bucket::Bucket`].
-const ABSENT: &str = "absent";
+pub(super) const ABSENT: &str = "absent";
 
 pub(super) fn unknown(id: &str) -> Status {
     Status::not_found(format!(
@@ -43,8 +43,8 @@ pub(super) fn unknown(id: &str) -> Status {
 }
 
 impl Api {
-    /// Members of a rollout that are in this bucket; an empty bucket is all of them.
-    pub(super) fn bucketed(&self, id: &str, bucket: &str) -> Result<BTreeSet<Uid>, Status> {
+    /// The rollout whose members in this bucket are to be listed; an empty bucket is all of them.
+    pub(super) fn listable(&self, id: &str, bucket: &str) -> Result<store::Rollout, Status> {
         let stored = self.stored_rollout(id)?;
         if !bucket.is_empty() && bucket != ABSENT && !ALL.iter().any(|b| b.name() == bucket) {
             let words: Vec<&str> = ALL.iter().map(|b| b.name()).chain([ABSENT]).collect();
@@ -53,21 +53,18 @@ impl Api {
                 words.join(", ")
             )));
         }
-        let members = self.members(&stored);
-        if members.is_empty() && stored.prepared && stored.roles.iter().any(|r| r.members > 0) {
+        let has_list = self
+            .node
+            .gather(&CountChunks(&stored.id))
+            .any(|chunks| chunks > 0);
+        if !has_list && stored.prepared && stored.roles.iter().any(|r| r.members > 0) {
             return Err(Status::failed_precondition(format!(
                 "the member list of rollout {id} was discarded when family {} had its next rollout: `muster rollout \
                  get {id}` still shows the counts",
                 stored.family
             )));
         }
-        if bucket == ABSENT {
-            let partitions = self.node.partitions.iter();
-            return Ok(partitions.flat_map(|p| p.absent(&stored.id)).collect());
-        }
-        let members = members.into_iter();
-        let members = members.filter(|m| bucket.is_empty() || m.bucket.name() == bucket);
-        Ok(members.map(|m| m.uid).collect())
+        Ok(stored)
     }
 
     pub(super) fn stored_rollout(&self, id: &str) -> Result<store::Rollout, Status> {
@@ -76,14 +73,6 @@ impl Api {
             .find_rollout(id)
             .map(|r| store::Rollout::clone(&r.value))
             .ok_or_else(|| unknown(id))
-    }
-
-    fn members(&self, stored: &store::Rollout) -> Vec<MemberView> {
-        self.node
-            .partitions
-            .iter()
-            .flat_map(|partition| partition.members(stored))
-            .collect()
     }
 
     pub(super) fn rollout_view(&self, stored: &store::Rollout) -> api::Rollout {
@@ -99,7 +88,7 @@ impl Api {
             total.merge(counts);
         }
         let members = if total.failures() > 0 {
-            self.members(stored)
+            self.node.gather(&Failed(stored)).flatten().collect()
         } else {
             vec![]
         };

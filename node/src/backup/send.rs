@@ -12,7 +12,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::sync::mpsc::Sender;
 use tonic::Status;
 
-use crate::ledger::{Ledger, Mirror};
+use crate::client::{GroupClient, PartitionClient};
 use crate::local::Node;
 use crate::partition::chain;
 
@@ -51,7 +51,7 @@ pub(crate) async fn send(
 
 /// Groups of this node.
 pub(crate) fn groups(node: &Node) -> u32 {
-    u32::try_from(node.partitions.len() + 1).unwrap_or(u32::MAX)
+    u32::try_from(node.clients().len() + 1).unwrap_or(u32::MAX)
 }
 
 async fn all(
@@ -61,8 +61,8 @@ async fn all(
 ) -> Result<(), Status> {
     say(to, Part::Header(header)).await?;
     let begun_before = begun(node);
-    for partition in node.partitions.iter() {
-        one(&partition.ledger, to).await?;
+    for client in node.clients() {
+        one(client.group(), to).await?;
     }
     one(&node.control_ledger, to).await?;
     // What was exported is in memory after this, too.
@@ -86,8 +86,8 @@ fn begun(node: &Node) -> BTreeSet<String> {
 }
 
 /// A group as its leader confirms it now, wherever that is.
-async fn one<M: Mirror>(
-    ledger: &Ledger<M>,
+async fn one(
+    ledger: &dyn GroupClient,
     to: &Sender<Result<BackupPart, Status>>,
 ) -> Result<(), Status> {
     let unreadable = |why: String| {
@@ -96,28 +96,19 @@ async fn one<M: Mirror>(
             ledger.name()
         ))
     };
-    let mark = ledger
-        .sync()
-        .await
-        .map_err(|error| unreadable(chain(&error)))?;
+    let applied = ledger.sync().await.map_err(unreadable)?;
     let group = BackupGroup {
-        group: ledger.group().id().0,
+        group: ledger.status().group.0,
         name: ledger.name().to_owned(),
-        applied: mark.index,
+        applied,
     };
     say(to, Part::Group(group)).await?;
-    let mut chunks = Chunks {
+    let chunks = Chunks {
         to: to.clone(),
         runtime: Handle::current(),
         chunk: Vec::with_capacity(CHUNK),
     };
-    let group = ledger.group().clone();
-    let exported = tokio::task::spawn_blocking(move || group.export(&mut chunks)).await;
-    match exported {
-        Ok(Ok(())) => Ok(()),
-        Ok(Err(error)) => Err(unreadable(chain(&error))),
-        Err(error) => Err(unreadable(error.to_string())),
-    }
+    ledger.export(Box::new(chunks)).await.map_err(unreadable)
 }
 
 async fn say(to: &Sender<Result<BackupPart, Status>>, part: Part) -> Result<(), Status> {

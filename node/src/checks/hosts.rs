@@ -1,18 +1,22 @@
 //! Configs that rely on components or pipelines from the hosts' local files.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
+use fleet::digest::Digest;
 use fleet::family::Role;
 use fleet::host::Local;
+use fleet::selector::Selector;
 use fleet::validate::{Severity, validate};
 use fleet::value::Value;
 use proto::api::Finding;
-use proto::store::{self, Link};
+use proto::store::Link;
 
+use crate::client::agents::{GetBody, GetRecord};
+use crate::client::{PartitionClient, Query};
 use crate::inventory::Row;
-use crate::ledger::table;
 use crate::local::Node;
-use crate::partition::{body, delivered_config, merged_config};
+use crate::partition::{Partition, body, delivered_config, merged_config};
 
 /// Distinct effective configs that are read for one role. Hosts beyond that are left to the rollout's gates.
 const CONFIGS_MAX: usize = 256;
@@ -51,18 +55,9 @@ pub fn incomplete(node: &Node, roles: &[Role]) -> Vec<Finding> {
 
 fn on_hosts(node: &Node, role: &Role, config: &Value) -> Local {
     let mut distinct = BTreeMap::new();
-    for partition in node.partitions.iter() {
-        let columns = partition.index().read();
-        for row in columns
-            .rows
-            .values()
-            .filter(|row| is_evidence(row) && role.selector.matches(*row))
-        {
-            if distinct.len() == CONFIGS_MAX {
-                break;
-            }
-            let key = (row.effective.clone(), row.delivery.as_ref().map(|d| d.hash));
-            distinct.entry(key).or_insert_with(|| row.clone());
+    for (key, row) in node.gather(&DistinctConfigs(&role.selector)).flatten() {
+        if distinct.len() < CONFIGS_MAX {
+            distinct.entry(key).or_insert(row);
         }
     }
     if distinct.is_empty() {
@@ -73,6 +68,30 @@ fn on_hosts(node: &Node, role: &Role, config: &Value) -> Local {
         .map(|row| on_host(node, row, config).unwrap_or(Local::Incomplete))
         .find(|local| *local != Local::Complete)
         .unwrap_or(Local::Complete)
+}
+
+/// One matching agent for each pair of effective config and delivery.
+struct DistinctConfigs<'a>(&'a Selector);
+
+impl Query for DistinctConfigs<'_> {
+    type Reply = BTreeMap<(Arc<str>, Option<Digest>), Row>;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        let mut distinct = BTreeMap::new();
+        let columns = partition.index().read();
+        for row in columns
+            .rows
+            .values()
+            .filter(|row| is_evidence(row) && self.0.matches(*row))
+        {
+            if distinct.len() == CONFIGS_MAX {
+                break;
+            }
+            let key = (row.effective.clone(), row.delivery.as_ref().map(|d| d.hash));
+            distinct.entry(key).or_insert_with(|| row.clone());
+        }
+        distinct
+    }
 }
 
 /// Local keys can be told apart only if the remote config that the agent runs is known.
@@ -99,19 +118,16 @@ fn on_host(node: &Node, row: &Row, config: &Value) -> Option<Local> {
             merged_config(&files)?
         }
     };
-    let view = node.partition(row.uid).ledger.view().ok()?;
-    let (_, agent): (u64, store::Agent) = view.get(table::AGENT, row.uid.as_bytes()).ok()??;
+    let client = node.client(row.uid);
+    let (_, agent) = client.query(&GetRecord(row.uid)).ok()??;
     // Another server's hash may have a length that the row does not keep.
     if row.delivery.is_none() && agent.status.is_some_and(|status| !status.hash.is_empty()) {
         return None;
     }
     let mut files = BTreeMap::new();
     for file in agent.effective?.files {
-        let (_, kept): (u64, store::Body) = view.get(table::BODY, &file.body).ok()??;
-        let text = body::restore(
-            String::from_utf8(body::open(&kept)?).ok()?,
-            &file.substitutions,
-        );
+        let bytes = client.query(&GetBody(&file.body)).ok()??;
+        let text = body::restore(String::from_utf8(bytes).ok()?, &file.substitutions);
         files.insert(file.name, proto::yaml::parse(&text).ok()?);
     }
     let effective = fleet::merge::merge(&files).ok()?;

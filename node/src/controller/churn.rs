@@ -13,6 +13,8 @@ use proto::store;
 use proto::uid::Uid;
 
 use super::aside;
+use crate::client::rollouts::{ChurnAgents, CountChunks, HasChurn, WaveMatcher};
+use crate::client::{Info, PartitionClient};
 use crate::control::{config_map, revision_settings};
 use crate::ledger::{ProposeError, act, entry, now_ms, put, table};
 use crate::local::Node;
@@ -124,19 +126,11 @@ fn decide(
     rollout: &Rollout,
     opening: &BTreeSet<String>,
 ) -> Option<Changes> {
-    if !node
-        .partitions
-        .iter()
-        .any(|partition| partition.has_churn(stored))
-    {
+    if !node.gather(&HasChurn(stored)).any(|has_churn| has_churn) {
         return None;
     }
     let mut changes = Changes {
-        chunks: node
-            .partitions
-            .iter()
-            .map(|p| p.chunks(&stored.id))
-            .collect(),
+        chunks: node.gather(&CountChunks(&stored.id)).collect(),
         ..Changes::default()
     };
     let mut by_role = gather(node, stored)?;
@@ -144,16 +138,11 @@ fn decide(
         now_ms: now_ms(),
         started_ms: stored.started_ms,
         accepted_ms: stored.departures_since_ms,
-        lost_after_ms: node.partitions.first()?.lost_after_ms(),
+        lost_after_ms: node.gather(&Info).next()?.lost_after_ms,
     };
+    let matcher = WaveMatcher::new(node);
     let takes = |agent: &Agent, spec: &WaveSpec| {
-        Uid::from_wire(&agent.uid).is_ok_and(|uid| {
-            let columns = node.partition(uid).index().read();
-            columns
-                .rows
-                .get(&uid)
-                .is_some_and(|row| fleet::waves::takes(spec, row))
-        })
+        Uid::from_wire(&agent.uid).is_ok_and(|uid| matcher.takes(uid, spec))
     };
     for role in rollout
         .roles
@@ -213,9 +202,8 @@ fn gather(node: &Node, stored: &store::Rollout) -> Option<BTreeMap<String, Vec<F
             .collect(),
     };
     let found: Vec<Found> = node
-        .partitions
-        .iter()
-        .flat_map(|p| p.churn_agents(stored, &target))
+        .gather(&ChurnAgents(stored, &target))
+        .flatten()
         .collect();
     // The start was approved for takeovers from these families only.
     let members = found.iter().filter(|found| found.agent.entry.is_some());
@@ -276,7 +264,7 @@ fn to_store(
 /// Stores replacements before the members that they replace, so that a crash in between loses no place.
 async fn amend(node: &Node, rollout: &str, changes: &mut Changes) -> Result<(), ProposeError> {
     for vacated in [false, true] {
-        let mut lists = vec![Vec::new(); node.partitions.len()];
+        let mut lists = vec![Vec::new(); node.clients().len()];
         for (uid, member) in &changes.entries {
             if member
                 .succession
@@ -287,10 +275,8 @@ async fn amend(node: &Node, rollout: &str, changes: &mut Changes) -> Result<(), 
             }
         }
         let mut storing = Vec::new();
-        for ((partition, chunks), members) in
-            node.partitions.iter().zip(&mut changes.chunks).zip(&lists)
-        {
-            storing.push(partition.amend_list(rollout, chunks, members));
+        for ((client, chunks), members) in node.clients().zip(&mut changes.chunks).zip(&lists) {
+            storing.push(client.amend_members(rollout, chunks, members));
         }
         for outcome in futures::future::join_all(storing).await {
             outcome?;

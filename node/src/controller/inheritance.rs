@@ -16,11 +16,13 @@ use state::inheritance::{Newcomer, Predecessors, inherit, labels_evade_approvals
 use tokio_util::sync::CancellationToken;
 
 use super::aside;
+use crate::client::agents::{GetRecord, GetRow};
+use crate::client::{Info, PartitionClient, Query};
 use crate::control::revision_settings;
 use crate::inventory::Row;
 use crate::ledger::{act, entry, now_ms, put, table};
 use crate::local::Node;
-use crate::partition::{Error, chain, merge};
+use crate::partition::{Error, Partition, chain, merge};
 
 /// The shortest pause between two scans.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -66,7 +68,7 @@ pub async fn run(node: Arc<Node>, stop: CancellationToken) {
 fn scan(node: &Node) -> BTreeMap<Uid, Uid> {
     let predecessors = Arc::new(index(node));
     let mut pairs = BTreeMap::new();
-    for partition in node.partitions.iter() {
+    for partition in node.hosted() {
         let before = partition.predecessors.swap(predecessors.clone());
         if predecessors.is_empty() && before.is_empty() {
             continue;
@@ -117,7 +119,20 @@ fn index(node: &Node) -> Predecessors {
         families.collect()
     };
     let mut predecessors = Predecessors::default();
-    for partition in node.partitions.iter() {
+    for (row, seen_ms) in node.gather(&Bequests).flatten() {
+        let keys = row.owner().and_then(|(family, _)| keys.get(family));
+        predecessors.add(keys.map_or(&[], Vec::as_slice), row, seen_ms);
+    }
+    predecessors
+}
+
+/// Agents that have something to pass on, with when each was last seen.
+struct Bequests;
+
+impl Query for Bequests {
+    type Reply = Vec<(Row, u64)>;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
         let pinned: BTreeSet<[u8; 16]> = partition
             .program()
             .pins
@@ -138,24 +153,23 @@ fn index(node: &Node) -> Predecessors {
             .cloned()
             .collect();
         let uids: Vec<Uid> = rows.iter().map(|row| row.uid).collect();
-        for (row, seen_ms) in rows.into_iter().zip(partition.seen_ms(&uids)) {
-            let keys = row.owner().and_then(|(family, _)| keys.get(family));
-            predecessors.add(keys.map_or(&[], Vec::as_slice), row, seen_ms);
-        }
+        rows.into_iter().zip(partition.seen_ms(&uids)).collect()
     }
-    predecessors
 }
 
 /// Pins move first, since writing the successor releases its first offer. The predecessor is marked last, so that a crash
 /// loses nothing.
 async fn pass_on(node: &Node, old: Uid, new: Uid) -> Result<(), Error> {
-    let stored = node.partition(old).agent(old)?;
+    let stored = node
+        .client(old)
+        .query(&GetRecord(old))
+        .map_err(|source| Error::Read { uid: old, source })?;
     let Some((_, mut predecessor)) = stored.filter(|(_, agent)| agent.link() != Link::Connected)
     else {
         return Ok(());
     };
-    let program = node.partition(old).program();
-    let row = node.partition(old).index().read().rows.get(&old).cloned();
+    let program = node.client(old).query(&Info).program;
+    let row = node.client(old).query(&GetRow(old));
     let mut inherited = "pins, labels and refusals";
     if row.is_none_or(|row| labels_evade_approvals(&row, &program)) {
         predecessor.operator_labels.clear();
@@ -184,12 +198,8 @@ async fn pass_on(node: &Node, old: Uid, new: Uid) -> Result<(), Error> {
             merge::transition(now_ms(), "inherited", "", "", &detail)
         })
     };
-    if node
-        .partition(new)
-        .change_with(new, String::new(), acts, inherits)
-        .await?
-    {
-        node.partition(new).tell(new, notice::Kind::Pending);
+    if node.client(new).change(new, acts, inherits).await? {
+        node.client(new).wake(new);
         let replaced = |agent: &mut store::Agent| {
             agent.successor = new.as_bytes().to_vec();
             Some(merge::transition(
@@ -200,7 +210,7 @@ async fn pass_on(node: &Node, old: Uid, new: Uid) -> Result<(), Error> {
                 &format!("by agent {new}"),
             ))
         };
-        node.partition(old).change(old, replaced).await?;
+        node.client(old).change(old, vec![], replaced).await?;
     }
     Ok(())
 }

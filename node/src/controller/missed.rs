@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use fleet::family::Role;
 use futures::StreamExt;
-use proto::edge::notice;
 use proto::store::{self, Link};
 use proto::uid::Uid;
 
+use crate::client::{Info, PartitionClient, Query};
 use crate::control::role;
 use crate::inventory::Said;
 use crate::ledger::now_ms;
@@ -31,8 +31,7 @@ struct Missed {
 /// Once a rollout is complete, its list decides no more. Its start has named how many agents it takes over, so that nobody
 /// has to say it again for each that was away: it is let go to who claims it.
 pub async fn let_go(node: &Node, stored: &store::Rollout) {
-    let away = |partition: &Partition| sleepers(partition, &stored.id);
-    let_go_where(node, stored, away, "it was away in").await;
+    let_go_where(node, stored, &Sleepers(&stored.id), "it was away in").await;
 }
 
 /// Who is on no list, as it joined late, stays in its role, also where the revision gives that to others now; and with the
@@ -46,7 +45,6 @@ pub async fn let_follow(node: &Node, stored: &store::Rollout) {
         roles.filter_map(role).collect()
     };
     let (before, now) = (roles(stored.from), roles(stored.to));
-    let named = |roles: &[Role], name: &str| roles.iter().position(|role| role.name == name);
     // Who has lost its role altogether follows without a word.
     let narrowed = before.into_iter().filter(|before| {
         let still = named(&now, &before.name);
@@ -63,7 +61,35 @@ pub async fn let_follow(node: &Node, stored: &store::Rollout) {
     if narrowed.is_empty() && lower.is_empty() {
         return; // nobody can be elsewhere: the whole fleet need not be looked at
     }
-    let moved = |partition: &Partition| {
+    let moved = Moved {
+        stored,
+        narrowed,
+        now,
+        lower,
+    };
+    let_go_where(node, stored, &moved, "it joined late in").await;
+}
+
+/// Late joiners that the completed rollout's revision gives to another role or family.
+struct Moved<'a> {
+    stored: &'a store::Rollout,
+    /// Roles of the earlier revision whose selector has changed.
+    narrowed: Vec<Role>,
+    now: Vec<Role>,
+    /// Families of lower precedence.
+    lower: BTreeSet<String>,
+}
+
+impl Query for Moved<'_> {
+    type Reply = Vec<Missed>;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        let Moved {
+            stored,
+            narrowed,
+            now,
+            lower,
+        } = self;
         let columns = partition.index().read();
         // Members had their wave: who was relabelled since is asked about.
         let listed = columns.lists.get(&stored.id);
@@ -73,7 +99,7 @@ pub async fn let_follow(node: &Node, stored: &store::Rollout) {
             let (family, role) = row.owner()?;
             let since = row.delivery.as_ref().map_or(0, |d| d.owned_since);
             let was_moved = match family == stored.family {
-                true => narrowed[named(&narrowed, role)?].selector.matches(row),
+                true => narrowed[named(narrowed, role)?].selector.matches(row),
                 false => since >= stored.opening_epoch && lower.contains(family),
             };
             if !was_moved {
@@ -90,14 +116,17 @@ pub async fn let_follow(node: &Node, stored: &store::Rollout) {
             })
         });
         moved.collect()
-    };
-    let_go_where(node, stored, moved, "it joined late in").await;
+    }
+}
+
+fn named(roles: &[Role], name: &str) -> Option<usize> {
+    roles.iter().position(|role| role.name == name)
 }
 
 async fn let_go_where(
     node: &Node,
     stored: &store::Rollout,
-    missed: impl Fn(&Partition) -> Vec<Missed>,
+    missed: &impl Query<Reply = Vec<Missed>>,
     why: &str,
 ) {
     let roles: Vec<String> = {
@@ -106,8 +135,8 @@ async fn let_go_where(
         let roles = revision.iter().flat_map(|revision| &revision.value.roles);
         roles.map(|role| role.name.clone()).collect()
     };
-    for partition in node.partitions.iter() {
-        let epoch = partition.program().epoch.0;
+    for client in node.clients() {
+        let epoch = client.query(&Info).program.epoch.0;
         let change = async |missed: Missed| {
             let Some(role) = roles.get(missed.role) else {
                 return;
@@ -137,16 +166,16 @@ async fn let_go_where(
                     &detail,
                 ))
             };
-            match partition.change(missed.uid, goes).await {
+            match client.change(missed.uid, vec![], goes).await {
                 // It may be there, and say nothing new for long.
-                Ok(_) => partition.tell(missed.uid, notice::Kind::Pending),
+                Ok(_) => client.wake(missed.uid),
                 Err(error) => {
                     tracing::warn!(agent = %missed.uid, rollout = stored.id, error = %chain(&error),
                         "the rollout has missed it, and it stays where it is until somebody says so");
                 }
             }
         };
-        let changes = futures::stream::iter(missed(partition)).map(change);
+        let changes = futures::stream::iter(client.query(missed)).map(change);
         changes.buffer_unordered(AT_ONCE).collect::<()>().await;
     }
 }
@@ -170,6 +199,16 @@ pub async fn let_go_of_all(node: &Node) {
         if now_ms().saturating_sub(rollout.ended_ms) < JUST_ENDED_MS {
             let_follow(node, rollout).await;
         }
+    }
+}
+
+struct Sleepers<'a>(&'a str);
+
+impl Query for Sleepers<'_> {
+    type Reply = Vec<Missed>;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        sleepers(partition, self.0)
     }
 }
 

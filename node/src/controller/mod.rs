@@ -29,6 +29,7 @@ pub use steps::set_state;
 pub use verbs::{Verb, VerbError};
 
 use crate::api::governance::still_missing;
+use crate::client::Info;
 use crate::control::{Doc, rollout_state};
 use crate::ledger::{ProposeError, act, entry, now_ms, put, table};
 use crate::local::Node;
@@ -167,9 +168,8 @@ impl Controller {
         let stored_in = Epoch::new(self.node.control.read().incarnation(), version);
         if self
             .node
-            .partitions
-            .iter()
-            .any(|partition| partition.program().epoch < stored_in)
+            .gather(&Info)
+            .any(|info| info.program.epoch < stored_in)
         {
             observed.evidence_age_ms = None;
         }

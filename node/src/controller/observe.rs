@@ -8,6 +8,8 @@ use fleet::rollout::{Observed, Signs};
 use proto::store;
 use state::partition::stand::verdicts::Pace;
 
+use crate::client::rollouts::Observe;
+use crate::client::{Info, PartitionClient};
 use crate::local::Node;
 
 /// Members of whom one look finds anew where they stand, once what all of them rest on has changed: a million after the
@@ -54,14 +56,14 @@ fn counted(node: &Node, stored: &store::Rollout, mut pace: Pace) -> Observed {
     }
     let mut evidence_age_ms = Some(0);
     let (mut offer_open_ms, mut members) = (0, 0);
-    for partition in node.partitions.iter() {
-        let stopped = partition.ledger.group().status().stopped.is_some();
-        let age = partition.evidence_age_ms();
-        let (counted, is_whole) = partition.count(stored, &mut pace);
+    for client in node.clients() {
+        let info = client.query(&Info);
+        let (counted, is_whole, rest) = client.query(&Observe(stored, pace));
+        pace = rest;
         evidence_age_ms = evidence_age_ms
-            .filter(|_| is_whole && !stopped)
-            .map(|oldest: u64| oldest.max(age));
-        offer_open_ms = offer_open_ms.max(partition.offer_open_ms());
+            .filter(|_| is_whole && !info.stopped)
+            .map(|oldest: u64| oldest.max(info.evidence_age_ms));
+        offer_open_ms = offer_open_ms.max(info.offer_open_ms);
         members += counted.listed;
         for ((role, wave), (counts, seen)) in counted.waves {
             let Some(name) = names.get(role as usize) else {

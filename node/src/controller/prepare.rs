@@ -18,6 +18,7 @@ use super::steps::{ended_counts, number, set_state};
 use super::verbs::{abort, is_halted_on_its_way_back};
 use super::{aside, observe, window};
 use crate::api::start::supersede_with;
+use crate::client::{PartitionClient, Query};
 use crate::control::{
     Doc, Documents, failures_since, first_epoch, outlines, plan_spec, revision_key,
     revision_settings, rollout_state,
@@ -25,7 +26,7 @@ use crate::control::{
 use crate::inventory::Columns;
 use crate::ledger::{ProposeError, act, entry, now_ms, put, table};
 use crate::local::Node;
-use crate::partition::Candidate;
+use crate::partition::{Candidate, Partition};
 use crate::preview::{self, Assignment};
 
 /// A start is bound to a preview that was made just before it. After this long, it is held against the fleet once more:
@@ -84,11 +85,8 @@ pub(super) async fn prepare(
     let as_drawn = lenders(&drawn.lists, &stored.family, &families);
     enter(&mut stored, &revision, &drawn);
     // All at once: one after the other they take so long over slow links that some lead has moved, and it begins anew.
-    let lists = node.partitions.iter().zip(drawn.lists);
-    let storing = lists.map(|(partition, members)| async {
-        partition.drop_list(&stored.id).await?;
-        partition.store_list(&stored.id, members).await
-    });
+    let lists = node.clients().zip(drawn.lists);
+    let storing = lists.map(|(client, members)| client.store_members(&stored.id, members));
     for outcome in futures::future::join_all(storing).await {
         outcome?;
     }
@@ -236,8 +234,18 @@ async fn can_read_all(node: &Node, rollout: &str) -> bool {
 
 /// Agents of which a person has said whose they are, and has not taken it back; by partition.
 fn words(node: &Node) -> Vec<BTreeSet<Uid>> {
-    let partitions = node.partitions.iter();
-    partitions.map(|p| spoken_of(&p.index().read())).collect()
+    node.gather(&Overridden).collect()
+}
+
+/// Agents with an ownership override.
+struct Overridden;
+
+impl Query for Overridden {
+    type Reply = BTreeSet<Uid>;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        spoken_of(&partition.index().read())
+    }
 }
 
 fn spoken_of(columns: &Columns) -> BTreeSet<Uid> {
@@ -417,16 +425,30 @@ fn validated(
 
 /// Versions of those members whose build was held against the config.
 fn versions(node: &Node, candidates: &[Vec<Candidate>]) -> BTreeSet<String> {
-    let mut versions = BTreeSet::new();
-    for (partition, candidates) in node.partitions.iter().zip(candidates) {
-        let columns = partition.index().read();
+    let of_partition = |(client, candidates): (_, &Vec<Candidate>)| {
         let known = candidates
             .iter()
             .filter(|c| c.role.is_some() && c.build.is_some());
-        let rows = known.filter_map(|c| columns.rows.get(&c.uid));
-        versions.extend(rows.filter_map(|row| Some(row.get("service.version")?.to_owned())));
+        PartitionClient::query(client, &Versions(&known.map(|c| c.uid).collect::<Vec<_>>()))
+    };
+    node.clients()
+        .zip(candidates)
+        .flat_map(of_partition)
+        .collect()
+}
+
+/// The distinct versions that these agents report.
+struct Versions<'a>(&'a [Uid]);
+
+impl Query for Versions<'_> {
+    type Reply = BTreeSet<String>;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        let columns = partition.index().read();
+        let rows = self.0.iter().filter_map(|uid| columns.rows.get(uid));
+        let versions: BTreeSet<&str> = rows.filter_map(|row| row.get("service.version")).collect();
+        versions.into_iter().map(str::to_owned).collect()
     }
-    versions
 }
 
 /// The family's earlier lists have told where their members stand until now; the new one decides for them.
@@ -437,9 +459,9 @@ async fn drop_old_lists(node: &Node, stored: &store::Rollout) -> Result<(), Prop
         let old = all.filter(|r| r.family == stored.family && r.id != stored.id);
         old.map(|r| r.id.clone()).collect()
     };
-    for partition in node.partitions.iter() {
+    for client in node.clients() {
         for id in &old {
-            partition.drop_list(id).await?;
+            client.drop_members(id).await?;
         }
     }
     Ok(())

@@ -12,8 +12,10 @@ use state::partition::quotas::{Given, Rules, loads, quotas};
 use state::partition::room::Lane;
 
 use super::board::Rooms;
+use crate::client::{Info, PartitionClient, Query};
 use crate::control::rollout_state;
 use crate::local::{Node, Uncounted};
+use crate::partition::{Counted, Partition};
 
 /// What this controller has given, by a clock that begins with it.
 pub struct Divider {
@@ -43,10 +45,7 @@ impl Divider {
 
 /// Counts, divides, and lets go. `unread`: partitions, by name, whose stored offers are not known here up to `read`.
 pub async fn divide(node: &Arc<Node>, divider: &mut Divider, unread: &[String], read: Instant) {
-    let limited = node
-        .partitions
-        .iter()
-        .any(|p| !p.rooms().limits().is_empty());
+    let limited = node.gather(&Info).any(|info| info.has_quotas);
     if !limited {
         *node.waiting.rooms() = Rooms::default();
         return;
@@ -54,7 +53,7 @@ pub async fn divide(node: &Arc<Node>, divider: &mut Divider, unread: &[String], 
     let rules = rules(node);
     // From here to the new quotas nothing is granted.
     let count = divider.given.count();
-    let counting = node.partitions.iter().map(|p| node.hold_rooms(p, count));
+    let counting = (0..node.clients().len()).map(|at| node.hold_rooms(at, count));
     let counted = futures::future::join_all(counting).await;
     // Somebody else divides by now, and has counted all of them or will.
     if counted.iter().any(|c| matches!(c, Err(Uncounted::Older))) {
@@ -63,17 +62,16 @@ pub async fn divide(node: &Arc<Node>, divider: &mut Divider, unread: &[String], 
         return;
     }
     let mut seen = Vec::with_capacity(counted.len());
-    for (at, counted) in counted.into_iter().enumerate() {
+    for ((at, counted), client) in counted.into_iter().enumerate().zip(node.clients()) {
         // Of a partition that does not answer: what is stored here, and at most what it was given. It asks for nothing.
         seen.push(match counted {
             Ok(counted) => counted,
             Err(_) => {
-                let partition = node.partitions[at].clone();
                 // What it has offered is stored here too, if it could be read a moment ago: it is busy, not cut off.
-                let is_unread = unread.iter().any(|name| name == partition.ledger.name());
+                let is_unread = unread.iter().any(|name| name == client.group().name());
                 // Where another node has begun to lead it meanwhile, open offers had their time anew.
                 let offers_live_ms = if is_unread {
-                    2 * partition.offer_open_ms()
+                    2 * client.query(&Info).offer_open_ms
                 } else {
                     0
                 };
@@ -83,8 +81,11 @@ pub async fn divide(node: &Arc<Node>, divider: &mut Divider, unread: &[String], 
                     *node.waiting.rooms() = Rooms::default();
                     return;
                 };
-                let seen = tokio::task::spawn_blocking(move || partition.seen_here(&quotas));
-                let Ok(seen) = seen.await else { return };
+                let node = node.clone();
+                let stored = move || Some(node.clients().nth(at)?.query(&StoredOffers(&quotas)));
+                let Ok(Some(seen)) = tokio::task::spawn_blocking(stored).await else {
+                    return;
+                };
                 seen
             }
         });
@@ -99,12 +100,23 @@ pub async fn divide(node: &Arc<Node>, divider: &mut Divider, unread: &[String], 
     };
     let now_ms = divider.ms(Instant::now());
     divider.given.renew(&answered, &bounds, &quotas, now_ms);
-    let opening = node.partitions.iter().zip(&answered).zip(&quotas);
-    let opening = opening.filter_map(|((partition, answered), quotas)| {
+    let opening = answered.iter().enumerate().zip(&quotas);
+    let opening = opening.filter_map(|((at, answered), quotas)| {
         let count = (*answered)?;
-        Some(node.open_rooms(partition, count, quotas))
+        Some(node.open_rooms(at, count, quotas))
     });
     futures::future::join_all(opening).await;
+}
+
+/// The offers that are stored for a partition whose leader does not answer, bounded by the quotas it was given.
+struct StoredOffers<'a>(&'a BTreeMap<Lane, u64>);
+
+impl Query for StoredOffers<'_> {
+    type Reply = Counted;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        partition.seen_here(self.0)
+    }
 }
 
 /// By rollout and role, for how many members there was no room.

@@ -7,6 +7,7 @@ use fleet::rollout::{Observed, State, Step, went_back};
 use proto::store::{self, RevisionState};
 
 use super::window;
+use crate::client::rollouts::Failed;
 use crate::control::{
     revision_key, revision_settings, rollout_state, settings_to_store, stored_rollout_state,
 };
@@ -25,11 +26,7 @@ pub fn apply(
     let mut acts = Vec::new();
     let object = format!("rollout/{}", stored.id);
     if steps.iter().any(|step| matches!(step, Step::Stop { .. })) {
-        let members: Vec<_> = node
-            .partitions
-            .iter()
-            .flat_map(|partition| partition.members(&stored))
-            .collect();
+        let members: Vec<_> = node.gather(&Failed(&stored)).flatten().collect();
         stored.stopped_errors = crate::folding::error_groups(&members);
     }
     for step in steps {

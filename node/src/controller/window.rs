@@ -4,6 +4,7 @@ use fleet::compliance;
 use proto::uid::Uid;
 use proto::{api, store};
 
+use crate::client::rollouts::Converged;
 use crate::local::Node;
 
 /// How long the members of this rollout took until now. Reads every member.
@@ -46,8 +47,7 @@ fn points(mut elapsed_ms: Vec<u64>) -> Vec<api::ConvergencePoint> {
 fn converged(node: &Node, stored: &store::Rollout) -> (Vec<(u64, Uid)>, u64) {
     let mut converged = Vec::new();
     let mut open = 0;
-    for partition in node.partitions.iter() {
-        let (done, rest) = partition.converged(stored);
+    for (done, rest) in node.gather(&Converged(stored)) {
         converged.extend(done);
         open += rest;
     }

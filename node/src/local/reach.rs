@@ -95,11 +95,8 @@ impl Node {
     }
 
     /// Has the partition's leader count and hold its rooms.
-    pub(crate) async fn hold_rooms(
-        &self,
-        partition: &Arc<Partition>,
-        count: Count,
-    ) -> Result<Counted, Uncounted> {
+    pub(crate) async fn hold_rooms(&self, at: usize, count: Count) -> Result<Counted, Uncounted> {
+        let partition = &self.partitions[at];
         match self.elsewhere(partition) {
             None => {
                 let partition = partition.clone();
@@ -121,12 +118,8 @@ impl Node {
 
     /// Gives the partition's leader its quotas, by the number of the count that they answer. If they do not arrive, it
     /// grants nothing.
-    pub(crate) async fn open_rooms(
-        &self,
-        partition: &Partition,
-        count: u64,
-        quotas: &BTreeMap<Lane, u64>,
-    ) {
+    pub(crate) async fn open_rooms(&self, at: usize, count: u64, quotas: &BTreeMap<Lane, u64>) {
+        let partition = &self.partitions[at];
         match self.elsewhere(partition) {
             None => partition.open_rooms(count, quotas),
             Some((_, None)) => {}
@@ -142,6 +135,14 @@ impl Node {
                 }
             }
         }
+    }
+
+    /// As [`Node::look`], after every partition has taken the newest desired state.
+    pub(crate) async fn catch_up(&self) -> Vec<String> {
+        for partition in self.partitions.iter() {
+            partition.take_program();
+        }
+        self.look().await
     }
 
     /// Brings the replicas of partitions that are led elsewhere up to date, so that what is counted here is evidence.

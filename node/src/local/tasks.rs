@@ -58,6 +58,17 @@ impl Node {
             tasks.spawn(every(LOOK, stop.clone(), partition.clone(), learn));
             tasks.spawn(follow_lead(partition.clone(), stop.clone()));
         }
+        tasks.spawn(every(LOOK, stop.clone(), self.clone(), |node| async move {
+            let (partitions, leads) = (node.partitions.clone(), node.leads());
+            let maintain = move || {
+                partitions
+                    .iter()
+                    .for_each(|partition| partition.maintain_catalog(leads))
+            };
+            if let Err(error) = tokio::task::spawn_blocking(maintain).await {
+                tracing::warn!(%error, "the agent catalog was not updated");
+            }
+        }));
         tasks.spawn(name_anew(self.clone(), stop.clone()));
         tasks.spawn(every(Duration::from_secs(600), stop.clone(), self.clone(), |node| async move {
             for partition in node.partitions.iter() {

@@ -192,7 +192,7 @@ mod tests {
     async fn a_floor_is_raised_when_no_grant_of_before_can_be_written_any_more() {
         let dir = tempfile::tempdir().unwrap();
         let node = Node::alone(dir.path()).await;
-        let partition = &node.partitions[0];
+        let partition = &node.hosted()[0];
         let epoch = partition.program().epoch.0;
         partition.last_grant_ms.store(0, Ordering::SeqCst);
         let begun = Instant::now();

@@ -16,9 +16,9 @@ use proto::opamp::AgentCapabilities;
 use proto::store::{self, Link, Member, MemberChunk};
 use proto::uid::Uid;
 use state::Rising;
-use state::partition::place::{came_from, place_of};
+use state::partition::place::came_from;
 use state::partition::stand::Stand;
-use state::partition::stand::verdicts::{Pace, Verdicts};
+use state::partition::stand::verdicts::{Pace, Verdicts, converged_ms};
 
 use super::{Partition, desired_of};
 use crate::control::{failures_since, needs, role, rollout_state};
@@ -209,32 +209,13 @@ impl Partition {
     pub fn converged(&self, rollout: &store::Rollout) -> (Vec<(u64, Uid)>, u64) {
         let mut converged = Vec::new();
         let mut open = 0;
-        self.each_member(rollout, |uid, _, row, bucket| match bucket {
-            Bucket::Converged => {
-                let at = row.map_or(0, |row| converged_ms(row, &rollout.id));
-                converged.push((at, uid));
-            }
+        self.each_verdict(rollout, |uid, _, bucket, at_ms| match bucket {
+            Bucket::Converged => converged.push((at_ms, uid)),
             // Who has left or was deleted is out of the denominator.
             Bucket::Unchanged | Bucket::Left | Bucket::Deleted => {}
             _ => open += 1,
         });
         (converged, open)
-    }
-
-    /// Agents of this family that run what no rollout brings any more.
-    pub fn left_behind(&self, family: &str) -> u64 {
-        let program = self.program();
-        let columns = self.index.read();
-        let is_behind = |row: &&Row| {
-            let owned = row.owner().is_some_and(|(owner, _)| owner == family);
-            let place = || place_of(&columns, &program, row.uid, row.whose());
-            owned && !row.alias && {
-                let desired = desired_of(row, place(), &program);
-                let mut conditions = desired.conditions.iter();
-                conditions.any(|c| matches!(c, Condition::LeftBehind { .. }))
-            }
-        };
-        columns.rows.values().filter(is_behind).count() as u64
     }
 
     /// Agents that joined since this rollout's lists were made: outside of its figures.
@@ -244,22 +225,23 @@ impl Partition {
             return 0;
         }
         let columns = self.index.read();
-        let is_late = |row: &&Row| {
-            if columns
-                .absent
-                .get(rollout)
-                .is_some_and(|list| list.get(&row.uid).is_some())
+        let [mut absent, mut listed] =
+            [&columns.absent, &columns.lists].map(|lists| lists.get(rollout).map(List::walk));
+        // Members are passed over by their uid, without reading their rows.
+        let is_late = |(uid, row): &(&Uid, &Row)| {
+            if absent
+                .as_mut()
+                .is_some_and(|absent| absent.find(uid).is_some())
             {
                 return row.link == Link::Connected;
             }
-            let listed = columns.lists.get(rollout);
-            !row.alias && row.link == Link::Connected
-                && listed.is_none_or(|list| list.get(&row.uid).is_none())
+            listed.as_mut().is_none_or(|listed| listed.find(uid).is_none())
+                && !row.alias && row.link == Link::Connected
                 && desired_of(row, None, &program).conditions.iter().any(
                     |condition| matches!(condition, Condition::Late { rollout: id } if id == rollout),
                 )
         };
-        columns.rows.values().filter(is_late).count() as u64
+        columns.rows.iter().filter(is_late).count() as u64
     }
 
     /// Every member in uid order, with its row and its bucket. A rollout may have a million of them.
@@ -309,45 +291,99 @@ impl Partition {
     /// Counts and signs by role index and wave. `pace`: of how many members it may be found anew where they stand, if it
     /// has to be of all. True: the counts are of now for all of them.
     pub fn count(&self, rollout: &store::Rollout, pace: &mut Pace) -> (Counted, bool) {
+        self.with_verdicts(rollout, pace, |verdicts| {
+            let counted = Counted {
+                waves: verdicts.count(),
+                turnover: verdicts.turnover(),
+                listed: verdicts.listed(),
+            };
+            (counted, verdicts.is_whole())
+        })
+    }
+
+    /// The members in the wanted buckets, in uid order.
+    pub fn members_in(
+        &self,
+        rollout: &store::Rollout,
+        wanted: impl Fn(Bucket) -> bool,
+    ) -> Vec<Uid> {
+        let mut members = Vec::new();
+        self.each_verdict(rollout, |uid, _, bucket, _| {
+            members.extend(wanted(bucket).then_some(uid))
+        });
+        members
+    }
+
+    /// The members that have failed, in uid order.
+    pub fn failed(&self, rollout: &store::Rollout) -> Vec<MemberView> {
+        let mut failed = Vec::new();
+        self.each_verdict(rollout, |uid, member, bucket, _| {
+            if matches!(bucket, Bucket::Failed(_)) {
+                failed.push(MemberView {
+                    uid,
+                    role: member.role,
+                    wave: member.wave,
+                    bucket,
+                    error: String::new(),
+                });
+            }
+        });
+        let columns = self.index.read();
+        for member in &mut failed {
+            member.error = error_of(columns.rows.get(&member.uid), member.bucket);
+        }
+        failed
+    }
+
+    /// As [`Partition::each_member`], with when each converged in place of its row. It reads only the rows that changed.
+    fn each_verdict(
+        &self,
+        rollout: &store::Rollout,
+        mut visit: impl FnMut(Uid, &crate::inventory::Member, Bucket, u64),
+    ) {
+        let visited = self.with_verdicts(rollout, &mut Pace::whole(), |verdicts| {
+            let columns = self.index.read();
+            for (uid, member, bucket, at_ms) in verdicts.members(&columns, &rollout.id)? {
+                visit(uid, member, bucket, at_ms);
+            }
+            Some(())
+        });
+        if visited.is_none() {
+            self.each_member(rollout, |uid, member, row, bucket| {
+                visit(
+                    uid,
+                    member,
+                    bucket,
+                    row.map_or(0, |row| converged_ms(row, &rollout.id)),
+                );
+            });
+        }
+    }
+
+    fn with_verdicts<T>(
+        &self,
+        rollout: &store::Rollout,
+        pace: &mut Pace,
+        read: impl FnOnce(&Verdicts) -> T,
+    ) -> T {
         let program = self.program();
         let mut kept = self.verdicts();
-        kept.retain(|id, _| program.rollout(id).is_some());
-        let mut once = Verdicts::default();
-        let verdicts = match program.rollout(&rollout.id) {
-            Some(_) => kept.entry(rollout.id.clone()).or_default(),
-            // The program names it no more: only people look at it.
-            None => &mut once,
-        };
         let (now_ms, limit_ms) = (self.monotonic_ms(), self.silent_after_ms());
-        let due = {
-            let columns = self.index.read();
-            verdicts.look(
-                &columns,
-                rollout,
-                &program,
-                (now_ms, crate::ledger::now_ms()),
-                pace,
-            )
-        };
+        let columns = self.index.read();
+        kept.retain(|id, _| columns.lists.contains_key(id));
+        let verdicts = kept.entry(rollout.id.clone()).or_default();
+        let due = verdicts.look(
+            &columns,
+            rollout,
+            &program,
+            (now_ms, crate::ledger::now_ms()),
+            pace,
+        );
+        drop(columns);
         let heard = self.core().heard_at(&due);
         verdicts.heard(&heard, limit_ms);
-        let counted = Counted {
-            waves: verdicts.count(),
-            turnover: verdicts.turnover(),
-            listed: verdicts.listed(),
-        };
-        (counted, verdicts.is_whole())
+        read(verdicts)
     }
-}
-
-/// When a converged member came to run what this rollout sent it; 0 = another one had sent it before. Where that was not
-/// noted, since it cannot say that it applied it, the last change of its record is.
-fn converged_ms(row: &Row, rollout: &str) -> u64 {
-    let ours = row.delivery.as_ref().filter(|d| *d.rollout == *rollout);
-    ours.map_or(0, |delivery| match delivery.converged_ms {
-        0 => row.last_seen_ms.max(delivery.offered_ms),
-        noted => noted,
-    })
 }
 
 /// The error that explains a failure; empty for other buckets.

@@ -2,6 +2,7 @@
 //!
 //! The decisions are those of [`state::partition`]; this file performs them: turns, proposals, leases, notices.
 
+mod catalog;
 mod changes;
 mod churn;
 mod components;
@@ -32,7 +33,7 @@ use tokio::sync::broadcast;
 pub use changes::Decided;
 pub use churn::{Found, Target};
 pub use liveness::Sign;
-pub use members::{Candidate, MemberView};
+pub use members::{Candidate, Counted as MemberCounts, MemberView};
 pub use occupancy::{Count, Counted, Occupancy, Older, Room};
 pub use state::inventory::state_word;
 pub use state::partition::timing::{GRANT_LIFE, LEASE, LEASE_OVER};
@@ -167,8 +168,12 @@ pub struct Partition {
     told_ms: AtomicU64,
     bodies: body::Remembered,
     rooms: room::Rooms,
-    /// What the controller has found of members, by open rollout. Never taken while another lock is held.
+    /// What the controller has found of members, by rollout. Never taken while another lock is held.
     verdicts: Mutex<HashMap<String, Verdicts>>,
+    /// Never taken while another lock is held.
+    catalog: Mutex<state::catalog::Catalog>,
+    /// When the catalog was last queried, in milliseconds since `started`.
+    queried_ms: AtomicU64,
     /// Until when the quotas hold, in milliseconds since `started`.
     quotas_until_ms: AtomicU64,
     /// Who waited when rooms were counted last; none: they were not, since this node leads.
@@ -230,6 +235,8 @@ impl Partition {
             bodies: body::Remembered::default(),
             rooms: room::Rooms::default(),
             verdicts: Mutex::default(),
+            catalog: Mutex::default(),
+            queried_ms: 0.into(),
             quotas_until_ms: 0.into(),
             waiting: Mutex::default(),
             counting: Mutex::default(),
@@ -282,12 +289,6 @@ impl Partition {
             now.saturating_sub(*at) >= limit_ms && !(*open && is_quiet(uid))
         });
         silent.map(|(uid, _)| *uid).collect()
-    }
-
-    /// Those of all agents that were silent for so long, in rising order.
-    pub fn all_silent(&self) -> Vec<Uid> {
-        let uids: Vec<Uid> = self.index.read().rows.keys().copied().collect();
-        self.silent(&uids)
     }
 
     // Locks: the core's, the control documents' and the index's are never held together. Each of them has a writer that

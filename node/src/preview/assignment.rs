@@ -8,9 +8,12 @@ use fleet::waves::{self, Assigned};
 use proto::store;
 use proto::uid::Uid;
 
+use crate::client::Query;
+use crate::client::rollouts::WaveMatcher;
 use crate::control::{self, role};
+use crate::inventory::List;
 use crate::local::Node;
-use crate::partition::Candidate;
+use crate::partition::{Candidate, Partition};
 
 /// Who is in which wave.
 pub struct Assignment {
@@ -60,11 +63,8 @@ pub fn assign(
         let left = left.and_then(|left| documents.revision(&revision.family, left));
         control::order(revision, left.map(|left| &*left.value))
     };
-    let takes = |uid: Uid, spec: &WaveSpec| {
-        let columns = node.partition(uid).index().read();
-        let row = columns.rows.get(&uid);
-        row.is_some_and(|row| waves::takes(spec, row))
-    };
+    let matcher = WaveMatcher::new(node);
+    let takes = |uid: Uid, spec: &WaveSpec| matcher.takes(uid, spec);
     place(candidates, revision, plan, (back, order), takes)
 }
 
@@ -201,17 +201,25 @@ fn passed(node: &Node, replaced: &str) -> BTreeSet<(u32, u32)> {
 /// Who has passed in the replaced rollout comes first, so that the same agents are judged first.
 pub fn put_ahead(node: &Node, replaced: &str, candidates: &mut [Vec<Candidate>]) {
     let passed = passed(node, replaced);
-    for (partition, candidates) in node.partitions.iter().zip(candidates) {
-        let columns = partition.index().read();
-        let Some(list) = columns.lists.get(replaced) else {
-            continue;
-        };
+    for (ahead, candidates) in node.gather(&InWaves(replaced, &passed)).zip(candidates) {
         for candidate in candidates {
-            let member = list.get(&candidate.uid);
-            let has_passed = member.is_some_and(|m| passed.contains(&(m.role, m.wave)));
             // Who is away has nothing to be judged by at once.
-            candidate.ahead = candidate.reachable && has_passed;
+            candidate.ahead = candidate.reachable && ahead.binary_search(&candidate.uid).is_ok();
         }
+    }
+}
+
+/// A rollout's members in these waves, by role index and wave. In uid order.
+struct InWaves<'a>(&'a str, &'a BTreeSet<(u32, u32)>);
+
+impl Query for InWaves<'_> {
+    type Reply = Vec<Uid>;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        let columns = partition.index().read();
+        let members = columns.lists.get(self.0).into_iter().flat_map(List::iter);
+        let members = members.filter(|(_, member)| self.1.contains(&(member.role, member.wave)));
+        members.map(|(uid, _)| *uid).collect()
     }
 }
 

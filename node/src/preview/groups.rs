@@ -17,8 +17,9 @@ use proto::store;
 use proto::uid::Uid;
 
 use super::{EXAMPLES, Error, members};
+use crate::client::PartitionClient;
+use crate::client::agents::{GetBody, GetRecord};
 use crate::control::{self, config_map, role};
-use crate::ledger::table;
 use crate::local::Node;
 use crate::partition::{Candidate, body, merged_config};
 
@@ -239,10 +240,10 @@ impl<'a> Comparer<'a> {
 
     /// What an agent had applied before its last offer; none: nothing that there is a revision of.
     fn before_offer(&self, uid: Uid) -> Result<Option<Delivered>, Error> {
-        let view = self.node.partition(uid).ledger.view();
-        let view = view.map_err(Error::Read)?;
-        let stored: Option<(u64, store::Agent)> = view
-            .get(table::AGENT, uid.as_bytes())
+        let stored = self
+            .node
+            .client(uid)
+            .query(&GetRecord(uid))
             .map_err(Error::Read)?;
         let delivery = stored.and_then(|(_, agent)| agent.delivery);
         let before = delivery.and_then(|d| Digest::from_slice(d.earlier.first()?));
@@ -307,14 +308,14 @@ impl<'a> Comparer<'a> {
 
     /// The merged effective config of agents that report these bodies; none: it is not kept, or no YAML.
     fn running(&self, (partition, effective): &Reported) -> Result<Option<Value>, Error> {
-        let view = self.node.partitions[*partition].ledger.view();
-        let view = view.map_err(Error::Read)?;
+        let Some(client) = self.node.clients().nth(*partition) else {
+            return Ok(None);
+        };
         let mut files = BTreeMap::new();
         for (i, address) in effective.split(',').enumerate() {
             let address = hex::decode(address).unwrap_or_default();
-            let kept: Option<(u64, store::Body)> =
-                view.get(table::BODY, &address).map_err(Error::Read)?;
-            let text = kept.and_then(|(_, kept)| String::from_utf8(body::open(&kept)?).ok());
+            let bytes = client.query(&GetBody(&address)).map_err(Error::Read)?;
+            let text = bytes.and_then(|bytes| String::from_utf8(bytes).ok());
             let Some(Ok(parsed)) = text.map(|t| proto::yaml::parse(&body::anonymous(t))) else {
                 return Ok(None);
             };
@@ -353,6 +354,7 @@ mod tests {
     use prost::Message;
 
     use super::*;
+    use crate::ledger::table;
 
     #[test]
     fn a_delivery_is_known_by_its_hash_and_a_group_by_its_role_and_its_diff() {

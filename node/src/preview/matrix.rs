@@ -8,10 +8,12 @@ use fleet::family::delivery_hash;
 use proto::store;
 use proto::uid::Uid;
 
+use crate::client::agents::GetRow;
+use crate::client::{PartitionClient, Query};
 use crate::control::{config_map, needs};
 use crate::inventory::Build;
 use crate::local::Node;
-use crate::partition::Candidate;
+use crate::partition::{Candidate, Partition};
 
 const ABSENT: &str = "absent (left or lost): in no wave; an agent that returns is a late joiner";
 
@@ -31,9 +33,12 @@ pub fn candidates(
     let used: Vec<Arc<Used>> = revision.roles.iter().map(used).collect();
     let mut unknown = 0;
     let mut all = Vec::new();
-    for partition in node.partitions.iter() {
-        partition.read_components()?;
-        let mut candidates = partition.candidates(family, precedence, revision, |_, _| true);
+    for candidates in node.gather(&Candidates {
+        family,
+        precedence,
+        revision,
+    }) {
+        let mut candidates = candidates?;
         // By build and role: agents share few of both.
         let mut known: BTreeMap<(*const Build, u32), Option<String>> = BTreeMap::new();
         for candidate in &mut candidates {
@@ -66,6 +71,21 @@ pub fn candidates(
     Ok((all, unknown))
 }
 
+struct Candidates<'a> {
+    family: &'a str,
+    precedence: i64,
+    revision: &'a store::Revision,
+}
+
+impl Query for Candidates<'_> {
+    type Reply = Result<Vec<Candidate>, raft::Fatal>;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        partition.read_components()?;
+        Ok(partition.candidates(self.family, self.precedence, self.revision, |_, _| true))
+    }
+}
+
 /// Who lacks what, as a reason not to start; none: nobody lacks anything.
 pub fn lacking(node: &Node, candidates: &[Vec<Candidate>]) -> Option<String> {
     let mut groups: BTreeMap<&str, Vec<Uid>> = BTreeMap::new();
@@ -75,9 +95,8 @@ pub fn lacking(node: &Node, candidates: &[Vec<Candidate>]) -> Option<String> {
         }
     }
     let name = |uid: Uid| {
-        let columns = node.partition(uid).index().read();
-        let row = columns.rows.get(&uid);
-        row.map_or_else(|| uid.to_string(), crate::inventory::Row::name)
+        let row = node.client(uid).query(&GetRow(uid));
+        row.map_or_else(|| uid.to_string(), |row| row.name())
     };
     let groups = groups.into_iter().map(|(lacks, uids)| match uids[..] {
         [one] => format!("1 agent lacks {lacks}: {}", name(one)),

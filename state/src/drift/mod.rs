@@ -241,6 +241,12 @@ impl Norms {
         norm.versions.violation(version(row), &norm.spread)
     }
 
+    /// Whether this version is outside of the family's version policy.
+    pub fn is_outside(&self, family: &str, version: &str) -> bool {
+        let norm = self.0.get(family);
+        norm.is_some_and(|norm| norm.versions.violation(version, &norm.spread).is_some())
+    }
+
     /// Every drift of an agent as its row tells it.
     pub fn drift(&self, row: &Row, desired: &Desired) -> Vec<Drift> {
         drift(&Subject {

@@ -2,6 +2,7 @@
 
 mod answer;
 pub mod build;
+mod changes;
 mod list;
 mod matched;
 mod record;
@@ -16,13 +17,14 @@ use proto::store::{self, MemberChunk};
 use proto::uid::Uid;
 
 pub use build::{Build, Told};
+pub use changes::Changes;
 pub use list::{List, Walk};
 pub use matched::Question;
 pub use record::{
     BRIDGE, RecordFacts, Said, is_healthy, owner, reported, resolved, reverted, state, state_word,
     state_word_stored, stored_state, whose, word,
 };
-pub use row::{Delivery, Interner, Row};
+pub use row::{Delivery, Interner, NAME_KEYS, Row};
 
 use crate::ledger::{Mirror, table};
 
@@ -68,6 +70,8 @@ pub struct Columns {
     pub lists_changed: u64,
     /// The moment in which a component list was read last; 0: none was.
     pub builds_told: u64,
+    /// Agents whose record or place in a member list changed.
+    pub changes: Changes,
 }
 
 /// Shared between the state machine, which writes, and everybody else.
@@ -150,6 +154,7 @@ impl Mirror for IndexMirror {
             .unwrap_or_else(std::sync::PoisonError::into_inner);
         *columns = Columns {
             moment: columns.moment + 1,
+            changes: columns.changes.restarted(),
             ..Columns::default()
         };
     }
@@ -233,6 +238,7 @@ impl Columns {
 
     /// The lists that name this agent know that its record was written.
     fn touch(&mut self, uid: &Uid) {
+        self.changes.push(*uid);
         for id in self.listed.get(uid).into_iter().flatten() {
             if let Some(list) = self.lists.get_mut(&**id) {
                 list.touch(uid, self.moment);
@@ -283,6 +289,7 @@ impl Columns {
                         continue;
                     }
                     list.insert(uid, entry, self.moment);
+                    self.changes.push(uid);
                     let listed = self.listed.entry(uid).or_default();
                     if !listed.contains(&id) {
                         listed.push(Arc::clone(&id));
@@ -296,6 +303,7 @@ impl Columns {
                 self.absent.remove(&rollout);
                 let list = self.lists.remove(&rollout).unwrap_or_default();
                 for (uid, _) in list.iter() {
+                    self.changes.push(*uid);
                     if let Some(listed) = self.listed.get_mut(uid) {
                         listed.retain(|id| **id != *rollout);
                         if listed.is_empty() {

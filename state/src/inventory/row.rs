@@ -18,6 +18,9 @@ use super::answer::Answer;
 use super::build::Build;
 use super::record::{BRIDGE, is_healthy, reported, resolved, reverted, state, word};
 
+/// The first of these attributes that an agent has is its name.
+pub const NAME_KEYS: [&str; 3] = ["host.name", "k8s.pod.name", "service.instance.id"];
+
 /// Texts and component lists that many agents share, kept once.
 #[derive(Default)]
 pub struct Interner {
@@ -266,6 +269,31 @@ impl Row {
         self.facts.iter().map(|(k, v)| (&**k, &**v))
     }
 
+    /// Every fact by key, with whether it is a label.
+    pub fn facts_with_origin(&self) -> impl ExactSizeIterator<Item = (&Arc<str>, &str, bool)> {
+        let is_label = |at: usize| self.labels.iter().any(|label| usize::from(*label) == at);
+        let facts = self.facts.iter().enumerate();
+        facts.map(move |(at, (key, value))| (key, &**value, is_label(at)))
+    }
+
+    /// The agent's own error that explains its state; empty: none.
+    pub fn error(&self) -> &Arc<str> {
+        let delivery = self.delivery.as_ref();
+        let failed = delivery.map(|d| &d.error).filter(|e| !e.is_empty());
+        // A Supervisor reports its own shutdown as a health error.
+        let otherwise = match self.healthy || self.link == Link::Left {
+            true => &self.config_error,
+            false => &self.health_error,
+        };
+        failed.unwrap_or(otherwise)
+    }
+
+    /// Whether its collector keeps restarting.
+    pub fn in_restart_loop(&self, now_ms: u64) -> bool {
+        let delivery = self.delivery.as_ref();
+        delivery.is_some_and(|delivery| delivery.loops_until_ms > now_ms)
+    }
+
     /// What the control plane set, by key.
     pub fn labels(&self) -> impl Iterator<Item = (String, String)> + '_ {
         let labels = self.labels.iter().map(|at| &self.facts[usize::from(*at)]);
@@ -316,9 +344,7 @@ impl Row {
 
     /// As [`Row::name`], without a copy.
     pub fn name_text(&self) -> Cow<'_, str> {
-        let named = ["host.name", "k8s.pod.name", "service.instance.id"]
-            .iter()
-            .find_map(|key| self.get(key));
+        let named = NAME_KEYS.iter().find_map(|key| self.get(key));
         named.map_or_else(|| self.uid.to_string().into(), Cow::Borrowed)
     }
 

@@ -2,19 +2,15 @@
 
 use fleet::program::Condition;
 use fleet::selector::Selector;
-use proto::opamp::AgentCapabilities;
 use proto::store::Link;
+use state::catalog::{Catalog, Cohort, FLAGS, Selection};
 use tonic::Status;
 
-use super::scan::Seen;
-use super::show::{error, in_loop};
 use crate::api::selector;
 use crate::drift::{KINDS, Norms};
-use crate::folding::fold;
-use crate::inventory::Row;
 use crate::partition::is_failing;
 
-/// Words of liveness, of health, and those of [`Seen::state`].
+/// Names of connections, health, delivery states and flags.
 const STATES: [&str; 26] = [
     "connected",
     "lost",
@@ -51,8 +47,6 @@ pub(super) const DRIFT: &str = " drift";
 pub(super) struct Filter {
     selector: Option<Selector>,
     text: String,
-    /// The text could be part of a uid.
-    may_be_uid: bool,
     state: String,
     /// Only agents with this kind of drift.
     drift: Option<&'static str>,
@@ -81,8 +75,7 @@ impl Filter {
         }
         Ok(Filter {
             selector: selector(selector_text)?,
-            text: text.to_lowercase(),
-            may_be_uid: text.chars().all(|c| c.is_ascii_hexdigit() || c == '-'),
+            text: text.to_owned(),
             state: if is_other { "" } else { state }.to_owned(),
             drift,
             condition,
@@ -113,70 +106,40 @@ impl Filter {
         words && self.selector.is_none() && others
     }
 
-    pub(super) fn takes(&self, row: &Row) -> bool {
-        !row.alias
-            && (self.family.is_empty()
-                || row.owner().is_some_and(|(family, _)| family == self.family))
-            && self.selector.as_ref().is_none_or(|s| s.matches(row))
-            && self.text_matches(row)
-            && (self.error.is_empty() || fold(error(row)) == self.error)
+    pub(super) fn select<'a>(&self, catalog: &'a Catalog, norms: &Norms) -> Selection<'a> {
+        let selection = catalog.select(|cohort| self.admits(cohort, norms));
+        let selection = match &self.selector {
+            Some(selector) => selection.matching(selector),
+            None => selection,
+        };
+        selection.containing(&self.text)
     }
 
-    fn text_matches(&self, row: &Row) -> bool {
-        let contains = |text: &str| contains_lowercase(text, &self.text);
-        self.text.is_empty()
-            || self.may_be_uid && contains(&row.uid.to_string())
-            || row.facts().any(|(k, v)| contains(v) || contains(k))
-            || contains(&row.config_error)
-            || contains(&row.health_error)
-    }
-
-    /// Whether [`Filter::admits`] needs the families' norms.
-    pub(super) fn asks_for_drift(&self) -> bool {
-        self.drift.is_some()
-    }
-
-    /// The part of the filter that may depend on the desired state.
-    pub(super) fn admits(&self, seen: &Seen<'_>, norms: &Norms) -> bool {
-        (self.state.is_empty() || is_in(seen, &self.state))
+    fn admits(&self, cohort: Cohort<'_>, norms: &Norms) -> bool {
+        let status = cohort.status;
+        (self.family.is_empty() || status.family() == self.family)
+            && (self.error.is_empty() || cohort.folded_error == self.error)
+            && (self.state.is_empty() || is_in(cohort, &self.state))
             && self
                 .condition
-                .is_none_or(|name| seen.conditions().any(|has| has == name))
+                .is_none_or(|name| status.conditions.contains(&name))
             && self
                 .drift
-                .is_none_or(|kind| seen.drift(norms).any(|has| has == kind))
+                .is_none_or(|kind| status.drift(norms).any(|has| has == kind))
     }
 }
 
-/// Whether the agent is in one of [`STATES`].
-pub(super) fn is_in(seen: &Seen<'_>, state: &str) -> bool {
-    let row = seen.row;
-    match state {
-        "connected" => row.link == Link::Connected,
-        "lost" => row.link == Link::Lost,
-        "left" => row.link == Link::Left,
-        "absent" => row.link != Link::Connected,
-        "healthy" => row.counts_as_healthy(),
-        // A Supervisor reports itself unhealthy as it shuts down.
-        "unhealthy" => !row.healthy && row.link != Link::Left,
-        "failing" => is_failing(seen.state()),
-        "conflict" => row.word.conflict.is_some(),
-        "duplicate uid" => row.duplicate,
-        "unverifiable" => {
-            row.can(AgentCapabilities::AcceptsRemoteConfig)
-                && !row.can(AgentCapabilities::ReportsRemoteConfig)
-        }
-        "many collectors" => row.many_collectors(),
-        "restart loop" => in_loop(row, seen.now_ms()),
-        other => seen.state() == other,
+/// Whether the agents are in one of [`STATES`].
+fn is_in(Cohort { status, state, .. }: Cohort<'_>, wanted: &str) -> bool {
+    match wanted {
+        "connected" => status.link == Link::Connected,
+        "lost" => status.link == Link::Lost,
+        "left" => status.link == Link::Left,
+        "absent" => status.link != Link::Connected,
+        "healthy" => status.counts_as_healthy(),
+        "unhealthy" => status.counts_as_unhealthy(),
+        "failing" => is_failing(state),
+        flag if FLAGS.contains(&flag) => status.conditions.contains(&flag),
+        other => state == other,
     }
-}
-
-/// Whether `text` contains `needle`, which is in lower case, in any case. ASCII, the usual case, needs no allocation.
-fn contains_lowercase(text: &str, needle: &str) -> bool {
-    if !text.is_ascii() {
-        return text.to_lowercase().contains(needle);
-    }
-    let mut windows = text.as_bytes().windows(needle.len());
-    windows.any(|window| window.eq_ignore_ascii_case(needle.as_bytes()))
 }

@@ -9,6 +9,8 @@ use tonic::Status;
 use super::CHANGES;
 use super::filter::Filter;
 use crate::api::{Api, broken, not_stored};
+use crate::client::PartitionClient;
+use crate::client::agents::GetRecord;
 use crate::control::Documents;
 use crate::ledger::{act, once};
 use crate::partition::chain;
@@ -35,17 +37,17 @@ impl Api {
         actor: &str,
         key: &str,
     ) -> Result<(), Status> {
-        let partition = self.node.partition(uid);
+        let partition = self.node.client(uid);
         let key = once("agent.forget", &uid.to_string(), key);
         if partition
-            .ledger
+            .group()
             .has_done(&key)
             .map_err(|error| broken(&error))?
         {
             return Ok(());
         }
         let stored = partition
-            .agent(uid)
+            .query(&GetRecord(uid))
             .map_err(|error| Status::internal(chain(&error)))?;
         let (version, agent) =
             stored.ok_or_else(|| Status::not_found(format!("there is no agent {uid}")))?;

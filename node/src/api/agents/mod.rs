@@ -3,13 +3,15 @@
 mod counts;
 mod drifted;
 mod filter;
+mod find;
 mod forget;
+mod groups;
 mod moment;
 mod owner;
 mod page;
-mod scan;
 mod show;
 mod summary;
+mod top;
 
 use std::collections::BTreeMap;
 
@@ -17,7 +19,6 @@ use fleet::governance::actor::Act;
 use futures::StreamExt;
 use proto::api::agent_service_server::AgentService;
 use proto::api::{self, ChangedAgents};
-use proto::edge::notice;
 use proto::opamp::AgentCapabilities;
 use proto::store;
 use proto::uid::Uid;
@@ -25,10 +26,10 @@ use tonic::{Request, Response, Status};
 
 use super::watch::Watch;
 use super::{Api, heavy, secrets, short};
+use crate::client::PartitionClient;
+use crate::client::agents::GetRecord;
 use crate::ledger::{act, now_ms, once};
 use crate::partition::{Decided, chain, merge};
-
-pub(super) use summary::SummaryCache;
 
 const HISTORY: usize = 100;
 
@@ -81,7 +82,7 @@ impl Api {
         &self,
         uids: &[Uid],
         order: Order<'_>,
-        change: impl Fn(&mut store::Agent) -> Result<Option<store::Transition>, String>,
+        change: impl Fn(&mut store::Agent) -> Result<Option<store::Transition>, String> + Sync,
     ) -> ChangedAgents {
         let detail = order.detail;
         self.decide_each(uids, order, |_, agent| {
@@ -99,19 +100,19 @@ impl Api {
         &self,
         uids: &[Uid],
         order: Order<'_>,
-        decide: impl Fn(Uid, &mut store::Agent) -> Result<Option<Change>, String>,
+        decide: impl Fn(Uid, &mut store::Agent) -> Result<Option<Change>, String> + Sync,
     ) -> ChangedAgents {
         let Order {
             actor, action, key, ..
         } = order;
         let mut answer = ChangedAgents::default();
         let one = async |uid: Uid| -> Result<Option<String>, Left> {
-            let partition = self.node.partition(uid);
+            let partition = self.node.client(uid);
             let key = once(action, &uid.to_string(), key);
-            if partition.ledger.has_done(&key)? {
+            if partition.group().has_done(&key)? {
                 return Ok(Some(String::new()));
             }
-            let stored = partition.agent(uid)?;
+            let stored = partition.query(&GetRecord(uid))?;
             stored.ok_or_else(|| Left("there is no such agent".to_owned()))?;
             let decide = |agent: &mut store::Agent| {
                 let decided = decide(uid, agent).map_err(Left)?;
@@ -144,7 +145,7 @@ impl Api {
             .map(|(what, agents)| api::Decided { what, agents })
             .collect();
         for uid in uids {
-            self.node.partition(*uid).tell(*uid, notice::Kind::Pending);
+            self.node.client(*uid).wake(*uid);
         }
         answer
     }
@@ -179,7 +180,7 @@ impl AgentService for Api {
         request: Request<api::GetFleetSummaryRequest>,
     ) -> Result<Response<api::FleetSummary>, Status> {
         self.actor(&request, Act::Read)?;
-        self.fleet_summary().await.map(Response::new)
+        Ok(Response::new(heavy::scan(|| self.fleet_summary()).await))
     }
 
     type WatchFleetStream = Watch<api::FleetSummary>;
@@ -189,13 +190,7 @@ impl AgentService for Api {
         request: Request<api::WatchFleetRequest>,
     ) -> Result<Response<Self::WatchFleetStream>, Status> {
         self.actor(&request, Act::Read)?;
-        let read = |api: Api| async move {
-            let summary = api.fleet_summary().await?;
-            Ok(api::FleetSummary {
-                age_ms: 0,
-                ..summary
-            })
-        };
+        let read = |api: Api| async move { Ok(heavy::scan(|| api.fleet_summary()).await) };
         self.changes(read).map(Response::new)
     }
 
@@ -231,8 +226,8 @@ impl AgentService for Api {
         let uid = self.find(&request.uid)?;
         let stored = self
             .node
-            .partition(uid)
-            .agent(uid)
+            .client(uid)
+            .query(&GetRecord(uid))
             .map_err(|error| Status::internal(chain(&error)))?;
         let (_, agent) = stored.ok_or_else(|| {
             Status::not_found(format!(

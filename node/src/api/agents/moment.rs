@@ -11,7 +11,6 @@ use proto::store::{self, Transition};
 use proto::uid::Uid;
 use tonic::{Code, Status};
 
-use super::filter::Filter;
 use super::show::link_word;
 use crate::api::{Api, broken};
 use crate::inventory::{Interner, Row, state};
@@ -357,8 +356,9 @@ impl Api {
         let all = selector.trim().is_empty();
         let selector = if all { "*" } else { selector };
         let mut uids = self.chosen(&[], selector)?;
-        let filter = Filter::new(selector, "", "")?;
-        let gone = self.forgotten(|row, since_ms| since_ms > at_ms && filter.takes(row))?;
+        let selector = crate::api::selector(selector)?;
+        let takes = |row: &Row| !row.alias && selector.as_ref().is_none_or(|s| s.matches(row));
+        let gone = self.forgotten(|row, since_ms| since_ms > at_ms && takes(row))?;
         uids.extend(gone.iter().map(|row| row.uid));
         Ok(uids)
     }
@@ -383,7 +383,7 @@ impl Api {
     /// Forgotten agents that have not come back, by what was known of them last and when they were forgotten.
     fn forgotten(&self, is_meant: impl Fn(&Row, u64) -> bool) -> Result<Vec<Row>, Status> {
         let mut found = Vec::new();
-        for partition in self.node.partitions.iter() {
+        for partition in self.node.hosted() {
             let mut interner = Interner::default();
             let view = partition.ledger.view().map_err(|e| broken(&e))?;
             for tombstone in view.scan::<store::Agent>(table::TOMBSTONE, &[]) {

@@ -12,18 +12,20 @@ use tonic::Status;
 
 use super::{Api, Change, Order};
 use crate::api::governance::check_handover;
+use crate::client::agents::GetRow;
+use crate::client::{Info, PartitionClient, Query};
 use crate::inventory::{Columns, Interner, Row, Said};
 use crate::ledger::now_ms;
-use crate::partition::{chain, merge, places_of};
+use crate::partition::{Partition, chain, merge, places_of};
 
 impl Api {
     /// Those among these whose family has no stable revision any more: an order to start gives them nothing.
     pub(super) fn without_config(&self, uids: &[Uid]) -> Vec<api::Decided> {
         let mut families: BTreeMap<String, u64> = BTreeMap::new();
         for uid in uids {
-            let partition = self.node.partition(*uid);
-            let (program, columns) = (partition.program(), partition.index().read());
-            let row = columns.rows.get(uid).filter(|row| {
+            let client = self.node.client(*uid);
+            let (program, row) = (client.query(&Info).program, client.query(&GetRow(*uid)));
+            let row = row.as_ref().filter(|row| {
                 row.delivery
                     .as_ref()
                     .is_some_and(|d| d.hash == stop_delivery())
@@ -64,17 +66,18 @@ impl Api {
             key: &request.idempotency_key,
         };
         let decide = |uid: Uid, agent: &mut store::Agent| {
-            let partition = self.node.partition(uid);
-            let name = partition.ledger.name();
+            let client = self.node.client(uid);
+            let name = client.group().name();
             if unread.iter().any(|unread| unread == name) {
                 return Err(format!(
                     "cannot read its state in {name}: try again in a moment"
                 ));
             }
-            let program = partition.program();
-            let columns = partition.index().read();
-            let said = said(uid, agent, request.keep, &program, &columns);
-            drop(columns);
+            let said = client.query(&Override {
+                uid,
+                agent,
+                keep: request.keep,
+            });
             let (said, words) = said.map_err(|unsaid| unsaid.to_string())?;
             if let (Some(to), Some(owner)) = (&said.granted, &agent.delivery) {
                 let documents = self.node.control.read();
@@ -105,10 +108,27 @@ impl Api {
                 chain(&error)
             ))
         })?;
-        for partition in self.node.partitions.iter() {
-            partition.take_program();
-        }
-        Ok(self.node.look().await)
+        Ok(self.node.catch_up().await)
+    }
+}
+
+struct Override<'a> {
+    uid: Uid,
+    agent: &'a store::Agent,
+    keep: bool,
+}
+
+impl Query for Override<'_> {
+    type Reply = Result<(Said, String), Unsaid>;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        said(
+            self.uid,
+            self.agent,
+            self.keep,
+            &partition.program(),
+            &partition.index().read(),
+        )
     }
 }
 
@@ -141,7 +161,7 @@ impl Api {
             return;
         };
         let row = Row::new(uid, 0, agent, &mut Interner::default());
-        let program = self.node.partition(uid).program();
+        let program = self.node.client(uid).query(&Info).program;
         let claims = program.claims(&row);
         if !is_there && claims.iter().all(|claim| *claim.family != *granted.family) {
             Said::default().write(agent);

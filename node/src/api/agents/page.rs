@@ -1,24 +1,27 @@
-//! One page of agents: the first few after a position, found in one pass and without sorting the fleet.
+//! One page of agents: each partition finds its first few after a position, and those are merged.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
-use std::collections::BTreeSet;
 
 use fleet::bucket::Bucket;
 use fleet::redact::redact_text;
 use fleet::selector::Facts;
-use proto::api;
 use proto::uid::Uid;
+use proto::{api, store};
+use state::catalog::{Cohort, Selection};
 use tonic::Status;
 
 use super::filter::Filter;
-use super::scan::Seen;
-use super::show::{link_word, remarks, view};
+use super::show::{Describe, Described, link_word};
+use super::top::Top;
 use crate::api::Api;
 use crate::api::cursor::{self, Cursor, PAGE_MAX, Position};
+use crate::api::rollouts::ABSENT;
+use crate::client::agents::GetRow;
+use crate::client::{PartitionClient, Query};
 use crate::drift::Norms;
 use crate::ledger::now_ms;
-use crate::partition::{Beside, desired_of, place_of};
+use crate::partition::Partition;
 use crate::typed;
 
 const PAGE: usize = 100;
@@ -35,82 +38,138 @@ type Key<'a> = (u64, Cow<'a, str>);
 /// An agent's place in the list. The uid breaks ties.
 type Rank<'a> = (Key<'a>, Uid);
 
-fn key<'a>(seen: &Seen<'a>, by: &str) -> Key<'a> {
-    let row = seen.row;
-    let text = match by {
-        "" | "name" => row.name_text(),
-        "version" => row.get("service.version").unwrap_or_default().into(),
-        "state" => seen.state().into(),
-        "link" => link_word(row.link).into(),
-        "family" => {
-            let delivery = row.delivery.as_ref();
-            let text = delivery.map(|d| format!("{}\0{}\0{:020}", d.family, d.role, d.revision));
-            text.unwrap_or_default().into()
-        }
-        "health" => return (u64::from(row.counts_as_healthy()), Cow::default()),
-        key => row.get(key).unwrap_or_default().into(),
-    };
-    (0, text)
+/// The key of a column that depends on the agent's class alone.
+fn class_key(by: &str) -> Option<fn(Cohort<'_>) -> (u64, String)> {
+    Some(match by {
+        "version" => |cohort| (0, cohort.status.version.to_string()),
+        "state" => |cohort| (0, cohort.state.to_owned()),
+        "link" => |cohort| (0, link_word(cohort.status.link).to_owned()),
+        "family" => |cohort| {
+            let owner = cohort.status.owner.as_ref();
+            let text = owner.map(|o| format!("{}\0{}\0{:020}", o.family, o.role, o.revision));
+            (0, text.unwrap_or_default())
+        },
+        "health" => |cohort| (cohort.status.counts_as_healthy().into(), String::new()),
+        _ => return None,
+    })
 }
 
-/// The first `size` ranks after a position, among any number that are offered.
-struct Top {
+/// Asks for the first `size` matching agents after a position.
+struct Scan<'a> {
+    filter: &'a Filter,
+    norms: &'a Norms,
+    /// Only the members of a rollout in one bucket, or in any if that is empty.
+    members: Option<(&'a store::Rollout, &'a str)>,
+    by: &'a str,
     descending: bool,
-    size: usize,
     after: Option<Rank<'static>>,
-    /// Up to twice `size`, in no order.
-    best: Vec<Rank<'static>>,
-    /// Nothing that comes after this can be among the first any more.
-    bound: Option<Rank<'static>>,
+    size: usize,
+}
+
+#[derive(Default)]
+struct Scanned {
+    first: Vec<Rank<'static>>,
     total: u64,
+    /// Matching agents after the position.
     remaining: usize,
+    /// Some agent has the attribute to sort by.
+    has_key: bool,
 }
 
-impl Top {
-    fn new(size: usize, descending: bool, after: Option<Rank<'static>>) -> Self {
-        Top {
-            descending,
-            size,
-            after,
-            best: Vec::new(),
-            bound: None,
-            total: 0,
-            remaining: 0,
-        }
-    }
+impl Query for Scan<'_> {
+    type Reply = Scanned;
 
-    fn offer(&mut self, rank: Rank<'_>) {
-        self.total += 1;
-        if self
-            .after
-            .as_ref()
-            .is_some_and(|after| compare(&rank, after, self.descending).is_le())
-        {
-            return;
+    fn run(&self, partition: &Partition) -> Scanned {
+        let members = self.members.map(|(rollout, bucket)| match bucket {
+            ABSENT => partition.absent(&rollout.id),
+            _ => partition.members_in(rollout, |other| bucket.is_empty() || other.name() == bucket),
+        });
+        let catalog = partition.catalog();
+        let selection = self.filter.select(&catalog, self.norms);
+        let (selection, unknown) = match members {
+            Some(members) => selection.among(&members),
+            None => (selection, vec![]),
+        };
+        let class_keys = class_key(self.by).map(|key| catalog.by_class(key));
+        let (mut total, mut remaining) = (0, 0);
+        let mut top = Top::new(self.size, |a: &Rank<'_>, b: &Rank<'_>| {
+            compare(a, b, self.descending)
+        });
+        let mut offer = |rank| {
+            total += 1;
+            if self
+                .after
+                .as_ref()
+                .is_none_or(|after| compare(&rank, after, self.descending).is_gt())
+            {
+                remaining += 1;
+                top.offer(rank);
+            }
+        };
+        // Members that are counted but not in the catalog: forgotten agents, and uids that were replaced.
+        for uid in unknown.into_iter().filter(|_| self.filter.is_everybody()) {
+            offer((Key::default(), uid));
         }
-        self.remaining += 1;
-        if self
-            .bound
-            .as_ref()
-            .is_some_and(|bound| compare(&rank, bound, self.descending).is_gt())
-        {
-            return;
+        self.rank(
+            &selection,
+            class_keys.as_deref(),
+            partition.wall_offset_ms(),
+            offer,
+        );
+        let owned = |((number, text), uid): Rank<'_>| ((number, text.into_owned().into()), uid);
+        Scanned {
+            first: top.into_sorted().into_iter().map(owned).collect(),
+            total,
+            remaining,
+            has_key: selection
+                .tables()
+                .any(|(table, _)| table.column(self.by).is_some()),
         }
-        let ((number, text), uid) = rank;
-        self.best.push(((number, text.into_owned().into()), uid));
-        if self.best.len() >= 2 * self.size {
-            self.trim();
-            self.bound = self.best.last().cloned();
-        }
-    }
-
-    fn trim(&mut self) {
-        self.best
-            .sort_unstable_by(|a, b| compare(a, b, self.descending));
-        self.best.truncate(self.size);
     }
 }
 
+impl Scan<'_> {
+    fn rank<'a>(
+        &self,
+        selection: &Selection<'a>,
+        class_keys: Option<&'a [(u64, String)]>,
+        wall_offset_ms: u64,
+        mut offer: impl FnMut(Rank<'a>),
+    ) {
+        let (by_name, by_seen, now_ms) =
+            (matches!(self.by, "" | "name"), self.by == "seen", now_ms());
+        for (table, slots) in selection.tables() {
+            let column = if by_name {
+                table.names()
+            } else {
+                table.column(self.by)
+            };
+            for &slot in slots {
+                let uid = table.uid(slot);
+                let key = if let Some(keys) = class_keys {
+                    let (number, text) = &keys[table.class(slot).index()];
+                    (*number, text.into())
+                } else if by_seen {
+                    // As a time, not an age, it stays put between two pages.
+                    let seen_ms = table
+                        .heard_ms(slot)
+                        .saturating_add(wall_offset_ms)
+                        .min(now_ms);
+                    (u64::MAX - seen_ms, Cow::default())
+                } else if let Some(column) = column {
+                    (0, column.value(slot).into())
+                } else if by_name {
+                    (0, uid.to_string().into())
+                } else {
+                    Key::default()
+                };
+                offer((key, uid));
+            }
+        }
+    }
+}
+
+#[inline]
 fn compare(a: &Rank<'_>, b: &Rank<'_>, descending: bool) -> Ordering {
     let order = if descending {
         b.0.cmp(&a.0)
@@ -156,10 +215,10 @@ impl Api {
         let filter = Filter::new(selector, text, state)?
             .with_error(error)
             .with_family(family);
-        let members = match rollout.as_str() {
-            "" => None,
-            rollout => Some(self.bucketed(rollout, &bucket.replace('_', " "))?),
-        };
+        let in_bucket = bucket.replace('_', " ");
+        let listed = (!rollout.is_empty())
+            .then(|| self.listable(rollout, &in_bucket))
+            .transpose()?;
         let by = sort.strip_prefix('-').unwrap_or(sort);
         let cursor = Cursor::new(&[
             "agents", selector, text, sort, state, rollout, bucket, error, family,
@@ -172,122 +231,80 @@ impl Api {
             0 => PAGE,
             size => size.min(PAGE_MAX),
         };
-        let mut top = Top::new(size, by != sort, after.transpose()?);
-        self.rank(&filter, members.as_ref(), by, &mut top)?;
-        top.trim();
         let norms = crate::drift::norms(&self.node);
-        let line = |(_, uid): &Rank<'_>| {
-            let is_member = members
-                .as_ref()
-                .is_some_and(|members| members.contains(uid));
-            self.line(*uid, &norms, &request.attributes)
-                .or_else(|| is_member.then(|| deleted(*uid)))
+        let scan = Scan {
+            filter: &filter,
+            norms: &norms,
+            members: listed.as_ref().map(|rollout| (rollout, in_bucket.as_str())),
+            by,
+            descending: by != sort,
+            after: after.transpose()?,
+            size,
         };
-        let last = top.best.last().filter(|_| top.remaining > size);
-        Ok(api::ListAgentsResponse {
-            agents: top.best.iter().filter_map(line).collect(),
-            next_page_token: last
-                .map(|last| cursor.token(&position(last, by)))
-                .unwrap_or_default(),
-            total: top.total,
-            unreadable_partitions: self.node.unreadable(),
-        })
-    }
-
-    /// Offers every matching agent to `top`.
-    fn rank(
-        &self,
-        filter: &Filter,
-        members: Option<&BTreeSet<Uid>>,
-        by: &str,
-        top: &mut Top,
-    ) -> Result<(), Status> {
-        let (mut has_key, mut by_age) = (COLUMNS.contains(&by), Vec::new());
-        self.each(filter, |seen| {
-            let uid = seen.row.uid;
-            if members.is_some_and(|members| !members.contains(&uid)) {
-                return;
-            }
-            if by == "seen" {
-                return by_age.push(uid);
-            }
-            let key = key(seen, by);
-            has_key |= !key.1.is_empty();
-            top.offer((key, uid));
-        });
-        if !has_key && top.total > 0 {
+        let found = self.scan(&scan);
+        if !found.has_key && !COLUMNS.contains(&by) && found.total > 0 {
             return Err(Status::invalid_argument(format!(
                 "no agent has `{by}` to sort by: use name, version, state, link, family, health, seen, or an attribute or \
                  label that they have"
             )));
         }
-        // Ages are behind another lock than the rows. As times they stay put between two pages.
-        let same_partition =
-            |a: &Uid, b: &Uid| self.node.partition_index(*a) == self.node.partition_index(*b);
-        for uids in by_age.chunk_by(same_partition) {
-            let (ages, now_ms) = (self.node.partition(uids[0]).ages_ms(uids), now_ms());
-            for (uid, age) in uids.iter().zip(ages) {
-                top.offer((
-                    (u64::MAX - now_ms.saturating_sub(age), Cow::default()),
-                    *uid,
-                ));
-            }
+        let line = |(_, uid): &Rank<'_>| {
+            self.line(*uid, &norms, &request.attributes)
+                .or_else(|| listed.is_some().then(|| deleted(*uid)))
+        };
+        let last = found.first.last().filter(|_| found.remaining > size);
+        Ok(api::ListAgentsResponse {
+            agents: found.first.iter().filter_map(line).collect(),
+            next_page_token: last
+                .map(|last| cursor.token(&position(last, by)))
+                .unwrap_or_default(),
+            total: found.total,
+            unreadable_partitions: self.node.unreadable(),
+        })
+    }
+
+    fn scan(&self, scan: &Scan<'_>) -> Scanned {
+        let mut all = Scanned::default();
+        for part in self.node.gather(scan) {
+            all.first.extend(part.first);
+            all.total += part.total;
+            all.remaining += part.remaining;
+            all.has_key |= part.has_key;
         }
-        // Members that are counted, and that no list of agents has: forgotten ones, and old uids.
-        let members = members
-            .filter(|_| filter.is_everybody())
-            .into_iter()
-            .flatten();
-        for uid in members.filter(|uid| self.is_hidden(**uid)) {
-            top.offer((Key::default(), *uid));
-        }
-        Ok(())
+        all.first.sort_by(|a, b| compare(a, b, scan.descending));
+        all.first.truncate(scan.size);
+        all
     }
 
     fn rank_at(&self, position: Position, by: &str) -> Option<Rank<'static>> {
         let uid = Uid::from_wire(&position.uid).ok()?;
         let text = position.text.or_else(|| {
-            let columns = self.node.partition(uid).index().read();
-            columns.rows.get(&uid)?.get(by).map(str::to_owned)
+            let row = self.node.client(uid).query(&GetRow(uid))?;
+            row.get(by).map(str::to_owned)
         })?;
         Some(((*position.numbers.first()?, text.into()), uid))
     }
 
-    fn is_hidden(&self, uid: Uid) -> bool {
-        let columns = self.node.partition(uid).index().read();
-        columns.rows.get(&uid).is_none_or(|row| row.alias)
-    }
-
     /// One line of a list; none: forgotten meanwhile.
     fn line(&self, uid: Uid, norms: &Norms, attributes: &[String]) -> Option<api::Agent> {
-        let partition = self.node.partition(uid);
-        let program = partition.program();
-        let silent = !partition.silent(&[uid]).is_empty();
-        let shown = {
-            let columns = partition.index().read();
-            let row = columns.rows.get(&uid)?;
-            let place = place_of(&columns, &program, uid, row.whose());
-            let beside = Beside::of(&columns, &program, uid, place.as_ref(), silent, now_ms());
-            let desired = desired_of(row, place, &program);
-            let drift = norms.drift(row, &desired);
-            let mut shown = api::Agent {
+        let Described {
+            row, desired, line, ..
+        } = self.node.client(uid).query(&Describe(uid))?;
+        let drift = norms.drift(&row, &desired);
+        let attributes = attributes
+            .iter()
+            .filter_map(|key| Some((key.clone(), row.get(key)?.to_owned())));
+        Some(
+            self.completed(api::Agent {
                 drift: drift.iter().map(|drift| drift.kind().to_owned()).collect(),
                 drift_kinds: drift
                     .iter()
                     .map(|drift| typed::drift_kind(drift.kind()).into())
                     .collect(),
-                attributes: attributes
-                    .iter()
-                    .filter_map(|key| Some((key.clone(), row.get(key)?.to_owned())))
-                    .collect(),
-                ..view(row, &desired, beside)
-            };
-            shown
-                .conditions
-                .extend(remarks(row, &program, place, &desired));
-            shown
-        };
-        Some(self.completed(shown, uid))
+                attributes: attributes.collect(),
+                ..line
+            }),
+        )
     }
 }
 
@@ -303,33 +320,6 @@ fn position(((number, text), uid): &Rank<'_>, by: &str) -> Position {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn pages_add_up_to_the_sorted_list() {
-        let rank = |n: u8| {
-            (
-                (0, Cow::Owned((n.wrapping_mul(37) % 11).to_string())),
-                Uid::from_wire(&[n; 16]).unwrap(),
-            )
-        };
-        let ranks: Vec<Rank<'static>> = (1..=200).map(rank).collect();
-        for (size, descending) in [(1, false), (7, false), (7, true), (200, true), (500, false)] {
-            let mut listed: Vec<Rank<'static>> = Vec::new();
-            loop {
-                let mut top = Top::new(size, descending, listed.last().cloned());
-                ranks.iter().cloned().for_each(|rank| top.offer(rank));
-                top.trim();
-                assert_eq!((top.total, top.remaining), (200, 200 - listed.len()));
-                listed.extend(top.best);
-                if top.remaining <= size {
-                    break;
-                }
-            }
-            let mut sorted = ranks.clone();
-            sorted.sort_by(|a, b| compare(a, b, descending));
-            assert_eq!(listed, sorted, "{size} {descending}");
-        }
-    }
 
     #[test]
     fn a_token_does_not_carry_a_secret_attribute() {

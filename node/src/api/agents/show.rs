@@ -1,43 +1,27 @@
 //! An agent as people see it: one line of a list, and everything there is to know of it.
 
-use fleet::program::{Condition, Desired, Place, Program, Reason, RevisionNumber};
+use fleet::program::{Condition, Desired, Place, Program, RevisionNumber};
 use fleet::selector::Facts;
 use proto::api;
 use proto::opamp::AgentCapabilities;
 use proto::store::{self, Link};
 use proto::uid::Uid;
+use state::catalog::competing_claims;
 use tonic::Status;
 
 use crate::api::cursor::Cursor;
 use crate::api::{Api, broken};
+use crate::client::agents::{GetBody, GetHistory, GetRow};
+use crate::client::{PartitionClient, Query};
 use crate::inventory::Row;
-use crate::ledger::{now_ms, table};
+use crate::ledger::now_ms;
 use crate::partition::{
-    Beside, Partition, body, claimed_beside, desired_of, doubt_text, excluded_text, place_of,
-    state_of,
+    Beside, Partition, body, desired_of, doubt_text, excluded_text, place_of, state_of,
 };
 use crate::typed;
 
-/// What is wrong with it, by its own words; empty: nothing.
-pub(super) fn error(row: &Row) -> &str {
-    let delivery = row.delivery.as_ref();
-    let failed = delivery.map(|d| &d.error).filter(|e| !e.is_empty());
-    // A Supervisor reports its own shutdown as a health error.
-    let otherwise = match row.healthy || row.link == Link::Left {
-        true => &row.config_error,
-        false => &row.health_error,
-    };
-    failed.unwrap_or(otherwise)
-}
-
-/// Does its collector restart again and again?
-pub(super) fn in_loop(row: &Row, now_ms: u64) -> bool {
-    let delivery = row.delivery.as_ref();
-    delivery.is_some_and(|delivery| delivery.loops_until_ms > now_ms)
-}
-
 /// Without the time since it was heard, which is the core's to know.
-pub(super) fn view(row: &Row, desired: &Desired, beside: Beside) -> api::Agent {
+fn view(row: &Row, desired: &Desired, beside: Beside) -> api::Agent {
     let fact = |key: &str| row.get(key).unwrap_or("").to_owned();
     let delivery = row.delivery.as_ref();
     let mut conditions: Vec<String> = desired.conditions.iter().map(condition).collect();
@@ -52,7 +36,7 @@ pub(super) fn view(row: &Row, desired: &Desired, beside: Beside) -> api::Agent {
     if row.many_collectors() {
         conditions.push("many collectors: shown, never configured".to_owned());
     }
-    if in_loop(row, beside.now_ms) {
+    if row.in_restart_loop(beside.now_ms) {
         conditions.push("restart loop: its collector restarts again and again".to_owned());
     }
     let state = state_of(row, desired, beside);
@@ -66,7 +50,7 @@ pub(super) fn view(row: &Row, desired: &Desired, beside: Beside) -> api::Agent {
         link: link_word(row.link).to_owned(),
         healthy: row.counts_as_healthy(),
         health_status: row.health_status.to_string(),
-        error: error(row).to_owned(),
+        error: row.error().to_string(),
         state: state.to_owned(),
         agent_state: typed::agent_state(state).into(),
         connection: typed::connection(row.link).into(),
@@ -128,45 +112,63 @@ fn condition(condition: &Condition) -> String {
     }
 }
 
-/// Who claims an agent, too, where a rollout's list decides for it.
-pub(super) fn conditions_beside(
-    row: &Row,
-    program: &Program,
-    place: Option<Place<'_>>,
-    desired: &Desired,
-) -> Vec<Condition> {
-    match desired.reason {
-        Reason::Wave { .. } | Reason::Waiting { .. } | Reason::RolledBack { .. } => {
-            claimed_beside(row, place, program)
-        }
-        _ => vec![],
-    }
-}
-
 /// What else there is to say of an agent, beside the conditions by which it was decided.
-pub(super) fn remarks(
+fn remarks(
     row: &Row,
     program: &Program,
     place: Option<Place<'_>>,
     desired: &Desired,
 ) -> Vec<String> {
-    let beside = conditions_beside(row, program, place, desired);
+    let beside = competing_claims(row, program, place, desired);
     let excluded = place.and_then(|p| excluded_text(row, program, &p, desired));
     let doubt = doubt_text(row, program).into_iter().chain(excluded);
     beside.iter().map(condition).chain(doubt).collect()
 }
 
+/// One agent with what its partition knows beside the row.
+pub(super) struct Described {
+    pub row: Row,
+    pub desired: Desired,
+    pub line: api::Agent,
+    claims: Vec<String>,
+}
+
+pub(super) struct Describe(pub Uid);
+
+impl Query for Describe {
+    type Reply = Option<Described>;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        let uid = self.0;
+        let program = partition.program();
+        let silent = !partition.silent(&[uid]).is_empty();
+        let age_ms = partition.ages_ms(&[uid]).first().copied().unwrap_or(0);
+        let columns = partition.index().read();
+        let row = columns.rows.get(&uid)?;
+        let place = place_of(&columns, &program, uid, row.whose());
+        let beside = Beside::of(&columns, &program, uid, place.as_ref(), silent, now_ms());
+        let desired = desired_of(row, place, &program);
+        let mut line = view(row, &desired, beside);
+        line.conditions
+            .extend(remarks(row, &program, place, &desired));
+        line.last_seen_ms_ago = line.last_seen_ms_ago.max(age_ms);
+        let claims = program.claims(row).into_iter();
+        let claims = claims
+            .map(|c| format!("{}: {}", c.family, c.roles.join(", ")))
+            .collect();
+        Some(Described {
+            row: row.clone(),
+            desired,
+            line,
+            claims,
+        })
+    }
+}
+
 impl Api {
-    /// With what its row does not say: when it was heard, and what its revision was validated with.
-    pub(super) fn completed(&self, shown: api::Agent, uid: Uid) -> api::Agent {
-        let ages = self.node.partition(uid).ages_ms(&[uid]);
+    /// With what the control group knows: what its revision was validated with.
+    pub(super) fn completed(&self, mut shown: api::Agent) -> api::Agent {
         let unvalidated = crate::drift::unvalidated(&self.node.control.read(), &shown);
-        let mut shown = shown;
-        shown.last_seen_ms_ago = ages
-            .first()
-            .copied()
-            .unwrap_or(0)
-            .max(shown.last_seen_ms_ago);
         shown.conditions.extend(unvalidated);
         shown
     }
@@ -176,26 +178,14 @@ impl Api {
         uid: Uid,
         agent: &store::Agent,
     ) -> Result<api::AgentDetail, Status> {
-        let partition = self.node.partition(uid);
-        let program = partition.program();
-        let silent = !partition.silent(&[uid]).is_empty();
-        let (row, desired, beside, claims, remarks) = {
-            let columns = partition.index().read();
-            let row = columns
-                .rows
-                .get(&uid)
-                .ok_or_else(|| Status::not_found(format!("there is no agent {uid}")))?;
-            let place = place_of(&columns, &program, uid, row.whose());
-            let beside = Beside::of(&columns, &program, uid, place.as_ref(), silent, now_ms());
-            let desired = desired_of(row, place, &program);
-            let claims = program
-                .claims(row)
-                .into_iter()
-                .map(|c| format!("{}: {}", c.family, c.roles.join(", ")))
-                .collect();
-            let remarks = remarks(row, &program, place, &desired);
-            (row.clone(), desired, beside, claims, remarks)
-        };
+        let client = self.node.client(uid);
+        let described = client.query(&Describe(uid));
+        let Described {
+            row,
+            desired,
+            line,
+            claims,
+        } = described.ok_or_else(|| Status::not_found(format!("there is no agent {uid}")))?;
         let mut detail = api::AgentDetail {
             claims,
             ..api::AgentDetail::default()
@@ -230,18 +220,17 @@ impl Api {
         detail.peer.clone_from(&agent.peer);
         detail.first_seen_ms = agent.first_seen_ms;
         detail.number = agent.number;
-        self.bodies(partition, agent, &mut detail)?;
+        self.bodies(client, agent, &mut detail)?;
         detail.drift = self.drift(&row, &desired, &detail.effective);
         let mut shown = api::Agent {
             drift: detail.drift.iter().map(|d| d.kind.clone()).collect(),
             drift_kinds: detail.drift.iter().map(|d| d.drift_kind).collect(),
-            ..view(&row, &desired, beside)
+            ..line
         };
-        shown.conditions.extend(remarks);
         shown
             .conditions
             .extend(self.report_conditions(&row, agent, &detail.effective));
-        detail.agent = Some(self.completed(shown, uid));
+        detail.agent = Some(self.completed(shown));
         detail.history = self.history(uid, 20, "")?.0;
         Ok(detail)
     }
@@ -258,13 +247,13 @@ impl Api {
             let roles = revision.value.roles.iter();
             roles.filter_map(crate::control::role).collect::<Vec<_>>()
         };
-        let columns = self.node.partition(uid).index().read();
-        let row = columns
-            .rows
-            .get(&uid)
+        let row = self
+            .node
+            .client(uid)
+            .query(&GetRow(uid))
             .ok_or_else(|| Status::not_found(format!("there is no agent {uid}")))?;
         let matches = |role: &fleet::family::Role| {
-            let found = role.selector.explain(row);
+            let found = role.selector.explain(&row);
             api::RoleMatch {
                 role: role.name.clone(),
                 matched: found.matched(),
@@ -276,12 +265,13 @@ impl Api {
 
     fn bodies(
         &self,
-        partition: &Partition,
+        client: &impl PartitionClient,
         agent: &store::Agent,
         detail: &mut api::AgentDetail,
     ) -> Result<(), Status> {
+        let read = |address| client.query(&GetBody(address)).map_err(|e| broken(&e));
         if let Some(health) = &agent.health {
-            let tree = self.body_text(partition, &health.tree)?;
+            let tree = read(&health.tree)?;
             let tree = tree.and_then(|bytes| {
                 <proto::opamp::ComponentHealth as prost::Message>::decode(bytes.as_slice()).ok()
             });
@@ -293,9 +283,7 @@ impl Api {
             detail.health = Some(root);
         }
         for file in agent.effective.iter().flat_map(|e| &e.files) {
-            let kept = self
-                .body_text(partition, &file.body)?
-                .and_then(|bytes| String::from_utf8(bytes).ok());
+            let kept = read(&file.body)?.and_then(|bytes| String::from_utf8(bytes).ok());
             let text = kept
                 .map(|shared| body::restore(shared, &file.substitutions))
                 .unwrap_or_default();
@@ -324,16 +312,7 @@ impl Api {
                 .collect();
         }
         if let Some(list) = &agent.components {
-            let address = partition
-                .index()
-                .read()
-                .components
-                .get(list.hash.as_slice())
-                .map(|told| told.address);
-            let bytes = self.body_text(
-                partition,
-                address.as_ref().map_or(&list.body, |a| a.as_slice()),
-            )?;
+            let bytes = client.query(&Components(list)).map_err(|e| broken(&e))?;
             let list = bytes.and_then(|b| {
                 <proto::opamp::AvailableComponents as prost::Message>::decode(b.as_slice()).ok()
             });
@@ -351,18 +330,6 @@ impl Api {
         Ok(())
     }
 
-    fn body_text(&self, partition: &Partition, digest: &[u8]) -> Result<Option<Vec<u8>>, Status> {
-        if digest.is_empty() {
-            return Ok(None);
-        }
-        let kept: Option<(u64, store::Body)> = partition
-            .ledger
-            .view()
-            .and_then(|view| view.get(table::BODY, digest))
-            .map_err(|e| broken(&e))?;
-        Ok(kept.and_then(|(_, kept)| body::open(&kept)))
-    }
-
     /// One page, newest first, and the token of the next.
     pub(super) fn history(
         &self,
@@ -370,15 +337,7 @@ impl Api {
         limit: usize,
         token: &str,
     ) -> Result<(Vec<api::Transition>, String), Status> {
-        let view = self
-            .node
-            .partition(uid)
-            .ledger
-            .view()
-            .map_err(|e| broken(&e))?;
-        let rows: Result<Vec<_>, _> = view
-            .scan::<store::Transition>(table::HISTORY, uid.as_bytes())
-            .collect();
+        let rows = self.node.client(uid).query(&GetHistory(uid));
         let rows = rows.map_err(|e| broken(&e))?.into_iter().rev();
         let (rows, next) = Cursor::new(&["history", &uid.to_string()]).take(
             rows,
@@ -394,6 +353,28 @@ impl Api {
             detail: t.detail,
         });
         Ok((transitions.collect(), next))
+    }
+}
+
+/// An agent's component list, which another agent of the same build may have reported.
+struct Components<'a>(&'a store::ComponentList);
+
+impl Query for Components<'_> {
+    type Reply = Result<Option<Vec<u8>>, raft::Fatal>;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        let address = partition
+            .index()
+            .read()
+            .components
+            .get(self.0.hash.as_slice())
+            .map(|told| told.address);
+        GetBody(
+            address
+                .as_ref()
+                .map_or(&self.0.body, |address| address.as_slice()),
+        )
+        .run(partition)
     }
 }
 

@@ -5,16 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::digest::Digest;
 use fleet::family::{ConfigMap, Role, delivery_hash};
-use fleet::selector::{Facts, Selector};
+use fleet::selector::Selector;
 use proto::api;
 use tonic::Status;
 
 use super::super::Api;
 use crate::checks;
+use crate::client::Query;
 use crate::local::Node;
 use crate::manifest::FamilySpec;
 use crate::otelcol::{Binary, Verdict};
-use crate::partition::chain;
+use crate::partition::{Partition, chain};
 
 /// Refusals that are told in full: each has a collector's words with it.
 const REFUSALS_TOLD: usize = 5;
@@ -124,20 +125,34 @@ fn agents(node: &Node, family: &FamilySpec) -> Vec<api::Finding> {
 /// What agents that match say they are, by selector.
 fn distributions(node: &Node, selectors: &[Selector]) -> Vec<BTreeSet<String>> {
     let mut found = vec![BTreeSet::new(); selectors.len()];
-    for partition in node.partitions.iter() {
-        let columns = partition.index().read();
-        for row in columns.rows.values().filter(|row| !row.alias) {
-            let Some(name) = row.get("service.name") else {
-                continue;
-            };
-            for (selector, found) in selectors.iter().zip(&mut found) {
-                if !found.contains(name) && selector.matches(row) {
-                    found.insert(name.to_owned());
-                }
-            }
+    for reply in node.gather(&Distributions(selectors)) {
+        for (found, names) in found.iter_mut().zip(reply) {
+            found.extend(names);
         }
     }
     found
+}
+
+struct Distributions<'a>(&'a [Selector]);
+
+impl Query for Distributions<'_> {
+    type Reply = Vec<BTreeSet<String>>;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        let catalog = partition.catalog();
+        let names = |selector| {
+            let mut names = BTreeSet::new();
+            for (table, slots) in catalog.select(|_| true).matching(selector).tables() {
+                if let Some(column) = table.column("service.name") {
+                    for slot in slots {
+                        names.insert(column.value(*slot));
+                    }
+                }
+            }
+            names.into_iter().map(str::to_owned).collect()
+        };
+        self.0.iter().map(names).collect()
+    }
 }
 
 fn judge(

@@ -8,8 +8,10 @@ use fleet::rollout::State;
 use proto::uid::Uid;
 use state::partition::place::came_from;
 
+use crate::client::Query;
 use crate::control::{Documents, rollout_state};
 use crate::inventory::Columns;
+use crate::partition::Partition;
 
 use super::super::Api;
 
@@ -44,9 +46,11 @@ impl Api {
 
     fn lent_to(&self, takers: &[Taker], family: &str) -> Lent {
         let mut lent = Lent::default();
-        for partition in self.node.partitions.iter() {
-            lent_in(&partition.index().read(), takers, family, &mut lent);
+        for part in self.node.gather(&TakenOver(takers, family)) {
+            lent.agents += part.agents;
+            lent.named.extend(part.named);
         }
+        lent.named.truncate(NAMED);
         lent
     }
 
@@ -58,6 +62,18 @@ impl Api {
         of_it
             .map(|family| (family.name.clone(), self.lent_to(&takers, &family.name)))
             .collect()
+    }
+}
+
+struct TakenOver<'a>(&'a [Taker], &'a str);
+
+impl Query for TakenOver<'_> {
+    type Reply = Lent;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        let mut lent = Lent::default();
+        lent_in(&partition.index().read(), self.0, self.1, &mut lent);
+        lent
     }
 }
 

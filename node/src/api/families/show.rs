@@ -8,24 +8,24 @@ use fleet::program::OwnerChange;
 use fleet::waves::{Size, WHOLE};
 use proto::api;
 use proto::store::{self, RevisionState};
-use proto::uid::Uid;
 use state::partition::quotas::Load;
 use tonic::Status;
 
 use super::super::Api;
 use crate::checks;
+use crate::client::Query;
+use crate::client::agents::CountMatching;
 use crate::control::{
     BUDGET_KEY, BUILT_IN_PLANS, Documents, built_in_plan, plan_spec, policy, rollout_state,
     settings, settings_in_force,
 };
-use crate::inventory::{List, Row};
-use crate::ledger::now_ms;
+use crate::inventory::List;
 use crate::manifest::text_diff::{self, invisible_change, normalized};
 use crate::manifest::{
     drift_word, duration_text, missing_word, owner_change_word, policy_text, settings_text,
     size_text, versions_text,
 };
-use crate::partition::{Beside, is_failing, merged_config, state_of};
+use crate::partition::{Partition, is_failing, merged_config};
 use crate::typed;
 
 impl Api {
@@ -63,32 +63,15 @@ impl Api {
                 .map(|r| r.value.id.clone())
         };
         view.rollout = open.unwrap_or_default();
-        for partition in self.node.partitions.iter() {
-            let program = partition.program();
-            let is_ours = |row: &&Row| row.owner().is_some_and(|(family, _)| family == stored.name);
-            let ours: Vec<Uid> = {
-                let columns = partition.index().read();
-                let ours = columns.rows.values().filter(is_ours);
-                ours.map(|row| row.uid).collect()
-            };
-            let silent = partition.silent(&ours);
-            let columns = partition.index().read();
-            for row in columns.rows.values().filter(is_ours) {
-                let place = crate::partition::place_of(&columns, &program, row.uid, row.whose());
-                let desired = crate::partition::desired_of(row, place, &program);
-                let beside = Beside {
-                    // Who an open rollout does not change is converged all the same.
-                    unchanged: false,
-                    silent: silent.binary_search(&row.uid).is_ok(),
-                    now_ms: now_ms(),
-                };
-                let state = state_of(row, &desired, beside);
-                view.owned += 1;
-                view.converged += u64::from(state == "converged");
-                view.failed += u64::from(is_failing(state));
-            }
+        let tallies = crate::drift::tallies(&self.node, &stored.name);
+        for tally in &tallies {
+            view.owned += tally.agents;
+            // An agent that an open rollout does not change is converged all the same.
+            view.converged +=
+                tally.agents * u64::from(matches!(tally.state, "converged" | "unchanged"));
+            view.failed += tally.agents * u64::from(is_failing(tally.state));
         }
-        let drift = crate::drift::of_family(&self.node, &stored.name);
+        let drift = crate::drift::of_family(&self.node, &stored.name, &tallies);
         view.versions = drift.versions.to_string();
         view.version_counts = typed::versions(&drift.versions);
         view.outside_versions = drift.outside;
@@ -100,15 +83,9 @@ impl Api {
         let roles = stored.roles.iter().map(|r| {
             let config = crate::control::config_map(&r.config);
             let selector = fleet::selector::Selector::parse(&r.selector).ok();
-            let matches = |row: &&crate::inventory::Row| {
-                !row.alias && selector.as_ref().is_some_and(|s| s.matches(*row))
-            };
-            let matched = self
-                .node
-                .partitions
-                .iter()
-                .map(|p| p.index().read().rows.values().filter(matches).count() as u64)
-                .sum();
+            let matched = selector.map_or(0, |selector| {
+                self.node.gather(&CountMatching(&selector)).sum()
+            });
             let file = |(name, f): (&String, &store::ConfigFile)| api::ConfigFile {
                 name: name.clone(),
                 body: f.body.clone(),
@@ -156,31 +133,44 @@ impl Api {
             open.map(|r| r.value.id.clone()).collect()
         };
         let mut owned = BTreeMap::new();
+        for (family, agents) in self.node.gather(&Owned(&open)).flatten() {
+            *owned.entry(family).or_default() += agents;
+        }
+        owned
+    }
+}
+
+/// See [`Api::owned`]. Holds the open rollouts.
+struct Owned<'a>(&'a BTreeSet<String>);
+
+impl Query for Owned<'_> {
+    type Reply = BTreeMap<String, u64>;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        let mut owned = BTreeMap::new();
         let mut count = |family: &str| match owned.get_mut(family) {
             Some(agents) => *agents += 1,
             None => {
                 owned.insert(family.to_owned(), 1);
             }
         };
-        for partition in self.node.partitions.iter() {
-            let columns = partition.index().read();
-            // Who speaks with another uid now is counted by that.
-            let rows = columns.rows.values().filter(|row| !row.alias);
-            for (family, _) in rows.filter_map(|row| row.owner()) {
-                count(family);
+        let columns = partition.index().read();
+        // Who speaks with another uid now is counted by that.
+        let rows = columns.rows.values().filter(|row| !row.alias);
+        for (family, _) in rows.filter_map(|row| row.owner()) {
+            count(family);
+        }
+        let lists = self.0.iter().filter_map(|id| columns.lists.get(id));
+        for (uid, member) in lists.flat_map(List::iter) {
+            let row = columns.rows.get(uid);
+            let owner = row.and_then(|row| row.owner());
+            if row.is_some_and(|row| row.alias) {
+                continue;
             }
-            let lists = open.iter().filter_map(|id| columns.lists.get(id));
-            for (uid, member) in lists.flat_map(List::iter) {
-                let row = columns.rows.get(uid);
-                let owner = row.and_then(|row| row.owner());
-                if row.is_some_and(|row| row.alias) {
-                    continue;
-                }
-                if let Some(taken) = &member.taken_from
-                    && owner.is_none_or(|(family, _)| *family != *taken.0)
-                {
-                    count(&taken.0);
-                }
+            if let Some(taken) = &member.taken_from
+                && owner.is_none_or(|(family, _)| *family != *taken.0)
+            {
+                count(&taken.0);
             }
         }
         owned

@@ -41,7 +41,7 @@ pub struct Verdicts {
 
 /// Of how many members one look of the controller finds anew where they stand, over all partitions, once what all of them
 /// rest on has changed.
-#[derive(Debug)]
+#[derive(Clone, Copy, Debug)]
 pub struct Pace {
     each: usize,
     left: usize,
@@ -74,6 +74,7 @@ struct Verdict {
     quiet: bool,
     /// It was heard lately until then, on the monotonic clock.
     fresh_until_ms: u64,
+    converged_ms: u64,
 }
 
 // === impl Verdicts ===
@@ -186,6 +187,31 @@ impl Verdicts {
         }
     }
 
+    /// The counted members in uid order, each with its bucket and [`converged_ms`]. None: a list has changed since the
+    /// last look.
+    pub fn members<'a>(
+        &'a self,
+        columns: &'a Columns,
+        rollout: &str,
+    ) -> Option<impl Iterator<Item = (Uid, &'a Member, Bucket, u64)> + use<'a>> {
+        let list = columns
+            .lists
+            .get(rollout)
+            .filter(|_| columns.lists_changed <= self.moment)?;
+        let members = list
+            .iter()
+            .zip(&self.verdicts)
+            .filter(|(_, verdict)| verdict.counted);
+        Some(members.map(|((uid, member), verdict)| {
+            (
+                *uid,
+                member,
+                verdict.bucket(self.now_ms),
+                verdict.converged_ms,
+            )
+        }))
+    }
+
     /// By role index and wave.
     pub fn count(&self) -> BTreeMap<(u32, u32), (Counts, Signs)> {
         let mut counted = vec![(Counts::default(), Signs::default()); self.lanes.len()];
@@ -193,12 +219,7 @@ impl Verdicts {
             let Some((counts, signs)) = counted.get_mut(verdict.lane as usize) else {
                 continue;
             };
-            let (fresh, stale) = verdict.buckets;
-            let bucket = if verdict.fresh_until_ms > self.now_ms {
-                fresh
-            } else {
-                stale
-            };
+            let bucket = verdict.bucket(self.now_ms);
             counts.add(bucket);
             signs.add(bucket, verdict.healthy, verdict.restart_loop);
         }
@@ -247,6 +268,16 @@ impl Pace {
     }
 }
 
+/// When a converged member came to run what this rollout sent it; 0 = another one had sent it before. Where that was not
+/// noted, since it cannot say that it applied it, the last change of its record is.
+pub fn converged_ms(row: &Row, rollout: &str) -> u64 {
+    let ours = row.delivery.as_ref().filter(|d| *d.rollout == *rollout);
+    ours.map_or(0, |delivery| match delivery.converged_ms {
+        0 => row.last_seen_ms.max(delivery.offered_ms),
+        noted => noted,
+    })
+}
+
 impl Basis {
     /// Another program that decides the same is the same.
     fn is(&self, other: &Basis) -> bool {
@@ -269,6 +300,7 @@ impl Verdict {
             catching_up: false,
             restless: false,
             quiet: false,
+            converged_ms: 0,
             fresh_until_ms: 0,
         }
     }
@@ -305,7 +337,15 @@ impl Verdict {
             lane,
             healthy: row.healthy,
             quiet: is_quiet(row),
+            converged_ms: converged_ms(row, &stand.rollout.id),
             fresh_until_ms: 0,
+        }
+    }
+
+    fn bucket(&self, now_ms: u64) -> Bucket {
+        match self.fresh_until_ms > now_ms {
+            true => self.buckets.0,
+            false => self.buckets.1,
         }
     }
 

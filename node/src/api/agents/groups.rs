@@ -1,0 +1,224 @@
+//! Counts the matching agents by the value of one key.
+
+use std::cmp::Reverse;
+use std::hash::BuildHasher;
+
+use hashbrown::hash_table::{Entry, HashTable};
+use proto::api;
+use proto::store::Link;
+use state::catalog::{Cohort, Column, Owner, Table, Texts};
+use tonic::Status;
+
+use super::filter::Filter;
+use super::show::link_word;
+use super::top::Top;
+use crate::api::Api;
+use crate::client::Query;
+use crate::drift::Norms;
+use crate::partition::{Partition, is_failing};
+
+/// Agents, and of them the connected, healthy, failed and drifted ones.
+#[derive(Clone, Copy, Default)]
+struct Counts([u32; 5]);
+
+impl Counts {
+    /// Of one agent.
+    fn of(cohort: Cohort<'_>) -> Self {
+        let connected = cohort.status.link == Link::Connected;
+        let [healthy, failed, drifted] = [
+            cohort.status.healthy,
+            is_failing(cohort.state),
+            cohort.state == "drifted",
+        ]
+        .map(|holds| u32::from(connected && holds));
+        Counts([1, connected.into(), healthy, failed, drifted])
+    }
+
+    fn add(&mut self, other: Counts) {
+        for (count, other) in self.0.iter_mut().zip(other.0) {
+            *count += other;
+        }
+    }
+
+    fn agents(self) -> u32 {
+        self.0[0]
+    }
+}
+
+/// One partition's groups. A value can repeat. A key such as `host.name` has a group per agent, hence the compact form.
+#[derive(Default)]
+struct Groups {
+    values: Texts,
+    counts: Vec<Counts>,
+}
+
+struct GroupBy<'a> {
+    filter: &'a Filter,
+    norms: &'a Norms,
+    by: &'a str,
+    prefix: &'a str,
+}
+
+/// The value of a key that is not an attribute.
+fn built_in(by: &str) -> Option<fn(Cohort<'_>) -> String> {
+    Some(match by {
+        "state" => |cohort| cohort.state.to_owned(),
+        "link" => |cohort| link_word(cohort.status.link).to_owned(),
+        "family" => |cohort| cohort.status.family().to_owned(),
+        "revision" => |cohort| {
+            cohort
+                .status
+                .owner
+                .as_ref()
+                .map(revision_name)
+                .unwrap_or_default()
+        },
+        "version" => |cohort| cohort.status.version.to_string(),
+        _ => return None,
+    })
+}
+
+fn revision_name(owner: &Owner) -> String {
+    match owner.revision {
+        0 if owner.stopped => format!("{} stopped", owner.family),
+        0 => format!("{} baseline", owner.family),
+        revision => format!("{} r{revision}", owner.family),
+    }
+}
+
+impl Query for GroupBy<'_> {
+    type Reply = Groups;
+
+    fn run(&self, partition: &Partition) -> Groups {
+        let catalog = partition.catalog();
+        let selection = self.filter.select(&catalog, self.norms);
+        let each = catalog.by_class(Counts::of);
+        let mut groups = Groups::default();
+        if let Some(value) = built_in(self.by) {
+            let mut counts = vec![Counts::default(); each.len()];
+            for (table, slots) in selection.tables() {
+                for class in slots.iter().map(|slot| table.class(*slot).index()) {
+                    counts[class].add(each[class]);
+                }
+            }
+            let values = catalog.by_class(value);
+            self.collect(&mut groups, counts, |class| &values[class]);
+            return groups;
+        }
+        for (table, slots) in selection.tables() {
+            let column = table.column(self.by);
+            let counts = count_by_code(table, slots, column, &each);
+            self.collect(&mut groups, counts, |code| {
+                column.map_or("", |column| column.values().get(code))
+            });
+        }
+        groups
+    }
+}
+
+fn count_by_code(
+    table: &Table,
+    slots: &[u32],
+    column: Option<&Column>,
+    each: &[Counts],
+) -> Vec<Counts> {
+    let mut counts = vec![Counts::default(); column.map_or(1, |column| column.values().len())];
+    for &slot in slots {
+        counts[column.map_or(0, |column| column.code(slot))].add(each[table.class(slot).index()]);
+    }
+    counts
+}
+
+impl GroupBy<'_> {
+    fn collect<'v>(
+        &self,
+        groups: &mut Groups,
+        counts: Vec<Counts>,
+        value: impl Fn(usize) -> &'v str,
+    ) {
+        for (index, counts) in counts.into_iter().enumerate() {
+            if counts.agents() > 0
+                && (self.prefix.is_empty() || value(index).starts_with(self.prefix))
+            {
+                groups.values.push(value(index));
+                groups.counts.push(counts);
+            }
+        }
+    }
+}
+
+/// Adds the counts of each repeated value to its first occurrence, and zeroes the others.
+fn merge(values: &[Texts], counts: &mut [Vec<Counts>]) {
+    let hasher = foldhash::fast::RandomState::default();
+    let value = |(part, index): &(u32, u32)| values[*part as usize].get(*index as usize);
+    let mut firsts = HashTable::with_capacity(values.iter().map(Texts::len).sum());
+    for (part, texts) in values.iter().enumerate() {
+        for index in 0..texts.len() {
+            let text = texts.get(index);
+            match firsts.entry(
+                hasher.hash_one(text),
+                |at| value(at) == text,
+                |at| hasher.hash_one(value(at)),
+            ) {
+                Entry::Vacant(entry) => _ = entry.insert((part as u32, index as u32)),
+                Entry::Occupied(entry) => {
+                    let (repeated, first) = (std::mem::take(&mut counts[part][index]), entry.get());
+                    counts[first.0 as usize][first.1 as usize].add(repeated);
+                }
+            }
+        }
+    }
+}
+
+impl Api {
+    pub(super) fn groups(
+        &self,
+        request: &api::GroupAgentsRequest,
+    ) -> Result<api::GroupAgentsResponse, Status> {
+        if request.by.is_empty() {
+            return Err(Status::invalid_argument(
+                "no key to group by: give an attribute, a label, or state, link, family, revision, version",
+            ));
+        }
+        let query = GroupBy {
+            filter: &Filter::new(&request.selector, &request.text, &request.state)?
+                .with_family(&request.family),
+            norms: &crate::drift::norms(&self.node),
+            by: &request.by,
+            prefix: &request.prefix,
+        };
+        let (values, mut counts): (Vec<_>, Vec<_>) = self
+            .node
+            .gather(&query)
+            .map(|part| (part.values, part.counts))
+            .unzip();
+        merge(&values, &mut counts);
+        let mut response = api::GroupAgentsResponse::default();
+        let limit = Some(request.limit as usize).filter(|limit| *limit > 0);
+        let mut top = Top::new(limit.unwrap_or(usize::MAX), Ord::cmp);
+        for (values, counts) in values.iter().zip(&counts) {
+            for (index, counts) in counts
+                .iter()
+                .enumerate()
+                .filter(|(_, counts)| counts.agents() > 0)
+            {
+                response.total += u64::from(counts.agents());
+                response.total_groups += 1;
+                top.offer((Reverse(counts.agents()), values.get(index), counts.0));
+            }
+        }
+        let group = |(_, value, counts): (_, &str, [u32; 5])| {
+            let [agents, connected, healthy, failed, drifted] = counts.map(u64::from);
+            api::group_agents_response::Group {
+                value: value.to_owned(),
+                agents,
+                connected,
+                healthy,
+                failed,
+                drifted,
+            }
+        };
+        response.groups = top.into_sorted().into_iter().map(group).collect();
+        Ok(response)
+    }
+}

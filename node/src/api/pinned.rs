@@ -1,0 +1,42 @@
+//! Counts the agents that a pin holds.
+
+use fleet::program::{PinTarget, RevisionNumber};
+use proto::store;
+
+use crate::client::Query;
+use crate::inventory::{Delivery, Row};
+use crate::partition::Partition;
+
+/// Replies with how many agents the pin holds, and how many of them do not run its revision.
+pub(super) struct Pinned<'a> {
+    pub stored: &'a store::Pin,
+    pub target: &'a PinTarget,
+}
+
+impl Query for Pinned<'_> {
+    type Reply = (u64, u64);
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        let Pinned { stored, target } = self;
+        let matches = |row: &&Row| match target {
+            PinTarget::Agent(uid) => row.uid.as_bytes() == uid,
+            PinTarget::Selected(selector) => selector.matches(*row),
+        };
+        let program = partition.program();
+        let family = program.family(&stored.family);
+        let is_there = |d: &Delivery| {
+            let role = family.and_then(|f| f.role(RevisionNumber(stored.revision), &d.role));
+            d.revision == stored.revision || role.is_some_and(|r| r.delivery == d.hash)
+        };
+        let columns = partition.index().read();
+        let deliveries = columns
+            .rows
+            .values()
+            .filter(matches)
+            .filter_map(|row| row.delivery.as_ref());
+        let ours = deliveries.filter(|d| *d.family == *stored.family);
+        ours.fold((0, 0), |(agents, elsewhere), d| {
+            (agents + 1, elsewhere + u64::from(!is_there(d)))
+        })
+    }
+}

@@ -1,0 +1,310 @@
+//! A columnar copy of one partition's agents, for pages, filters and counts.
+//!
+//! Scanning a million rows takes hundreds of milliseconds, mostly in cache misses and in computing desired state. Here
+//! each agent is a few integers in dense arrays: a code for each attribute value, and a [`Class`] for everything else.
+//! A filter is evaluated once per distinct value and class.
+//!
+//! The catalog is derived. It catches up from the rows before each query, and can be dropped at any time.
+
+mod fold;
+mod select;
+mod status;
+mod table;
+#[cfg(test)]
+mod tests;
+mod texts;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use fleet::program::Program;
+use foldhash::HashMap;
+use proto::uid::Uid;
+
+pub use fold::fold;
+pub use select::Selection;
+pub use status::{FLAGS, Owner, Status, competing_claims};
+pub use table::{Column, Table};
+pub use texts::Texts;
+
+use crate::Rising;
+use crate::inventory::{Columns, Index, Row};
+
+/// Rows that are read under one lock, so that a rebuild does not hold up writes.
+const BATCH: usize = 1024;
+
+/// The catalog is rebuilt once it has this many unused slots and statuses more than it has agents.
+const SLACK: usize = 1024;
+
+/// A status, and whether the agent has been silent for too long for its last report to count.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Class(u32);
+
+/// The agents of one class.
+#[derive(Clone, Copy)]
+pub struct Cohort<'a> {
+    pub status: &'a Arc<Status>,
+    pub state: &'static str,
+    /// The error with ids, numbers and addresses replaced.
+    pub folded_error: &'a str,
+    pub agents: u64,
+}
+
+#[derive(Clone, Copy)]
+struct Position {
+    table: u32,
+    slot: u32,
+}
+
+struct Known {
+    status: Arc<Status>,
+    folded_error: String,
+    /// Agents that were heard lately, and agents that were not.
+    agents: [u64; 2],
+}
+
+/// What the statuses were computed from.
+struct Basis {
+    program: Arc<Program>,
+    builds_told: u64,
+    changes: u64,
+}
+
+#[derive(Default)]
+pub struct Catalog {
+    tables: Vec<Table>,
+    shapes: HashMap<table::Shape, u32>,
+    positions: BTreeMap<Uid, Position>,
+    vacant: usize,
+    known: Vec<Known>,
+    numbers: HashMap<Arc<Status>, u32>,
+    /// When a status changes by time alone.
+    expiries: BTreeSet<(u64, Uid)>,
+    basis: Option<Basis>,
+    presence_ms: Option<u64>,
+}
+
+impl Class {
+    const VACANT: Class = Class(0);
+
+    fn new(status: u32, silent: bool) -> Self {
+        Class(1 + 2 * status + u32::from(silent))
+    }
+
+    /// Its status number and whether it is silent. None: vacant.
+    fn parts(self) -> Option<(u32, bool)> {
+        self.0
+            .checked_sub(1)
+            .map(|number| (number / 2, number % 2 == 1))
+    }
+
+    /// Its index in the result of [`Catalog::by_class`].
+    #[inline]
+    pub fn index(self) -> usize {
+        self.0 as usize
+    }
+}
+
+impl Catalog {
+    /// Brings the catalog up to date with the rows, the desired state and the wall clock.
+    pub fn refresh(&mut self, index: &Index, program: &Arc<Program>, now_ms: u64) {
+        let unused = self
+            .known
+            .iter()
+            .filter(|known| known.agents == [0, 0])
+            .count();
+        if self.vacant + unused > self.positions.len() + SLACK {
+            *self = Catalog::default();
+        }
+        for batch in self.outdated(index, program, now_ms).chunks(BATCH) {
+            let columns = index.read();
+            let mut rows = Rising::of(&columns.rows);
+            for (uid, facts_may_differ) in batch {
+                match rows.find(uid).filter(|row| !row.alias) {
+                    Some(row) => self.update(row, *facts_may_differ, &columns, program, now_ms),
+                    None => self.remove(*uid),
+                }
+            }
+        }
+    }
+
+    /// The agents to read again, in rising order, each with whether its facts may have changed.
+    fn outdated(&mut self, index: &Index, program: &Arc<Program>, now_ms: u64) -> Vec<(Uid, bool)> {
+        let columns = index.read();
+        let before = self.basis.replace(Basis {
+            program: program.clone(),
+            builds_told: columns.builds_told,
+            changes: columns.changes.position(),
+        });
+        let changed = before
+            .as_ref()
+            .and_then(|before| columns.changes.since(before.changes));
+        let changed: Option<Vec<_>> =
+            changed.map(|changed| changed.map(|uid| (uid, true)).collect());
+        let is_incremental = changed.is_some();
+        let mut outdated =
+            changed.unwrap_or_else(|| columns.rows.keys().map(|uid| (*uid, true)).collect());
+        let same_basis = before.is_some_and(|before| {
+            before.builds_told == columns.builds_told
+                && (Arc::ptr_eq(&before.program, program) || before.program.decides_as(program))
+        });
+        drop(columns);
+        if !is_incremental {
+            self.presence_ms = None;
+        }
+        if !is_incremental || !same_basis {
+            outdated.extend(self.positions.keys().map(|uid| (*uid, false)));
+        }
+        while let Some(&(_, uid)) = self.expiries.first().filter(|(at_ms, _)| *at_ms <= now_ms) {
+            self.expiries.pop_first();
+            outdated.push((uid, false));
+        }
+        outdated.sort_by_key(|(uid, _)| *uid);
+        // The sort is stable, so an agent that changed keeps its `true`.
+        outdated.dedup_by_key(|(uid, _)| *uid);
+        outdated
+    }
+
+    fn update(
+        &mut self,
+        row: &Row,
+        facts_may_differ: bool,
+        columns: &Columns,
+        program: &Program,
+        now_ms: u64,
+    ) {
+        let before = self.positions.get(&row.uid).copied();
+        let presence = before.map(|at| {
+            let table = &self.tables[at.table as usize];
+            let silent = table
+                .class(at.slot)
+                .parts()
+                .is_some_and(|(_, silent)| silent);
+            (table.heard_ms(at.slot), silent)
+        });
+        let is_current = |at: &Position| {
+            let table = &self.tables[at.table as usize];
+            !facts_may_differ && table.version(at.slot) == row.version || table.holds(at.slot, row)
+        };
+        let at = match before.filter(is_current) {
+            Some(at) => at,
+            None => self.append(row),
+        };
+        let (heard_ms, silent) = presence.unwrap_or((u64::MAX, false));
+        let table = &mut self.tables[at.table as usize];
+        table.heard_ms[at.slot as usize] = heard_ms;
+        table.versions[at.slot as usize] = row.version;
+        let status = self.number(Status::of(row, columns, program, now_ms));
+        set_class(
+            &mut self.tables,
+            &mut self.known,
+            at,
+            Class::new(status, silent),
+        );
+        self.expiries
+            .extend(Status::expires_ms(row, now_ms).map(|at_ms| (at_ms, row.uid)));
+    }
+
+    fn append(&mut self, row: &Row) -> Position {
+        self.remove(row.uid);
+        let table = *self
+            .shapes
+            .entry(table::shape(row))
+            .or_insert_with_key(|shape| {
+                self.tables.push(Table::new(shape));
+                self.tables.len() as u32 - 1
+            });
+        let slot = self.tables[table as usize].push(row);
+        let at = Position { table, slot };
+        self.positions.insert(row.uid, at);
+        at
+    }
+
+    fn remove(&mut self, uid: Uid) {
+        if let Some(at) = self.positions.remove(&uid) {
+            set_class(&mut self.tables, &mut self.known, at, Class::VACANT);
+            self.vacant += 1;
+        }
+    }
+
+    fn number(&mut self, status: Status) -> u32 {
+        if let Some(number) = self.numbers.get(&status) {
+            return *number;
+        }
+        let (status, number) = (Arc::new(status), self.known.len() as u32);
+        self.numbers.insert(status.clone(), number);
+        self.known.push(Known {
+            folded_error: fold(&status.error),
+            status,
+            agents: [0, 0],
+        });
+        number
+    }
+
+    /// Every agent, in rising order.
+    pub fn uids(&self) -> Vec<Uid> {
+        self.positions.keys().copied().collect()
+    }
+
+    /// Whether presence should be set again. That reads every agent, so a large partition reuses it, for up to 2 s.
+    pub fn needs_presence(&self, now_ms: u64) -> bool {
+        let reuse_ms = (self.positions.len() as u64 / 64).min(2000);
+        self.presence_ms
+            .is_none_or(|at_ms| now_ms.saturating_sub(at_ms) >= reuse_ms)
+    }
+
+    /// Takes, for each of [`Catalog::uids`], when it was last heard and whether its connection is open. Times are monotonic.
+    pub fn set_presence(&mut self, heard: &[(u64, bool)], now_ms: u64, silent_after_ms: u64) {
+        self.presence_ms = Some(now_ms);
+        for (at, (heard_ms, open)) in self.positions.values().zip(heard) {
+            let table = &mut self.tables[at.table as usize];
+            table.heard_ms[at.slot as usize] = *heard_ms;
+            let Some((status, was_silent)) = table.class(at.slot).parts() else {
+                continue;
+            };
+            let silent = now_ms.saturating_sub(*heard_ms) >= silent_after_ms
+                && !(*open && self.known[status as usize].status.quiet);
+            if silent != was_silent {
+                set_class(
+                    &mut self.tables,
+                    &mut self.known,
+                    *at,
+                    Class::new(status, silent),
+                );
+            }
+        }
+    }
+
+    /// Every class by [`Class::index`]. None: it has no agents.
+    pub fn classes(&self) -> impl Iterator<Item = Option<Cohort<'_>>> {
+        let cohorts = self.known.iter().flat_map(|known| {
+            [0, 1].map(|silent| {
+                (known.agents[silent] > 0).then(|| Cohort {
+                    status: &known.status,
+                    state: known.status.states[silent],
+                    folded_error: &known.folded_error,
+                    agents: known.agents[silent],
+                })
+            })
+        });
+        std::iter::once(None).chain(cohorts)
+    }
+
+    /// Evaluates a function once for each class that has agents. Other classes get the default.
+    pub fn by_class<'a, T: Default>(&'a self, mut of: impl FnMut(Cohort<'a>) -> T) -> Vec<T> {
+        self.classes()
+            .map(|cohort| cohort.map(&mut of).unwrap_or_default())
+            .collect()
+    }
+}
+
+/// The only writer of classes, which keeps their counts right.
+fn set_class(tables: &mut [Table], known: &mut [Known], at: Position, class: Class) {
+    let slot = &mut tables[at.table as usize].classes[at.slot as usize];
+    if let Some((status, silent)) = std::mem::replace(slot, class).parts() {
+        known[status as usize].agents[usize::from(silent)] -= 1;
+    }
+    if let Some((status, silent)) = class.parts() {
+        known[status as usize].agents[usize::from(silent)] += 1;
+    }
+}

@@ -1,0 +1,158 @@
+//! Narrows the catalog to the agents that a query is about.
+
+use fleet::selector::{Selector, Term};
+use memchr::memmem::Finder;
+use proto::uid::Uid;
+
+use super::{Catalog, Cohort, Table};
+use crate::Rising;
+
+/// Some of a catalog's agents.
+pub struct Selection<'a> {
+    catalog: &'a Catalog,
+    /// For each table of the catalog.
+    slots: Vec<Vec<u32>>,
+}
+
+impl Catalog {
+    /// The agents of the classes that `admits` accepts.
+    pub fn select(&self, admits: impl Fn(Cohort<'_>) -> bool) -> Selection<'_> {
+        let admitted = self.by_class(admits);
+        let slots = self.tables.iter().map(|table| {
+            let mut slots: Vec<u32> = (0..table.classes.len() as u32).collect();
+            keep(&mut slots, |slot| admitted[table.class(slot).index()]);
+            slots
+        });
+        Selection {
+            catalog: self,
+            slots: slots.collect(),
+        }
+    }
+}
+
+impl<'a> Selection<'a> {
+    /// Each table with its selected slots, of which there is at least one.
+    pub fn tables(&self) -> impl Iterator<Item = (&'a Table, &[u32])> {
+        let tables = self
+            .catalog
+            .tables
+            .iter()
+            .zip(self.slots.iter().map(Vec::as_slice));
+        tables.filter(|(_, slots)| !slots.is_empty())
+    }
+
+    pub fn uids(&self) -> impl Iterator<Item = Uid> {
+        self.tables()
+            .flat_map(|(table, slots)| slots.iter().map(move |slot| table.uid(*slot)))
+    }
+
+    pub fn count(&self) -> u64 {
+        self.slots.iter().map(|slots| slots.len() as u64).sum()
+    }
+
+    fn tables_mut(&mut self) -> impl Iterator<Item = (&'a Table, &mut Vec<u32>)> {
+        let tables = self.catalog.tables.iter().zip(&mut self.slots);
+        tables.filter(|(_, slots)| !slots.is_empty())
+    }
+
+    /// Keeps the agents that the selector matches.
+    pub fn matching(mut self, selector: &Selector) -> Self {
+        for (table, slots) in self.tables_mut() {
+            for term in selector.terms() {
+                keep_matching(table, slots, term);
+            }
+        }
+        self
+    }
+
+    /// Keeps these agents, which come in rising order. Also returns those that the catalog does not have.
+    pub fn among(mut self, uids: &[Uid]) -> (Self, Vec<Uid>) {
+        let tables = &self.catalog.tables;
+        let mut listed: Vec<_> = tables
+            .iter()
+            .map(|table| vec![false; table.classes.len()])
+            .collect();
+        let (mut positions, mut unknown) = (Rising::of(&self.catalog.positions), Vec::new());
+        for uid in uids {
+            match positions.find(uid) {
+                Some(at) => listed[at.table as usize][at.slot as usize] = true,
+                None => unknown.push(*uid),
+            }
+        }
+        for (slots, listed) in self.slots.iter_mut().zip(listed) {
+            keep(slots, |slot| listed[slot as usize]);
+        }
+        (self, unknown)
+    }
+
+    /// Keeps the agents whose uid, keys, values or errors contain this text, in any case.
+    pub fn containing(mut self, text: &str) -> Self {
+        if text.is_empty() {
+            return self;
+        }
+        let text = text.to_lowercase();
+        let contains = |other: &str| other.to_lowercase().contains(&text);
+        let in_error = self.catalog.by_class(|cohort| {
+            contains(&cohort.status.config_error) || contains(&cohort.status.health_error)
+        });
+        let needle = Finder::new(&text);
+        for (table, slots) in self.tables_mut() {
+            if table.columns().iter().any(|column| contains(column.key())) {
+                continue;
+            }
+            let mut rest = slots.clone();
+            keep(&mut rest, |slot| !in_error[table.class(slot).index()]);
+            keep_without(table, &mut rest, &needle);
+            let mut rest = rest.into_iter().peekable();
+            slots.retain(|slot| rest.next_if_eq(slot).is_none());
+        }
+        self
+    }
+}
+
+/// As `Vec::retain`, without a branch that a filter of mixed results would mispredict.
+#[inline]
+fn keep(slots: &mut Vec<u32>, mut holds: impl FnMut(u32) -> bool) {
+    let mut kept = 0;
+    for at in 0..slots.len() {
+        let slot = slots[at];
+        slots[kept] = slot;
+        kept += usize::from(holds(slot));
+    }
+    slots.truncate(kept);
+}
+
+fn keep_matching(table: &Table, slots: &mut Vec<u32>, term: &Term) {
+    let column = table.column(term.key());
+    let Some(column) = column.filter(|column| column.is_label || !term.labels_only()) else {
+        if !term.holds(None) {
+            slots.clear();
+        }
+        return;
+    };
+    let mut results = vec![None; column.values().len()];
+    keep(slots, |slot| {
+        *results[column.code(slot)].get_or_insert_with(|| term.holds(Some(column.value(slot))))
+    });
+}
+
+/// Keeps the slots whose values and uid do not contain the needle.
+fn keep_without(table: &Table, slots: &mut Vec<u32>, needle: &Finder<'_>) {
+    // Small columns first: a short needle is often in one of them for every agent.
+    let mut columns: Vec<_> = table.columns().iter().collect();
+    columns.sort_by_key(|column| column.values().len());
+    for column in columns {
+        if !slots.is_empty()
+            && let Some(found) = column.containing(needle)
+        {
+            keep(slots, |slot| !found[column.code(slot)]);
+        }
+    }
+    if needle
+        .needle()
+        .iter()
+        .all(|byte| byte.is_ascii_hexdigit() || *byte == b'-')
+    {
+        keep(slots, |slot| needle.find(&table.uid(slot).text()).is_none());
+    }
+}

@@ -1,0 +1,158 @@
+//! Everything that queries ask about an agent apart from its attributes. Most agents share a few of these.
+
+use std::sync::Arc;
+
+use fleet::bucket::UNHEALTHY_AFTER_MS;
+use fleet::family::stop_delivery;
+use fleet::program::{Condition, Desired, Place, Program, Reason};
+use proto::opamp::AgentCapabilities;
+use proto::store::Link;
+
+use crate::drift::{Norms, Seen};
+use crate::inventory::{Columns, Row};
+use crate::partition::{Beside, claimed_beside, desired_of, is_quiet, place_of, state_of};
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Status {
+    pub link: Link,
+    /// By its last report.
+    pub healthy: bool,
+    /// Its delivery state if it was heard lately, and if it was not.
+    pub(super) states: [&'static str; 2],
+    /// It sends no heartbeats, so an open connection counts as being heard.
+    pub(super) quiet: bool,
+    /// Names of its conditions, each once.
+    pub conditions: Vec<&'static str>,
+    /// Kinds of drift apart from `version`, which depends on the rest of its family.
+    drift: Vec<&'static str>,
+    pub version: Arc<str>,
+    pub owner: Option<Owner>,
+    pub error: Arc<str>,
+    pub(super) config_error: Arc<str>,
+    pub(super) health_error: Arc<str>,
+}
+
+/// The source of an agent's last authorised offer.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Owner {
+    pub family: Arc<str>,
+    pub role: Arc<str>,
+    /// 0: a baseline, or the order to stop.
+    pub revision: u64,
+    pub stopped: bool,
+}
+
+impl Status {
+    pub(super) fn of(row: &Row, columns: &Columns, program: &Program, now_ms: u64) -> Self {
+        let place = place_of(columns, program, row.uid, row.whose());
+        let desired = desired_of(row, place, program);
+        let beside = Beside::of(columns, program, row.uid, place.as_ref(), false, now_ms);
+        let claims = competing_claims(row, program, place, &desired);
+        let decided = desired
+            .conditions
+            .iter()
+            .chain(&claims)
+            .map(Condition::name);
+        let mut conditions: Vec<_> = decided.chain(flags(row, now_ms)).collect();
+        conditions.sort_unstable();
+        conditions.dedup();
+        let drift = fleet::drift::drift(&Seen::of(row).subject(&desired));
+        Status {
+            link: row.link,
+            healthy: row.healthy,
+            states: [false, true]
+                .map(|silent| state_of(row, &desired, Beside { silent, ..beside })),
+            quiet: is_quiet(row),
+            conditions,
+            drift: drift.iter().map(|drift| drift.kind()).collect(),
+            version: row.shared("service.version").unwrap_or_default(),
+            owner: row.delivery.as_ref().map(|delivery| Owner {
+                family: delivery.family.clone(),
+                role: delivery.role.clone(),
+                revision: delivery.revision,
+                stopped: delivery.revision == 0 && delivery.hash == stop_delivery(),
+            }),
+            error: row.error().clone(),
+            config_error: row.config_error.clone(),
+            health_error: row.health_error.clone(),
+        }
+    }
+
+    /// The next time at which this row's status can change by itself.
+    pub(super) fn expires_ms(row: &Row, now_ms: u64) -> Option<u64> {
+        let fails = (!row.healthy).then(|| row.health_since_ms.saturating_add(UNHEALTHY_AFTER_MS));
+        let calms = row
+            .delivery
+            .as_ref()
+            .map(|delivery| delivery.loops_until_ms);
+        fails
+            .into_iter()
+            .chain(calms)
+            .filter(|at| *at > now_ms)
+            .min()
+    }
+
+    /// The family that owns it; empty: none.
+    pub fn family(&self) -> &str {
+        self.owner.as_ref().map_or("", |owner| &owner.family)
+    }
+
+    /// Connected and healthy. The last report of an absent agent says nothing about the present.
+    pub fn counts_as_healthy(&self) -> bool {
+        self.healthy && self.link == Link::Connected
+    }
+
+    /// A Supervisor reports itself unhealthy as it shuts down, which does not count.
+    pub fn counts_as_unhealthy(&self) -> bool {
+        !self.healthy && self.link != Link::Left
+    }
+
+    /// Its kinds of drift, as [`Norms::drift`] finds them.
+    pub fn drift(&self, norms: &Norms) -> impl Iterator<Item = &'static str> {
+        let outside =
+            !self.drift.contains(&"identity") && norms.is_outside(self.family(), &self.version);
+        self.drift
+            .iter()
+            .copied()
+            .chain(outside.then_some("version"))
+    }
+}
+
+/// Conditions that follow from the row alone.
+pub const FLAGS: [&str; 5] = [
+    "conflict",
+    "duplicate uid",
+    "unverifiable",
+    "many collectors",
+    "restart loop",
+];
+
+fn flags(row: &Row, now_ms: u64) -> impl Iterator<Item = &'static str> {
+    let set = [
+        row.word.conflict.is_some(),
+        row.duplicate,
+        row.can(AgentCapabilities::AcceptsRemoteConfig)
+            && !row.can(AgentCapabilities::ReportsRemoteConfig),
+        row.many_collectors(),
+        row.in_restart_loop(now_ms),
+    ];
+    FLAGS
+        .into_iter()
+        .zip(set)
+        .filter_map(|(flag, set)| set.then_some(flag))
+}
+
+/// Other families that claim an agent for which a rollout's member list decides.
+pub fn competing_claims(
+    row: &Row,
+    program: &Program,
+    place: Option<Place<'_>>,
+    desired: &Desired,
+) -> Vec<Condition> {
+    match desired.reason {
+        Reason::Wave { .. } | Reason::Waiting { .. } | Reason::RolledBack { .. } => {
+            claimed_beside(row, place, program)
+        }
+        _ => vec![],
+    }
+}
