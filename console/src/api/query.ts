@@ -12,8 +12,17 @@ import { call, rpc } from './client'
 import { hasCode, isTransient } from './errors'
 
 /** Poll intervals in milliseconds. Hidden tabs do not poll. */
-export const POLL = { live: 1000, normal: 5000, slow: 20_000, never: 0 }
+export const POLL = { live: 1000, normal: 5000, slow: 30_000, never: 0 }
 
+const LARGE_FLEET = 10_000
+const LARGE_FLEET_POLL_MS = 15_000
+
+export const isLarge = (agents = 0n) => agents > LARGE_FLEET
+
+/** The poll interval of a call whose cost grows with the number of agents. */
+export const fleetPoll = (agents?: bigint) => (isLarge(agents) ? LARGE_FLEET_POLL_MS : POLL.normal)
+
+const FRESH_MS = 1000
 const RECONNECT_MS = 2000
 /** A query waits this many times its last duration, which bounds the load that one console puts on a slow server. */
 const IDLE_FACTOR = 20
@@ -24,7 +33,7 @@ const durationsMs = new Map<string, number>()
 export const queryClient: QueryClient = new QueryClient({
   defaultOptions: {
     // The server may be on loopback or a private network, so the browser's online flag says nothing about it.
-    queries: { retry: false, staleTime: 1000, gcTime: 60_000, networkMode: 'always' },
+    queries: { retry: false, staleTime: FRESH_MS, gcTime: 60_000, networkMode: 'always' },
     mutations: { networkMode: 'always' },
   },
   queryCache: new QueryCache({
@@ -41,26 +50,39 @@ export const queryClient: QueryClient = new QueryClient({
 interface Options<T> {
   poll?: number | ((data: T | undefined) => number)
   enabled?: boolean
+  /** How long a result is reused when a component mounts, is enabled or regains focus. Changes always refetch. */
+  freshMs?: number
   /** Keep showing the last result while the result for a new input loads. */
   keepPrevious?: boolean
   /** Discard the result when the page closes, so that the next visit never starts from an old one. */
   uncached?: boolean
 }
 
-export function useApi<I extends DescMessage, O extends DescMessage>(
+/** The cache key and the fetch function of a call. */
+export function apiQuery<I extends DescMessage, O extends DescMessage>(
   method: DescMethodUnary<I, O>,
   input: MessageInitShape<I>,
-  { poll = POLL.normal, enabled, keepPrevious, uncached }: Options<MessageShape<O>> = {},
 ) {
-  return useQuery<MessageShape<O>>({
+  return {
     queryKey: [method.name, toJson(method.input, create(method.input, input))],
-    async queryFn({ signal }) {
+    queryFn: async ({ signal }: { signal: AbortSignal }) => {
       const started = performance.now()
       const response = await call(method, input, signal)
       durationsMs.set(method.name, performance.now() - started)
       return response
     },
+  }
+}
+
+export function useApi<I extends DescMessage, O extends DescMessage>(
+  method: DescMethodUnary<I, O>,
+  input: MessageInitShape<I>,
+  { poll = POLL.normal, enabled, freshMs = FRESH_MS, keepPrevious, uncached }: Options<MessageShape<O>> = {},
+) {
+  return useQuery<MessageShape<O>>({
+    ...apiQuery(method, input),
     enabled,
+    staleTime: freshMs,
     ...(uncached && { gcTime: 0 }),
     placeholderData: keepPrevious ? keepPreviousData : undefined,
     // Refetching would reset the sign-in form just as the user returns with a token.

@@ -1,7 +1,7 @@
 import { useState } from 'react'
 import { Link } from 'react-router'
 import { rpc } from '../api/client'
-import { POLL, useApi } from '../api/query'
+import { fleetPoll, POLL, useApi } from '../api/query'
 import { session } from '../api/session'
 import { plural } from '../model/format'
 import { shellQuote } from '../model/shell'
@@ -17,7 +17,12 @@ export function ConnectGuide() {
   const [endpoint, setEndpoint] = useState(DEFAULT_ENDPOINT)
   const [version, setVersion] = useState('0.158')
   const [executable, setExecutable] = useState('/usr/local/bin/otelcol-contrib')
-  const connected = useApi(rpc.getFleetSummary, {}, { poll: POLL.live }).data?.connected ?? 0n
+  const summary = useApi(
+    rpc.getFleetSummary,
+    {},
+    { poll: (fleet) => (fleet?.agents ? fleetPoll(fleet.agents) : POLL.live) },
+  )
+  const connected = summary.data?.connected ?? 0n
   const needsToken = session.token() !== null
   const command = [
     `muster supervisor-config --version ${shellQuote(version)}`,

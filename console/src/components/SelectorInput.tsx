@@ -1,4 +1,5 @@
 import { useState, type ComponentProps } from 'react'
+import { useAttributeKeysQuery } from '../api/attributeKeys'
 import { rpc } from '../api/client'
 import { POLL, useApi } from '../api/query'
 import { count, plural } from '../model/format'
@@ -22,11 +23,11 @@ export function SelectorInput({ value, onChange, onApply, ...props }: Props) {
   const at = completionAt(value)
   const settled = completionAt(useDebounced(value, DEBOUNCE_MS))
   const by = settled?.kind === 'value' && !GROUP_COLUMNS.includes(settled.key) ? settled.key : ''
-  const keys = useApi(rpc.listAttributeKeys, {}, { poll: POLL.never, enabled: focused })
+  const keys = useAttributeKeysQuery(focused)
   const values = useApi(
     rpc.groupAgents,
     { by, prefix: settled?.prefix, limit: SUGGESTIONS_MAX },
-    { poll: POLL.never, enabled: focused && by !== '' },
+    { poll: POLL.never, freshMs: POLL.slow, enabled: focused && by !== '' },
   )
 
   const head = value.slice(0, at?.from)

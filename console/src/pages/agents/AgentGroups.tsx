@@ -1,5 +1,5 @@
 import { rpc } from '../../api/client'
-import { useApi } from '../../api/query'
+import { fleetPoll, useApi } from '../../api/query'
 import { FleetMap, healthSegments } from '../../components/FleetMap'
 import { AgentCount } from '../../components/links'
 import type { GroupAgentsResponse_Group } from '../../gen/muster/v1/agents_pb'
@@ -49,7 +49,11 @@ export function AgentGroups({ filter, asMap }: { filter: AgentFilter; asMap: boo
   const { keys, isPending } = useAttributeKeys()
   const names = keys.map(({ key }) => key)
   const by = url.get('by') || locationKey(names)
-  const query = useApi(rpc.groupAgents, { ...filter, by, limit: asMap ? TILES_MAX : ROWS_MAX }, { enabled: !isPending })
+  const query = useApi(
+    rpc.groupAgents,
+    { ...filter, by, limit: asMap ? TILES_MAX : ROWS_MAX },
+    { poll: (data) => fleetPoll(data?.total), enabled: !isPending || url.get('by') !== '' },
+  )
   const { data } = query
 
   return (

@@ -1,7 +1,5 @@
 import { useState } from 'react'
 import { Link } from 'react-router'
-import { rpc } from '../../api/client'
-import { useApi } from '../../api/query'
 import { AgentActions } from '../../components/AgentActions'
 import { Unreadable } from '../../components/Unreadable'
 import { count, plural } from '../../model/format'
@@ -11,24 +9,19 @@ import { DataTable } from '../../ui/DataTable'
 import { useUrlState } from '../../ui/hooks'
 import { Loaded } from '../../ui/Loaded'
 import { Empty } from '../../ui/Notice'
-import { PAGE_SIZE, Pager } from '../../ui/Pager'
+import { Pager } from '../../ui/Pager'
 import { ColumnPicker } from './ColumnPicker'
-import { attributeKeys, chosenColumns, DEFAULT_COLUMNS } from './columns'
+import { chosenColumns } from './columns'
 import { ExportCsv } from './ExportCsv'
+import { useAgentRows } from './useAgentRows'
 
 const SELECTED_MAX = 1000
 
 export function AgentList({ filter }: { filter: AgentFilter }) {
   const url = useUrlState()
   const [selected, setSelected] = useState<string[] | 'all'>([])
-  const ids = url.get('columns') ? url.get('columns').split(',') : DEFAULT_COLUMNS
+  const { ids, request, query } = useAgentRows(filter)
   const columns = chosenColumns(ids)
-  const request = { ...filter, sort: url.get('sort'), attributes: attributeKeys(ids) }
-  const query = useApi(
-    rpc.listAgents,
-    { ...request, pageSize: PAGE_SIZE, pageToken: url.get('page') },
-    { keepPrevious: true },
-  )
   const total = query.data?.total ?? 0n
   const selectedCount = selected === 'all' ? total : selected.length
   // Bulk calls take a selector and none of the other filters, so with those they would reach agents that are not listed.

@@ -12,6 +12,7 @@ import { AgentGroups } from './AgentGroups'
 import { AgentList } from './AgentList'
 import { Facets } from './Facets'
 import { useAgentFilter } from './useAgentFilter'
+import { useRowsPending } from './useAgentRows'
 
 const VIEWS = { list: 'List', groups: 'Groups', map: 'Map' }
 const CHIP_FILTERS = ['state', 'family', 'error', 'rollout', 'bucket'] as const
@@ -19,6 +20,7 @@ const CHIP_FILTERS = ['state', 'family', 'error', 'rollout', 'bucket'] as const
 export default function AgentsPage() {
   const view = useTab('view', VIEWS)
   const { filter, groupFilter } = useAgentFilter()
+  const rowsPending = useRowsPending(filter) && view === 'list'
   const denial = useDenial(Permission.EDIT)
   return (
     <Page
@@ -37,7 +39,7 @@ export default function AgentsPage() {
     >
       <FilterBar />
       <div className={groupFilter && 'catalog'}>
-        {groupFilter && <Facets filter={groupFilter} />}
+        {groupFilter && <Facets filter={groupFilter} deferred={rowsPending} />}
         <div className="stack">
           {view === 'list' ? (
             <AgentList key={JSON.stringify(filter)} filter={filter} />

@@ -4,7 +4,27 @@ import { Checkbox } from '../../ui/fields'
 import { ATTRIBUTE_COLUMNS_MAX, attributeKeys, BUILT_IN_COLUMNS } from './columns'
 import { useAttributeKeys } from './useAttributeKeys'
 
-export function ColumnPicker({ ids, onChange }: { ids: string[]; onChange: (ids: string[]) => void }) {
+interface Props {
+  ids: string[]
+  onChange: (ids: string[]) => void
+}
+
+export function ColumnPicker(props: Props) {
+  return (
+    <DialogTrigger>
+      <Button className="button">
+        <Columns3 aria-hidden />
+        Columns
+      </Button>
+      <Popover className="popover" placement="bottom end">
+        <Choices {...props} />
+      </Popover>
+    </DialogTrigger>
+  )
+}
+
+/** Mounted only while the popover is open, so that a closed picker requests no keys. */
+function Choices({ ids, onChange }: Props) {
   const chosen = attributeKeys(ids)
   const keys = [...new Set([...chosen, ...useAttributeKeys().keys.map(({ key }) => key)])].sort()
   const checkbox = (id: string, label: string, full = false) => (
@@ -17,18 +37,10 @@ export function ColumnPicker({ ids, onChange }: { ids: string[]; onChange: (ids:
     />
   )
   return (
-    <DialogTrigger>
-      <Button className="button">
-        <Columns3 aria-hidden />
-        Columns
-      </Button>
-      <Popover className="popover" placement="bottom end">
-        <Dialog aria-label="Columns">
-          {BUILT_IN_COLUMNS.map(({ id, header }) => checkbox(id, header))}
-          <small>Attributes and labels, up to {ATTRIBUTE_COLUMNS_MAX}</small>
-          {keys.map((key) => checkbox(`@${key}`, key, chosen.length >= ATTRIBUTE_COLUMNS_MAX))}
-        </Dialog>
-      </Popover>
-    </DialogTrigger>
+    <Dialog aria-label="Columns">
+      {BUILT_IN_COLUMNS.map(({ id, header }) => checkbox(id, header))}
+      <small>Attributes and labels, up to {ATTRIBUTE_COLUMNS_MAX}</small>
+      {keys.map((key) => checkbox(`@${key}`, key, chosen.length >= ATTRIBUTE_COLUMNS_MAX))}
+    </Dialog>
   )
 }

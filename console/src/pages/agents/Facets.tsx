@@ -14,19 +14,25 @@ const VALUES_SHOWN = 8
 /** A key with more values than this identifies agents instead of classifying them. */
 const DISTINCT_MAX = 30
 
-export function Facets({ filter }: { filter: AgentFilter }) {
-  const keys = useAttributeKeys()
+interface Props {
+  filter: AgentFilter
+  /** Holds back the facets' scans, which would compete with the request for the rows. */
+  deferred: boolean
+}
+
+export function Facets(props: Props) {
+  const keys = useAttributeKeys(!props.deferred)
     .keys.filter(({ key, values }) => values > 1 && values <= DISTINCT_MAX && key !== 'service.version')
     .slice(0, FACETS_MAX)
   const [wide] = useState(() => matchMedia('(min-width: 900px)').matches)
   return (
     <aside className="facets" aria-label="Facets">
-      <Facet label="Status" by="state" filter={filter} initiallyOpen={wide} />
-      <Facet label="Family" by="family" filter={filter} initiallyOpen={wide} />
-      <Facet label="Version" by="version" filter={filter} />
-      <Facet label="Connection" by="link" filter={filter} />
+      <Facet label="Status" by="state" {...props} initiallyOpen={wide} />
+      <Facet label="Family" by="family" {...props} initiallyOpen={wide} />
+      <Facet label="Version" by="version" {...props} />
+      <Facet label="Connection" by="link" {...props} />
       {keys.map(({ key }) => (
-        <Facet key={key} label={key} by={key} filter={filter} />
+        <Facet key={key} label={key} by={key} {...props} />
       ))}
     </aside>
   )
@@ -37,11 +43,11 @@ function Facet({
   label,
   by,
   filter,
+  deferred,
   initiallyOpen = false,
-}: {
+}: Props & {
   label: string
   by: string
-  filter: AgentFilter
   initiallyOpen?: boolean
 }) {
   const url = useUrlState()
@@ -49,7 +55,7 @@ function Facet({
   const query = useApi(
     rpc.groupAgents,
     { ...filter, by, limit: VALUES_SHOWN },
-    { poll: POLL.slow, enabled: open, keepPrevious: true },
+    { poll: POLL.slow, freshMs: POLL.normal, enabled: open && !deferred, keepPrevious: true },
   )
   return (
     <details open={open} onToggle={(event) => setOpen(event.currentTarget.open)}>

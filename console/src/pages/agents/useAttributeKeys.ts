@@ -1,10 +1,9 @@
-import { rpc } from '../../api/client'
-import { POLL, useApi } from '../../api/query'
+import { useAttributeKeysQuery } from '../../api/attributeKeys'
 import { GROUP_COLUMNS, isSelectorKey } from '../../model/selector'
 
 /** The attribute and label keys that can be sorted, grouped and selected by. */
-export function useAttributeKeys() {
-  const query = useApi(rpc.listAttributeKeys, {}, { poll: POLL.never })
+export function useAttributeKeys(enabled = true) {
+  const query = useAttributeKeysQuery(enabled)
   const keys = (query.data?.keys ?? []).filter(({ key }) => isSelectorKey(key) && !GROUP_COLUMNS.includes(key))
   return { keys, isPending: query.isPending }
 }

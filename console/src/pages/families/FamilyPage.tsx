@@ -1,7 +1,7 @@
 import { Link, useParams } from 'react-router'
 import { useDenial } from '../../api/caller'
 import { rpc } from '../../api/client'
-import { useApi } from '../../api/query'
+import { fleetPoll, useApi } from '../../api/query'
 import { RolloutTable } from '../../components/RolloutTable'
 import { usePreview } from '../../components/usePreview'
 import type { Family, Revision } from '../../gen/muster/v1/families_pb'
@@ -29,7 +29,7 @@ export default function FamilyPage() {
   const query = useApi(
     rpc.getFamily,
     { name, revision: parseRevision(useUrlState().get('revision')) },
-    { keepPrevious: true },
+    { poll: (data) => fleetPoll(data?.family?.owned), keepPrevious: true },
   )
   const { family, revision: shown } = query.data ?? {}
 

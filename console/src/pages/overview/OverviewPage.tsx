@@ -1,6 +1,7 @@
 import { Link, Navigate } from 'react-router'
+import { useAttributeKeysQuery } from '../../api/attributeKeys'
 import { rpc } from '../../api/client'
-import { POLL, useApi } from '../../api/query'
+import { fleetPoll, POLL, useApi } from '../../api/query'
 import { FleetMap } from '../../components/FleetMap'
 import { RolloutTable } from '../../components/RolloutTable'
 import { Unreadable } from '../../components/Unreadable'
@@ -24,7 +25,7 @@ const ROLLOUTS_SHOWN = 4
 const TILES_SHOWN = 12
 
 export default function OverviewPage() {
-  const summary = useApi(rpc.getFleetSummary, {})
+  const summary = useApi(rpc.getFleetSummary, {}, { poll: (fleet) => fleetPoll(fleet?.agents) })
   const families = useApi(rpc.listFamilies, { pageSize: 1 }, { poll: POLL.never, enabled: summary.data?.agents === 0n })
   const fleetIsEmpty = summary.data?.agents === 0n && summary.data.unreadablePartitions === 0n && !summary.isFetching
   if (fleetIsEmpty && families.data?.families.length === 0) return <Navigate to="/connect" replace />
@@ -184,7 +185,7 @@ function Distributions({ fleet }: { fleet: FleetSummary }) {
 }
 
 function Locations() {
-  const keys = useApi(rpc.listAttributeKeys, {}, { poll: POLL.never })
+  const keys = useAttributeKeysQuery()
   const by = locationKey(keys.data?.keys.map(({ key }) => key) ?? [])
   const groups = useApi(rpc.groupAgents, { by, limit: TILES_SHOWN }, { poll: POLL.slow, enabled: !keys.isPending })
   return (

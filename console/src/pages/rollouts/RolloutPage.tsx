@@ -1,6 +1,6 @@
 import { Link, useParams } from 'react-router'
 import { rpc } from '../../api/client'
-import { POLL, useApi } from '../../api/query'
+import { isLarge, POLL, useApi } from '../../api/query'
 import { FamilyLink, RevisionLink, RolloutLink } from '../../components/links'
 import type { Rollout } from '../../gen/muster/v1/rollouts_pb'
 import { count, duration, percent, plural } from '../../model/format'
@@ -23,7 +23,7 @@ export default function RolloutPage() {
   const query = useApi(
     rpc.getRollout,
     { id },
-    { poll: (rollout) => (rollout && isOpen(rollout) ? POLL.live : POLL.normal) },
+    { poll: (rollout) => (rollout && isOpen(rollout) && !isLarge(rollout.total?.members) ? POLL.live : POLL.normal) },
   )
   const { data } = query
   return (
