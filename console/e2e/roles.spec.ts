@@ -18,7 +18,7 @@ test('a viewer can read and preview, and is told why each change is disabled', a
   await page.goto('/families/logs')
   await page.getByLabel('Operator token').fill('wrong')
   await button(page, 'Sign in').click()
-  await expect(page.getByRole('alert')).toBeVisible()
+  await expect(page.getByRole('alert')).toContainText('This token was not accepted')
   await signIn(page, await server.operatorToken('viewer'))
   expect(await page.context().cookies()).toEqual([])
 

@@ -2,7 +2,7 @@ import type { ReactNode } from 'react'
 import { Link } from 'react-router'
 import type { Rollout } from '../gen/muster/v1/rollouts_pb'
 import { count } from '../model/format'
-import { buckets, done, rolloutTitle } from '../model/rollout'
+import { buckets, done, isOpen, rolloutTitle } from '../model/rollout'
 import { rolloutStatus } from '../model/status'
 import { paths } from '../paths'
 import { Badge } from '../ui/Badge'
@@ -15,11 +15,11 @@ const COLUMNS: Column<Rollout>[] = [
   { header: 'Status', cell: ({ rolloutState }) => <Badge {...rolloutStatus(rolloutState)} /> },
   {
     header: 'Progress',
-    cell: ({ total }) => (
+    cell: (rollout) => (
       <div className="row nowrap">
-        <Meter segments={buckets(total)} />
+        <Meter segments={buckets(rollout.total, isOpen(rollout))} />
         <span className="muted progress-count">
-          {count(done(total))} / {count(total?.members ?? 0)}
+          {count(done(rollout.total))} / {count(rollout.total?.members ?? 0)}
         </span>
       </div>
     ),
@@ -31,5 +31,5 @@ const COLUMNS: Column<Rollout>[] = [
 ]
 
 export function RolloutTable({ rollouts, empty }: { rollouts: Rollout[]; empty: ReactNode }) {
-  return <DataTable label="Rollouts" rows={rollouts} columns={COLUMNS} rowId={({ id }) => id} empty={empty} />
+  return <DataTable stack label="Rollouts" rows={rollouts} columns={COLUMNS} rowId={({ id }) => id} empty={empty} />
 }

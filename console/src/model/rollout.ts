@@ -32,11 +32,19 @@ const BUCKETS: Record<CountField, [string, Tone]> = {
   waiting: ['waiting', 'muted'],
 }
 
-/** The buckets that have members. */
-export function buckets(counts: Counts | undefined) {
+/** What the API calls a role that the rollout has not reached. */
+export const NOT_BEGUN = 'not begun'
+
+/** The buckets that have members. In a rollout that has ended, members no longer wait. */
+export function buckets(counts: Counts | undefined, open: boolean) {
   const fields = Object.keys(BUCKETS) as CountField[]
   return fields
-    .map((field) => ({ label: BUCKETS[field][0], tone: BUCKETS[field][1], value: counts?.[field] ?? 0n }))
+    .map((field) => ({
+      bucket: BUCKETS[field][0],
+      label: field === 'waiting' && !open ? NOT_BEGUN : BUCKETS[field][0],
+      tone: BUCKETS[field][1],
+      value: counts?.[field] ?? 0n,
+    }))
     .filter((bucket) => bucket.value > 0n)
 }
 

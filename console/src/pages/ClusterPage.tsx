@@ -87,7 +87,7 @@ export default function ClusterPage() {
             )}
             {remarks.length > 0 && <Notice tone="warn">{remarks.map(capitalize).join('\n')}</Notice>}
             <Card title="Nodes" flush>
-              <DataTable label="Nodes" rows={nodes} columns={NODE_COLUMNS} rowId={({ id }) => String(id)} />
+              <DataTable stack label="Nodes" rows={nodes} columns={NODE_COLUMNS} rowId={({ id }) => String(id)} />
             </Card>
             <Card title="Raft groups" flush>
               <DataTable label="Raft groups" rows={groups} columns={GROUP_COLUMNS} rowId={({ name }) => name} />

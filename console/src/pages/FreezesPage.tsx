@@ -68,6 +68,7 @@ export default function FreezesPage() {
           {({ freezes, nextPageToken }) => (
             <>
               <DataTable
+                stack
                 label="Freezes"
                 rows={freezes}
                 columns={COLUMNS}

@@ -101,6 +101,7 @@ export default function PinsPage() {
           {({ pins, nextPageToken }) => (
             <>
               <DataTable
+                stack
                 label="Pins"
                 rows={pins}
                 columns={COLUMNS}

@@ -80,6 +80,7 @@ function PlanCard({ plan }: { plan: Plan }) {
       }
     >
       <DataTable
+        stack
         label={`Waves of ${name}`}
         rows={waves}
         rowId={({ number }) => String(number)}

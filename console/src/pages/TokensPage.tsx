@@ -84,6 +84,7 @@ export default function TokensPage() {
             {({ tokens, nextPageToken }) => (
               <>
                 <DataTable
+                  stack
                   label="Tokens"
                   rows={tokens}
                   columns={columns}

@@ -1,13 +1,16 @@
+import { Code } from '@connectrpc/connect'
 import { useMutation } from '@tanstack/react-query'
 import { useState } from 'react'
 import { call, rpc } from '../api/client'
-import { errorMessage } from '../api/errors'
+import { errorMessage, hasCode } from '../api/errors'
 import { queryClient } from '../api/query'
 import { HEADER_PATTERN, session } from '../api/session'
 import logo from '../assets/logo.svg'
 import { Button } from '../ui/Button'
 import { TextField } from '../ui/fields'
 import { Notice } from '../ui/Notice'
+
+const REFUSED = 'This token was not accepted. Check that it is a complete operator token, and not expired or revoked.'
 
 export function SignIn() {
   const [token, setToken] = useState('')
@@ -45,7 +48,11 @@ export function SignIn() {
           value={token}
           onChange={(event) => setToken(event.target.value)}
         />
-        {signIn.error && <Notice tone="bad">{errorMessage(signIn.error)}</Notice>}
+        {signIn.error && (
+          <Notice tone="bad">
+            {hasCode(signIn.error, Code.Unauthenticated) ? REFUSED : errorMessage(signIn.error)}
+          </Notice>
+        )}
         <Button
           type="submit"
           variant="primary"

@@ -17,13 +17,15 @@ interface Props<T> {
   columns: Column<T>[]
   rowId: (row: T, index: number) => string
   empty?: ReactNode
+  /** On a phone, shows each row as a list of its fields instead of scrolling sideways. */
+  stack?: boolean
   /** A sort key, with `-` before it for descending order. */
   sort?: { value: string; onChange: (sort: string) => void }
   selection?: { ids: string[]; onChange: (ids: string[]) => void; rowName: (row: T) => string }
 }
 
 /** One page of rows. The server sorts and pages. */
-export function DataTable<T>({ label, rows, columns, rowId, empty, sort, selection }: Props<T>) {
+export function DataTable<T>({ label, rows, columns, rowId, empty, stack, sort, selection }: Props<T>) {
   const rowSelection: RowSelectionState = Object.fromEntries((selection?.ids ?? []).map((id) => [id, true]))
   const table = useReactTable({
     data: rows,
@@ -39,7 +41,7 @@ export function DataTable<T>({ label, rows, columns, rowId, empty, sort, selecti
   if (rows.length === 0 && empty) return empty
   return (
     <div className="table-scroll" tabIndex={0} role="group" aria-label={`${label} table`}>
-      <table aria-label={label}>
+      <table aria-label={label} className={stack ? 'stacked' : undefined}>
         <thead>
           <tr>
             {selection && (
@@ -71,7 +73,7 @@ export function DataTable<T>({ label, rows, columns, rowId, empty, sort, selecti
                 </td>
               )}
               {columns.map((column, index) => (
-                <td key={index} data-layout={column.layout}>
+                <td key={index} data-layout={column.layout} data-header={column.header}>
                   {column.cell(row.original)}
                 </td>
               ))}

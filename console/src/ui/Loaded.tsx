@@ -30,7 +30,9 @@ export function Loaded<T>({ query, children }: { query: UseQueryResult<T>; child
       <Notice
         tone="bad"
         title={errorTitle(error)}
-        action={<Button onClick={() => void query.refetch()}>Try again</Button>}
+        action={
+          !hasCode(error, Code.InvalidArgument) && <Button onClick={() => void query.refetch()}>Try again</Button>
+        }
       >
         {errorMessage(error)}
       </Notice>

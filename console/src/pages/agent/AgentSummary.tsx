@@ -96,6 +96,7 @@ export function AgentSummary({ agent, detail }: { agent: Agent; detail: AgentDet
           {refused.length > 0 && (
             <Card title="Refused configs" flush>
               <DataTable
+                stack
                 label="Refused configs"
                 rows={refused}
                 rowId={({ hash }) => hash}

@@ -54,6 +54,7 @@ export function Ownership({ agent, detail }: { agent: Agent; detail: AgentDetail
           <Loaded query={explained}>
             {(response) => (
               <DataTable
+                stack
                 label="Role matches"
                 rows={response.why}
                 rowId={({ role }) => role}

@@ -82,6 +82,7 @@ export function Pipelines({ detail: { effective, delivered, health } }: { detail
       )}
       {unhealthy.length > 0 && (
         <DataTable
+          stack
           label="Unhealthy components"
           rows={unhealthy}
           rowId={(_, index) => String(index)}

@@ -20,6 +20,11 @@ interface Props {
   total: bigint
 }
 
+function blocker(total: bigint): string | undefined {
+  if (total === 0n) return 'There are no agents to export.'
+  return total > ROWS_MAX ? `An export holds at most ${count(ROWS_MAX)} agents. Narrow the filter.` : undefined
+}
+
 export function ExportCsv({ request, columns, total }: Props) {
   const [exported, setExported] = useState(0)
   const abort = useRef<AbortController>(undefined)
@@ -52,12 +57,7 @@ export function ExportCsv({ request, columns, total }: Props) {
 
   if (run.isPending) return <Button onClick={() => abort.current?.abort()}>Cancel export ({count(exported)})</Button>
   return (
-    <Button
-      disabledReason={
-        total > ROWS_MAX ? `An export holds at most ${count(ROWS_MAX)} agents. Narrow the filter.` : undefined
-      }
-      onClick={() => run.mutate()}
-    >
+    <Button disabledReason={blocker(total)} onClick={() => run.mutate()}>
       <Download aria-hidden />
       Export CSV
     </Button>

@@ -69,6 +69,7 @@ function Facet({
           <Loaded query={query}>
             {({ groups, totalGroups }) => (
               <>
+                {groups.length === 0 && <small>No values</small>}
                 {groups.map(({ value, agents }) => (
                   <Link key={value} to={url.href(narrow(filter, by, value) ?? {})}>
                     <span className="truncate" title={value}>

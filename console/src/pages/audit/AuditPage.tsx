@@ -89,6 +89,7 @@ export default function AuditPage() {
           {({ entries, nextPageToken }) => (
             <>
               <DataTable
+                stack
                 label="Audit events"
                 rows={entries}
                 columns={COLUMNS}

@@ -92,6 +92,7 @@ export default function FamiliesPage() {
           {({ families, nextPageToken }) => (
             <>
               <DataTable
+                stack
                 label="Families"
                 rows={families}
                 columns={COLUMNS}

@@ -99,6 +99,7 @@ function Preview({ preview }: { preview: PreviewResponse }) {
       {leftOut.length > 0 && (
         <Card title="Left out" flush>
           <DataTable
+            stack
             label="Left out"
             rows={leftOut}
             rowId={(_, index) => String(index)}

@@ -43,6 +43,7 @@ export function RolePreviewCard({ role }: { role: RolePreview }) {
       </div>
       {waves.length > 0 && (
         <DataTable
+          stack
           label={`Waves of role ${role.role}`}
           rows={waves}
           rowId={({ number }) => String(number)}

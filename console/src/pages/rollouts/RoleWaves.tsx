@@ -3,7 +3,7 @@ import type { CheckAnswer, Counts, RoleRollout, Rollout, WaveRollout } from '../
 import { CheckKind, Outcome, Permission, WaveState } from '../../gen/muster/v1/types_pb'
 import { capitalize, duration, plural } from '../../model/format'
 import { checkLabel, gateLabel } from '../../model/plan'
-import { buckets, passEvidence, takesAnswers } from '../../model/rollout'
+import { buckets, isOpen, NOT_BEGUN, passEvidence, takesAnswers } from '../../model/rollout'
 import { outcomeStatus, roleStatus, waveStatus } from '../../model/status'
 import { Action } from '../../ui/Action'
 import { Badge } from '../../ui/Badge'
@@ -37,7 +37,7 @@ export function RoleWaves({ rollout, role }: { rollout: Rollout; role: RoleRollo
 function Wave({ rollout, wave }: { rollout: Rollout; wave: WaveRollout }) {
   const { waveState, spec, result, soakMs } = wave
   const status = waveStatus(waveState)
-  const segments = buckets(wave.counts)
+  const segments = buckets(wave.counts, isOpen(rollout))
   const soaked = wave.soakedMs < soakMs ? wave.soakedMs : soakMs
   const current = ![WaveState.WAITING, WaveState.PASSED, WaveState.RETURNED].includes(waveState)
   const answerable = takesAnswers(rollout) && [WaveState.IN_FLIGHT, WaveState.SOAKING].includes(waveState)
@@ -56,7 +56,10 @@ function Wave({ rollout, wave }: { rollout: Rollout; wave: WaveRollout }) {
               ? `${duration(soaked - (soaked % 1000n))} of ${duration(soakMs)}`
               : `${duration(soakMs)} soak`)}
         </span>
-        <Badge {...status} />
+        <Badge
+          tone={status.tone}
+          label={waveState === WaveState.WAITING && !isOpen(rollout) ? NOT_BEGUN : status.label}
+        />
       </summary>
       <div className="wave-body">
         <Legend segments={segments} />

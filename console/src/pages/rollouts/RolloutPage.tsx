@@ -60,11 +60,12 @@ export default function RolloutPage() {
   )
 }
 
-function Progress({ rollout: { id, total } }: { rollout: Rollout }) {
+function Progress({ rollout }: { rollout: Rollout }) {
+  const { id, total } = rollout
   const members = total?.members ?? 0n
-  const segments = buckets(total).map((bucket) => ({
-    ...bucket,
-    to: paths.agents({ rollout: id, bucket: bucket.label }),
+  const segments = buckets(total, isOpen(rollout)).map((segment) => ({
+    ...segment,
+    to: paths.agents({ rollout: id, bucket: segment.bucket }),
   }))
   return (
     <section className="card card-body progress" aria-label="Progress">
