@@ -1,12 +1,5 @@
-import { existsSync } from 'node:fs'
-import { delimiter, join } from 'node:path'
 import { defineConfig } from '@playwright/test'
-
-const chromium = (process.env.PATH ?? '')
-  .split(delimiter)
-  .map((directory) => join(directory, 'chromium'))
-  .find(existsSync)
-if (!chromium) throw new Error('chromium is not on PATH. On Debian, run: apt-get install chromium')
+import { LAPTOP, launchOptions } from './e2e/support/browser'
 
 export default defineConfig({
   testDir: 'e2e',
@@ -19,20 +12,10 @@ export default defineConfig({
   expect: { timeout: 60_000 },
   use: {
     actionTimeout: 60_000,
-    viewport: { width: 1366, height: 860 },
+    viewport: LAPTOP,
     reducedMotion: 'reduce',
     screenshot: 'only-on-failure',
-    launchOptions: {
-      executablePath: chromium,
-      args: [
-        '--disable-gpu',
-        '--disable-quic',
-        '--no-first-run',
-        '--disable-background-networking',
-        '--disable-component-update',
-        '--disable-sync',
-      ],
-    },
+    launchOptions,
   },
   projects: [
     { name: 'e2e', testMatch: '*.spec.ts' },

@@ -6,7 +6,7 @@ const OUTPUT_MAX = 100_000
 function binary(name: 'muster' | 'muster-loadtest'): string {
   const muster = process.env.MUSTER_BIN
   if (!muster) throw new Error('Set MUSTER_BIN to a muster binary that has muster-loadtest beside it.')
-  return name === 'muster' ? resolve(muster) : join(dirname(resolve(muster)), name)
+  return resolve(name === 'muster' ? muster : (process.env.MUSTER_LOADTEST_BIN ?? join(dirname(muster), name)))
 }
 
 export function start(name: 'muster' | 'muster-loadtest', args: string[], env: Record<string, string> = {}) {

@@ -17,7 +17,7 @@ import { start, type Process } from './process'
 export const OFTEN = { intervals: [100] }
 
 /** Stays below the ephemeral range, so that no outgoing connection takes the port while the server restarts. */
-async function freePort(from: number): Promise<number> {
+export async function freePort(from: number): Promise<number> {
   for (;;) {
     const port = randomInt(from, from + 10_000)
     const probe = createServer()
