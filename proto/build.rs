@@ -5,11 +5,12 @@ use prost_types::field_descriptor_proto::{Label, Type};
 use prost_types::{DescriptorProto, FileDescriptorSet};
 use tonic_prost_build::Builder;
 
-const FILES: [&str; 11] = [
+const FILES: [&str; 16] = [
     "opamp/v1/opamp.proto",
     "muster/edge/v1/edge.proto",
     "muster/cluster/v1/cluster.proto",
     "muster/store/v1/store.proto",
+    "muster/store/v1/oversight.proto",
     "muster/v1/types.proto",
     "muster/v1/agents.proto",
     "muster/v1/families.proto",
@@ -17,6 +18,10 @@ const FILES: [&str; 11] = [
     "muster/v1/governance.proto",
     "muster/v1/admin.proto",
     "muster/v1/cluster.proto",
+    "muster/v1/usage.proto",
+    "muster/v1/coverage.proto",
+    "muster/v1/proof.proto",
+    "muster/v1/notifications.proto",
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {

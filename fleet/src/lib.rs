@@ -44,3 +44,8 @@ pub mod compliance;
 pub mod drift;
 
 pub mod audit;
+pub mod certificate;
+pub mod coverage;
+pub mod evidence;
+pub mod telemetry;
+pub mod usage;

@@ -37,6 +37,8 @@ pub mod api;
 pub mod backup;
 mod denials;
 pub mod metrics;
+pub mod notifications;
+pub mod usage;
 
 mod local;
 

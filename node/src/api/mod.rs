@@ -5,6 +5,7 @@ mod agents;
 mod answers;
 mod audit;
 mod cluster;
+mod coverage;
 mod cursor;
 mod deletion;
 pub mod details;
@@ -13,10 +14,13 @@ pub mod governance;
 mod heavy;
 pub mod idempotency;
 pub mod long_errors;
+mod notifications;
+mod proof;
 mod rollouts;
 mod rotation;
 mod secrets;
 pub mod start;
+mod usage;
 mod watch;
 
 use std::sync::Arc;
@@ -26,9 +30,13 @@ pub use fleet::governance::actor::Role;
 use proto::api::admin_service_server::AdminServiceServer;
 use proto::api::agent_service_server::AgentServiceServer;
 use proto::api::cluster_service_server::ClusterServiceServer;
+use proto::api::coverage_service_server::CoverageServiceServer;
 use proto::api::family_service_server::FamilyServiceServer;
 use proto::api::governance_service_server::GovernanceServiceServer;
+use proto::api::notification_service_server::NotificationServiceServer;
+use proto::api::proof_service_server::ProofServiceServer;
 use proto::api::rollout_service_server::RolloutServiceServer;
+use proto::api::usage_service_server::UsageServiceServer;
 use proto::store::Link;
 use proto::uid::Uid;
 use tonic::{Request, Status};
@@ -54,13 +62,17 @@ pub struct Api {
 }
 
 /// Full names of the services, for health checks.
-pub const SERVICES: [&str; 6] = [
+pub const SERVICES: [&str; 10] = [
     "muster.v1.AgentService",
     "muster.v1.FamilyService",
     "muster.v1.RolloutService",
     "muster.v1.GovernanceService",
     "muster.v1.AdminService",
     "muster.v1.ClusterService",
+    "muster.v1.UsageService",
+    "muster.v1.CoverageService",
+    "muster.v1.ProofService",
+    "muster.v1.NotificationService",
 ];
 
 /// Bytes of a request: manifests with their files.
@@ -86,7 +98,14 @@ impl Api {
             .add_service(RolloutServiceServer::new(self.clone()))
             .add_service(GovernanceServiceServer::new(self.clone()))
             .add_service(AdminServiceServer::new(self.clone()))
-            .add_service(ClusterServiceServer::new(self.clone()));
+            .add_service(ClusterServiceServer::new(self.clone()))
+            .add_service(UsageServiceServer::new(self.clone()))
+            .add_service(
+                CoverageServiceServer::new(self.clone())
+                    .max_decoding_message_size(REQUEST_BYTES_MAX),
+            )
+            .add_service(ProofServiceServer::new(self.clone()))
+            .add_service(NotificationServiceServer::new(self.clone()));
         routes.routes()
     }
 

@@ -1,0 +1,1 @@
+//! Compares what should report with what does.

@@ -1,0 +1,1 @@
+//! Judges flow and resource use against baselines and a control group.

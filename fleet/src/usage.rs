@@ -1,0 +1,24 @@
+//! A collector's resource use and data flow, derived from its own metrics.
+
+/// What one collector process did during one interval. Times are on the server's clock.
+///
+/// Rates are items (spans, metric points and log records) per second, summed over components.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct Usage {
+    /// When the process started. Its first interval begins here.
+    pub started_ms: u64,
+    pub from_ms: u64,
+    pub to_ms: u64,
+    pub cpu_cores: f64,
+    pub rss_bytes: u64,
+    /// Accepted by receivers.
+    pub accepted: f64,
+    /// Refused by receivers.
+    pub refused: f64,
+    /// Sent by exporters.
+    pub sent: f64,
+    /// Lost by exporters: failed to send or to enqueue.
+    pub failed: f64,
+    /// Of the fullest exporter queue at the end of the interval, from 0 to 1.
+    pub queue_fill: f64,
+}

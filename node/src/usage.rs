@@ -1,0 +1,1 @@
+//! Collectors' own metrics on a node.

@@ -1,0 +1,1 @@
+//! What should report, and what is missing.

@@ -1,0 +1,1 @@
+//! Webhooks for events that need attention.

@@ -1,0 +1,1 @@
+//! Convergence certificates and the catalog at a past time.

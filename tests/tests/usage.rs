@@ -1,0 +1,1 @@
+//! Collectors' resource use and data flow, from their own metrics.
