@@ -31,6 +31,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut descriptors = protox::compile(FILES, ["."])?;
     let out = std::path::PathBuf::from(std::env::var("OUT_DIR")?);
     std::fs::write(out.join("descriptors.bin"), descriptors.encode_to_vec())?;
+    std::fs::write(out.join("named_enums.rs"), named_enums(&descriptors))?;
     let builder = tonic_prost_build::configure()
         // Sorted maps, so that equal messages have equal bytes.
         .btree_map(".")
@@ -41,6 +42,16 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .type_attribute(".muster.v1", "#[derive(serde::Serialize)]");
     prepare_api(builder, &mut descriptors).compile_fds(descriptors)?;
     Ok(())
+}
+
+fn named_enums(descriptors: &FileDescriptorSet) -> String {
+    let files = descriptors.file.iter();
+    let names: Vec<&str> = files
+        .filter(|file| file.package() == "muster.v1")
+        .flat_map(|file| &file.enum_type)
+        .map(|descriptor| descriptor.name())
+        .collect();
+    format!("named!({});", names.join(", "))
 }
 
 fn prepare_api(builder: Builder, descriptors: &mut FileDescriptorSet) -> Builder {

@@ -20,25 +20,8 @@ macro_rules! named {
     )*};
 }
 
-named!(
-    AgentState,
-    ChangeKind,
-    CheckKind,
-    Connection,
-    DriftKind,
-    OnStop,
-    OperatorRole,
-    Outcome,
-    Permission,
-    RequirementKind,
-    RevisionState,
-    RoleState,
-    RolloutState,
-    Severity,
-    WaitingKind,
-    WaveState,
-    WindowState
-);
+// `named!` with every enum of the API, written by build.rs.
+include!(concat!(env!("OUT_DIR"), "/named_enums.rs"));
 
 /// A value of a newer release is printed as unspecified.
 fn name_of<E: Named>(number: &i32) -> &'static str {

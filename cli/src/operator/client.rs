@@ -7,9 +7,11 @@ use std::time::Duration;
 
 use proto::api::{
     admin_service_client::AdminServiceClient, agent_service_client::AgentServiceClient,
-    cluster_service_client::ClusterServiceClient, family_service_client::FamilyServiceClient,
-    governance_service_client::GovernanceServiceClient,
-    rollout_service_client::RolloutServiceClient,
+    cluster_service_client::ClusterServiceClient, coverage_service_client::CoverageServiceClient,
+    family_service_client::FamilyServiceClient, governance_service_client::GovernanceServiceClient,
+    notification_service_client::NotificationServiceClient,
+    proof_service_client::ProofServiceClient, rollout_service_client::RolloutServiceClient,
+    usage_service_client::UsageServiceClient,
 };
 use tonic::codec::CompressionEncoding;
 use tonic::metadata::{Ascii, MetadataValue};
@@ -129,6 +131,30 @@ impl Client {
 
     pub fn cluster(&self) -> ClusterServiceClient<Service> {
         ClusterServiceClient::with_interceptor(self.channel.clone(), self.credentials.clone())
+            .max_decoding_message_size(ANSWER_BYTES_MAX)
+            .accept_compressed(CompressionEncoding::Gzip)
+    }
+
+    pub fn usage(&self) -> UsageServiceClient<Service> {
+        UsageServiceClient::with_interceptor(self.channel.clone(), self.credentials.clone())
+            .max_decoding_message_size(ANSWER_BYTES_MAX)
+            .accept_compressed(CompressionEncoding::Gzip)
+    }
+
+    pub fn coverage(&self) -> CoverageServiceClient<Service> {
+        CoverageServiceClient::with_interceptor(self.channel.clone(), self.credentials.clone())
+            .max_decoding_message_size(ANSWER_BYTES_MAX)
+            .accept_compressed(CompressionEncoding::Gzip)
+    }
+
+    pub fn proof(&self) -> ProofServiceClient<Service> {
+        ProofServiceClient::with_interceptor(self.channel.clone(), self.credentials.clone())
+            .max_decoding_message_size(ANSWER_BYTES_MAX)
+            .accept_compressed(CompressionEncoding::Gzip)
+    }
+
+    pub fn notifications(&self) -> NotificationServiceClient<Service> {
+        NotificationServiceClient::with_interceptor(self.channel.clone(), self.credentials.clone())
             .max_decoding_message_size(ANSWER_BYTES_MAX)
             .accept_compressed(CompressionEncoding::Gzip)
     }

@@ -57,6 +57,22 @@ pub mod table {
     pub const IDENTITY: u8 = 32;
     /// `store::RequestBinding` by the digest of method, object and idempotency key.
     pub const REQUEST: u8 = 33;
+    /// `store::Expectation` by name.
+    pub const EXPECTATION: u8 = 34;
+    /// `store::HostList` by the name of its expectation.
+    pub const HOST_LIST: u8 = 35;
+    /// `store::SigningKey`: one.
+    pub const SIGNING_KEY: u8 = 36;
+    /// `store::Certificate` by rollout id.
+    pub const CERTIFICATE: u8 = 37;
+    /// `store::CertificateLines` by rollout id, 0, chunk number.
+    pub const CERTIFICATE_LINES: u8 = 38;
+    /// `store::Webhook` by name.
+    pub const WEBHOOK: u8 = 39;
+    /// `store::WebhookDelivery` by webhook name, 0, event id.
+    pub const WEBHOOK_DELIVERY: u8 = 40;
+    /// `store::NotifierProgress` by event source.
+    pub const NOTIFIER: u8 = 41;
 }
 
 /// A table and key.
