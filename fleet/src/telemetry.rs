@@ -1,1 +1,315 @@
 //! The reader that a family adds to its configs for the collectors' own metrics.
+//!
+//! The reader goes into a config file of its own, [`FILE`], so the author's files stay byte for byte as written. Lists
+//! replace each other when files are merged, so that file repeats the author's readers. What differs between hosts
+//! (endpoint, token, CA) is a reference to a variable that `muster supervisor-config` sets.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::RangeInclusive;
+
+use crate::value::{Map, Value};
+
+/// Name of the generated file. It sorts after ordinary names, so the Supervisor merges it over them.
+pub const FILE: &str = "~muster-telemetry.yaml";
+
+/// Variables of the collector's environment.
+pub const ENDPOINT_VARIABLE: &str = "MUSTER_METRICS_ENDPOINT";
+pub const AUTHORIZATION_VARIABLE: &str = "MUSTER_METRICS_AUTHORIZATION";
+pub const CA_FILE_VARIABLE: &str = "MUSTER_METRICS_CA_FILE";
+
+/// Reported by agents whose Supervisor config sets those variables.
+pub const READY_ATTRIBUTE: &str = "muster.own_metrics";
+
+/// The endpoint on a host without [`ENDPOINT_VARIABLE`]. An empty URL would crash the collector; nothing can listen on
+/// port 0, so exports fail at once, and the effective config shows why.
+const NO_ENDPOINT: &str = "http://127.0.0.1:0/muster-endpoint-not-set";
+
+/// A collector exports once more when it stops. Without this limit a slow server would use up the apply timeout.
+const EXPORT_TIMEOUT_MS: i64 = 3_000;
+
+pub const DEFAULT_INTERVAL_MS: u64 = 60_000;
+
+/// Gates wait up to six intervals for samples, which has to end before an undecided gate pauses its rollout.
+pub const INTERVALS_MS: RangeInclusive<u64> = 1_000..=120_000;
+
+/// `spec.telemetry` of a family. What is `None` comes from the host.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Telemetry {
+    pub interval_ms: u64,
+    pub endpoint: Option<String>,
+    /// The variable that holds the bearer token.
+    pub token_env: Option<String>,
+    pub ca_file: Option<String>,
+    pub cert_file: Option<String>,
+    pub key_file: Option<String>,
+    /// By role, the share of accepted items that its config drops on purpose, in thousandths of a percent. The empty
+    /// name stands for every role.
+    pub may_drop: BTreeMap<String, u32>,
+}
+
+/// Why a reader cannot be added to a config.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Error {
+    #[error("it sets service.telemetry.metrics.level to `none`: use `basic` or higher")]
+    LevelNone,
+    #[error(
+        "its {0} is a reference or has the wrong type, so its readers cannot be kept: write it out"
+    )]
+    Opaque(String),
+}
+
+/// Why a collector sends no own metrics, as far as its effective config shows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Silence {
+    /// There is no periodic OTLP reader.
+    NoReader,
+    /// `service.telemetry.metrics.level` is `none`.
+    LevelNone,
+    /// The host's Supervisor config does not set [`ENDPOINT_VARIABLE`].
+    EndpointNotSet,
+}
+
+const METRICS: [&str; 3] = ["service", "telemetry", "metrics"];
+
+/// Reads an effective config. `None`: it has a working reader, so look at the network, TLS or the token.
+pub fn why_silent(effective: &Value) -> Option<Silence> {
+    let metrics = effective.at(&METRICS).unwrap_or(&Value::Null);
+    if is_off(metrics) {
+        return Some(Silence::LevelNone);
+    }
+    let readers = metrics.at(&["readers"]).and_then(Value::as_list);
+    let endpoints: Vec<&str> = readers
+        .into_iter()
+        .flatten()
+        .filter_map(|reader| reader.at(&["periodic", "exporter", "otlp", "endpoint"]))
+        .filter_map(Value::as_str)
+        .collect();
+    if endpoints.contains(&NO_ENDPOINT) {
+        return Some(Silence::EndpointNotSet);
+    }
+    endpoints.is_empty().then_some(Silence::NoReader)
+}
+
+fn is_off(metrics: &Value) -> bool {
+    let level = metrics.at(&["level"]).and_then(Value::as_str);
+    level.is_some_and(|level| level.eq_ignore_ascii_case("none"))
+}
+
+impl Default for Telemetry {
+    fn default() -> Self {
+        Telemetry {
+            interval_ms: DEFAULT_INTERVAL_MS,
+            endpoint: None,
+            token_env: None,
+            ca_file: None,
+            cert_file: None,
+            key_file: None,
+            may_drop: BTreeMap::new(),
+        }
+    }
+}
+
+impl Telemetry {
+    /// The share of its input that this role may drop, from 0 to 1.
+    pub fn may_drop(&self, role: &str) -> f64 {
+        let share = self.may_drop.get(role).or(self.may_drop.get(""));
+        share.map_or(0.0, |share| {
+            f64::from(*share) / f64::from(crate::waves::WHOLE)
+        })
+    }
+
+    /// The content of [`FILE`] for a role whose own files merge to `config`.
+    ///
+    /// Delivery hashes cover the result: changing it turns every unchanged manifest into a new revision.
+    pub fn overlay(&self, config: &Value) -> Result<Value, Error> {
+        for depth in 1..=METRICS.len() {
+            if !matches!(
+                config.at(&METRICS[..depth]),
+                None | Some(Value::Null | Value::Map(_))
+            ) {
+                return Err(Error::Opaque(METRICS[..depth].join(".")));
+            }
+        }
+        let metrics = config.at(&METRICS).unwrap_or(&Value::Null);
+        if is_off(metrics) {
+            return Err(Error::LevelNone);
+        }
+        let mut readers = match metrics.at(&["readers"]) {
+            Some(Value::List(own)) => own.iter().cloned().map(with_header_list).collect(),
+            // Collectors that still accept `address` make their Prometheus reader from it.
+            None | Some(Value::Null) if metrics.at(&["address"]).is_some() => vec![],
+            None | Some(Value::Null) => vec![default_reader()],
+            Some(_) => return Err(Error::Opaque(format!("{}.readers", METRICS.join(".")))),
+        };
+        readers.push(self.reader());
+        Ok(nested(&METRICS, map([("readers", Value::List(readers))])))
+    }
+
+    fn reader(&self) -> Value {
+        let from_host = |name: &str, default: &str| format!("${{env:{name}:-{default}}}");
+        let endpoint = self.endpoint.clone();
+        let endpoint = endpoint.unwrap_or_else(|| from_host(ENDPOINT_VARIABLE, NO_ENDPOINT));
+        // The collector treats a null as unset: no header, and the system's CAs.
+        let authorization = match &self.token_env {
+            Some(name) => format!("Bearer ${{env:{name}}}"),
+            None => from_host(AUTHORIZATION_VARIABLE, "null"),
+        };
+        let ca_file = self.ca_file.clone();
+        let ca_file = ca_file.unwrap_or_else(|| from_host(CA_FILE_VARIABLE, "null"));
+        let headers = vec![header("Authorization", authorization.into())];
+        let otlp = [
+            ("protocol", Some("http/protobuf".into())),
+            ("endpoint", Some(endpoint.into())),
+            ("compression", Some("gzip".into())),
+            ("headers", Some(Value::List(headers))),
+            ("certificate", Some(ca_file.into())),
+            (
+                "client_certificate",
+                self.cert_file.clone().map(Value::from),
+            ),
+            ("client_key", self.key_file.clone().map(Value::from)),
+        ];
+        let otlp = otlp
+            .into_iter()
+            .filter_map(|(key, value)| Some((key.to_owned(), value?)));
+        let periodic = map([
+            (
+                "interval",
+                Value::Int(i64::try_from(self.interval_ms).unwrap_or(i64::MAX)),
+            ),
+            ("timeout", Value::Int(EXPORT_TIMEOUT_MS)),
+            ("exporter", map([("otlp", Value::Map(otlp.collect()))])),
+        ]);
+        map([("periodic", periodic)])
+    }
+}
+
+/// The reader of a collector whose config names none.
+fn default_reader() -> Value {
+    let prometheus = map([
+        ("host", "localhost".into()),
+        ("port", Value::Int(8888)),
+        ("without_scope_info", Value::Bool(true)),
+        ("without_type_suffix", Value::Bool(true)),
+        ("without_units", Value::Bool(true)),
+    ]);
+    nested(&["pull", "exporter", "prometheus"], prometheus)
+}
+
+/// The collector accepts headers as a map or as a list, but only one form for all readers.
+fn with_header_list(mut reader: Value) -> Value {
+    let mut keys = ["periodic", "exporter", "otlp", "headers"].into_iter();
+    let headers = keys.try_fold(&mut reader, |node, key| match node {
+        Value::Map(map) => map.get_mut(key),
+        _ => None,
+    });
+    if let Some(headers) = headers
+        && let Some(pairs) = headers.as_map()
+    {
+        let list = pairs
+            .iter()
+            .map(|(name, value)| header(name, value.clone()));
+        *headers = Value::List(list.collect());
+    }
+    reader
+}
+
+fn header(name: &str, value: Value) -> Value {
+    map([("name", name.into()), ("value", value)])
+}
+
+fn map<const N: usize>(fields: [(&str, Value); N]) -> Value {
+    Value::Map(Map::from(
+        fields.map(|(key, value)| (key.to_owned(), value)),
+    ))
+}
+
+fn nested(keys: &[&str], value: Value) -> Value {
+    keys.iter().rfold(value, |inner, key| map([(*key, inner)]))
+}
+
+impl fmt::Display for Silence {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Silence::NoReader => "its config has no reader for own metrics: set `telemetry: true` in its family",
+            Silence::LevelNone => "service.telemetry.metrics.level is `none` in its config or its collector's arguments: use `basic` or higher",
+            Silence::EndpointNotSet => "its Supervisor config does not set MUSTER_METRICS_ENDPOINT: generate it again with `muster supervisor-config`, or set `telemetry.endpoint` in its family",
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::value::testing::flow;
+
+    fn with_metrics(metrics: &str) -> Value {
+        nested(&METRICS, flow(metrics))
+    }
+
+    fn readers(config: &Value) -> Vec<Value> {
+        let overlay = Telemetry::default().overlay(config).unwrap();
+        let readers = overlay.at(&METRICS).unwrap().at(&["readers"]).unwrap();
+        readers.as_list().unwrap().to_vec()
+    }
+
+    #[test]
+    fn the_default_port_and_the_authors_readers_are_kept() {
+        let ours = Telemetry::default().reader();
+        for config in [
+            flow("{}"),
+            flow("{service: {telemetry: null}}"),
+            with_metrics("{level: basic}"),
+        ] {
+            assert_eq!(readers(&config), [default_reader(), ours.clone()]);
+        }
+        let own = "{pull: {exporter: {prometheus: {port: 9999}}}}";
+        let config = with_metrics(&format!("{{readers: [{own}]}}"));
+        assert_eq!(readers(&config), [flow(own), ours.clone()]);
+        assert_eq!(readers(&with_metrics("{readers: []}")), [ours]);
+    }
+
+    #[test]
+    fn headers_written_as_a_map_become_a_list() {
+        let reader =
+            |headers| format!("{{periodic: {{exporter: {{otlp: {{headers: {headers}}}}}}}}}");
+        let config = with_metrics(&format!("{{readers: [{}]}}", reader("{a: b}")));
+        assert_eq!(readers(&config)[0], flow(&reader("[{name: a, value: b}]")));
+    }
+
+    #[test]
+    fn configs_whose_readers_would_be_lost_are_refused() {
+        let overlay = |config: Value| Telemetry::default().overlay(&config);
+        assert_eq!(
+            overlay(with_metrics("{level: None}")),
+            Err(Error::LevelNone)
+        );
+        assert_eq!(
+            overlay(flow(r#"{service: {telemetry: "${file:t.yaml}"}}"#)),
+            Err(Error::Opaque("service.telemetry".into()))
+        );
+        assert!(overlay(with_metrics(r#"{readers: "${env:R}"}"#)).is_err());
+    }
+
+    #[test]
+    fn an_effective_config_tells_why_it_sends_nothing() {
+        let sending_to = |endpoint: &str, level: &str| {
+            let reader =
+                format!(r#"{{periodic: {{exporter: {{otlp: {{endpoint: "{endpoint}"}}}}}}}}"#);
+            why_silent(&with_metrics(&format!(
+                "{{level: {level}, readers: [{reader}]}}"
+            )))
+        };
+        assert_eq!(sending_to("https://muster/v1/metrics", "Normal"), None);
+        assert_eq!(
+            sending_to("https://muster/v1/metrics", "None"),
+            Some(Silence::LevelNone)
+        );
+        assert_eq!(
+            sending_to(NO_ENDPOINT, "Normal"),
+            Some(Silence::EndpointNotSet)
+        );
+        assert_eq!(why_silent(&flow("{}")), Some(Silence::NoReader));
+    }
+}

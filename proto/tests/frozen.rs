@@ -518,6 +518,7 @@ fn settings() -> store::FamilySettings {
         }),
         missing_blocks: true,
         identity: vec![],
+        telemetry: None,
     }
 }
 
@@ -747,6 +748,8 @@ fn rollouts_are_frozen() {
         late: 0,
         absent: 0,
         departures_since_ms: 0,
+        flow_by_default: false,
+        samples: vec![],
     };
     frozen("rollout", &rollout);
 }

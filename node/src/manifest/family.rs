@@ -10,9 +10,9 @@ use fleet::validate::{Policy, Rule};
 use fleet::value::{Map, Value};
 use fleet::{components, drift, versions};
 
-use super::FamilySpec;
 use super::reader::{Reader, join};
 use super::scalar::{integer, selector};
+use super::{FamilySpec, telemetry};
 use crate::control::Settings;
 
 /// Most approvals that a family may ask for: more people than that do not look.
@@ -21,7 +21,7 @@ const APPROVALS_MAX: u32 = 10;
 /// Name of a config in the map that a supervisor gets when the author names none.
 pub(super) const CONFIG_NAME: &str = "collector.yaml";
 
-const CONTENT_TYPE: &str = "text/yaml";
+pub(super) const CONTENT_TYPE: &str = "text/yaml";
 
 pub(super) fn family(
     document: &Map,
@@ -42,6 +42,7 @@ pub(super) fn family(
         "versions",
         "missingComponents",
         "identity",
+        "telemetry",
     ];
     reader.known(spec, "spec", &keys);
     let name = reader.text(metadata, "metadata", "name")?;
@@ -64,9 +65,12 @@ pub(super) fn family(
         .filter_map(|(i, value)| policy(value, &format!("spec.policies[{i}]"), reader))
         .collect();
     // Only whole roles can be judged together; a role with a mistake has told it already.
-    let roles: Vec<Role> = roles.into_iter().collect::<Option<_>>()?;
+    let mut roles: Vec<Role> = roles.into_iter().collect::<Option<_>>()?;
     for error in family::check(&name, &roles) {
         reader.mistake(error.to_string());
+    }
+    if let Some(settings) = &settings.telemetry {
+        telemetry::inject(settings, &mut roles, reader);
     }
     Some(FamilySpec {
         name,
@@ -153,6 +157,7 @@ fn settings(family: &str, spec: &Map, reader: &mut Reader) -> Settings {
         versions: versions(family, spec, reader).unwrap_or_default(),
         missing,
         identity: identity(spec, reader),
+        telemetry: telemetry::read(spec, reader),
     }
 }
 

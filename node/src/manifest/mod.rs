@@ -7,6 +7,7 @@ mod plan;
 mod reader;
 mod scalar;
 mod settings;
+mod telemetry;
 pub mod text_diff;
 mod write;
 
@@ -54,7 +55,7 @@ pub struct FamilySpec {
     pub owner: String,
     /// Unique; the higher one's claim counts.
     pub precedence: i64,
-    /// At least one.
+    /// At least one. Their configs include the file that `spec.telemetry` generates.
     pub roles: Vec<Role>,
     /// Rules its configs keep.
     pub policies: Vec<Policy>,

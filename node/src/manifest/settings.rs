@@ -1,6 +1,7 @@
 //! A family's settings in words: what it does by itself.
 
 use fleet::program::OwnerChange;
+use fleet::value::Value;
 use fleet::{components, drift, versions};
 
 use crate::control::Settings;
@@ -44,13 +45,14 @@ pub fn versions_text(policy: &versions::Policy) -> String {
     parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
 }
 
-fn parts(settings: &Settings) -> [(&'static str, String); 5] {
+fn parts(settings: &Settings) -> [(&'static str, String); 6] {
     let Settings {
         owner_change,
         drift,
         versions,
         missing,
         identity,
+        telemetry,
     } = settings;
     let versions = match versions_text(versions) {
         any if any.is_empty() => "any".to_owned(),
@@ -60,21 +62,27 @@ fn parts(settings: &Settings) -> [(&'static str, String); 5] {
         [] => "default".to_owned(),
         keys => format!("{keys:?}"),
     };
+    let telemetry = telemetry.as_ref().map(super::telemetry::write);
     [
         ("owner change", owner_change_word(*owner_change).to_owned()),
         ("drift", drift_word(*drift).to_owned()),
         ("missing components", missing_word(*missing).to_owned()),
         ("versions", versions),
         ("identity", identity),
+        (
+            "telemetry",
+            telemetry.unwrap_or(Value::Bool(false)).to_string(),
+        ),
     ]
 }
 
 /// Equal for equal settings only. Revision hashes cover it: see the test before a word is changed.
 pub fn settings_text(settings: &Settings) -> String {
-    // The default identity is omitted, so that revisions that predate the setting keep their hashes.
+    // Later settings are omitted at their defaults, so that revisions that predate them keep their hashes.
     let parts = parts(settings)
         .into_iter()
-        .filter(|(key, _)| *key != "identity" || !settings.identity.is_empty());
+        .filter(|(key, _)| *key != "identity" || !settings.identity.is_empty())
+        .filter(|(key, _)| *key != "telemetry" || settings.telemetry.is_some());
     let parts: Vec<_> = parts.map(|(key, value)| format!("{key} {value}")).collect();
     parts.join(", ")
 }
@@ -105,6 +113,7 @@ mod tests {
             },
             missing: components::Policy::Block,
             identity: vec![],
+            telemetry: None,
         };
         assert_eq!(
             settings_text(&all),

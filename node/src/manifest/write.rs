@@ -89,7 +89,13 @@ fn family(spec: &FamilySpec, mut files: Beside<'_>) -> Map {
     } = spec;
     let roles = roles
         .iter()
-        .map(|r| role(name, r, files.as_deref_mut()))
+        .cloned()
+        .map(|mut authored| {
+            if settings.telemetry.is_some() {
+                authored.config.remove(fleet::telemetry::FILE);
+            }
+            role(name, &authored, files.as_deref_mut())
+        })
         .collect();
     let mut fields = map([
         ("precedence", Value::Int(*precedence)),
@@ -113,8 +119,12 @@ fn settings_fields(settings: &Settings) -> Map {
         versions,
         missing,
         identity,
+        telemetry,
     } = settings;
     let mut fields = Map::new();
+    if let Some(telemetry) = telemetry {
+        fields.insert("telemetry".to_owned(), super::telemetry::write(telemetry));
+    }
     if *owner_change == OwnerChange::Auto {
         fields.insert("ownerChange".to_owned(), text("auto"));
     }

@@ -13,6 +13,7 @@ use fleet::rollout::{
     Rollout, State, WaveSpec, default_plan, rollback_plan, urgent_plan,
 };
 use fleet::selector::{Selector, Version};
+use fleet::telemetry::Telemetry;
 use fleet::validate::{Policy, Rule};
 use fleet::waves::{Size, WHOLE};
 use fleet::{components, drift, versions};
@@ -32,6 +33,8 @@ pub struct Settings {
     pub missing: components::Policy,
     /// Attributes that identify a workload, sorted. Empty for the default.
     pub identity: Vec<String>,
+    /// How its collectors send their own metrics. None if they do not.
+    pub telemetry: Option<Telemetry>,
 }
 
 /// Names of the plans that are always there and that nobody can change.
@@ -165,6 +168,7 @@ pub fn settings(stored: Option<&store::FamilySettings>) -> Settings {
         versions,
         missing_blocks,
         identity,
+        telemetry,
     }) = stored
     else {
         return Settings::default();
@@ -184,6 +188,7 @@ pub fn settings(stored: Option<&store::FamilySettings>) -> Settings {
             false => components::Policy::Exclude,
         },
         identity: identity.clone(),
+        telemetry: telemetry.as_ref().map(telemetry_from_store),
     }
 }
 
@@ -210,6 +215,7 @@ pub fn settings_to_store(settings: &Settings) -> Option<store::FamilySettings> {
         versions,
         missing,
         identity,
+        telemetry,
     } = settings;
     (*settings != Settings::default()).then(|| store::FamilySettings {
         owner_change_auto: *owner_change == OwnerChange::Auto,
@@ -217,7 +223,51 @@ pub fn settings_to_store(settings: &Settings) -> Option<store::FamilySettings> {
         versions: version_policy_to_store(versions),
         missing_blocks: *missing == components::Policy::Block,
         identity: identity.clone(),
+        telemetry: telemetry.as_ref().map(telemetry_to_store),
     })
+}
+
+fn telemetry_from_store(stored: &store::Telemetry) -> Telemetry {
+    let store::Telemetry {
+        interval_ms,
+        endpoint,
+        token_env,
+        ca_file,
+        cert_file,
+        key_file,
+        may_drop,
+    } = stored.clone();
+    let given = |text: String| (!text.is_empty()).then_some(text);
+    Telemetry {
+        interval_ms,
+        endpoint: given(endpoint),
+        token_env: given(token_env),
+        ca_file: given(ca_file),
+        cert_file: given(cert_file),
+        key_file: given(key_file),
+        may_drop,
+    }
+}
+
+fn telemetry_to_store(telemetry: &Telemetry) -> store::Telemetry {
+    let Telemetry {
+        interval_ms,
+        endpoint,
+        token_env,
+        ca_file,
+        cert_file,
+        key_file,
+        may_drop,
+    } = telemetry.clone();
+    store::Telemetry {
+        interval_ms,
+        endpoint: endpoint.unwrap_or_default(),
+        token_env: token_env.unwrap_or_default(),
+        ca_file: ca_file.unwrap_or_default(),
+        cert_file: cert_file.unwrap_or_default(),
+        key_file: key_file.unwrap_or_default(),
+        may_drop,
+    }
 }
 
 fn version_policy(stored: &store::VersionPolicy) -> versions::Policy {
@@ -663,6 +713,11 @@ mod tests {
             },
             missing: components::Policy::Block,
             identity: vec!["k8s.pod.name".to_owned()],
+            telemetry: Some(Telemetry {
+                ca_file: Some("/etc/ca.pem".to_owned()),
+                may_drop: BTreeMap::from([("agent".to_owned(), 90_000)]),
+                ..Telemetry::default()
+            }),
         };
         assert_eq!(settings(settings_to_store(&all).as_ref()), all);
         assert_eq!(settings_to_store(&Settings::default()), None);

@@ -144,6 +144,9 @@ impl Api {
                 .settings
                 .as_ref()
                 .map_or_else(String::new, |own| settings_text(&settings(Some(own)))),
+            telemetry_interval_ms: settings(stored.settings.as_ref())
+                .telemetry
+                .map_or(0, |telemetry| telemetry.interval_ms),
         }
     }
 

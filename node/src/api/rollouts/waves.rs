@@ -94,6 +94,7 @@ pub(super) fn role_view(
                 0
             },
             soak_ms: spec.soak_ms,
+            evidence: None,
             checks: if role.judged().contains(&wave) && !rollout.state.is_final() {
                 checks(rollout, role, wave, observed)
             } else {
@@ -123,6 +124,7 @@ pub(super) fn role_view(
             None => progress.members,
         },
         waves,
+        cost: None,
     }
 }
 

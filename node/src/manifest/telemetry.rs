@@ -1,0 +1,228 @@
+//! `spec.telemetry` of a family, and the config file that it adds to each role.
+
+use std::collections::BTreeMap;
+
+use fleet::family::{ConfigFile, Role};
+use fleet::telemetry::{FILE, INTERVALS_MS, Telemetry};
+use fleet::value::{Map, Value};
+use fleet::waves::{Size, WHOLE};
+
+use super::family::CONTENT_TYPE;
+use super::reader::{Reader, join};
+use super::{duration_text, size_text};
+use crate::partition::merged_config;
+
+const AT: &str = "spec.telemetry";
+
+/// Longest URL, path or variable name.
+const TEXT_BYTES_MAX: usize = 1024;
+
+/// None: it is off.
+pub(super) fn read(spec: &Map, reader: &mut Reader) -> Option<Telemetry> {
+    let map = match spec.get("telemetry")? {
+        Value::Bool(on) => return on.then(Telemetry::default),
+        Value::Map(map) => map,
+        other => {
+            reader.mistake(format!(
+                "{AT} is {}: use `true`, `false` or a map of options",
+                other.kind()
+            ));
+            return None;
+        }
+    };
+    let keys = [
+        "interval", "endpoint", "tokenEnv", "caFile", "certFile", "keyFile", "mayDrop",
+    ];
+    reader.known(map, AT, &keys);
+    let mut text = |key: &str, is_valid: fn(&str) -> bool, expected: &str| {
+        let text = reader.optional(map, AT, key)?;
+        // The value is not quoted, since it may be a secret in the wrong place.
+        if text.len() > TEXT_BYTES_MAX || !is_valid(&text) {
+            reader.mistake(format!("{} is not valid: use {expected}", join(AT, key)));
+        }
+        Some(text)
+    };
+    let path = "the path of a PEM file on the agent's host";
+    let telemetry = Telemetry {
+        endpoint: text(
+            "endpoint",
+            is_endpoint,
+            "a URL without credentials or a query, such as https://muster.example:4320/v1/metrics",
+        ),
+        token_env: text(
+            "tokenEnv",
+            is_variable,
+            "the name of an environment variable, not the token itself",
+        ),
+        ca_file: text("caFile", is_path, path),
+        cert_file: text("certFile", is_path, path),
+        key_file: text("keyFile", is_path, path),
+        interval_ms: interval(map, reader),
+        may_drop: may_drop(map, reader),
+    };
+    if telemetry.cert_file.is_some() != telemetry.key_file.is_some() {
+        reader.mistake(format!(
+            "{AT} has only one of certFile and keyFile: set both or neither"
+        ));
+    }
+    Some(telemetry)
+}
+
+/// A malformed URL makes a collector crash at every start.
+fn is_endpoint(text: &str) -> bool {
+    let plain = |c: char| c.is_ascii_alphanumeric() || "-._~:/[]".contains(c);
+    let Ok(url) = text.parse::<http::Uri>() else {
+        return false;
+    };
+    let host = url.host().unwrap_or_default();
+    let has_valid_port = url.port_u16().is_some() || url.authority().is_some_and(|a| a == host);
+    let is_address = |inner: &str| {
+        inner
+            .trim_end_matches(']')
+            .parse::<std::net::Ipv6Addr>()
+            .is_ok()
+    };
+    (text.starts_with("http://") || text.starts_with("https://"))
+        && text.chars().all(plain)
+        && !host.is_empty()
+        && host
+            .strip_prefix('[')
+            .map_or(!host.contains('['), is_address)
+        && has_valid_port
+}
+
+fn is_variable(name: &str) -> bool {
+    name.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_')
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
+        && !name.starts_with("mst_") // how Muster's tokens begin
+}
+
+fn is_path(path: &str) -> bool {
+    !path.trim().is_empty() && !path.contains(char::is_control)
+}
+
+fn interval(map: &Map, reader: &mut Reader) -> u64 {
+    let default = Telemetry::default().interval_ms;
+    let Some(text) = reader.optional(map, AT, "interval") else {
+        return default;
+    };
+    let ms = proto::duration::parse(&text).map(crate::partition::millis);
+    ms.ok()
+        .filter(|ms| INTERVALS_MS.contains(ms))
+        .unwrap_or_else(|| {
+            reader.mistake(format!(
+                "{AT}.interval is `{text}`: use a duration from {} to {}",
+                duration_text(*INTERVALS_MS.start()),
+                duration_text(*INTERVALS_MS.end())
+            ));
+            default
+        })
+}
+
+fn may_drop(map: &Map, reader: &mut Reader) -> BTreeMap<String, u32> {
+    let given: Vec<(&str, &Value)> = match map.get("mayDrop") {
+        None => vec![],
+        Some(Value::Map(roles)) => roles
+            .iter()
+            .map(|(role, share)| (role.as_str(), share))
+            .collect(),
+        Some(share) => vec![("", share)],
+    };
+    let mut shares = BTreeMap::new();
+    for (role, share) in given {
+        let percent = share
+            .as_str()
+            .and_then(|text| text.strip_suffix('%')?.trim().parse::<f64>().ok());
+        match percent.filter(|percent| (0.0..=100.0).contains(percent)) {
+            Some(percent) => {
+                shares.insert(role.to_owned(), (percent * f64::from(WHOLE / 100)).round() as u32);
+            }
+            None => reader.mistake(format!(
+                "{AT}.mayDrop has the value {share}: use a percentage from 0% to 100%, or a map from role to percentage"
+            )),
+        }
+    }
+    shares
+}
+
+/// Adds the reader's file to each role's config.
+pub(super) fn inject(telemetry: &Telemetry, roles: &mut [Role], reader: &mut Reader) {
+    for name in telemetry.may_drop.keys().filter(|name| !name.is_empty()) {
+        if roles.iter().all(|role| role.name != *name) {
+            reader.mistake(format!("{AT}.mayDrop names `{name}`, which is not a role of this family: correct or remove it"));
+        }
+    }
+    for role in roles {
+        if let Err(why) = add_file(telemetry, role) {
+            reader.mistake(format!(
+                "{AT} cannot be added to the config of role `{}`: {why}",
+                role.name
+            ));
+        }
+    }
+}
+
+fn add_file(telemetry: &Telemetry, role: &mut Role) -> Result<(), String> {
+    if role.config.contains_key(FILE) {
+        return Err(format!(
+            "the file name `{FILE}` is reserved: rename that file"
+        ));
+    }
+    // Validation reports a config that does not parse.
+    let own = merged_config(&role.config).unwrap_or_default();
+    let overlay = telemetry.overlay(&own).map_err(|error| error.to_string())?;
+    let file = ConfigFile {
+        body: format!(
+            "# Generated by Muster from {AT}.\n{}",
+            proto::yaml::to_yaml(&overlay)
+        ),
+        content_type: CONTENT_TYPE.to_owned(),
+    };
+    role.config.insert(FILE.to_owned(), file);
+    let readers = ["service", "telemetry", "metrics", "readers"];
+    match merged_config(&role.config) {
+        Some(merged) if merged.at(&readers) != overlay.at(&readers) => Err(format!(
+            "a file that is merged after `{FILE}` replaces the readers: give it a name that sorts earlier"
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// The value of `spec.telemetry`, without defaults. Revision hashes cover it.
+pub(super) fn write(telemetry: &Telemetry) -> Value {
+    let Telemetry {
+        interval_ms,
+        endpoint,
+        token_env,
+        ca_file,
+        cert_file,
+        key_file,
+        may_drop,
+    } = telemetry;
+    let interval =
+        (*interval_ms != Telemetry::default().interval_ms).then(|| duration_text(*interval_ms));
+    let texts = [
+        ("interval", &interval),
+        ("endpoint", endpoint),
+        ("tokenEnv", token_env),
+        ("caFile", ca_file),
+        ("certFile", cert_file),
+        ("keyFile", key_file),
+    ];
+    let given =
+        |(key, text): (&str, &Option<String>)| Some((key.to_owned(), Value::from(text.clone()?)));
+    let mut fields: Map = texts.into_iter().filter_map(given).collect();
+    let share = |(role, share): (&String, &u32)| {
+        (role.clone(), Value::from(size_text(Size::Percent(*share))))
+    };
+    let shares: Map = may_drop.iter().map(share).collect();
+    match shares.get("") {
+        Some(all) if shares.len() == 1 => fields.insert("mayDrop".to_owned(), all.clone()),
+        _ if shares.is_empty() => None,
+        _ => fields.insert("mayDrop".to_owned(), Value::Map(shares)),
+    };
+    match fields.is_empty() {
+        true => Value::Bool(true),
+        false => Value::Map(fields),
+    }
+}
