@@ -1,5 +1,9 @@
 //! A collector's resource use and data flow, derived from its own metrics.
 
+pub mod components;
+pub mod outliers;
+pub mod series;
+
 /// What one collector process did during one interval. Times are on the server's clock.
 ///
 /// Rates are items (spans, metric points and log records) per second, summed over components.

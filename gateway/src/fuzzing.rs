@@ -8,6 +8,7 @@ use prost::Message;
 use crate::budget::Budget;
 use crate::limits::Limits;
 use crate::opamp::{inflate, wire};
+use crate::otlp::decode;
 
 /// A message: whatever the scanner lets through must decode and agree with the outline.
 pub fn fuzz_opamp(bytes: &[u8]) {
@@ -29,6 +30,16 @@ pub fn fuzz_opamp(bytes: &[u8]) {
 /// and what is answered. The first byte says in which pieces the others arrive.
 pub fn fuzz_ws(bytes: &[u8]) {
     socket::converse(bytes);
+}
+
+/// An OTLP metrics request.
+pub fn fuzz_otlp(bytes: &[u8]) {
+    for sample in decode::decode(bytes).unwrap_or_default().samples {
+        assert_eq!(sample.instance_uid.len(), 16);
+        assert!(sample.components.len() <= decode::COMPONENTS_MAX);
+        assert!(sample.cpu_seconds.is_finite() && sample.uptime_seconds.is_finite());
+        assert!((0.0..=1.0).contains(&sample.queue_fill));
+    }
 }
 
 /// A gzip body.

@@ -18,6 +18,7 @@ use crate::link::{Access, Link};
 use crate::listen::{Shared, Socket};
 use crate::metrics::Metrics;
 use crate::opamp::{Edge, http};
+use crate::otlp::{self, Forward, Ingest};
 use crate::session::Sessions;
 use crate::session::exchange::Exchange;
 
@@ -65,6 +66,7 @@ impl Gateway {
             access,
             revocations: Default::default(),
             path: config.path,
+            ingest: Ingest::new(&limits),
             budget: Budget::new(limits.in_flight_bytes, metrics.in_flight_bytes.clone()),
         };
         if !tokens_required || socket.tls.is_none() {
@@ -94,6 +96,11 @@ impl<L: Link, A: Access> Bound<L, A> {
         self.shared.metrics.clone()
     }
 
+    /// Turns on forwarding: the collectors' metrics requests, for another backend. Call it at most once.
+    pub fn forwards(&self) -> mpsc::Receiver<Forward> {
+        self.edge.ingest.forwards()
+    }
+
     /// Serves until `drain` is cancelled, then ends what is under way within the limits `drain_*`. Whoever connects
     /// meanwhile is answered 503.
     pub async fn run(self, drain: CancellationToken) {
@@ -114,6 +121,10 @@ impl<L: Link, A: Access> Bound<L, A> {
         tokio::spawn(stop.clone().run_until_cancelled_owned(async move {
             watched.revocations.run(&watched.access).await
         }));
+        tokio::spawn(
+            stop.clone()
+                .run_until_cancelled_owned(otlp::flush(edge.clone())),
+        );
         tokio::spawn(stop.run_until_cancelled_owned(sweep(edge.clone())));
         let handle = {
             let edge = edge.clone();

@@ -102,6 +102,16 @@ limits! {
     /// Maximum concurrent requests per HTTP/2 connection.
     h2_streams: u32 as Count = 128,
 
+    // === collectors' own metrics ===
+    /// Maximum size of a request to /v1/metrics, before and after decompression. Typical requests have 7 KiB.
+    metrics_bytes: usize as Bytes = MIB,
+    /// Maximum total size of the metrics requests being received. Further ones are dropped.
+    metrics_in_flight_bytes: usize as Bytes = 32 * MIB,
+    /// Maximum metrics requests handled per second. Further ones are dropped.
+    metrics_per_second: usize as Count = 5000,
+    /// Maximum connections kept open after a metrics request. Further ones are closed after the response.
+    metrics_connections: usize as Count[0, MAX_COUNT] = 256,
+
     // === time ===
     /// Timeout for a TLS handshake.
     handshake_timeout: Duration as Time = Duration::from_secs(10),

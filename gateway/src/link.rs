@@ -24,6 +24,12 @@ pub trait Link: Send + Sync + 'static {
     /// Tells all voters which agents spoke. Called every 100 ms, also with an empty batch. Loss is tolerated.
     fn presence(&self, batch: Vec<edge::Presence>) -> impl Future<Output = ()> + Send;
 
+    /// Passes collectors' own metrics to the replicas of their partitions, without waiting. Returns the number of samples
+    /// that reached no replica.
+    fn samples(&self, batch: Vec<edge::Sample>) -> usize {
+        batch.len()
+    }
+
     /// Tells all voters that agents were turned away since it was called last, which may be silent for that. Their gateway
     /// does not know which ones: it has not read what they said.
     fn turned_away(&self) -> impl Future<Output = ()> + Send {

@@ -4,8 +4,8 @@ use std::convert::Infallible;
 use std::future::Future;
 use std::net::SocketAddr;
 use std::pin::pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -70,6 +70,7 @@ pub struct Connection {
     websocket: AtomicBool,
     shared: Shared,
     _place: OwnedSemaphorePermit,
+    kept: OnceLock<OwnedSemaphorePermit>,
 }
 
 // === impl Socket ===
@@ -213,6 +214,7 @@ impl Connection {
             websocket: AtomicBool::new(false),
             shared: shared.clone(),
             _place: place,
+            kept: OnceLock::new(),
         })
     }
 
@@ -223,6 +225,16 @@ impl Connection {
             self.shared.metrics.http_connections.dec();
             self.shared.metrics.ws_connections.inc();
         }
+    }
+
+    /// Whether it holds one of these permits, which it takes if one is free and keeps until it closes.
+    pub fn keep(&self, permits: &Arc<Semaphore>) -> bool {
+        if self.kept.get().is_none()
+            && let Ok(permit) = permits.clone().try_acquire_owned()
+        {
+            let _raced = self.kept.set(permit);
+        }
+        self.kept.get().is_some()
     }
 
     /// What it shares with others.
@@ -308,6 +320,10 @@ async fn run<H, F, B>(
             }
             () = kill.cancelled() => return,
             () = end.cancelled(), if !ending => {
+                ending = true;
+                served.as_mut().graceful_shutdown();
+            }
+            () = watch.closing(), if !ending => {
                 ending = true;
                 served.as_mut().graceful_shutdown();
             }

@@ -53,6 +53,47 @@ pub struct Metrics {
     pub slow: Counter,
     /// Times that accepting stopped until a connection had gone.
     pub accepting_paused: Counter,
+    /// Collectors' own metrics.
+    pub exports: Exports,
+}
+
+/// Requests to `/v1/metrics`. Each has exactly one of the first six outcomes.
+#[derive(Clone, Debug)]
+pub struct Exports {
+    outcomes: Family<Labels, Counter>,
+    pub accepted: Counter,
+    /// Answered 200 and dropped, because of load.
+    pub shed: Counter,
+    /// With a resource that is not a collector with a uid.
+    pub unidentified: Counter,
+    pub unauthorised: Counter,
+    pub malformed: Counter,
+    pub too_large: Counter,
+    /// Accepted samples that reached no node.
+    pub undelivered: Counter,
+    /// Requests that the forwarding backend accepted.
+    pub forwarded: Counter,
+    /// Requests that did not fit in the forwarding queue, or that the backend did not accept.
+    pub unforwarded: Counter,
+}
+
+impl Default for Exports {
+    fn default() -> Self {
+        let outcomes = Family::<Labels, Counter>::default();
+        let outcome = |value| outcomes.get_or_create_owned(&[("outcome", value)]);
+        Exports {
+            accepted: outcome("accepted"),
+            shed: outcome("shed"),
+            unidentified: outcome("unidentified"),
+            unauthorised: outcome("unauthorised"),
+            malformed: outcome("malformed"),
+            too_large: outcome("too_large"),
+            undelivered: Counter::default(),
+            forwarded: Counter::default(),
+            unforwarded: Counter::default(),
+            outcomes,
+        }
+    }
 }
 
 /// Why something was refused.
@@ -134,7 +175,27 @@ impl Metrics {
             "Batches of handed-over sessions not yet reported to leaders",
             self.handed_on.clone(),
         );
+        registry.register(
+            "exports",
+            "Requests with collectors' own metrics, by outcome",
+            self.exports.outcomes.clone(),
+        );
         let counters = [
+            (
+                "samples_dropped",
+                "Samples of collectors' own metrics that reached no node",
+                &self.exports.undelivered,
+            ),
+            (
+                "exports_forwarded",
+                "Metrics requests that the forwarding backend accepted",
+                &self.exports.forwarded,
+            ),
+            (
+                "exports_not_forwarded",
+                "Metrics requests dropped because the forwarding backend was slow or failed",
+                &self.exports.unforwarded,
+            ),
             (
                 "sessions_evicted",
                 "Sessions evicted because the table was full",
@@ -220,6 +281,7 @@ impl Default for Metrics {
             silent: Counter::default(),
             slow: Counter::default(),
             accepting_paused: Counter::default(),
+            exports: Exports::default(),
             check_ins,
             refusals,
             connections,

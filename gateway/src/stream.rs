@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
+use tokio::sync::Notify;
 use tokio::time::Sleep;
 use tokio_rustls::server::TlsStream;
 
@@ -31,6 +32,7 @@ pub struct Watch {
     header: AtomicBool,
     /// HTTP/2 or WebSocket: bytes may come without a request.
     framed: AtomicBool,
+    closing: Notify,
 }
 
 /// The watched stream.
@@ -59,6 +61,7 @@ impl Watch {
             last: AtomicU64::new(0),
             header: AtomicBool::new(true),
             framed: AtomicBool::new(false),
+            closing: Notify::new(),
         })
     }
 
@@ -74,6 +77,16 @@ impl Watch {
     pub fn framed(&self) {
         self.framed.store(true, Ordering::Relaxed);
         self.header.store(false, Ordering::Relaxed);
+    }
+
+    /// Ends the connection once its current requests are answered.
+    pub fn close(&self) {
+        self.closing.notify_one();
+    }
+
+    /// Completes after [`Watch::close`].
+    pub async fn closing(&self) {
+        self.closing.notified().await;
     }
 
     /// How long the connection has been without a request.

@@ -245,6 +245,7 @@ impl Conversation {
                     }
                 }
                 Some(upward::What::Presences(presences)) => self.heard(&presences),
+                Some(upward::What::Samples(batch)) => self.node.record_samples(batch.samples),
                 Some(upward::What::Closed(closed)) => self.closed(&closed),
                 Some(upward::What::Denials(denials)) => {
                     self.node

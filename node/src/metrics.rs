@@ -24,7 +24,7 @@ use crate::cluster::compare::{found_differing, found_disputed};
 use crate::controller::tally::{Counts, STEPS};
 use crate::edge::Streams;
 use crate::local::{Node, PARTITIONS};
-use crate::partition::{Partition, Room};
+use crate::partition::{Partition, Recorded, Room};
 
 /// A member that was heard within this answers: a leader speaks to each of them four times a second.
 const LATELY: Duration = Duration::from_secs(5);
@@ -79,6 +79,8 @@ struct OnePartition {
     recalls: (u64, u64),
     full_asks_postponed: u64,
     room: Option<Room>,
+    usage_agents: usize,
+    samples: Recorded,
 }
 
 // === impl Metrics ===
@@ -186,6 +188,7 @@ impl Collector for Metrics {
         seen.snapshots(&mut print)?;
         seen.disk(&mut print)?;
         seen.partitions(&mut print)?;
+        seen.usage(&mut print)?;
         seen.streams(&mut print)?;
         seen.controller(&mut print)
     }
@@ -217,6 +220,7 @@ impl OneGroup {
 
 impl OnePartition {
     fn of(partition: &Partition) -> Self {
+        let (usage_agents, samples) = partition.usages().counts();
         OnePartition {
             name: partition.ledger.name().to_owned(),
             leads: partition.leads(),
@@ -225,6 +229,8 @@ impl OnePartition {
             recalls: partition.recalls(),
             full_asks_postponed: partition.full_asks_postponed(),
             room: partition.room(),
+            usage_agents,
+            samples,
         }
     }
 }
@@ -251,6 +257,31 @@ impl Seen {
             "muster_rollouts_waiting",
             "Open rollouts by wait reason, on the control leader",
             self.waiting.iter().map(|(what, n)| ([("for", *what)], *n)),
+        )
+    }
+
+    fn usage(&self, print: &mut Printer<'_>) -> fmt::Result {
+        let sum = |count: fn(&OnePartition) -> u64| self.partitions.iter().map(count).sum::<u64>();
+        print.gauge(
+            "muster_usage_agents",
+            "Agents whose own metrics are in memory",
+            sum(|partition| partition.usage_agents as u64),
+        )?;
+        let outcomes = [
+            ("accepted", sum(|partition| partition.samples.accepted)),
+            (
+                "unknown_agent",
+                sum(|partition| partition.samples.unknown_agent),
+            ),
+            (
+                "wrong_token",
+                sum(|partition| partition.samples.wrong_token),
+            ),
+        ];
+        print.counters(
+            "muster_usage_samples",
+            "Samples of collectors' own metrics, by outcome",
+            outcomes.map(|(outcome, count)| ([("outcome", outcome)], count)),
         )
     }
 

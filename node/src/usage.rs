@@ -1,1 +1,42 @@
-//! Collectors' own metrics on a node.
+//! Collectors' own metrics on a node: samples from gateways, and the fleet-wide reads of them.
+
+mod outliers;
+pub(crate) mod queries;
+
+use std::collections::HashMap;
+
+use proto::edge::{Report, Sample};
+use proto::uid::Uid;
+
+pub use outliers::{Outlier, outliers};
+pub(crate) use outliers::{compare, outliers_of};
+
+use crate::local::Node;
+
+impl Node {
+    /// Records a gateway's samples. It touches only memory, and needs no leader.
+    pub fn record_samples(&self, samples: Vec<Sample>) {
+        let mut valid_tokens: HashMap<String, bool> = HashMap::new();
+        let mut by_partition = vec![Vec::new(); self.partitions.len()];
+        for sample in samples {
+            let Ok(uid) = Uid::from_wire(&sample.instance_uid) else {
+                continue;
+            };
+            // The gateway's list of tokens can lag, as it can for reports.
+            let valid = valid_tokens.entry(sample.token.clone());
+            let valid = *valid.or_insert_with_key(|token| {
+                let report = Report {
+                    token: token.clone(),
+                    ..Report::default()
+                };
+                self.admit_report(&report).is_ok()
+            });
+            by_partition[self.partition_index(uid)].push((uid, sample, valid));
+        }
+        for (partition, samples) in self.partitions.iter().zip(by_partition) {
+            if !samples.is_empty() {
+                partition.record_samples(samples);
+            }
+        }
+    }
+}

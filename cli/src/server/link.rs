@@ -73,6 +73,11 @@ impl Link for Embedded {
         }
     }
 
+    fn samples(&self, batch: Vec<edge::Sample>) -> usize {
+        self.node.record_samples(batch);
+        0
+    }
+
     async fn turned_away(&self) {
         for partition in self.node.partitions.iter() {
             partition.turned_away();

@@ -9,7 +9,7 @@ use arc_swap::ArcSwap;
 use proto::batch::{self, batches};
 use proto::cluster_id::ClusterId;
 use proto::edge::edge_client::EdgeClient;
-use proto::edge::{Ask, Asks, Closed, Hello, Report, Upward, answered, downward, upward};
+use proto::edge::{Ask, Asks, Closed, Hello, Report, Samples, Upward, answered, downward, upward};
 use rand::Rng;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot};
@@ -44,6 +44,9 @@ const WAITING: usize = 1024;
 /// Asks that go into one message.
 const TOGETHER: usize = 512;
 
+/// With more messages waiting for the stream, samples are dropped: they must not delay reports.
+const BACKLOG_FOR_SAMPLES: usize = 32;
+
 /// To one node.
 pub struct Line {
     address: String,
@@ -73,6 +76,8 @@ struct Up {
     others: mpsc::Sender<upward::What>,
     /// In a queue of their own: when thousands leave together, what is said of those who stay is not behind them.
     closes: mpsc::Sender<Closed>,
+    /// The stream that those three queues feed.
+    stream: mpsc::WeakSender<Upward>,
 }
 
 impl Line {
@@ -239,6 +244,17 @@ impl Line {
         }
     }
 
+    /// Sends samples unless the stream is down or has a backlog. Returns whether they were sent.
+    pub fn offer(&self, samples: Samples) -> bool {
+        let stream = self.state().up.as_ref().and_then(|up| up.stream.upgrade());
+        stream.is_some_and(|stream| {
+            queued(&stream) < BACKLOG_FOR_SAMPLES
+                && stream
+                    .try_send(message(upward::What::Samples(samples)))
+                    .is_ok()
+        })
+    }
+
     /// Tells the node that a connection has ended, as [`Line::tell`].
     pub async fn close(&self, closed: Closed) {
         let up = self.state().up.clone();
@@ -296,6 +312,7 @@ impl Line {
             asks,
             others,
             closes,
+            stream: up.downgrade(),
         };
         let (asks_up, others_up, closes_up) = (up.clone(), up.clone(), up);
         let sending_asks = async move {

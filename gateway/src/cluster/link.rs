@@ -29,6 +29,9 @@ const REPORT_BYTES_MAX: usize = batch::BYTES_MAX - 1024;
 /// Agents in one message: 300 KiB.
 const PRESENCES: usize = 4096;
 
+/// Samples in one message: typically 150 KiB.
+const SAMPLES: usize = 512;
+
 impl Link for Cluster {
     async fn report(&self, report: edge::Report) -> Result<edge::Answer, LinkError> {
         let uid = Uid::from_wire(&report.instance_uid)
@@ -108,6 +111,28 @@ impl Link for Cluster {
             let agents = of_groups(&batch, |group| table.has(node, group));
             self.tell_presences(&line, agents, false).await;
         }
+    }
+
+    fn samples(&self, batch: Vec<edge::Sample>) -> usize {
+        let (table, lines) = (self.table.load(), self.standing());
+        let mut undelivered = 0;
+        for batch in batch.chunks(SAMPLES) {
+            let group = |sample: &edge::Sample| {
+                Uid::from_wire(&sample.instance_uid).map_or(0, |uid| table.group(&uid))
+            };
+            let groups: Vec<u32> = batch.iter().map(group).collect();
+            let mut delivered = vec![false; batch.len()];
+            for line in &lines {
+                let Some(node) = line.node() else { continue };
+                let kept = || (0..batch.len()).filter(|at| table.has(node, groups[*at]));
+                let samples: Vec<_> = kept().map(|at| batch[at].clone()).collect();
+                if !samples.is_empty() && line.offer(edge::Samples { samples }) {
+                    kept().for_each(|at| delivered[at] = true);
+                }
+            }
+            undelivered += delivered.iter().filter(|delivered| !**delivered).count();
+        }
+        undelivered
     }
 
     async fn turned_away(&self) {

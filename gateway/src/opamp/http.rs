@@ -18,6 +18,7 @@ use crate::listen::Connection;
 use crate::opamp::body::{self, BodyError};
 use crate::opamp::reply::Reply;
 use crate::opamp::{Edge, inflate, negotiate, ws};
+use crate::otlp;
 use crate::session::exchange::{First, Outcome, Refusal, Source};
 
 /// Requests up to this size may be idle polls, which need no leader.
@@ -33,6 +34,10 @@ pub async fn respond<L: Link, A: Access>(
     mut request: Request<Incoming>,
 ) -> Answer {
     let _active = connection.watch.begin();
+    if request.uri().path() == otlp::PATH && edge.path != otlp::PATH {
+        // Boxed, so that an idle OpAMP connection does not pay for the size of this future.
+        return Box::pin(otlp::respond(&edge, &connection, &mut request)).await;
+    }
     let mut answer = route(edge, connection.clone(), &mut request).await;
     // hyper closes an HTTP/1 connection with an unread body, which breaks the client's next request unless it is told.
     let status = answer.status();

@@ -14,6 +14,7 @@ pub mod ws;
 
 use crate::budget::Budget;
 use crate::guard::Guard;
+use crate::otlp::Ingest;
 use crate::revocation::Revocations;
 use crate::session::exchange::Exchange;
 
@@ -25,4 +26,5 @@ pub struct Edge<L, A> {
     pub guard: Guard,
     pub path: String,
     pub budget: Budget,
+    pub ingest: Ingest,
 }

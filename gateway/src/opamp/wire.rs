@@ -76,9 +76,9 @@ pub fn scan<'a>(bytes: &'a [u8], limits: &Limits) -> Result<Outline<'a>, WireErr
     Ok(outline)
 }
 
-const VARINT: u8 = 0;
-const FIXED64: u8 = 1;
-const LEN: u8 = 2;
+pub const VARINT: u8 = 0;
+pub const FIXED64: u8 = 1;
+pub const LEN: u8 = 2;
 const FIXED32: u8 = 5;
 
 /// The messages that an agent may send, as far as their fields differ in kind.
@@ -274,13 +274,13 @@ impl Walk<'_> {
     }
 }
 
-struct Cursor<'a>(&'a [u8]);
+pub struct Cursor<'a>(pub &'a [u8]);
 
 // === impl Cursor ===
 
 impl<'a> Cursor<'a> {
     /// The next field's number and wire type, or the end.
-    fn tag(&mut self) -> Result<Option<(u32, u8)>, WireError> {
+    pub fn tag(&mut self) -> Result<Option<(u32, u8)>, WireError> {
         if self.0.is_empty() {
             return Ok(None);
         }
@@ -293,7 +293,7 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    fn varint(&mut self) -> Result<u64, WireError> {
+    pub fn varint(&mut self) -> Result<u64, WireError> {
         let mut value = 0u64;
         for (i, byte) in self.0.iter().enumerate().take(10) {
             if i == 9 && *byte > 1 {
@@ -312,7 +312,13 @@ impl<'a> Cursor<'a> {
         })
     }
 
-    fn chunk(&mut self) -> Result<&'a [u8], WireError> {
+    pub fn fixed64(&mut self) -> Result<u64, WireError> {
+        let (bytes, rest) = self.0.split_first_chunk().ok_or(WireError::Truncated)?;
+        self.0 = rest;
+        Ok(u64::from_le_bytes(*bytes))
+    }
+
+    pub fn chunk(&mut self) -> Result<&'a [u8], WireError> {
         let length = usize::try_from(self.varint()?).map_err(|_| WireError::Truncated)?;
         self.take(length)
     }
@@ -326,7 +332,7 @@ impl<'a> Cursor<'a> {
         Ok(taken)
     }
 
-    fn skip(&mut self, wire: u8) -> Result<(), WireError> {
+    pub fn skip(&mut self, wire: u8) -> Result<(), WireError> {
         match wire {
             VARINT => self.varint().map(|_| ()),
             FIXED64 => self.take(8).map(|_| ()),

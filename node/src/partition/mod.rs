@@ -12,10 +12,11 @@ mod members;
 mod occupancy;
 mod reports;
 mod upkeep;
+mod usage;
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicBool, AtomicU64};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
@@ -41,6 +42,7 @@ pub use state::partition::{
     desired_of, doubt_text, excluded_text, history_key, is_failing, is_quiet, merge, merged_config,
     millis, place_of, places_of, room, state_of, unstable_keys,
 };
+pub use usage::{Recorded, Usages};
 
 use crate::control::Control;
 use crate::inventory::{Index, IndexMirror};
@@ -189,6 +191,8 @@ pub struct Partition {
     turns: Box<[tokio::sync::Mutex<()>]>,
     /// Wakes whoever waits for a gateway's word.
     told: tokio::sync::Notify,
+    /// A leaf lock: it may be taken under any other, and no other is taken under it.
+    usages: RwLock<Usages>,
 }
 
 // === impl Partition ===
@@ -242,6 +246,7 @@ impl Partition {
             others,
             turns: (0..TURNS).map(|_| tokio::sync::Mutex::new(())).collect(),
             told: tokio::sync::Notify::new(),
+            usages: RwLock::default(),
         }
     }
 

@@ -80,6 +80,7 @@ impl Partition {
 
     /// Drops what is remembered of agents that have been forgotten through another node. Call it now and then.
     pub fn forget_gone(&self) {
+        self.sweep_usage();
         let now = self.monotonic_ms();
         let index = self.index.read();
         let has_record = |uid| index.rows.contains_key(&uid);

@@ -23,6 +23,7 @@ fn standing(node: u64) -> (Arc<Line>, Up, Nodes) {
     let ((asks, asked), (others, other)) = (mpsc::channel(1), mpsc::channel(1));
     let (closes, closed) = mpsc::channel(1);
     let up = Up {
+        stream: mpsc::channel(1).0.downgrade(),
         asks,
         others,
         closes,

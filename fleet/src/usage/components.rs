@@ -1,0 +1,179 @@
+//! The rates of one collector's pipeline components.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// Components whose rates are kept per agent. A component counts once for each signal.
+pub const COMPONENTS_MAX: usize = 24;
+
+/// Distinct component lists in one [`Layouts`].
+const LAYOUTS_MAX: usize = 4096;
+
+/// A component's place in a pipeline.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Kind {
+    Receiver,
+    Processor,
+    Exporter,
+}
+
+/// The type of the items.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Signal {
+    Traces,
+    Metrics,
+    Logs,
+}
+
+impl Signal {
+    /// As in a pipeline's name.
+    pub fn name(self) -> &'static str {
+        match self {
+            Signal::Traces => "traces",
+            Signal::Metrics => "metrics",
+            Signal::Logs => "logs",
+        }
+    }
+}
+
+/// One component, for one signal.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Key {
+    pub kind: Kind,
+    pub id: String,
+    pub signal: Signal,
+}
+
+/// A component's counters in one export.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Counters {
+    pub key: Key,
+    /// Accepted by a receiver, passed on by a processor or sent by an exporter.
+    pub passed: u64,
+    /// Refused by a receiver, taken in by a processor or lost by an exporter.
+    pub other: u64,
+    pub queue_fill: f32,
+}
+
+/// A component's items per second during the latest interval.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Rates {
+    pub key: Key,
+    pub incoming: f64,
+    pub outgoing: f64,
+    pub failed: f64,
+    pub queue_fill: f64,
+}
+
+/// Component lists, each stored once: agents with the same config share one.
+#[derive(Default)]
+pub struct Layouts(BTreeSet<Arc<[Key]>>);
+
+impl Layouts {
+    fn intern(&mut self, keys: Vec<Key>) -> Option<Arc<[Key]>> {
+        if let Some(shared) = self.0.get(keys.as_slice()) {
+            return Some(shared.clone());
+        }
+        (self.0.len() < LAYOUTS_MAX).then(|| {
+            let shared: Arc<[Key]> = keys.into();
+            self.0.insert(shared.clone());
+            shared
+        })
+    }
+
+    /// Frees the lists that no agent uses.
+    pub fn sweep(&mut self) {
+        self.0.retain(|layout| Arc::strong_count(layout) > 1);
+    }
+}
+
+/// Counters are kept modulo 2^32, which is enough to subtract consecutive exports.
+#[derive(Clone, Copy)]
+struct Slot {
+    totals: [u32; 2],
+    rates: [f32; 2],
+    queue_fill: f32,
+}
+
+/// One agent's components.
+#[derive(Default)]
+pub(super) struct Components {
+    /// None: the layouts were full.
+    layout: Option<Arc<[Key]>>,
+    slots: Box<[Slot]>,
+    omitted: u32,
+}
+
+impl Components {
+    /// Takes an export that ends an interval of `seconds`. With `from_zero` its counters cover only that interval.
+    pub(super) fn update(
+        &mut self,
+        (mut counters, omitted): (Vec<Counters>, u32),
+        seconds: f64,
+        from_zero: bool,
+        layouts: &mut Layouts,
+    ) {
+        let reported = counters.len();
+        // Over the limit, processors go first: receivers and exporters show where data enters and is lost.
+        counters.sort_by_key(|counters| counters.key.kind == Kind::Processor);
+        counters.truncate(COMPONENTS_MAX);
+        counters.sort_by(|a, b| a.key.cmp(&b.key));
+        let slot = |now: &Counters| {
+            let totals = [now.passed as u32, now.other as u32];
+            let counts = match (from_zero, &self.layout) {
+                (true, _) => [now.passed as f64, now.other as f64],
+                (false, None) => [0.0; 2],
+                (false, Some(layout)) => {
+                    // A collector leaves a counter out until it is above zero.
+                    let at = layout.binary_search(&now.key);
+                    let before = at.map_or([0; 2], |at| self.slots[at].totals);
+                    [0, 1].map(|i| f64::from(totals[i].wrapping_sub(before[i])))
+                }
+            };
+            Slot {
+                totals,
+                rates: counts.map(|count| (count / seconds) as f32),
+                queue_fill: now.queue_fill,
+            }
+        };
+        let slots: Box<[Slot]> = counters.iter().map(slot).collect();
+        let keys: Vec<Key> = counters.into_iter().map(|counters| counters.key).collect();
+        if self.layout.as_deref() != Some(&keys) {
+            self.layout = layouts.intern(keys);
+        }
+        self.slots = match self.layout {
+            Some(_) => slots,
+            None => Box::default(),
+        };
+        let dropped = u32::try_from(reported - self.slots.len()).unwrap_or(u32::MAX);
+        self.omitted = omitted.saturating_add(dropped);
+    }
+
+    pub(super) fn rates(&self) -> Vec<Rates> {
+        let keys = self.layout.iter().flat_map(|layout| layout.iter());
+        let rates = |(key, slot): (&Key, &Slot)| {
+            let [passed, other] = slot.rates.map(f64::from);
+            let (incoming, failed) = match key.kind {
+                Kind::Processor => (other, 0.0),
+                Kind::Receiver | Kind::Exporter => (passed + other, other),
+            };
+            Rates {
+                key: key.clone(),
+                incoming,
+                outgoing: passed,
+                failed,
+                queue_fill: f64::from(slot.queue_fill),
+            }
+        };
+        keys.zip(&self.slots).map(rates).collect()
+    }
+
+    pub(super) fn omitted(&self) -> u32 {
+        self.omitted
+    }
+
+    #[cfg(test)]
+    pub(super) fn heap_bytes(&self) -> usize {
+        size_of_val(&*self.slots)
+    }
+}

@@ -1,0 +1,227 @@
+//! One agent's usage over the last hour, in a fixed amount of memory.
+
+use super::Usage;
+use super::components::{Components, Counters, Layouts, Rates};
+
+/// The latest intervals, which are never merged.
+pub const RECENT: usize = 8;
+
+/// Older intervals are merged until they are this long.
+const COARSE_MS: u32 = 5 * 60_000;
+
+/// Twelve full coarse intervals make an hour; the thirteenth is still growing.
+const INTERVALS_MAX: usize = RECENT + 13;
+
+/// Rates over less than this are noise. A collector that stops exports once more, however soon after the last time.
+const SHORTEST_SECONDS: f64 = 0.2;
+
+/// An export that is older than the last one by less than this was overtaken. By more, the clock was set back.
+const REORDERED_MS: u64 = 30_000;
+
+/// The collector's default export interval, assumed until two exports show the real one.
+const DEFAULT_INTERVAL_MS: u64 = 60_000;
+
+/// One export, reduced to totals. Times are on the collector's clock.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct Totals {
+    /// When the counters began; 0: not stated.
+    pub start_ms: u64,
+    pub time_ms: u64,
+    /// The counters began at the previous export, not with the process.
+    pub delta: bool,
+    /// A counter like the others; 0: not stated.
+    pub uptime_seconds: f64,
+    pub cpu_seconds: f64,
+    pub rss_bytes: u64,
+    /// Accepted, refused, sent and failed.
+    pub items: [u64; 4],
+    pub queue_fill: f32,
+}
+
+impl Totals {
+    /// The time that its counters cover.
+    fn seconds(&self) -> f64 {
+        match (self.uptime_seconds > 0.0, self.start_ms) {
+            (true, _) => self.uptime_seconds,
+            (false, 0) => 0.0,
+            (false, start_ms) => self.time_ms.saturating_sub(start_ms) as f64 / 1000.0,
+        }
+    }
+
+    /// Whether this export is from the same process as `last`.
+    fn continues(&self, last: &Totals, reported_start_ms: u64) -> bool {
+        if self.delta != last.delta {
+            return false;
+        }
+        if self.delta {
+            // A gap is a lost export or a restart. Only the Supervisor can tell which.
+            return self.start_ms == last.time_ms || (1..last.time_ms).contains(&reported_start_ms);
+        }
+        self.start_ms == last.start_ms
+            && self.uptime_seconds >= last.uptime_seconds
+            && self.cpu_seconds >= last.cpu_seconds
+            && (self.items.iter().zip(&last.items)).all(|(now, before)| now >= before)
+    }
+}
+
+/// An export as it reaches a node.
+#[derive(Clone, Debug, Default)]
+pub struct Export {
+    pub totals: Totals,
+    pub components: Vec<Counters>,
+    pub omitted_components: u32,
+    /// On the server's clock.
+    pub received_ms: u64,
+    /// When the collector started according to its Supervisor, on the collector's clock; 0: unknown.
+    pub reported_start_ms: u64,
+}
+
+/// A [`Usage`] in 48 bytes.
+#[derive(Clone, Copy)]
+struct Interval {
+    started_ms: u64,
+    to_ms: u64,
+    length_ms: u32,
+    rss_kib: u32,
+    cpu_cores: f32,
+    rates: [f32; 4],
+    queue_fill: f32,
+}
+
+impl Interval {
+    fn usage(&self) -> Usage {
+        let [accepted, refused, sent, failed] = self.rates.map(f64::from);
+        Usage {
+            started_ms: self.started_ms,
+            from_ms: self.to_ms - u64::from(self.length_ms),
+            to_ms: self.to_ms,
+            cpu_cores: f64::from(self.cpu_cores),
+            rss_bytes: u64::from(self.rss_kib) * 1024,
+            accepted,
+            refused,
+            sent,
+            failed,
+            queue_fill: f64::from(self.queue_fill),
+        }
+    }
+
+    /// This interval and the next as one, if both are short and from one process.
+    fn merged(&self, next: &Interval) -> Option<Interval> {
+        if self.started_ms != next.started_ms || self.length_ms.max(next.length_ms) >= COARSE_MS {
+            return None;
+        }
+        let length_ms = self.length_ms + next.length_ms;
+        let weight = f64::from(next.length_ms) / f64::from(length_ms);
+        let mean = |a: f64, b: f64| a + (b - a) * weight;
+        Some(Interval {
+            length_ms,
+            rss_kib: mean(self.rss_kib.into(), next.rss_kib.into()) as u32,
+            cpu_cores: mean(self.cpu_cores.into(), next.cpu_cores.into()) as f32,
+            rates: [0, 1, 2, 3].map(|i| mean(self.rates[i].into(), next.rates[i].into()) as f32),
+            ..*next
+        })
+    }
+}
+
+/// One agent's history and component rates.
+#[derive(Default)]
+pub struct Series {
+    /// Oldest first.
+    intervals: Vec<Interval>,
+    last: Totals,
+    components: Components,
+}
+
+impl Series {
+    /// Adds the interval that this export ends. Repeated and overtaken exports change nothing.
+    pub fn record(&mut self, export: Export, layouts: &mut Layouts) {
+        let (now, last) = (export.totals, self.last);
+        let previous = self.intervals.last().copied();
+        let behind_ms = last.time_ms.checked_sub(now.time_ms);
+        if previous.is_some() && behind_ms.is_some_and(|ms| ms < REORDERED_MS) {
+            return;
+        }
+        let process = previous.filter(|_| now.continues(&last, export.reported_start_ms));
+        let from_zero = now.delta || process.is_none();
+        let before = if from_zero { Totals::default() } else { last };
+        let seconds = match from_zero || now.uptime_seconds > 0.0 {
+            true => now.seconds() - before.seconds(),
+            false => now.time_ms.saturating_sub(last.time_ms) as f64 / 1000.0,
+        };
+        if seconds < SHORTEST_SECONDS && process.is_some() {
+            return;
+        }
+        let seconds = seconds.max(SHORTEST_SECONDS);
+        // Intervals never overlap, whatever the delays on the way here.
+        let earliest_ms = previous.map_or(0, |previous| previous.to_ms);
+        let to_ms = export.received_ms.max(earliest_ms + 1);
+        let from_ms = match process {
+            Some(_) => earliest_ms,
+            None => (to_ms.saturating_sub((seconds * 1000.0) as u64)).max(earliest_ms),
+        };
+        let rate = |count: f64| (count / seconds).min(f64::from(f32::MAX)) as f32;
+        self.push(Interval {
+            started_ms: process.map_or(from_ms, |process| process.started_ms),
+            to_ms,
+            length_ms: u32::try_from(to_ms - from_ms).unwrap_or(u32::MAX),
+            rss_kib: u32::try_from(now.rss_bytes / 1024).unwrap_or(u32::MAX),
+            cpu_cores: rate(now.cpu_seconds - before.cpu_seconds),
+            rates: [0, 1, 2, 3].map(|i| rate((now.items[i] - before.items[i]) as f64)),
+            queue_fill: now.queue_fill,
+        });
+        self.last = now;
+        let components = (export.components, export.omitted_components);
+        self.components
+            .update(components, seconds, from_zero, layouts);
+    }
+
+    fn push(&mut self, interval: Interval) {
+        let intervals = &mut self.intervals;
+        intervals.reserve_exact(INTERVALS_MAX - intervals.len());
+        // The interval at `aged` is about to stop being one of the recent ones.
+        if let Some(aged) = intervals.len().checked_sub(RECENT).filter(|at| *at > 0)
+            && let Some(merged) = intervals[aged - 1].merged(&intervals[aged])
+        {
+            intervals[aged - 1] = merged;
+            intervals.remove(aged);
+        }
+        if intervals.len() == INTERVALS_MAX {
+            intervals.remove(0);
+        }
+        intervals.push(interval);
+    }
+
+    /// Every interval, oldest first.
+    pub fn history(&self) -> impl DoubleEndedIterator<Item = Usage> + '_ {
+        self.intervals.iter().map(Interval::usage)
+    }
+
+    /// The last [`RECENT`] intervals, oldest first.
+    pub fn recent(&self) -> impl Iterator<Item = Usage> + '_ {
+        let from = self.intervals.len().saturating_sub(RECENT);
+        self.intervals[from..].iter().map(Interval::usage)
+    }
+
+    /// The latest interval, however old.
+    pub fn latest(&self) -> Option<Usage> {
+        self.intervals.last().map(Interval::usage)
+    }
+
+    /// The latest interval, unless the agent has missed two exports since.
+    pub fn current(&self, now_ms: u64) -> Option<Usage> {
+        let latest = self.latest()?;
+        // A first interval says nothing about the export interval, and a last one is cut short.
+        let full = (self.history().rev().take(3)).filter(|usage| usage.from_ms != usage.started_ms);
+        let interval_ms = full.map(|usage| usage.to_ms - usage.from_ms).max();
+        let interval_ms = interval_ms.unwrap_or(DEFAULT_INTERVAL_MS);
+        (now_ms <= latest.to_ms + interval_ms * 5 / 2 + 5_000).then_some(latest)
+    }
+
+    /// Each component's rates during the latest interval, and the number of components that are left out.
+    pub fn components(&self) -> (Vec<Rates>, u32) {
+        (self.components.rates(), self.components.omitted())
+    }
+}
+
+#[cfg(test)]
+mod tests;

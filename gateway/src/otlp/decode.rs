@@ -1,0 +1,318 @@
+//! Reduces an OTLP metrics request to one [`Sample`] per collector.
+//!
+//! The scan borrows from the request and skips what it does not need. A generated decoder would allocate for each of an
+//! export's hundreds of strings, and many times the request's size for a hostile one.
+
+use std::collections::BTreeMap;
+
+use proto::edge::{ComponentSample, Sample};
+use proto::uid::Uid;
+
+use crate::opamp::wire::{Cursor, FIXED64, LEN, VARINT, WireError};
+
+/// Components that are tracked while one collector's metrics are read. Further ones count only in its totals.
+const TRACKED_MAX: usize = 512;
+/// Components in one sample.
+pub const COMPONENTS_MAX: usize = 32;
+const ID_BYTES_MAX: usize = 128;
+
+// Values of `ComponentSample.kind` and `ComponentSample.signal`.
+const RECEIVER: u32 = 0;
+const PROCESSOR: u32 = 1;
+const EXPORTER: u32 = 2;
+const SIGNALS: [&[u8]; 3] = [b"traces", b"metrics", b"logs"];
+/// What the items of each signal are called in metric names.
+const ITEMS: [&[u8]; 3] = [b"_spans", b"_metric_points", b"_log_records"];
+
+/// `AGGREGATION_TEMPORALITY_DELTA`.
+const DELTA: u64 = 1;
+/// `DATA_POINT_FLAGS_NO_RECORDED_VALUE_MASK`.
+const NO_VALUE: u64 = 1;
+
+/// What a request holds.
+#[derive(Debug, Default)]
+pub struct Decoded {
+    pub samples: Vec<Sample>,
+    /// Resources without a uid in `service.instance.id`, or without a collector's process metrics.
+    pub unidentified: u64,
+}
+
+/// Reads an `ExportMetricsServiceRequest`.
+pub fn decode(request: &[u8]) -> Result<Decoded, WireError> {
+    let mut decoded = Decoded::default();
+    each(request, 1, |resource_metrics| {
+        match sample(resource_metrics)? {
+            Some(sample) => decoded.samples.push(sample),
+            None => decoded.unidentified += 1,
+        }
+        Ok(())
+    })?;
+    Ok(decoded)
+}
+
+fn sample(resource_metrics: &[u8]) -> Result<Option<Sample>, WireError> {
+    let mut uid = None;
+    each(resource_metrics, 1, |resource| {
+        each(resource, 1, |pair| {
+            if let (b"service.instance.id", value) = attribute(pair)? {
+                uid = str::from_utf8(value)
+                    .ok()
+                    .and_then(|text| text.parse::<Uid>().ok());
+            }
+            Ok(())
+        })
+    })?;
+    let mut totals = Totals::default();
+    each(resource_metrics, 2, |scope_metrics| {
+        each(scope_metrics, 2, |metric| totals.add_metric(metric))
+    })?;
+    Ok(uid.and_then(|uid| totals.into_sample(uid)))
+}
+
+/// What a metric measures.
+#[derive(Clone, Copy)]
+enum Meaning {
+    Uptime,
+    Cpu,
+    Rss,
+    /// The signal is None where an attribute names it.
+    Component(u32, Option<usize>, Field),
+}
+
+#[derive(Clone, Copy)]
+enum Field {
+    Passed,
+    Other,
+    QueueSize,
+    QueueCapacity,
+}
+
+impl Meaning {
+    fn of(name: &[u8]) -> Option<Meaning> {
+        let name = name.strip_prefix(b"otelcol_")?;
+        let name = name.strip_suffix(b"_total").unwrap_or(name);
+        let mut stems = ITEMS.iter().enumerate();
+        let stem =
+            stems.find_map(|(signal, items)| Some((name.strip_suffix(*items)?, Some(signal))));
+        let (stem, signal) = stem.unwrap_or((name, None));
+        let (kind, field) = match stem {
+            b"process_uptime" => return Some(Meaning::Uptime),
+            b"process_cpu_seconds" => return Some(Meaning::Cpu),
+            b"process_memory_rss" => return Some(Meaning::Rss),
+            b"receiver_accepted" => (RECEIVER, Field::Passed),
+            b"receiver_refused" | b"receiver_failed" => (RECEIVER, Field::Other),
+            b"processor_outgoing_items" => (PROCESSOR, Field::Passed),
+            b"processor_incoming_items" => (PROCESSOR, Field::Other),
+            b"exporter_sent" => (EXPORTER, Field::Passed),
+            b"exporter_send_failed" | b"exporter_enqueue_failed" => (EXPORTER, Field::Other),
+            b"exporter_queue_size" => (EXPORTER, Field::QueueSize),
+            b"exporter_queue_capacity" => (EXPORTER, Field::QueueCapacity),
+            _ => return None,
+        };
+        Some(Meaning::Component(kind, signal, field))
+    }
+}
+
+/// One collector's metrics so far.
+#[derive(Default)]
+struct Totals<'a> {
+    sample: Sample,
+    has_uptime: bool,
+    /// By kind, ID and signal; indexed by [`Field`].
+    components: BTreeMap<(u32, &'a [u8], Option<usize>), [u64; 4]>,
+}
+
+impl<'a> Totals<'a> {
+    fn add_metric(&mut self, metric: &'a [u8]) -> Result<(), WireError> {
+        let (mut name, mut data): (&[u8], &[u8]) = (&[], &[]);
+        fields(metric, |number, value| {
+            match (number, value) {
+                (1, Value::Bytes(bytes)) => name = bytes,
+                // A gauge or a sum.
+                (5 | 7, Value::Bytes(bytes)) => data = bytes,
+                _ => {}
+            }
+            Ok(())
+        })?;
+        let Some(meaning) = Meaning::of(name) else {
+            return Ok(());
+        };
+        let mut delta = false;
+        fields(data, |number, value| {
+            delta |= matches!((number, value), (2, Value::Number(DELTA)));
+            Ok(())
+        })?;
+        each(data, 1, |point| {
+            if let Some(point) = Point::read(point, meaning)? {
+                self.add_point(meaning, &point, delta);
+            }
+            Ok(())
+        })
+    }
+
+    fn add_point(&mut self, meaning: Meaning, point: &Point<'a>, delta: bool) {
+        let sample = &mut self.sample;
+        // Each metric has its own timestamps. Consecutive exports are compared by those of one and the same.
+        if matches!(
+            (meaning, self.has_uptime),
+            (Meaning::Uptime, _) | (Meaning::Cpu, false)
+        ) {
+            sample.start_ms = point.start_ns / 1_000_000;
+            sample.time_ms = point.time_ns / 1_000_000;
+            sample.delta = delta;
+        }
+        let count = point.value as u64;
+        match meaning {
+            Meaning::Uptime => (sample.uptime_seconds, self.has_uptime) = (point.value, true),
+            Meaning::Cpu => sample.cpu_seconds = point.value,
+            Meaning::Rss => sample.rss_bytes = count,
+            Meaning::Component(kind, signal, field) => {
+                let total = match (kind, field) {
+                    (RECEIVER, Field::Passed) => Some(&mut sample.accepted),
+                    (RECEIVER, Field::Other) => Some(&mut sample.refused),
+                    (EXPORTER, Field::Passed) => Some(&mut sample.sent),
+                    (EXPORTER, Field::Other) => Some(&mut sample.failed),
+                    _ => None,
+                };
+                if let Some(total) = total {
+                    *total = total.saturating_add(count);
+                }
+                let key = (kind, point.component, signal.or(point.signal));
+                if self.components.len() < TRACKED_MAX || self.components.contains_key(&key) {
+                    let value = &mut self.components.entry(key).or_default()[field as usize];
+                    *value = value.saturating_add(count);
+                }
+            }
+        }
+    }
+
+    /// None without the process metrics that every collector exports.
+    fn into_sample(self, uid: Uid) -> Option<Sample> {
+        let mut sample = self.sample;
+        if sample.time_ms == 0 {
+            return None;
+        }
+        sample.instance_uid = uid.as_bytes().to_vec().into();
+        // Over the limit, processors are left out first.
+        let others = self.components.keys().filter(|key| key.0 != PROCESSOR);
+        let mut processors_left = COMPONENTS_MAX.saturating_sub(others.count());
+        for ((kind, id, signal), [passed, other, size, capacity]) in self.components {
+            let queue_fill = match capacity {
+                0 => 0.0,
+                _ => (size as f32 / capacity as f32).min(1.0),
+            };
+            sample.queue_fill = sample.queue_fill.max(queue_fill);
+            let fits = sample.components.len() < COMPONENTS_MAX
+                && (kind != PROCESSOR || processors_left > 0)
+                && (1..=ID_BYTES_MAX).contains(&id.len());
+            let (true, Ok(id), Some(signal)) = (fits, str::from_utf8(id), signal) else {
+                sample.omitted_components += 1;
+                continue;
+            };
+            processors_left -= usize::from(kind == PROCESSOR);
+            sample.components.push(ComponentSample {
+                kind,
+                id: id.to_owned(),
+                signal: signal as u32,
+                passed,
+                other,
+                queue_fill,
+            });
+        }
+        Some(sample)
+    }
+}
+
+/// A `NumberDataPoint`.
+#[derive(Default)]
+struct Point<'a> {
+    start_ns: u64,
+    time_ns: u64,
+    value: f64,
+    component: &'a [u8],
+    signal: Option<usize>,
+}
+
+impl<'a> Point<'a> {
+    /// None if it has no value that a counter or gauge of a collector can have.
+    fn read(bytes: &'a [u8], meaning: Meaning) -> Result<Option<Self>, WireError> {
+        let component_key: &[u8] = match meaning {
+            Meaning::Component(RECEIVER, ..) => b"receiver",
+            Meaning::Component(PROCESSOR, ..) => b"processor",
+            _ => b"exporter",
+        };
+        let (mut point, mut flags) = (Point::default(), 0);
+        fields(bytes, |number, value| {
+            match (number, value) {
+                (2, Value::Number(ns)) => point.start_ns = ns,
+                (3, Value::Number(ns)) => point.time_ns = ns,
+                (4, Value::Number(bits)) => point.value = f64::from_bits(bits),
+                (6, Value::Number(bits)) => point.value = bits.cast_signed() as f64,
+                (8, Value::Number(bits)) => flags = bits,
+                (7, Value::Bytes(pair)) => match attribute(pair)? {
+                    (b"otel.signal" | b"data_type", name) => {
+                        point.signal = SIGNALS.iter().position(|signal| *signal == name);
+                    }
+                    (key, id) if key == component_key => point.component = id,
+                    _ => {}
+                },
+                _ => {}
+            }
+            Ok(())
+        })?;
+        let valid = flags & NO_VALUE == 0 && point.value.is_finite() && point.value >= 0.0;
+        Ok(valid.then_some(point))
+    }
+}
+
+/// A `KeyValue`. A value that is no string is empty.
+fn attribute(pair: &[u8]) -> Result<(&[u8], &[u8]), WireError> {
+    let (mut key, mut text): (&[u8], &[u8]) = (&[], &[]);
+    fields(pair, |number, value| {
+        match (number, value) {
+            (1, Value::Bytes(bytes)) => key = bytes,
+            (2, Value::Bytes(any)) => each(any, 1, |bytes| {
+                text = bytes;
+                Ok(())
+            })?,
+            _ => {}
+        }
+        Ok(())
+    })?;
+    Ok((key, text))
+}
+
+#[derive(Clone, Copy)]
+enum Value<'a> {
+    Number(u64),
+    Bytes(&'a [u8]),
+}
+
+fn fields<'a>(
+    message: &'a [u8],
+    mut visit: impl FnMut(u32, Value<'a>) -> Result<(), WireError>,
+) -> Result<(), WireError> {
+    let mut cursor = Cursor(message);
+    while let Some((number, wire)) = cursor.tag()? {
+        match wire {
+            LEN => visit(number, Value::Bytes(cursor.chunk()?))?,
+            VARINT => visit(number, Value::Number(cursor.varint()?))?,
+            FIXED64 => visit(number, Value::Number(cursor.fixed64()?))?,
+            _ => cursor.skip(wire)?,
+        }
+    }
+    Ok(())
+}
+
+/// Visits each value of a field that holds messages or strings.
+fn each<'a>(
+    message: &'a [u8],
+    field: u32,
+    mut visit: impl FnMut(&'a [u8]) -> Result<(), WireError>,
+) -> Result<(), WireError> {
+    fields(message, |number, value| match value {
+        Value::Bytes(bytes) if number == field => visit(bytes),
+        Value::Number(_) if number == field => Err(WireError::Field),
+        _ => Ok(()),
+    })
+}

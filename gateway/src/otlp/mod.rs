@@ -1,0 +1,318 @@
+//! Collectors' own metrics, received as OTLP/HTTP on the OpAMP listener.
+//!
+//! A collector exports once more when it stops. If that export hangs or is answered 429 or 503, the collector waits
+//! until it is killed, and the config that replaces it fails its apply timeout. So nothing here waits for a node, and an
+//! export that cannot be handled is answered 200, dropped and counted.
+
+pub mod decode;
+
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use http::{HeaderValue, Method, Request, Response, StatusCode, Version, header};
+use http_body_util::Full;
+use hyper::body::Incoming;
+use prometheus_client::metrics::counter::Counter;
+use prost::Message;
+use proto::edge::Sample;
+use tokio::sync::{Semaphore, mpsc};
+use tokio::time::MissedTickBehavior;
+use tonic::Code;
+
+use crate::budget::{Budget, Share};
+use crate::guard;
+use crate::limits::Limits;
+use crate::link::{Access, Link};
+use crate::listen::Connection;
+use crate::opamp::body::{self, BodyError};
+use crate::opamp::http::Answer;
+use crate::opamp::{Edge, negotiate};
+
+/// The path that OTLP/HTTP specifies.
+pub const PATH: &str = "/v1/metrics";
+
+const FLUSH_EVERY: Duration = Duration::from_millis(100);
+/// Samples that wait for the next flush.
+const QUEUED_MAX: usize = 8192;
+/// Requests that wait to be forwarded, and their size.
+const FORWARDS_MAX: usize = 8192;
+const FORWARD_BYTES_MAX: usize = 32 << 20;
+
+/// The state of metrics ingest. It shares no budget or queue with OpAMP.
+pub struct Ingest {
+    /// The gateway's limits, with the smaller body size of an export.
+    limits: Arc<Limits>,
+    budget: Budget,
+    rate: Mutex<Rate>,
+    kept_connections: Arc<Semaphore>,
+    queue: Mutex<Vec<(Instant, Sample)>>,
+    forward: OnceLock<(mpsc::Sender<Forward>, Budget)>,
+}
+
+/// An authenticated, uncompressed `ExportMetricsServiceRequest` for another backend.
+pub struct Forward {
+    pub request: Bytes,
+    _share: Share,
+}
+
+/// A token bucket that holds one second's worth.
+struct Rate {
+    tokens: f64,
+    at: Instant,
+}
+
+impl Ingest {
+    pub fn new(limits: &Limits) -> Self {
+        let kept = limits.metrics_connections.min(Semaphore::MAX_PERMITS);
+        Ingest {
+            limits: Arc::new(Limits {
+                receive_bytes: limits.metrics_bytes,
+                ..limits.clone()
+            }),
+            budget: Budget::new(limits.metrics_in_flight_bytes, Default::default()),
+            rate: Mutex::new(Rate {
+                tokens: limits.metrics_per_second as f64,
+                at: Instant::now(),
+            }),
+            kept_connections: Arc::new(Semaphore::new(kept)),
+            queue: Mutex::default(),
+            forward: OnceLock::new(),
+        }
+    }
+
+    /// The requests that arrive from now on. Only the first caller gets any.
+    pub fn forwards(&self) -> mpsc::Receiver<Forward> {
+        let (sender, receiver) = mpsc::channel(FORWARDS_MAX);
+        let budget = Budget::new(FORWARD_BYTES_MAX, Default::default());
+        let _taken = self.forward.set((sender, budget));
+        receiver
+    }
+
+    fn is_within_rate(&self) -> bool {
+        let per_second = self.limits.metrics_per_second as f64;
+        let mut rate = self.rate.lock().unwrap_or_else(PoisonError::into_inner);
+        let now = Instant::now();
+        let tokens = (rate.tokens + (now - rate.at).as_secs_f64() * per_second).min(per_second);
+        let within = tokens >= 1.0;
+        (rate.tokens, rate.at) = (tokens - f64::from(within), now);
+        within
+    }
+
+    fn queue(&self) -> MutexGuard<'_, Vec<(Instant, Sample)>> {
+        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns whether all samples fit.
+    fn enqueue(&self, samples: Vec<Sample>, token: &str) -> bool {
+        let (now, mut queue) = (Instant::now(), self.queue());
+        let room = QUEUED_MAX - queue.len();
+        let fit = samples.len() <= room;
+        queue.extend(samples.into_iter().take(room).map(|mut sample| {
+            token.clone_into(&mut sample.token);
+            (now, sample)
+        }));
+        fit
+    }
+
+    /// Returns false if forwarding is on and its queue is full.
+    fn forward(&self, request: &[u8]) -> bool {
+        let Some((sender, budget)) = self.forward.get() else {
+            return true;
+        };
+        budget.take(request.len()).is_some_and(|share| {
+            // A copy, because the original can hold on to its connection's whole read buffer.
+            let request = Bytes::copy_from_slice(request);
+            let forward = Forward {
+                request,
+                _share: share,
+            };
+            sender.try_send(forward).is_ok()
+        })
+    }
+}
+
+/// Sends the queued samples to the nodes, for ever.
+pub async fn flush<L: Link, A: Access>(edge: Arc<Edge<L, A>>) {
+    let mut ticks = tokio::time::interval(FLUSH_EVERY);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        ticks.tick().await;
+        let queued = std::mem::take(&mut *edge.ingest.queue());
+        if queued.is_empty() {
+            continue;
+        }
+        let aged = |(at, sample): (Instant, Sample)| Sample {
+            age_ms: u32::try_from(at.elapsed().as_millis()).unwrap_or(u32::MAX),
+            ..sample
+        };
+        let exchange = &edge.exchange;
+        let undelivered = exchange
+            .link
+            .samples(queued.into_iter().map(aged).collect());
+        exchange
+            .metrics
+            .exports
+            .undelivered
+            .inc_by(undelivered as u64);
+    }
+}
+
+/// Answers one request to [`PATH`].
+pub async fn respond<L: Link, A: Access>(
+    edge: &Edge<L, A>,
+    connection: &Connection,
+    request: &mut Request<Incoming>,
+) -> Answer {
+    let (outcome, mut answer) = export(edge, connection, request).await;
+    outcome.inc();
+    // A client that is still sending would see a reset in place of the answer.
+    let drained =
+        answer.status() != StatusCode::REQUEST_TIMEOUT && body::drain(request.body_mut()).await;
+    // Every collector opens a connection for its metrics alone. Kept open, they would double the gateway's connections.
+    if !drained || connection.refused || !connection.keep(&edge.ingest.kept_connections) {
+        if request.version() < Version::HTTP_2 {
+            let close = HeaderValue::from_static("close");
+            answer.headers_mut().insert(header::CONNECTION, close);
+        } else {
+            connection.watch.close();
+        }
+    }
+    answer
+}
+
+async fn export<'a, L: Link, A: Access>(
+    edge: &'a Edge<L, A>,
+    connection: &Connection,
+    request: &mut Request<Incoming>,
+) -> (&'a Counter, Answer) {
+    let (ingest, counts) = (&edge.ingest, &edge.exchange.metrics.exports);
+    let shed = || (&counts.shed, protobuf(StatusCode::OK, Vec::new()));
+    let malformed = |status, message: &str| {
+        (
+            &counts.malformed,
+            error(status, Code::InvalidArgument, message),
+        )
+    };
+    if !edge.guard.allows(request.uri(), request.headers()) {
+        let message = "this listener accepts local clients only: use localhost as host name";
+        let answer = error(StatusCode::FORBIDDEN, Code::PermissionDenied, message);
+        return (&counts.unauthorised, answer);
+    }
+    if request.method() != Method::POST {
+        let (outcome, mut answer) = malformed(StatusCode::METHOD_NOT_ALLOWED, "use POST");
+        let allowed = HeaderValue::from_static("POST");
+        answer.headers_mut().insert(header::ALLOW, allowed);
+        return (outcome, answer);
+    }
+    let Ok(token) = edge.access.agent(guard::bearer(request.headers())) else {
+        if !edge.access.is_known() {
+            return shed();
+        }
+        edge.access.denied("opamp", connection.peer.ip());
+        let message = "send the agent's enrolment token in an `Authorization: Bearer` header";
+        let mut answer = error(StatusCode::UNAUTHORIZED, Code::Unauthenticated, message);
+        let challenge = HeaderValue::from_static("Bearer realm=\"muster\"");
+        answer
+            .headers_mut()
+            .insert(header::WWW_AUTHENTICATE, challenge);
+        return (&counts.unauthorised, answer);
+    };
+    if !negotiate::is_protobuf(request.headers()) {
+        let message = "the content type must be application/x-protobuf: use protocol http/protobuf";
+        return malformed(StatusCode::UNSUPPORTED_MEDIA_TYPE, message);
+    }
+    let opamp_is_busy = edge.exchange.reports.available_permits() == 0;
+    if connection.refused || opamp_is_busy || !ingest.is_within_rate() {
+        return shed();
+    }
+    let encoding = negotiate::encoding(request.headers());
+    let received = body::receive(encoding, request.body_mut(), &ingest.budget, &ingest.limits);
+    let (bytes, _share) = match received.await {
+        Ok(received) => received,
+        Err(BodyError::Budget) => return shed(),
+        Err(BodyError::TooLarge) => {
+            let message = format!(
+                "the request exceeds {} bytes before or after decompression: lower the collector's metrics level, or raise --limit metrics_bytes",
+                ingest.limits.metrics_bytes
+            );
+            let answer = error(
+                StatusCode::PAYLOAD_TOO_LARGE,
+                Code::InvalidArgument,
+                &message,
+            );
+            return (&counts.too_large, answer);
+        }
+        Err(BodyError::Late) => {
+            return malformed(
+                StatusCode::REQUEST_TIMEOUT,
+                "the body did not arrive in time",
+            );
+        }
+        Err(BodyError::Broken) => {
+            return malformed(StatusCode::BAD_REQUEST, "the body ended early");
+        }
+        Err(BodyError::NotGzip) => {
+            return malformed(StatusCode::BAD_REQUEST, "the body is not valid gzip");
+        }
+        Err(BodyError::UnknownEncoding) => {
+            let message = "the content encoding must be gzip or identity";
+            return malformed(StatusCode::UNSUPPORTED_MEDIA_TYPE, message);
+        }
+    };
+    let decoded = match decode::decode(&bytes) {
+        Ok(decoded) => decoded,
+        Err(cause) => {
+            let message = format!("the body is not an ExportMetricsServiceRequest: {cause}");
+            return malformed(StatusCode::BAD_REQUEST, &message);
+        }
+    };
+    if !decoded.samples.is_empty() && !ingest.forward(&bytes) {
+        counts.unforwarded.inc();
+    }
+    if !ingest.enqueue(decoded.samples, &token) {
+        return shed();
+    }
+    if decoded.unidentified == 0 {
+        return (&counts.accepted, protobuf(StatusCode::OK, Vec::new()));
+    }
+    let warning = format!(
+        "{} resources were ignored: Muster accepts only a collector's own metrics, with the agent's uid in service.instance.id",
+        decoded.unidentified
+    );
+    let partial_success = Some(PartialSuccess { warning });
+    let response = ExportResponse { partial_success }.encode_to_vec();
+    (&counts.unidentified, protobuf(StatusCode::OK, response))
+}
+
+/// `ExportMetricsServiceResponse`.
+#[derive(Message)]
+struct ExportResponse {
+    #[prost(message, optional, tag = "1")]
+    partial_success: Option<PartialSuccess>,
+}
+
+/// `ExportMetricsPartialSuccess`. The collector logs the text.
+#[derive(Clone, PartialEq, Message)]
+struct PartialSuccess {
+    #[prost(string, tag = "2")]
+    warning: String,
+}
+
+/// OTLP's error body is a `google.rpc.Status`.
+fn error(status: StatusCode, code: Code, message: &str) -> Answer {
+    let body = tonic_types::Status {
+        code: code.into(),
+        message: message.to_owned(),
+        details: Vec::new(),
+    };
+    protobuf(status, body.encode_to_vec())
+}
+
+fn protobuf(status: StatusCode, body: Vec<u8>) -> Answer {
+    let mut answer = Response::new(Full::new(body.into()));
+    *answer.status_mut() = status;
+    let protobuf = HeaderValue::from_static(negotiate::PROTOBUF);
+    answer.headers_mut().insert(header::CONTENT_TYPE, protobuf);
+    answer
+}
