@@ -1,5 +1,6 @@
 //! Collectors' own metrics on a node: samples from gateways, and the fleet-wide reads of them.
 
+pub(crate) mod describe;
 mod outliers;
 pub(crate) mod queries;
 

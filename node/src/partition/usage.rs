@@ -65,6 +65,11 @@ impl Partition {
         self.usages.read().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// When this process began to collect usage.
+    pub fn usage_since_ms(&self) -> u64 {
+        now_ms().saturating_sub(self.monotonic_ms())
+    }
+
     fn usages_mut(&self) -> RwLockWriteGuard<'_, Usages> {
         self.usages.write().unwrap_or_else(PoisonError::into_inner)
     }
