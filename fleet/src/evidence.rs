@@ -1,1 +1,507 @@
 //! Judges flow and resource use against baselines and a control group.
+//!
+//! The controller samples a wave's members when the wave opens, and stores a [`Baseline`] for each. Members of later
+//! waves are sampled too, as the control group. Everything here is a function of those baselines and of each agent's
+//! recent [`Usage`].
+//!
+//! Missing evidence delays a check only for a few intervals. It then passes, and its [`Report`] says what was missing.
+
+mod flow;
+mod resources;
+
+pub use flow::flow;
+pub use resources::resources;
+
+use crate::rollout::Answer;
+use crate::usage::Usage;
+use crate::wording::plural;
+
+/// Members of a wave that are sampled.
+pub const MEMBERS_MAX: usize = 64;
+
+/// Agents in a wave's control group.
+pub const CONTROL_MAX: usize = 32;
+
+/// Older intervals are merged in an agent's history, and are not used here.
+const RECENT: usize = 8;
+
+/// Samples older than this make no baseline.
+const BASELINE_AGE_MS_MAX: u64 = 10 * 60_000;
+
+/// Allows for differences between the servers' clocks when a process start is compared with an offer.
+const SKEW_MS: u64 = 1_000;
+
+/// Intervals to wait for a member's first sample, and for enough of them to decide.
+const WAIT_FIRST: u64 = 3;
+const WAIT_ALL: u64 = 6;
+
+/// Added to both waits, for a collector that is slow to start.
+const WAIT_EXTRA_MS: u64 = 5_000;
+
+/// Fewer items than this prove nothing about flow.
+const ITEMS_MIN: f64 = 10.0;
+
+/// Failed members that a report names.
+const EXAMPLES_MAX: usize = 3;
+
+/// A collector's mean use over some intervals. Rates are items per second.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct Mean {
+    pub cpu_cores: f64,
+    pub rss_bytes: f64,
+    pub accepted: f64,
+    pub sent: f64,
+    /// Refused by receivers or lost by exporters.
+    pub failed: f64,
+    /// The peak, not the mean.
+    pub queue_fill: f64,
+}
+
+/// What a collector did before its wave opened.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct Baseline {
+    /// When that process started.
+    pub started_ms: u64,
+    pub mean: Mean,
+    /// Items that it handled during the measured intervals.
+    pub items: f64,
+    /// The longest run of intervals in which it sent under half its usual share, as an aggregating processor does.
+    pub lag: u32,
+    /// It accepted data in every interval.
+    pub steady: bool,
+}
+
+/// One sampled agent.
+#[derive(Clone, Debug)]
+pub struct Agent {
+    pub uid: [u8; 16],
+    pub baseline: Option<Baseline>,
+    pub progress: Progress,
+    /// Oldest first, of any of its processes.
+    pub usage: Vec<Usage>,
+}
+
+/// Whether an agent runs the config that it is sampled for: the revision, or for the control group what it had.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Progress {
+    Pending,
+    Running {
+        offered_ms: u64,
+        applied_ms: u64,
+    },
+    /// It failed, departed or became an exception. Other checks account for it.
+    Gone,
+}
+
+/// Everything that a wave's checks are judged by.
+#[derive(Clone, Debug, Default)]
+pub struct Wave {
+    pub members: Vec<Agent>,
+    pub control: Vec<Agent>,
+    /// No later wave was left, so the control group is from waves that have passed.
+    pub control_updated: bool,
+    /// How often the revision sends samples. `None` if it turns them off.
+    pub interval_ms: Option<u64>,
+    /// The share of its input that the role's config drops on purpose, from 0 to 1.
+    pub may_drop: f64,
+    /// Since when this controller has watched the wave. Samples from before may have been lost in a restart.
+    pub watched_ms: u64,
+    pub now_ms: u64,
+}
+
+/// Why a member fails a check.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Symptom {
+    Failing,
+    QueueGrowing,
+    Dropping,
+    NoInput,
+    Cpu,
+    Memory,
+}
+
+/// What one member's samples show.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Status {
+    Passed,
+    Failed(Symptom),
+    Idle,
+    Pending,
+    Collecting,
+    NoBaseline,
+    NoSamples,
+}
+
+/// Sampled members by what their samples show.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Tally {
+    pub passed: u32,
+    pub failed: u32,
+    pub idle: u32,
+    /// Not updated yet.
+    pub pending: u32,
+    /// Updated, and more samples are needed.
+    pub collecting: u32,
+    pub no_baseline: u32,
+    pub no_samples: u32,
+}
+
+/// A member that failed.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Example {
+    pub uid: [u8; 16],
+    pub symptom: Symptom,
+    pub before: Option<Mean>,
+    pub after: Mean,
+}
+
+/// The result of one check, with its evidence.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Report {
+    pub answer: Answer,
+    /// The answer's reason, and for a pass what it rests on.
+    pub summary: String,
+    pub tally: Tally,
+    /// Agents of the control group with samples, and those of them with the same kind of problem.
+    pub control: u32,
+    pub control_affected: u32,
+    pub examples: Vec<Example>,
+}
+
+/// Mean use per agent before and after a revision. If both sides are known, they cover the same agents.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct Cost {
+    pub agents: u32,
+    pub before: Option<Mean>,
+    pub after: Option<Mean>,
+}
+
+fn seconds(usage: &Usage) -> f64 {
+    usage.to_ms.saturating_sub(usage.from_ms).max(1) as f64 / 1000.0
+}
+
+fn lost(usage: &Usage) -> f64 {
+    usage.failed + usage.refused
+}
+
+fn items(usage: &Usage) -> f64 {
+    usage.accepted.max(usage.sent + lost(usage)) * seconds(usage)
+}
+
+/// A process's first interval includes the work of starting.
+fn is_warm(usage: &Usage) -> bool {
+    usage.from_ms > usage.started_ms
+}
+
+/// The recent intervals of processes that started after an offer. The old process exports once more after it.
+fn since_offer(usage: &[Usage], offered_ms: u64) -> &[Usage] {
+    let recent = &usage[usage.len().saturating_sub(RECENT)..];
+    let older = recent
+        .iter()
+        .rposition(|usage| usage.started_ms + SKEW_MS < offered_ms);
+    &recent[older.map_or(0, |at| at + 1)..]
+}
+
+/// The value below which this share of the values lies.
+fn quantile(values: impl Iterator<Item = f64>, share: f64) -> Option<f64> {
+    let mut values: Vec<f64> = values.collect();
+    values.sort_by(f64::total_cmp);
+    let at = (values.len().checked_sub(1)? as f64 * share).round();
+    values.get(at as usize).copied()
+}
+
+fn count<T>(items: impl Iterator<Item = T>) -> u32 {
+    u32::try_from(items.count()).unwrap_or(u32::MAX)
+}
+
+impl Mean {
+    fn of(usage: &[Usage]) -> Option<Mean> {
+        let weighted = |usage: &Usage| {
+            let mean = Mean {
+                cpu_cores: usage.cpu_cores,
+                rss_bytes: usage.rss_bytes as f64,
+                accepted: usage.accepted,
+                sent: usage.sent,
+                failed: lost(usage),
+                queue_fill: usage.queue_fill,
+            };
+            (mean, seconds(usage))
+        };
+        let all = Mean::weighted(usage.iter().map(weighted))?;
+        let warm = Mean::weighted(usage.iter().filter(|usage| is_warm(usage)).map(weighted));
+        Some(Mean {
+            cpu_cores: warm.unwrap_or(all).cpu_cores,
+            ..all
+        })
+    }
+
+    fn weighted(parts: impl Iterator<Item = (Mean, f64)>) -> Option<Mean> {
+        let parts: Vec<_> = parts.collect();
+        let total: f64 = parts.iter().map(|(_, weight)| weight).sum();
+        let mean = |field: fn(&Mean) -> f64| {
+            parts
+                .iter()
+                .map(|(mean, weight)| field(mean) * weight)
+                .sum::<f64>()
+                / total
+        };
+        (total > 0.0).then(|| Mean {
+            cpu_cores: mean(|m| m.cpu_cores),
+            rss_bytes: mean(|m| m.rss_bytes),
+            accepted: mean(|m| m.accepted),
+            sent: mean(|m| m.sent),
+            failed: mean(|m| m.failed),
+            queue_fill: parts.iter().map(|(m, _)| m.queue_fill).fold(0.0, f64::max),
+        })
+    }
+}
+
+impl Baseline {
+    /// Of the config that was offered at `offered_ms`, or 0 if the agent needed no restart for it. A config that was
+    /// just rolled back must not become the baseline of the next attempt.
+    pub fn of(usage: &[Usage], offered_ms: u64, now_ms: u64) -> Option<Baseline> {
+        let usage = since_offer(usage, offered_ms);
+        let last = usage
+            .last()
+            .filter(|last| last.to_ms + BASELINE_AGE_MS_MAX >= now_ms)?;
+        let mean = Mean::of(usage)?;
+        let lags = |usage: &Usage| usage.sent * mean.accepted < usage.accepted * mean.sent / 2.0;
+        let runs = usage.split(|usage| !lags(usage));
+        let items = usage.iter().map(items).sum();
+        Some(Baseline {
+            started_ms: last.started_ms,
+            mean,
+            items,
+            lag: runs.map(|run| count(run.iter())).max().unwrap_or(0),
+            steady: usage.len() > 1
+                && items >= ITEMS_MIN
+                && usage.iter().all(|usage| usage.accepted > 0.0),
+        })
+    }
+}
+
+impl Agent {
+    /// The intervals of the config that it is sampled for.
+    fn current(&self) -> &[Usage] {
+        match self.progress {
+            Progress::Running { offered_ms, .. } => since_offer(&self.usage, offered_ms),
+            Progress::Pending | Progress::Gone => &[],
+        }
+    }
+
+    /// A member's intervals with the revision.
+    fn updated(&self) -> &[Usage] {
+        let current = self.current();
+        let is_old = |usage: &Usage| {
+            self.baseline
+                .is_some_and(|old| usage.started_ms <= old.started_ms)
+        };
+        &current[current.iter().take_while(|usage| is_old(usage)).count()..]
+    }
+}
+
+impl Wave {
+    /// A member's status. `judge` gets its intervals with the revision, and returns `None` if it needs more.
+    fn status(&self, member: &Agent, judge: impl FnOnce(&[Usage]) -> Option<Status>) -> Status {
+        let applied_ms = match member.progress {
+            Progress::Pending => return Status::Pending,
+            Progress::Gone => return Status::NoSamples,
+            Progress::Running { applied_ms, .. } => applied_ms,
+        };
+        let usage = member.updated();
+        let intervals = if usage.is_empty() {
+            WAIT_FIRST
+        } else {
+            WAIT_ALL
+        };
+        let wait_ms = self
+            .interval_ms
+            .map_or(0, |ms| intervals * ms + WAIT_EXTRA_MS);
+        let waits = self.now_ms < applied_ms.max(self.watched_ms) + wait_ms;
+        judge(usage).unwrap_or(if waits {
+            Status::Collecting
+        } else {
+            Status::NoSamples
+        })
+    }
+
+    /// What the revision costs on the sampled members.
+    pub fn cost(&self) -> Cost {
+        Cost::total(self.members.iter().map(|member| Cost {
+            agents: 1,
+            before: member.baseline.map(|baseline| baseline.mean),
+            after: Mean::of(member.updated()),
+        }))
+    }
+
+    /// A report that passes unless samples are still expected. The caller overrides its answer on a failure.
+    fn report(&self, statuses: &[Status]) -> Report {
+        let of = |wanted: Status| count(statuses.iter().filter(|status| **status == wanted));
+        let example = |(member, status): (&Agent, &Status)| match status {
+            Status::Failed(symptom) => Some(Example {
+                uid: member.uid,
+                symptom: *symptom,
+                before: member.baseline.map(|baseline| baseline.mean),
+                after: Mean::of(member.updated())?,
+            }),
+            _ => None,
+        };
+        let failed = || self.members.iter().zip(statuses).filter_map(example);
+        let tally = Tally {
+            passed: of(Status::Passed),
+            failed: count(failed()),
+            idle: of(Status::Idle),
+            pending: of(Status::Pending),
+            collecting: of(Status::Collecting),
+            no_baseline: of(Status::NoBaseline),
+            no_samples: of(Status::NoSamples),
+        };
+        // The `converged` check waits for members that are not updated. A few stragglers hold nothing up.
+        let comparable = tally.sampled() - tally.no_baseline;
+        let waits = tally.collecting * 10 > comparable || tally.pending * 2 > comparable;
+        let words = tally.words(self.interval_ms.is_some());
+        let summary = match (waits, tally.passed + tally.failed) {
+            (true, _) => format!("waiting for own metrics: {words}"),
+            (false, 0) => format!("not verified: {words}"),
+            (false, _) => words,
+        };
+        Report {
+            answer: if waits {
+                Answer::Inconclusive(summary.clone())
+            } else {
+                Answer::Pass
+            },
+            summary,
+            tally,
+            control: count(
+                self.control
+                    .iter()
+                    .filter(|agent| !agent.current().is_empty()),
+            ),
+            control_affected: 0,
+            examples: failed().take(EXAMPLES_MAX).collect(),
+        }
+    }
+}
+
+impl Tally {
+    pub fn sampled(&self) -> u32 {
+        self.passed
+            + self.failed
+            + self.idle
+            + self.pending
+            + self.collecting
+            + self.no_baseline
+            + self.no_samples
+    }
+
+    fn words(&self, expects_samples: bool) -> String {
+        let no_samples = match expects_samples {
+            true => "without enough samples since the update",
+            false => "without samples, as the revision turns telemetry off",
+        };
+        let parts = [
+            (self.passed, "fine"),
+            (self.failed, "worse"),
+            (self.idle, "idle"),
+            (self.pending, "not updated yet"),
+            (self.collecting, "still being measured"),
+            (self.no_baseline, "without a baseline"),
+            (self.no_samples, no_samples),
+        ];
+        let parts = parts.iter().filter(|(agents, _)| *agents > 0);
+        let parts: Vec<_> = parts
+            .map(|(agents, what)| format!("{agents} {what}"))
+            .collect();
+        match self.sampled() {
+            0 => "no member to sample".to_owned(),
+            sampled => format!(
+                "of {}, {}",
+                plural(sampled.into(), "sampled agent"),
+                parts.join(", ")
+            ),
+        }
+    }
+}
+
+impl Report {
+    /// For example "2 of 3 updated agents: exporter queue keeps growing (queue 0% → 35% full)".
+    fn problem(&self, judged: u32) -> String {
+        let agents = format!(
+            "{} of {}",
+            self.tally.failed,
+            plural(judged.into(), "updated agent")
+        );
+        match self.examples.first() {
+            Some(example) => format!("{agents}: {}", example.words()),
+            None => agents,
+        }
+    }
+
+    fn with(mut self, answer: fn(String) -> Answer, summary: String) -> Report {
+        self.answer = answer(summary.clone());
+        self.summary = summary;
+        self
+    }
+}
+
+impl Example {
+    fn words(&self) -> String {
+        let (what, figure): (&str, fn(&Mean) -> String) = match self.symptom {
+            Symptom::Failing => ("data is lost or refused", |m| {
+                format!("{:.1} failed/s", m.failed)
+            }),
+            Symptom::QueueGrowing => ("an exporter queue keeps growing", |m| {
+                format!(
+                    "{:.1}% full with {:.1} sent/s",
+                    m.queue_fill * 100.0,
+                    m.sent
+                )
+            }),
+            Symptom::Dropping => ("accepted data is not sent", |m| {
+                format!("{:.1} of {:.1} items/s", m.sent, m.accepted)
+            }),
+            Symptom::NoInput => ("no data arrives any more", |m| {
+                format!("{:.1} accepted/s", m.accepted)
+            }),
+            Symptom::Cpu => ("CPU use has grown", |m| format!("{:.2} cores", m.cpu_cores)),
+            Symptom::Memory => ("memory use has grown", |m| {
+                format!("{:.0} MiB", m.rss_bytes / f64::from(1 << 20))
+            }),
+        };
+        let before = self
+            .before
+            .map(|before| format!("{} before, ", figure(&before)));
+        format!(
+            "{what} ({}{} now)",
+            before.unwrap_or_default(),
+            figure(&self.after)
+        )
+    }
+}
+
+impl Cost {
+    /// Combines agents or waves. Parts with both sides take precedence, then those with only the new one.
+    pub fn total(parts: impl Iterator<Item = Cost>) -> Cost {
+        let mut parts: Vec<Cost> = parts.collect();
+        let known = |cost: &Cost| (cost.after.is_some(), cost.before.is_some());
+        let best = parts
+            .iter()
+            .map(known)
+            .max()
+            .filter(|best| *best != (false, false));
+        parts.retain(|cost| Some(known(cost)) == best);
+        let side = |side: fn(&Cost) -> Option<Mean>| {
+            Mean::weighted(
+                parts
+                    .iter()
+                    .filter_map(|cost| Some((side(cost)?, cost.agents.into()))),
+            )
+        };
+        Cost {
+            agents: parts.iter().map(|cost| cost.agents).sum(),
+            before: side(|cost| cost.before),
+            after: side(|cost| cost.after),
+        }
+    }
+}

@@ -1,5 +1,6 @@
 //! Scenarios and simulations of the domain, in one binary so that they are linked once.
 
+mod evidence;
 mod incidents;
 mod random;
 mod resumed;

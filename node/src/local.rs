@@ -119,6 +119,8 @@ pub struct Node {
     pub tally: crate::controller::tally::Tally,
     /// Asks what gates want to know from outside.
     pub asker: ask::Asker,
+    /// What the collectors' own metrics show about open waves.
+    pub evidence: crate::controller::evidence::Evidence,
     /// Tries configs before they are stored.
     pub otelcol: Otelcol,
     /// The control group.
@@ -227,6 +229,7 @@ impl Node {
             waiting: crate::controller::Board::default(),
             tally: crate::controller::tally::Tally::default(),
             asker: ask::Asker::new(config.ask),
+            evidence: crate::controller::evidence::Evidence::default(),
             otelcol: Otelcol::new(config.otelcol),
             denials: Default::default(),
             keep_absent: config.keep_absent,

@@ -6,6 +6,7 @@ mod baseline;
 mod groups;
 mod kept;
 mod matrix;
+mod telemetry;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -193,6 +194,15 @@ pub fn make_with(
         maker.shown.findings.push(checks::warning("", message));
     }
     maker.shown.findings.extend(unanswerable(node, &plan));
+    let own_metrics = settings.telemetry.as_ref();
+    maker
+        .shown
+        .findings
+        .extend(telemetry::warning_for(node, own_metrics, &plan, &members));
+    let plan = match own_metrics {
+        Some(_) => plan.with_flow(back),
+        None => plan,
+    };
     let refusing = candidates
         .iter()
         .flatten()

@@ -132,6 +132,11 @@ impl Check {
         )
     }
 
+    /// Is it judged by the collectors' own metrics? See [`crate::evidence`].
+    pub fn uses_own_metrics(&self) -> bool {
+        matches!(self, Check::Flow | Check::Resources)
+    }
+
     /// The answer of an external check.
     pub(super) fn answer(&self, findings: &[Finding]) -> Answer {
         let Some(finding) = findings.iter().find(|finding| finding.check == *self) else {

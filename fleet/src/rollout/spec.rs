@@ -1,6 +1,6 @@
 //! A plan as written: waves, gates, and what follows a stop.
 
-use super::checks::Check;
+use super::checks::{Check, CheckSpec};
 use super::gate::{Cause, Gate};
 use crate::digest::Digest;
 use crate::offer::Failure;
@@ -181,6 +181,21 @@ impl PlanSpec {
         }
     }
 
+    /// Adds the `flow` check to each gate that does not name it, for a revision with telemetry. A rollout back to an
+    /// earlier revision only observes it: that revision may rightly send less, and an incident cannot wait for samples.
+    #[must_use]
+    pub fn with_flow(mut self, back: bool) -> Self {
+        for checks in self.waves.iter_mut().map(|wave| &mut wave.gate.checks) {
+            if checks.iter().all(|spec| spec.check != Check::Flow) {
+                checks.push(CheckSpec {
+                    check: Check::Flow,
+                    observe: back,
+                });
+            }
+        }
+        self
+    }
+
     /// Sizes of its waves.
     pub fn sizes(&self) -> Vec<Size> {
         self.waves.iter().map(|wave| wave.size).collect()
@@ -335,7 +350,6 @@ impl OnStop {
 
 #[cfg(test)]
 mod tests {
-    use super::super::checks::CheckSpec;
     use super::*;
 
     fn messages(plan: &PlanSpec) -> Vec<String> {

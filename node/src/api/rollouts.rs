@@ -21,7 +21,7 @@ use super::watch::Watch;
 use super::{Api, broken, heavy, not_stored, short};
 use crate::control::rollout_state;
 use crate::controller::verbs::{Verb, VerbError, order};
-use crate::controller::{observe, window};
+use crate::controller::{evidence, observe, window};
 use crate::folding::error_groups;
 use crate::ledger::{act, entry, now_ms, once, put, table};
 use crate::partition::MemberView;
@@ -94,6 +94,8 @@ impl Api {
             as_ended(stored)
         };
         observed.findings = self.node.asker.shown_findings(stored, &domain);
+        let measured = self.node.evidence.shown(stored);
+        evidence::add_findings(&measured, &mut observed.findings);
         let mut total = Counts::default();
         for counts in observed.roles.values().flatten() {
             total.merge(counts);
@@ -107,7 +109,7 @@ impl Api {
             .roles
             .iter()
             .zip(&stored.roles)
-            .map(|(role, progress)| role_view(&domain, role, progress, &observed));
+            .map(|(role, progress)| role_view(&domain, role, progress, &observed, &measured));
         let going_back = stored
             .roll_back
             .as_ref()

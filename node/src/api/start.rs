@@ -479,6 +479,11 @@ impl Start {
             reach: request.reach,
             approvals,
             start_key: start_key(request),
+            flow_by_default: revision
+                .value
+                .settings
+                .as_ref()
+                .is_some_and(|settings| settings.telemetry.is_some()),
             ..store::Rollout::default()
         };
         let mut writes = Vec::new();
@@ -605,12 +610,13 @@ pub fn supersede_with(
     by: &store::Rollout,
     actor: &str,
 ) -> (store::Write, store::Act) {
-    let old = store::Rollout {
+    let mut old = store::Rollout {
         state: stored_rollout_state(next).into(),
         cause: format!("replaced by {} with revision {}, by {actor}", by.id, by.to),
         ended_ms: now_ms(),
         ..store::Rollout::clone(&open.value)
     };
+    crate::controller::evidence::drop_baselines(&mut old, &[]);
     let object = format!("rollout/{}", old.id);
     let act = act(actor, "rollout.supersede", object, old.cause.clone());
     (

@@ -150,7 +150,6 @@ impl Asker {
     /// Why this check has no answer here, whoever is asked; none: it may have one.
     pub fn cannot_ask(&self, check: &Check) -> Option<&'static str> {
         match check {
-            Check::Flow | Check::Resources => Some("it has no evidence source yet; let it observe"),
             Check::PromQl(_) if self.0.config.prometheus.is_none() => {
                 Some("no Prometheus is configured: start the server with --prometheus URL")
             }

@@ -3,6 +3,7 @@
 pub mod ask;
 mod board;
 mod churn;
+pub mod evidence;
 pub mod inheritance;
 mod memory;
 mod missed;
@@ -79,6 +80,7 @@ impl Controller {
                 // Whoever moves them next has it from the documents, and so has this node when it is its turn again.
                 self.memory = HashMap::new();
                 *self.node.waiting.rooms() = board::Rooms::default();
+                self.node.evidence.keep(&[]);
                 self.node.tally.rests();
                 pause = LOOK;
                 continue;
@@ -118,6 +120,7 @@ impl Controller {
         self.memory.retain(|id, _| open.contains(id));
         self.node.waiting.keep(&open);
         self.node.asker.keep(&open);
+        self.node.evidence.keep(&open);
         open
     }
 
@@ -163,6 +166,11 @@ impl Controller {
         };
         self.node.asker.look(&stored, &rollout, &observed);
         observed.findings = self.node.asker.findings(&stored);
+        let measured = {
+            let (node, stored, rollout) = (self.node.clone(), stored.clone(), rollout.clone());
+            aside(move || node.evidence.pass(&node, &stored, &rollout)).await
+        };
+        evidence::add_findings(&measured.unwrap_or_default(), &mut observed.findings);
         // A partition that decides by an older program than this document sees its members as they were.
         let stored_in = Epoch::new(self.node.control.read().incarnation(), version);
         if self
@@ -239,7 +247,8 @@ impl Controller {
         };
         memory.learn(&next);
         if next.steps.is_empty() {
-            if let Some(kept) = memory.to_keep(&stored, now) {
+            if let Some(mut kept) = memory.to_keep(&stored, now) {
+                self.node.evidence.record(&mut kept);
                 memory.writes(&kept, now);
                 let change = entry(vec![put(table::ROLLOUT, id, version, &kept)], vec![]);
                 let version = self.node.control_ledger.propose(change).await?;

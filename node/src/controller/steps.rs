@@ -6,7 +6,7 @@ use fleet::program::Scope;
 use fleet::rollout::{Observed, State, Step, went_back};
 use proto::store::{self, RevisionState};
 
-use super::window;
+use super::{evidence, window};
 use crate::control::{
     revision_key, revision_settings, rollout_state, settings_to_store, stored_rollout_state,
 };
@@ -36,6 +36,8 @@ pub fn apply(
         let (action, detail) = perform(&mut stored, step);
         acts.push(act("controller", action, object.clone(), detail));
     }
+    node.evidence.record(&mut stored);
+    evidence::resample(node, &mut stored);
     let state = rollout_state(stored.state());
     if state.is_final() {
         stored.window = Some(window::of(node, &stored));

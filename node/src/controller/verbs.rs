@@ -314,6 +314,7 @@ fn change(
     if !reason.is_empty() {
         cause = format!("{cause}: {reason}");
     }
+    node.evidence.record(stored);
     match verb {
         Verb::Pause | Verb::Halt => stored.held_by_person = true,
         // It goes on with giving back: nothing is accepted.
@@ -322,6 +323,10 @@ fn change(
             node.asker.forget(&stored.id);
             if seen.is_some() {
                 stored.departures_since_ms = crate::ledger::now_ms();
+            }
+            // A wave that was rolled back is tried again, so its checks are too.
+            if seen.is_some() && stored.roll_back.is_none() {
+                super::evidence::accept_failures(stored);
             }
             stored.held_by_person = false;
             for role in &mut stored.roles {

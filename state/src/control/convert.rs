@@ -619,16 +619,17 @@ pub fn rollout(stored: &store::Rollout, mut after: impl FnMut(&str) -> Vec<Strin
         done: r.done,
         forgiven: forgiven(r),
     };
+    let plan = stored.plan.as_ref().map_or_else(default_plan, plan_spec);
     Rollout {
         state: rollout_state(stored.state()),
         direction: match stored.back {
             false => Direction::Forward,
             true => Direction::Back,
         },
-        plan: stored
-            .plan
-            .as_ref()
-            .map_or_else(fleet::rollout::default_plan, plan_spec),
+        plan: match stored.flow_by_default {
+            true => plan.with_flow(stored.back),
+            false => plan,
+        },
         roles: stored.roles.iter().map(&mut progress).collect(),
         roll_back: stored.roll_back.as_ref().map(roll_back),
         inconclusive_ms: stored.inconclusive_ms,

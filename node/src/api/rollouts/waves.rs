@@ -1,11 +1,14 @@
 //! The roles, waves and checks of a rollout as the API shows them.
 
+use std::collections::BTreeMap;
+
 use fleet::bucket::{Bucket, Counts};
 use fleet::offer::Failure;
 use fleet::rollout::{Answer, CheckSpec, Inconclusive, Observed, State, Verdict};
 use proto::api::{self, RoleState, WaveState};
 use proto::store;
 
+use crate::controller::evidence::total_cost;
 use crate::preview::gate_text;
 use crate::typed;
 
@@ -44,6 +47,7 @@ pub(super) fn role_view(
     role: &fleet::rollout::Role,
     progress: &store::RoleProgress,
     observed: &Observed,
+    measured: &BTreeMap<(String, u32), api::WaveEvidence>,
 ) -> api::RoleRollout {
     let none = Counts::default();
     let seen = observed.waves(&role.name);
@@ -94,7 +98,7 @@ pub(super) fn role_view(
                 0
             },
             soak_ms: spec.soak_ms,
-            evidence: None,
+            evidence: measured.get(&(role.name.clone(), wave)).cloned(),
             checks: if role.judged().contains(&wave) && !rollout.state.is_final() {
                 checks(rollout, role, wave, observed)
             } else {
@@ -123,8 +127,8 @@ pub(super) fn role_view(
             Some(_) => seen.iter().map(Counts::members).sum(),
             None => progress.members,
         },
+        cost: total_cost(&waves),
         waves,
-        cost: None,
     }
 }
 

@@ -1,0 +1,287 @@
+//! The flow and resource checks: single cases, and seeded rollouts over simulated fleets with uneven, bursty load.
+
+mod seeded;
+
+use fleet::evidence::{Agent, Baseline, Progress, Report, Symptom, Wave, flow, resources};
+use fleet::rollout::Answer;
+use fleet::usage::Usage;
+
+const MINUTE: u64 = 60_000;
+const OFFERED: u64 = 8 * MINUTE;
+
+const WELL: Usage = Usage {
+    started_ms: 0,
+    from_ms: 0,
+    to_ms: 0,
+    cpu_cores: 0.2,
+    rss_bytes: 100 << 20,
+    accepted: 100.0,
+    refused: 0.0,
+    sent: 100.0,
+    failed: 0.0,
+    queue_fill: 0.0,
+};
+const IDLE: Usage = Usage {
+    accepted: 0.0,
+    sent: 0.0,
+    ..WELL
+};
+const FILTERED: Usage = Usage { sent: 0.0, ..WELL };
+const REJECTED: Usage = Usage {
+    failed: 100.0,
+    ..FILTERED
+};
+
+fn process(started_ms: u64, minutes: &[Usage]) -> Vec<Usage> {
+    let timed = |(at, usage): (u64, &Usage)| Usage {
+        started_ms,
+        from_ms: started_ms + at * MINUTE,
+        to_ms: started_ms + (at + 1) * MINUTE,
+        ..*usage
+    };
+    (0..).zip(minutes).map(timed).collect()
+}
+
+fn member(before: Usage, after: &[Usage]) -> Agent {
+    let before = process(0, &[before; 8]);
+    Agent {
+        uid: [1; 16],
+        baseline: Baseline::of(&before, 0, OFFERED),
+        progress: Progress::Running {
+            offered_ms: OFFERED,
+            applied_ms: OFFERED,
+        },
+        usage: [before, process(OFFERED, after)].concat(),
+    }
+}
+
+fn peer(since_the_offer: &[Usage]) -> Agent {
+    Agent {
+        progress: Progress::Running {
+            offered_ms: 0,
+            applied_ms: 0,
+        },
+        usage: process(0, &[&[WELL; 8], since_the_offer].concat()),
+        ..member(WELL, &[])
+    }
+}
+
+/// Four minutes after the offer.
+fn wave(members: Vec<Agent>, control: Vec<Agent>) -> Wave {
+    Wave {
+        members,
+        control,
+        interval_ms: Some(MINUTE),
+        now_ms: OFFERED + 4 * MINUTE,
+        ..Wave::default()
+    }
+}
+
+fn canary(before: Usage, after: &[Usage]) -> Wave {
+    wave(vec![member(before, after)], vec![peer(&[WELL; 4]); 3])
+}
+
+fn failure(report: &Report) -> Option<Symptom> {
+    matches!(report.answer, Answer::Fail(_)).then(|| report.examples[0].symptom)
+}
+
+fn waits(report: &Report) -> bool {
+    matches!(report.answer, Answer::Inconclusive(_))
+}
+
+#[test]
+fn each_way_to_lose_data_fails_the_flow_check() {
+    let queued = |sent| {
+        [0.01, 0.02, 0.03, 0.04].map(|queue_fill| Usage {
+            sent,
+            queue_fill,
+            ..WELL
+        })
+    };
+    let two_exporters = Usage {
+        sent: 105.0,
+        ..WELL
+    };
+    for (before, after, symptom) in [
+        (WELL, [REJECTED; 4], Symptom::Failing),
+        (WELL, queued(0.0), Symptom::QueueGrowing),
+        (two_exporters, queued(100.0), Symptom::QueueGrowing),
+        (WELL, [FILTERED; 4], Symptom::Dropping),
+    ] {
+        assert_eq!(failure(&flow(&canary(before, &after))), Some(symptom));
+        assert!(waits(&flow(&canary(before, &after[..2]))), "{symptom:?}");
+    }
+    assert_eq!(
+        flow(&canary(WELL, &[FILTERED; 3])).summary,
+        "1 of 1 updated agent: accepted data is not sent (100.0 of 100.0 items/s before, 0.0 of 100.0 items/s now); \
+         control group: 0 of 3 agents not yet updated have such problems"
+    );
+}
+
+#[test]
+fn idle_collectors_old_faults_and_one_exporter_less_pass() {
+    let three_exporters = Usage {
+        sent: 300.0,
+        ..WELL
+    };
+    for (before, after) in [
+        (WELL, IDLE),
+        (IDLE, IDLE),
+        (IDLE, WELL),
+        (REJECTED, REJECTED),
+        (three_exporters, WELL),
+    ] {
+        assert_eq!(
+            flow(&canary(before, &[after; 4])).answer,
+            Answer::Pass,
+            "{before:?} {after:?}"
+        );
+    }
+}
+
+#[test]
+fn a_declared_filter_passes_unless_it_drops_much_more() {
+    let declared = |sent| Wave {
+        may_drop: 0.9,
+        ..canary(WELL, &[Usage { sent, ..WELL }; 4])
+    };
+    assert_eq!(flow(&declared(10.0)).answer, Answer::Pass);
+    assert_eq!(failure(&flow(&declared(1.0))), Some(Symptom::Dropping));
+    assert!(
+        failure(&flow(&Wave {
+            may_drop: 0.0,
+            ..declared(10.0)
+        }))
+        .is_some()
+    );
+}
+
+#[test]
+fn an_outage_that_hits_the_control_group_is_not_blamed_on_the_revision() {
+    let report = flow(&wave(
+        vec![member(WELL, &[REJECTED; 4])],
+        vec![peer(&[REJECTED; 4]); 3],
+    ));
+    assert!(waits(&report), "{report:?}");
+    assert_eq!((report.control, report.control_affected), (3, 3));
+    // The control group has reported its recovery, and the canary not yet.
+    let recovered = peer(&[REJECTED, REJECTED, REJECTED, WELL]);
+    assert!(waits(&flow(&wave(
+        vec![member(WELL, &[REJECTED; 4])],
+        vec![recovered]
+    ))));
+}
+
+#[test]
+fn a_whole_wave_that_loses_its_input_fails_unless_the_control_group_does_too() {
+    let silent = |control| {
+        wave(
+            vec![member(WELL, &[IDLE; 4]); 5],
+            vec![peer(&[control; 4]); 3],
+        )
+    };
+    assert_eq!(failure(&flow(&silent(WELL))), Some(Symptom::NoInput));
+    assert_eq!(flow(&silent(IDLE)).answer, Answer::Pass);
+    assert_eq!(
+        flow(&Wave {
+            may_drop: 1.0,
+            ..silent(WELL)
+        })
+        .answer,
+        Answer::Pass
+    );
+}
+
+#[test]
+fn missing_samples_delay_a_check_for_a_limited_time_and_are_named() {
+    let silent = canary(WELL, &[]);
+    assert!(waits(&flow(&Wave {
+        now_ms: OFFERED + MINUTE,
+        ..silent.clone()
+    })));
+    let report = flow(&silent);
+    assert_eq!(report.answer, Answer::Pass);
+    assert_eq!(
+        report.summary,
+        "not verified: of 1 sampled agent, 1 without enough samples since the update"
+    );
+    // A new controller may have lost the samples, so it waits again.
+    assert!(waits(&flow(&Wave {
+        watched_ms: silent.now_ms,
+        ..silent.clone()
+    })));
+    let off = flow(&Wave {
+        interval_ms: None,
+        now_ms: OFFERED,
+        ..silent
+    });
+    assert_eq!((off.answer, off.tally.no_samples), (Answer::Pass, 1));
+}
+
+#[test]
+fn a_member_without_a_baseline_is_compared_with_its_peers_if_there_are_any() {
+    let new = Agent {
+        baseline: None,
+        ..member(WELL, &[FILTERED; 4])
+    };
+    assert!(failure(&flow(&wave(vec![new.clone()], vec![peer(&[WELL; 4])]))).is_some());
+    let first = flow(&wave(vec![new], vec![]));
+    assert_eq!((first.answer, first.tally.no_baseline), (Answer::Pass, 1));
+}
+
+#[test]
+fn the_old_process_counts_neither_as_the_new_one_nor_as_the_next_baseline() {
+    let mut late = member(WELL, &[]);
+    late.usage = process(0, &[WELL; 11]);
+    assert_eq!(flow(&wave(vec![late], vec![])).tally.passed, 0);
+    let rolled_back = process(0, &[FILTERED; 4]);
+    assert_eq!(Baseline::of(&rolled_back, 4 * MINUTE, 5 * MINUTE), None);
+}
+
+#[test]
+fn resource_growth_fails_unless_load_or_the_control_group_explains_it() {
+    let hungry = Usage {
+        rss_bytes: 200 << 20,
+        ..WELL
+    };
+    let busy = Usage {
+        cpu_cores: 0.5,
+        ..WELL
+    };
+    assert_eq!(
+        failure(&resources(&canary(WELL, &[hungry; 4]))),
+        Some(Symptom::Memory)
+    );
+    assert_eq!(
+        failure(&resources(&canary(WELL, &[busy; 4]))),
+        Some(Symptom::Cpu)
+    );
+    let loaded = Usage {
+        accepted: 250.0,
+        ..busy
+    };
+    assert_eq!(resources(&canary(WELL, &[loaded; 4])).answer, Answer::Pass);
+    let everywhere = wave(vec![member(WELL, &[busy; 4])], vec![peer(&[busy; 4])]);
+    assert_eq!(resources(&everywhere).answer, Answer::Pass);
+}
+
+#[test]
+fn the_cost_compares_the_same_agents_before_and_after() {
+    let big = Usage {
+        cpu_cores: 9.0,
+        ..WELL
+    };
+    let members = vec![
+        member(
+            WELL,
+            &[Usage {
+                cpu_cores: 0.4,
+                ..WELL
+            }; 2],
+        ),
+        member(big, &[]),
+    ];
+    let cost = wave(members, vec![]).cost();
+    let cpu = [cost.before, cost.after].map(|side| (side.unwrap().cpu_cores * 100.0).round());
+    assert_eq!((cost.agents, cpu), (1, [20.0, 40.0]));
+}

@@ -1,0 +1,118 @@
+//! Gate evidence as the API shows it.
+
+use fleet::evidence::{Cost, Example, Mean, Report, Symptom};
+use fleet::rollout::Answer;
+use proto::api;
+use proto::uid::Uid;
+
+/// `accepted`: an operator has resumed despite this check, so it passes whatever it finds.
+pub(super) fn check(report: Report, accepted: bool) -> api::CheckEvidence {
+    let Report {
+        answer,
+        summary,
+        tally,
+        control,
+        control_affected,
+        examples,
+    } = report;
+    let outcome = match answer {
+        Answer::Fail(_) if !accepted => api::Outcome::Fail,
+        Answer::Inconclusive(_) if !accepted => api::Outcome::Inconclusive,
+        _ => api::Outcome::Pass,
+    };
+    api::CheckEvidence {
+        outcome: outcome.into(),
+        summary: match accepted {
+            true => format!("accepted by an operator: {summary}"),
+            false => summary,
+        },
+        sampled: tally.sampled(),
+        passed: tally.passed,
+        failed: tally.failed,
+        idle: tally.idle,
+        waiting: tally.pending + tally.collecting,
+        no_baseline: tally.no_baseline,
+        no_samples: tally.no_samples,
+        control,
+        control_affected,
+        examples: examples.into_iter().map(example).collect(),
+        accepted,
+    }
+}
+
+fn example(example: Example) -> api::AgentEvidence {
+    let symptom = match example.symptom {
+        Symptom::Failing => api::Symptom::Failing,
+        Symptom::QueueGrowing => api::Symptom::QueueGrowing,
+        Symptom::Dropping => api::Symptom::Dropping,
+        Symptom::NoInput => api::Symptom::NoInput,
+        Symptom::Cpu => api::Symptom::Cpu,
+        Symptom::Memory => api::Symptom::Memory,
+    };
+    api::AgentEvidence {
+        uid: Uid::from_wire(&example.uid)
+            .map(|uid| uid.to_string())
+            .unwrap_or_default(),
+        symptom: symptom.into(),
+        before: example.before.map(mean_to_api),
+        after: Some(mean_to_api(example.after)),
+    }
+}
+
+pub(super) fn cost(cost: Cost) -> Option<api::RevisionCost> {
+    (cost.agents > 0).then(|| api::RevisionCost {
+        agents: cost.agents,
+        before: cost.before.map(mean_to_api),
+        after: cost.after.map(mean_to_api),
+    })
+}
+
+/// The cost over a role's waves.
+pub fn total_cost(waves: &[api::WaveRollout]) -> Option<api::RevisionCost> {
+    let costs = waves
+        .iter()
+        .filter_map(|wave| wave.evidence.as_ref()?.cost.as_ref());
+    cost(Cost::total(costs.map(|cost| Cost {
+        agents: cost.agents,
+        before: cost.before.map(mean),
+        after: cost.after.map(mean),
+    })))
+}
+
+fn mean(usage: api::MeanUsage) -> Mean {
+    let api::MeanUsage {
+        cpu_cores,
+        rss_bytes,
+        accepted,
+        sent,
+        failed,
+        queue_fill,
+    } = usage;
+    Mean {
+        cpu_cores,
+        rss_bytes,
+        accepted,
+        sent,
+        failed,
+        queue_fill,
+    }
+}
+
+fn mean_to_api(mean: Mean) -> api::MeanUsage {
+    let Mean {
+        cpu_cores,
+        rss_bytes,
+        accepted,
+        sent,
+        failed,
+        queue_fill,
+    } = mean;
+    api::MeanUsage {
+        cpu_cores,
+        rss_bytes,
+        accepted,
+        sent,
+        failed,
+        queue_fill,
+    }
+}

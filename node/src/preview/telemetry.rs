@@ -1,0 +1,62 @@
+//! Warns when members cannot send own metrics, or a plan's checks need metrics that the revision does not send.
+
+use std::collections::BTreeSet;
+
+use fleet::rollout::PlanSpec;
+use fleet::selector::Facts;
+use fleet::telemetry::{READY_ATTRIBUTE, Telemetry};
+use fleet::wording::plural;
+use proto::api::Finding;
+use proto::uid::Uid;
+
+use crate::checks::warning;
+use crate::client::Query;
+use crate::local::Node;
+use crate::partition::Partition;
+
+/// Counts the members whose Supervisor config does not set the reader's variables.
+struct Unprepared<'a>(&'a BTreeSet<Uid>);
+
+impl Query for Unprepared<'_> {
+    type Reply = u64;
+
+    fn run(&self, partition: &Partition) -> u64 {
+        let columns = partition.index().read();
+        let rows = columns
+            .rows
+            .values()
+            .filter(|row| row.get(READY_ATTRIBUTE).is_none());
+        rows.filter(|row| self.0.contains(&row.uid)).count() as u64
+    }
+}
+
+pub(super) fn warning_for(
+    node: &Node,
+    telemetry: Option<&Telemetry>,
+    plan: &PlanSpec,
+    members: &BTreeSet<Uid>,
+) -> Option<Finding> {
+    let message = match telemetry {
+        None => {
+            let mut checks = plan.waves.iter().flat_map(|wave| &wave.gate.checks);
+            let spec = checks.find(|spec| spec.check.uses_own_metrics() && !spec.observe)?;
+            format!(
+                "check {} of the plan needs the collectors' own metrics: set `telemetry: true` in the family",
+                spec.check
+            )
+        }
+        Some(Telemetry {
+            endpoint: Some(_), ..
+        }) => return None,
+        Some(_) => {
+            let agents =
+                Some(node.gather(&Unprepared(members)).sum()).filter(|agents| *agents > 0)?;
+            format!(
+                "{} will run this revision but may send no own metrics, as the attribute {READY_ATTRIBUTE} is missing: \
+                 generate the Supervisor config again with `muster supervisor-config`, or set `telemetry.endpoint`",
+                plural(agents, "member")
+            )
+        }
+    };
+    Some(warning("", message))
+}
