@@ -62,6 +62,8 @@ pub use generated::opamp::proto::v1 as opamp;
 
 /// The duration grammar, for crates that do not depend on `fleet`.
 pub use fleet::duration;
+/// The names that a Supervisor config and the own-metrics reader share.
+pub use fleet::telemetry;
 
 pub mod batch;
 pub mod cluster_id;

@@ -11,6 +11,9 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use clap::Args;
+use proto::telemetry::{
+    AUTHORIZATION_VARIABLE, CA_FILE_VARIABLE, ENDPOINT_VARIABLE, READY_ATTRIBUTE,
+};
 
 /// Last version that needs `reports_remote_config`.
 const LAST_WITH_STATUS_KEY: (u64, u64) = (0, 160);
@@ -172,11 +175,54 @@ fn agent(args: &SupervisorArgs) -> String {
             text += &format!("  {key}: {}\n", serde_json::json!(values));
         }
     }
-    if !args.attribute.is_empty() {
+    let mut attributes: BTreeMap<_, _> = args.attribute.iter().cloned().collect();
+    if let Some(endpoint) = metrics_endpoint(&args.endpoint) {
+        text += &metrics_variables(args, &endpoint);
+        attributes.insert(READY_ATTRIBUTE.to_owned(), "true".to_owned());
+    }
+    if !attributes.is_empty() {
         text += "  description:\n    non_identifying_attributes:\n";
     }
-    for (key, value) in args.attribute.iter().cloned().collect::<BTreeMap<_, _>>() {
+    for (key, value) in attributes {
         text += &format!("      {}: {}\n", quoted(&key), quoted(&value));
+    }
+    text
+}
+
+/// The OTLP URL beside an OpAMP URL. None if that has no scheme, as when it is a reference to a variable.
+fn metrics_endpoint(opamp: &str) -> Option<String> {
+    let (scheme, rest) = opamp.split_once("://")?;
+    let scheme = match scheme.to_ascii_lowercase().as_str() {
+        "http" | "ws" => "http",
+        "https" | "wss" => "https",
+        _ => return None,
+    };
+    let rest = rest.split(['?', '#']).next()?.trim_end_matches('/');
+    let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+    // Credentials in the URL would show in the effective config.
+    let host = authority.rsplit('@').next()?;
+    // A proxy may serve Muster below a prefix.
+    let prefix = path.strip_suffix("/v1/opamp").unwrap_or_default();
+    Some(format!("{scheme}://{host}{prefix}/v1/metrics"))
+}
+
+fn metrics_variables(args: &SupervisorArgs, endpoint: &str) -> String {
+    let variables = [
+        (ENDPOINT_VARIABLE, Some(endpoint.to_owned())),
+        (
+            AUTHORIZATION_VARIABLE,
+            args.token_env
+                .as_ref()
+                .map(|name| format!("Bearer ${{env:{name}}}")),
+        ),
+        (
+            CA_FILE_VARIABLE,
+            args.ca_file.as_ref().map(|path| path.display().to_string()),
+        ),
+    ];
+    let mut text = "  # Where the collector sends its own metrics, once its family sets `telemetry`.\n  env:\n".to_owned();
+    for (name, value) in variables {
+        text.extend(value.map(|value| format!("    {name}: {}\n", quoted(&value))));
     }
     text
 }
@@ -315,6 +361,24 @@ mod tests {
         assert_eq!(config["server"]["tls"]["ca_file"], "/etc/ca.pem");
         assert_eq!(config["agent"]["executable"], "/opt/otel col");
         assert_eq!(config["storage"]["directory"], "/var/lib/s");
+    }
+
+    #[test]
+    fn the_collector_gets_the_endpoint_token_and_ca_for_its_own_metrics() {
+        let env = &parsed("0.165")["agent"]["env"];
+        assert_eq!(env[ENDPOINT_VARIABLE], "https://muster:4320/v1/metrics");
+        assert_eq!(env[AUTHORIZATION_VARIABLE], "Bearer ${env:TOKEN}");
+        assert_eq!(env[CA_FILE_VARIABLE], "/etc/ca.pem");
+        for (opamp, metrics) in [
+            (
+                "ws://[::1]:1/muster/v1/opamp/?a=b",
+                Some("http://[::1]:1/muster/v1/metrics"),
+            ),
+            ("https://user:secret@host", Some("https://host/v1/metrics")),
+            ("${env:OPAMP_URL}", None),
+        ] {
+            assert_eq!(metrics_endpoint(opamp).as_deref(), metrics);
+        }
     }
 
     #[test]

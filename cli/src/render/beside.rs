@@ -1,6 +1,8 @@
 //! What is told of a rollout besides its figures: why it is here, who answers for it, what its checks say, how long it
 //! took.
 
+pub mod evidence;
+
 use proto::api::{CheckAnswer, Debt, Rollout, WaveRollout, Window};
 
 use crate::render::governance::with_plan;
@@ -104,13 +106,16 @@ pub fn window(window: &Window, look: &Look) -> Option<String> {
 const ORDINARY: [&str; 3] = ["converged", "healthy", "no restart loop"];
 
 /// The checks of a wave that is under way: what its plan asks besides, and the ordinary ones where they do not pass.
+/// Evidence from own metrics is shown for other waves too.
 pub fn checks(wave: &WaveRollout, look: &Look) -> Vec<String> {
+    let measured = evidence::of_wave(wave).map(|found| evidence::check(wave, found, look));
     if !matches!(wave.state.as_str(), "in flight" | "soaking" | "stopped") {
-        return Vec::new();
+        return measured.collect();
     }
     let is_told = |c: &&CheckAnswer| c.answer != "pass" || !ORDINARY.contains(&c.check.as_str());
     let told = wave.checks.iter().filter(is_told);
-    told.map(|c| check(c, look)).collect()
+    let told = told.filter(|c| evidence::of_wave(wave).all(|(name, _)| name != c.check));
+    told.map(|c| check(c, look)).chain(measured).collect()
 }
 
 fn check(check: &CheckAnswer, look: &Look) -> String {

@@ -2,7 +2,7 @@
 
 use proto::api::{Rollout, WaveRollout};
 
-use crate::render::beside::{account, checks, origin};
+use crate::render::beside::{account, checks, evidence, origin};
 use crate::render::counts::{Kind, bar, sum, words};
 use crate::render::rollout::{change, error, other_waits, remark, wave_waits};
 use crate::render::text::{age, clean, plural, thousands};
@@ -95,6 +95,11 @@ fn figures(rollout: &Rollout, look: &Look) -> Vec<String> {
         for w in &role.waves {
             lines.extend(wave(w, wave_waits(rollout, &role.role, w.number), look));
         }
+        lines.extend(
+            role.cost
+                .iter()
+                .map(|cost| format!("    {}", evidence::cost(cost))),
+        );
     }
     if let Some(total) = &rollout.total {
         lines.push(format!(

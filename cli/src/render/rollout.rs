@@ -3,6 +3,7 @@
 use comfy_table::Cell;
 use proto::api::{ErrorGroup, ListRolloutsResponse, Rollout, WaveRollout};
 
+use crate::render::beside::evidence;
 use crate::render::counts::{Kind, sum};
 use crate::render::table::table;
 use crate::render::text::{age, clean, cut, or_dash, plural, revision, thousands, timestamp};
@@ -108,7 +109,13 @@ pub fn examples(rollout: &Rollout) -> impl Iterator<Item = &str> {
     let groups = rollout.errors.iter();
     let errors = groups.flat_map(|group| group.examples.iter().map(String::as_str));
     let last = rollout.window.iter().map(|window| window.last.as_str());
-    errors.chain(last.filter(|uid| !uid.is_empty()))
+    let waves = rollout.roles.iter().flat_map(|role| &role.waves);
+    let failed = waves
+        .flat_map(evidence::of_wave)
+        .flat_map(|(_, check)| &check.examples);
+    errors
+        .chain(last.filter(|uid| !uid.is_empty()))
+        .chain(failed.map(|example| example.uid.as_str()))
 }
 
 /// What the open wave of a role waits for. The server's words begin with its place.
