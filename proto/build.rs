@@ -5,11 +5,12 @@ use prost_types::field_descriptor_proto::{Label, Type};
 use prost_types::{DescriptorProto, FileDescriptorSet};
 use tonic_prost_build::Builder;
 
-const FILES: [&str; 11] = [
+const FILES: [&str; 16] = [
     "opamp/v1/opamp.proto",
     "muster/edge/v1/edge.proto",
     "muster/cluster/v1/cluster.proto",
     "muster/store/v1/store.proto",
+    "muster/store/v1/oversight.proto",
     "muster/v1/types.proto",
     "muster/v1/agents.proto",
     "muster/v1/families.proto",
@@ -17,6 +18,10 @@ const FILES: [&str; 11] = [
     "muster/v1/governance.proto",
     "muster/v1/admin.proto",
     "muster/v1/cluster.proto",
+    "muster/v1/usage.proto",
+    "muster/v1/coverage.proto",
+    "muster/v1/proof.proto",
+    "muster/v1/notifications.proto",
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -26,6 +31,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut descriptors = protox::compile(FILES, ["."])?;
     let out = std::path::PathBuf::from(std::env::var("OUT_DIR")?);
     std::fs::write(out.join("descriptors.bin"), descriptors.encode_to_vec())?;
+    std::fs::write(out.join("named_enums.rs"), named_enums(&descriptors))?;
     let builder = tonic_prost_build::configure()
         // Sorted maps, so that equal messages have equal bytes.
         .btree_map(".")
@@ -36,6 +42,16 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .type_attribute(".muster.v1", "#[derive(serde::Serialize)]");
     prepare_api(builder, &mut descriptors).compile_fds(descriptors)?;
     Ok(())
+}
+
+fn named_enums(descriptors: &FileDescriptorSet) -> String {
+    let files = descriptors.file.iter();
+    let names: Vec<&str> = files
+        .filter(|file| file.package() == "muster.v1")
+        .flat_map(|file| &file.enum_type)
+        .map(|descriptor| descriptor.name())
+        .collect();
+    format!("named!({});", names.join(", "))
 }
 
 fn prepare_api(builder: Builder, descriptors: &mut FileDescriptorSet) -> Builder {
