@@ -18,7 +18,7 @@ impl Node {
     /// Records a gateway's samples. It touches only memory, and needs no leader.
     pub fn record_samples(&self, samples: Vec<Sample>) {
         let mut valid_tokens: HashMap<String, bool> = HashMap::new();
-        let mut by_partition = vec![Vec::new(); self.partitions.len()];
+        let mut by_partition = vec![Vec::new(); self.hosted().len()];
         for sample in samples {
             let Ok(uid) = Uid::from_wire(&sample.instance_uid) else {
                 continue;
@@ -34,7 +34,7 @@ impl Node {
             });
             by_partition[self.partition_index(uid)].push((uid, sample, valid));
         }
-        for (partition, samples) in self.partitions.iter().zip(by_partition) {
+        for (partition, samples) in self.hosted().iter().zip(by_partition) {
             if !samples.is_empty() {
                 partition.record_samples(samples);
             }
