@@ -22,6 +22,7 @@ use proto::store;
 use tokio::sync::Semaphore;
 
 pub use credentials::{Credentials, HeadersFile};
+pub(crate) use http::Http;
 pub use preflight::validate;
 pub use prometheus::{NotPrometheus, Prometheus};
 pub use webhook::{Host, NotHost};
