@@ -284,9 +284,10 @@ impl Controller {
     }
 }
 
-/// How long to rest after a look that took so long: a large fleet must not keep a processor busy.
+/// How long to rest after a pass that took so long: a large fleet must not keep a processor busy. The rest is capped,
+/// because a pass that took seconds has been waiting for a leader, and rollouts are already late.
 fn rest(looked: Duration) -> Duration {
-    LOOK.saturating_sub(looked).max(3 * looked)
+    LOOK.saturating_sub(looked).max(3 * looked.min(LOOK))
 }
 
 /// Looks at every agent, off the threads that answer them; none: the node stops.
@@ -322,4 +323,15 @@ async fn expire_pins(node: &Node) -> Result<(), ProposeError> {
         .propose(entry(writes, acts))
         .await
         .map(|_| ())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pass_that_waited_for_a_leader_is_not_followed_by_a_long_rest() {
+        let rest_ms = |pass_ms| rest(Duration::from_millis(pass_ms)).as_millis();
+        assert_eq!([10, 200, 5_000].map(rest_ms), [490, 600, 1_500]);
+    }
 }
