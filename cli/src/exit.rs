@@ -22,7 +22,8 @@ Exit codes:
   5    server unreachable
   6    authentication failed or permission denied
   7    rollout did not complete (rollout watch, rollout start --wait)
-  8    audit log verification failed
+  8    audit log or certificate verification failed
+  9    coverage has gaps
   130  interrupted";
 
 /// What a script sees. A number, once given out, keeps its meaning.
@@ -45,8 +46,10 @@ pub enum Code {
     Permission = 6,
     /// The watched rollout ended otherwise than completed.
     NotCompleted = 7,
-    /// The audit log is not what was written.
+    /// The audit log or a certificate is not what was written.
     NotIntact = 8,
+    /// Expected collectors are not covered.
+    NotCovered = 9,
     /// Ctrl-C.
     Interrupted = 130,
 }
@@ -258,6 +261,7 @@ mod tests {
             Code::Permission,
             Code::NotCompleted,
             Code::NotIntact,
+            Code::NotCovered,
             Code::Interrupted,
         ] {
             assert!(

@@ -43,6 +43,22 @@ fn the_numbers_of_tables_are_frozen() {
 }
 
 #[test]
+fn the_numbers_of_later_tables_are_frozen() {
+    let control = [
+        table::REQUEST,
+        table::EXPECTATION,
+        table::HOST_LIST,
+        table::SIGNING_KEY,
+        table::CERTIFICATE,
+        table::CERTIFICATE_LINES,
+        table::WEBHOOK,
+        table::WEBHOOK_DELIVERY,
+        table::NOTIFIER,
+    ];
+    assert_eq!(control, [33, 34, 35, 36, 37, 38, 39, 40, 41]);
+}
+
+#[test]
 fn keys_of_several_parts_are_frozen() {
     let revision = revision_key("edge", 0x0102_0304_0506_0708);
     assert_eq!(revision, b"edge\0\x01\x02\x03\x04\x05\x06\x07\x08");

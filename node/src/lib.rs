@@ -35,6 +35,8 @@ pub mod preview;
 mod access;
 pub mod api;
 pub mod backup;
+pub mod certificate;
+pub mod coverage;
 mod denials;
 pub mod metrics;
 pub mod notifications;

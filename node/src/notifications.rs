@@ -1,1 +1,115 @@
-//! Queues and delivers webhooks.
+//! Queues and delivers webhooks, on the control leader.
+//!
+//! Each source of events commits its deliveries in the same entry as its progress, so a failover neither loses nor
+//! repeats an event. Delivery itself is at least once: a receiver recognises a repeat by its `webhook-id`.
+
+mod conditions;
+pub mod event;
+pub mod known;
+pub mod outbox;
+mod rollouts;
+pub mod send;
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use raft::Fatal;
+use tokio::task::{AbortHandle, JoinSet};
+use tokio_util::sync::CancellationToken;
+
+use crate::ledger::ProposeError;
+use crate::local::Node;
+use crate::partition::chain;
+use conditions::Watcher;
+use outbox::Webhook;
+
+const TICK: Duration = Duration::from_secs(1);
+/// The shortest pause between scans of the fleet.
+const SCAN_PAUSE: Duration = Duration::from_secs(5);
+/// A scan is followed by a pause this many times as long, which bounds its share of a core.
+const SCAN_REST: u32 = 50;
+
+/// Why a pass ended early. The next one starts from what is stored.
+#[derive(Debug, thiserror::Error)]
+enum Error {
+    #[error(transparent)]
+    Read(#[from] Fatal),
+    #[error(transparent)]
+    Store(#[from] ProposeError),
+    #[error(transparent)]
+    Task(#[from] tokio::task::JoinError),
+}
+
+/// Runs until the node stops.
+pub async fn run(node: Arc<Node>, stop: CancellationToken) {
+    let all = async { tokio::join!(follow_rollouts(&node), follow_fleet(&node)) };
+    stop.run_until_cancelled(all).await;
+}
+
+/// Queues rollout events, and gives each webhook a task of its own so that a slow receiver delays no other.
+async fn follow_rollouts(node: &Arc<Node>) {
+    let mut approvals = Watcher::approvals();
+    let mut tasks = JoinSet::new();
+    let mut senders: HashMap<String, AbortHandle> = HashMap::new();
+    loop {
+        tokio::time::sleep(TICK).await;
+        let webhooks = active_webhooks(node).await;
+        log(rollouts::follow_audit(node, &webhooks).await);
+        log(approvals.announce(node, &webhooks).await);
+        while tasks.try_join_next().is_some() {}
+        senders.retain(|_, sender| !sender.is_finished());
+        for webhook in webhooks {
+            let node = node.clone();
+            senders
+                .entry(webhook.value.name.clone())
+                .or_insert_with(|| {
+                    tasks.spawn(async move { log(send::due(&node, &webhook).await) })
+                });
+        }
+    }
+}
+
+async fn follow_fleet(node: &Arc<Node>) {
+    let mut watchers = [Watcher::gaps(), Watcher::outliers()];
+    let mut pause = SCAN_PAUSE;
+    loop {
+        tokio::time::sleep(pause).await;
+        let webhooks = active_webhooks(node).await;
+        let began = Instant::now();
+        if node.unreadable() == 0 {
+            for watcher in &mut watchers {
+                log(watcher.announce(node, &webhooks).await);
+            }
+        }
+        pause = (began.elapsed() * SCAN_REST).clamp(SCAN_PAUSE, 12 * SCAN_PAUSE);
+    }
+}
+
+/// The stored webhooks, or none unless this node is the confirmed control leader.
+async fn active_webhooks(node: &Node) -> Vec<Webhook> {
+    let read = || {
+        let webhooks = node
+            .control_ledger
+            .view()
+            .and_then(|view| outbox::webhooks(&view));
+        webhooks.unwrap_or_else(|error| {
+            log(Err(error.into()));
+            Vec::new()
+        })
+    };
+    if !node.leads() || read().is_empty() || node.control_ledger.sync().await.is_err() {
+        return Vec::new();
+    }
+    read()
+}
+
+fn log(outcome: Result<(), Error>) {
+    match outcome {
+        // A conflict means that a webhook was removed, or that another leader took over.
+        Ok(()) | Err(Error::Store(ProposeError::Conflict(_))) => {}
+        Err(error) => {
+            tracing::warn!(error = %chain(&error), "cannot process notifications; retrying on the next pass")
+        }
+    }
+}

@@ -9,15 +9,20 @@ pub mod approve;
 pub mod audit;
 pub mod backup;
 pub mod budget;
+pub mod catalog;
+pub mod certificate;
 pub mod certs;
 pub mod client;
 pub mod cluster;
+pub mod coverage;
 pub mod families;
+pub mod files;
 pub mod freeze;
 pub mod judge;
 pub mod manifests;
 pub mod moment;
 pub mod names;
+pub mod notifications;
 pub mod output;
 pub mod pin;
 pub mod plans;
@@ -105,6 +110,16 @@ pub enum Operator {
         after_help = "Examples:\n  muster pin set legacy --family web --agent web-7 --for 30d --reason 'old kernel'\n  muster pin list"
     )]
     Pin(pin::Command),
+    /// Declare which collectors should report, and list those that do not
+    #[command(after_help = coverage::EXAMPLES)]
+    Coverage(coverage::CoverageArgs),
+    /// Send signed webhooks for events that need attention
+    #[command(
+        subcommand,
+        visible_alias = "notification",
+        after_help = "Examples:\n  muster notifications add chat --url-file slack-url --format slack\n  muster notifications deliveries"
+    )]
+    Notifications(notifications::Command),
     /// Create, list and revoke agent and operator tokens
     #[command(
         subcommand,
@@ -181,6 +196,13 @@ pub async fn run(command: Operator, connection: &Connection) -> Result<(), Failu
         Operator::Reject(args) => {
             approve::reject(args, &Client::connect(connection).await?, out).await
         }
+        Operator::Coverage(args) => {
+            coverage::run(args, &Client::connect(connection).await?, out).await
+        }
+        Operator::Notifications(command) => {
+            notifications::run(command, &Client::connect(connection).await?, out).await
+        }
+        Operator::Rollout(rollout::Command::Verify(args)) => certificate::verify(&args, out),
         Operator::Rollout(command) => {
             rollout::run(command, &Client::connect(connection).await?, out).await
         }

@@ -49,6 +49,11 @@ impl Output {
         Output { format }
     }
 
+    /// The format that was asked for.
+    pub fn format(self) -> Format {
+        self.format
+    }
+
     /// Whether a program, not a person, will read the data.
     pub fn for_programs(self) -> bool {
         matches!(self.format, Format::Json | Format::Yaml)

@@ -9,7 +9,7 @@ use crate::exit::Failure;
 use crate::operator::client::{Client, idempotency_key};
 use crate::operator::judge::{self, CheckArgs, ReviewArgs};
 use crate::operator::output::Output;
-use crate::operator::{names, start, watch};
+use crate::operator::{certificate, names, start, watch};
 use crate::render::names::Names;
 use crate::render::rollout as render;
 
@@ -95,6 +95,17 @@ pub enum Command {
         after_help = "You cannot review a rollout that you started. `muster rollout list --unreviewed` lists pending reviews.\n\nExample:\n  muster rollout review 01JD... --note 'looked at the diff and the dashboards, fine'"
     )]
     Review(ReviewArgs),
+    /// Export the signed convergence certificate of a completed rollout
+    #[command(after_help = certificate::EXAMPLES)]
+    Certificate(certificate::CertificateArgs),
+    /// Verify a convergence certificate against a public key (offline)
+    #[command(after_help = certificate::VERIFY_EXAMPLES)]
+    Verify(certificate::VerifyArgs),
+    /// Print the public key that verifies certificates
+    #[command(
+        after_help = "Examples:\n  muster rollout signing-key > signing-key.pem\n  muster rollout signing-key --rotate"
+    )]
+    SigningKey(certificate::KeyArgs),
 }
 
 /// How long a watch lasts.
@@ -162,6 +173,9 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
         Command::Rollback(args) => verb(Verb::Rollback, args, client, out).await,
         Command::Pass(args) => judge::answer(args, true, client, out).await,
         Command::Fail(args) => judge::answer(args, false, client, out).await,
+        Command::Certificate(args) => certificate::export(args, client, out).await,
+        Command::Verify(args) => certificate::verify(&args, out),
+        Command::SigningKey(args) => certificate::signing_key(args, client, out).await,
         Command::Review(args) => judge::review(args, client, out).await,
     }
 }

@@ -83,6 +83,16 @@ pub fn reader(method: &str) -> Option<Reader> {
         "RotateToken" => reads!(RotateTokenRequest, name),
         "RevokeToken" => reads!(RevokeTokenRequest, name),
         "RemoveNode" => reads!(RemoveNodeRequest, node),
+        "SetExpectation" => |bytes| {
+            let request = api::SetExpectationRequest::decode(bytes)
+                .ok()
+                .filter(|request| !request.dry_run)?;
+            Keyed::new(&request, &request.idempotency_key, request.name.clone())
+        },
+        "DeleteExpectation" => reads!(DeleteExpectationRequest, name),
+        "RotateSigningKey" => reads!(RotateSigningKeyRequest),
+        "AddWebhook" => reads!(AddWebhookRequest, name),
+        "RemoveWebhook" => reads!(RemoveWebhookRequest, name),
         _ => return None,
     })
 }

@@ -112,6 +112,7 @@ impl Node {
             tasks.spawn(every(pause, stop.clone(), self.clone(), compare::compare));
         }
         tasks.spawn(inheritance::run(self.clone(), stop.clone()));
+        tasks.spawn(crate::notifications::run(self.clone(), stop.clone()));
         let controller = Controller::new(self.clone());
         tasks.spawn(async move { controller.run(stop).await });
     }

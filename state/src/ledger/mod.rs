@@ -131,6 +131,17 @@ pub fn put_any(table: u8, key: impl Into<Vec<u8>>, value: &impl prost::Message) 
     }
 }
 
+/// Stores nothing, but refuses the entry unless the document still has this version.
+pub fn unchanged(table: u8, key: impl Into<Vec<u8>>, expect: u64) -> Write {
+    Write {
+        table: table.into(),
+        key: key.into(),
+        expect,
+        only_compare: true,
+        ..Write::default()
+    }
+}
+
 /// Removes a document if its version is still `expect`.
 pub fn delete(table: u8, key: impl Into<Vec<u8>>, expect: u64) -> Write {
     Write {

@@ -3,6 +3,9 @@
 //! What no transition before that time tells is told by those after it: where all of them are kept, what they have not
 //! changed was the same then as now. What is older than what is kept is said to be so, never guessed.
 
+mod catalog;
+mod queries;
+
 use std::collections::BTreeSet;
 
 use fleet::family::stop_delivery;
@@ -12,10 +15,12 @@ use proto::uid::Uid;
 use tonic::{Code, Status};
 
 use super::show::link_word;
-use crate::api::{Api, broken};
-use crate::inventory::{Interner, Row, state};
-use crate::ledger::{now_ms, table};
+use crate::api::{Api, broken, selector};
+use crate::client::PartitionClient;
+use crate::inventory::state;
+use crate::ledger::now_ms;
 use crate::partition::state_word;
+use queries::{ForgottenNamed, Key, Replay, Select};
 
 /// Agents in one answer.
 const AGENTS_MAX: usize = 1000;
@@ -335,7 +340,11 @@ impl Api {
         let named = !request.uids.is_empty();
         let mut agents = Vec::with_capacity(uids.len());
         for uid in uids {
-            match self.one_at(uid, at_ms)? {
+            match self
+                .entries_at(uid, &[at_ms])?
+                .pop()
+                .and_then(|entry| entry.agent)
+            {
                 Some(agent) => agents.push(agent),
                 None if named => {
                     return Err(Status::not_found(format!(
@@ -352,24 +361,30 @@ impl Api {
 
     /// Agents by their labels of now, and those that were forgotten since `at_ms` by what they had last. An empty selector
     /// takes all.
-    fn selected(&self, selector: &str, at_ms: u64) -> Result<Vec<Uid>, Status> {
-        let all = selector.trim().is_empty();
-        let selector = if all { "*" } else { selector };
-        let mut uids = self.chosen(&[], selector)?;
-        let selector = crate::api::selector(selector)?;
-        let takes = |row: &Row| !row.alias && selector.as_ref().is_none_or(|s| s.matches(row));
-        let gone = self.forgotten(|row, since_ms| since_ms > at_ms && takes(row))?;
-        uids.extend(gone.iter().map(|row| row.uid));
-        Ok(uids)
+    fn selected(&self, text: &str, at_ms: u64) -> Result<Vec<Uid>, Status> {
+        let (first, total) = self.select(&Select {
+            selector: selector(text)?.as_ref(),
+            forgotten_after_ms: at_ms,
+            after: None,
+            limit: AGENTS_MAX,
+        })?;
+        check_number(total)?;
+        Ok(first.into_iter().map(|(_, uid)| uid).collect())
     }
 
     /// As [`Api::find`] finds them, and those of the same names that were forgotten: a host may have come back as another
     /// agent.
     fn named(&self, names: &[String]) -> Result<Vec<Uid>, Status> {
-        let meant: BTreeSet<&str> = names.iter().map(String::as_str).collect();
-        let gone = self.forgotten(|row, _| meant.contains(&*row.name()))?;
-        let known: BTreeSet<String> = gone.iter().map(Row::name).collect();
-        let mut uids: BTreeSet<Uid> = gone.iter().map(|row| row.uid).collect();
+        let (mut known, mut uids) = (BTreeSet::new(), BTreeSet::new());
+        for reply in self
+            .node
+            .gather(&ForgottenNamed(names.iter().cloned().collect()))
+        {
+            for (name, uid) in reply.map_err(|e| broken(&e))? {
+                known.insert(name);
+                uids.insert(uid);
+            }
+        }
         for name in names {
             match self.find(name) {
                 Ok(uid) => _ = uids.insert(uid),
@@ -380,57 +395,23 @@ impl Api {
         Ok(uids.into_iter().collect())
     }
 
-    /// Forgotten agents that have not come back, by what was known of them last and when they were forgotten.
-    fn forgotten(&self, is_meant: impl Fn(&Row, u64) -> bool) -> Result<Vec<Row>, Status> {
-        let mut found = Vec::new();
-        for partition in self.node.hosted() {
-            let mut interner = Interner::default();
-            let view = partition.ledger.view().map_err(|e| broken(&e))?;
-            for tombstone in view.scan::<store::Agent>(table::TOMBSTONE, &[]) {
-                let (_, version, agent) = tombstone.map_err(|e| broken(&e))?;
-                let Ok(uid) = Uid::from_wire(&agent.uid) else {
-                    continue;
-                };
-                let row = Row::new(uid, version, &agent, &mut interner);
-                let is_back = || partition.index().read().rows.contains_key(&uid);
-                if is_meant(&row, agent.last_seen_ms) && !is_back() {
-                    found.push(row);
-                }
-            }
+    /// The first agents of the whole fleet, and the number of all that match.
+    fn select(&self, query: &Select<'_>) -> Result<(Vec<Key>, usize), Status> {
+        let (mut first, mut total) = (Vec::new(), 0);
+        for reply in self.node.gather(query) {
+            let (keys, matching) = reply.map_err(|e| broken(&e))?;
+            first.extend(keys);
+            total += matching;
         }
-        Ok(found)
+        first.sort_unstable();
+        first.truncate(query.limit);
+        Ok((first, total))
     }
 
-    /// None: neither a record nor a history of it is kept.
-    fn one_at(&self, uid: Uid, at_ms: u64) -> Result<Option<AgentAt>, Status> {
-        let partition = self.node.partition(uid);
-        let view = partition.ledger.view().map_err(|e| broken(&e))?;
-        let record: Option<(u64, store::Agent)> = view
-            .get(table::AGENT, uid.as_bytes())
-            .map_err(|e| broken(&e))?;
-        let history: Result<Vec<Transition>, _> = view
-            .scan(table::HISTORY, uid.as_bytes())
-            .map(|row| row.map(|(_, _, transition)| transition))
-            .collect();
-        let history = history.map_err(|e| broken(&e))?;
-        if record.is_none() && history.is_empty() {
-            return Ok(None);
-        }
-        let last: Option<(u64, store::Agent)> = match &record {
-            Some(_) => record.clone(),
-            None => view
-                .get(table::TOMBSTONE, uid.as_bytes())
-                .map_err(|e| broken(&e))?,
-        };
-        let named = |(version, agent): (u64, store::Agent)| {
-            Row::new(uid, version, &agent, &mut Interner::default()).name()
-        };
-        let now = record.map(|(_, agent)| Present::of(&agent));
-        Ok(Some(AgentAt {
-            uid: uid.to_string(),
-            name: last.map_or_else(|| uid.to_string(), named),
-            ..replay(&history, now.as_ref(), partition.kept_from_ms(), at_ms)
-        }))
+    /// An agent at each of these times. Empty: neither a record nor a history of it is kept.
+    fn entries_at(&self, uid: Uid, times_ms: &[u64]) -> Result<Vec<api::CatalogEntry>, Status> {
+        let reply = self.node.client(uid).query(&Replay { uid, times_ms });
+        reply.map_err(|e| broken(&e))
     }
 }
 

@@ -46,6 +46,13 @@ impl Credentials {
         Ok(())
     }
 
+    /// Without the headers that are meant for every host.
+    pub(super) fn host_scoped(&self) -> Self {
+        let mut scoped = self.clone();
+        scoped.headers.retain(|file| file.host.is_some());
+        scoped
+    }
+
     pub(super) fn headers_for(&self, uri: &Uri) -> Result<HeaderMap, String> {
         self.read_headers(|host| host.is_of(uri))
     }

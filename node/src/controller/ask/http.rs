@@ -54,16 +54,10 @@ impl Http {
     /// The answer, if its body is no longer than this; otherwise what went wrong, in words.
     pub async fn ask(
         self: &Arc<Self>,
-        mut request: Request<Full<Bytes>>,
+        request: Request<Full<Bytes>>,
         body_bytes_max: usize,
     ) -> Result<(StatusCode, Bytes), String> {
-        let (http, uri) = (self.clone(), request.uri().clone());
-        let read_files =
-            move || Ok::<_, String>((http.client()?, http.credentials.headers_for(&uri)?));
-        let (client, headers) = tokio::task::spawn_blocking(read_files)
-            .await
-            .map_err(|error| chain(&error))??;
-        request.headers_mut().extend(headers);
+        let (client, request) = self.prepare(request, self.credentials.clone()).await?;
         let answer = client.request(request).await;
         let (head, body) = answer.map_err(|error| chain(&error))?.into_parts();
         let body = Limited::new(body, body_bytes_max).collect().await;
@@ -75,6 +69,33 @@ impl Http {
             }
         })?;
         Ok((head.status, body.to_bytes()))
+    }
+
+    /// Sends a notification and ignores the response body. The receiver is often a third party, so it gets only the
+    /// headers that were configured for its host.
+    pub async fn notify(
+        self: &Arc<Self>,
+        request: Request<Full<Bytes>>,
+    ) -> Result<StatusCode, String> {
+        let (client, request) = self
+            .prepare(request, self.credentials.host_scoped())
+            .await?;
+        let response = client.request(request).await;
+        Ok(response.map_err(|error| chain(&error))?.status())
+    }
+
+    async fn prepare(
+        self: &Arc<Self>,
+        mut request: Request<Full<Bytes>>,
+        credentials: Credentials,
+    ) -> Result<(Client, Request<Full<Bytes>>), String> {
+        let (http, uri) = (self.clone(), request.uri().clone());
+        let read_files = move || Ok::<_, String>((http.client()?, credentials.headers_for(&uri)?));
+        let (client, headers) = tokio::task::spawn_blocking(read_files)
+            .await
+            .map_err(|error| chain(&error))??;
+        request.headers_mut().extend(headers);
+        Ok((client, request))
     }
 }
 

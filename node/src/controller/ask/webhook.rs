@@ -14,8 +14,8 @@ use fleet::rollout::{Answer, State};
 use http_body_util::Full;
 use serde_json::{Map, Value, json};
 
-use super::Wave;
 use super::http::Http;
+use super::{Asker, Wave};
 
 /// Of an answer: a word and a reason.
 const ANSWER_BYTES_MAX: usize = 64 << 10;
@@ -45,6 +45,32 @@ pub(super) async fn ask(
         .map_err(|error| error.to_string())?;
     let (status, body) = http.ask(request, ANSWER_BYTES_MAX).await?;
     read(status, &body)
+}
+
+impl Asker {
+    /// Parses a webhook's URL, if its host is allowed.
+    pub fn webhook_uri(&self, url: &str) -> Result<Uri, String> {
+        allowed(&self.0.config.webhook_hosts, url)
+    }
+
+    /// Posts a notification under the same restrictions as a gate's webhook.
+    pub async fn notify(
+        &self,
+        url: &str,
+        headers: &[(&str, String)],
+        body: Bytes,
+    ) -> Result<StatusCode, String> {
+        let mut request = Request::post(self.webhook_uri(url)?)
+            .header("user-agent", "muster")
+            .header("content-type", "application/json");
+        for (name, value) in headers {
+            request = request.header(*name, value);
+        }
+        let request = request
+            .body(Full::new(body))
+            .map_err(|error| error.to_string())?;
+        self.0.webhooks.notify(request).await
+    }
 }
 
 /// The URL, if it may be asked.

@@ -1,0 +1,63 @@
+//! Files that commands read and write whole.
+
+use std::io::{Read, Write};
+use std::path::Path;
+
+use crate::exit::{Code, Failure};
+
+/// Reads a file, or stdin for `-`.
+pub fn read(path: &Path) -> Result<Vec<u8>, Failure> {
+    let mut bytes = Vec::new();
+    let read = match path == Path::new("-") {
+        true => std::io::stdin().read_to_end(&mut bytes),
+        false => std::fs::File::open(path).and_then(|mut file| file.read_to_end(&mut bytes)),
+    };
+    read.map_err(|error| failed("read", path, &error))?;
+    Ok(bytes)
+}
+
+/// Reads UTF-8 or UTF-16, without a byte order mark.
+pub fn read_text(path: &Path) -> Result<String, Failure> {
+    let text = proto::text::decode(read(path)?).map_err(|error| failed("read", path, &error))?;
+    Ok(text.trim_start_matches('\u{feff}').to_owned())
+}
+
+/// A file that replaces its destination only once it is complete.
+pub struct Replacement<'a> {
+    path: &'a Path,
+    file: tempfile::NamedTempFile,
+}
+
+impl<'a> Replacement<'a> {
+    pub fn new(path: &'a Path) -> Result<Self, Failure> {
+        if path.metadata().is_ok_and(|metadata| !metadata.is_file()) {
+            return Err(failed("write", path, &"it is not a regular file"));
+        }
+        let directory = path
+            .parent()
+            .filter(|parent| !parent.as_os_str().is_empty());
+        let file = tempfile::NamedTempFile::new_in(directory.unwrap_or(Path::new(".")));
+        let file = file.map_err(|error| failed("write", path, &error))?;
+        Ok(Replacement { path, file })
+    }
+
+    pub fn write(&mut self, bytes: &[u8]) -> Result<(), Failure> {
+        self.file
+            .write_all(bytes)
+            .map_err(|error| failed("write", self.path, &error))
+    }
+
+    pub fn finish(self) -> Result<(), Failure> {
+        self.file
+            .persist(self.path)
+            .map_err(|error| failed("write", self.path, &error))?;
+        Ok(())
+    }
+}
+
+fn failed(verb: &str, path: &Path, error: &dyn std::fmt::Display) -> Failure {
+    Failure::new(
+        Code::Failed,
+        format!("cannot {verb} {}: {error}", path.display()),
+    )
+}

@@ -1,0 +1,239 @@
+//! A certificate as a self-contained HTML page, written piece by piece.
+
+use std::fmt::{self, Write};
+
+use fleet::wording::{plural, thousands};
+
+use super::document::{Document, Kind, Line, Statement};
+
+const HEAD: &str = r#"<!doctype html>
+<html lang="en">
+<meta charset="utf-8">
+<meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'">
+<meta name="viewport" content="width=device-width, initial-scale=1">
+<style>
+body { font: 15px/1.5 system-ui, sans-serif; color: #1b1f24; background: #fff; max-width: 80rem; margin: 2rem auto; padding: 0 1rem }
+h2 { margin: 2rem 0 .25rem; font-size: 1.15rem }
+table { border-collapse: collapse; width: 100%; font-size: 13px }
+th, td { text-align: left; vertical-align: top; padding: .3rem .75rem .3rem 0; border-bottom: 1px solid #d8dee4 }
+tr { break-inside: avoid }
+dl { display: grid; grid-template-columns: max-content 1fr; gap: .2rem 1.5rem }
+dt { color: #57606a }
+dd { margin: 0; overflow-wrap: anywhere }
+code { font: 12px ui-monospace, monospace; overflow-wrap: anywhere }
+</style>
+"#;
+
+/// Hex digits of a reported hash on the page. The JSON has all of them.
+const HASH_DIGITS: usize = 12;
+
+/// The section that is being written.
+#[derive(Default)]
+pub struct Page {
+    section: Option<Kind>,
+}
+
+/// Escapes text for HTML, and replaces characters that would hide or reorder it.
+struct Text<'a>(&'a str);
+
+impl fmt::Display for Text<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.chars().try_for_each(|c| match c {
+            '&' | '<' | '>' | '"' | '\'' => write!(f, "&#{};", u32::from(c)),
+            '\u{200b}'..='\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' => {
+                f.write_char('\u{fffd}')
+            }
+            c if c.is_control() => f.write_char('\u{fffd}'),
+            c => f.write_char(c),
+        })
+    }
+}
+
+impl Page {
+    /// The page of a document that is in memory.
+    pub fn render(document: &Document) -> String {
+        let (mut page, mut out) = (Page::default(), Page::begin(document));
+        document
+            .agents
+            .iter()
+            .for_each(|line| page.line(&mut out, line));
+        out + page.end()
+    }
+
+    /// Everything before the first agent.
+    pub fn begin(document: &Document) -> String {
+        let mut out = HEAD.to_owned();
+        // Writing to a string cannot fail.
+        let _ = summary(&mut out, document).and_then(|()| details(&mut out, document));
+        out
+    }
+
+    /// Lines must come in the order of the document.
+    pub fn line(&mut self, out: &mut String, line: &Line) {
+        if self.section != Some(line.kind) {
+            if self.section.replace(line.kind).is_some() {
+                out.push_str("</table>\n");
+            }
+            let (title, meaning) = section(line.kind);
+            let _ = writeln!(
+                out,
+                "<h2>{title}</h2>\n<p>{meaning}</p>\n<table>\n<tr><th>Agent<th>UID<th>Role<th>Status<th>Connection<th>Healthy<th>Reported hash<th>Converged<th>Last change reported"
+            );
+        }
+        let _ = writeln!(
+            out,
+            "<tr><td>{}<td><code>{}</code><td>{}<td>{}<td>{}<td>{}<td><code>{}</code><td>{}<td>{}",
+            Text(&line.name),
+            Text(&line.uid),
+            Text(&line.role),
+            Text(&line.status),
+            Text(&line.connection),
+            if line.healthy { "yes" } else { "no" },
+            Text(line.reported_hash.get(..HASH_DIGITS).unwrap_or_default()),
+            Text(&line.converged_at),
+            Text(&line.seen_at),
+        );
+    }
+
+    pub fn end(&self) -> &'static str {
+        match self.section {
+            Some(_) => "</table>\n</html>\n",
+            None => "</html>\n",
+        }
+    }
+}
+
+fn section(kind: Kind) -> (&'static str, &'static str) {
+    match kind {
+        Kind::Exception => (
+            "Exceptions",
+            "Members that were not shown to run this revision.",
+        ),
+        Kind::LateJoiner => (
+            "Late joiners",
+            "Agents that joined or returned after the rollout opened. No wave or gate covered them.",
+        ),
+        Kind::Absent => (
+            "Absent agents",
+            "Matching agents that were away when the rollout opened and when it completed.",
+        ),
+        Kind::LeftOut => (
+            "Agents left out",
+            "Matching agents that the rollout could not take, for example because another family has precedence.",
+        ),
+        Kind::Member => (
+            "Members on this revision",
+            "Converged members reported the config as applied and were healthy. Unchanged members already ran it when the rollout opened.",
+        ),
+    }
+}
+
+fn summary(out: &mut String, document: &Document) -> fmt::Result {
+    let statement = &document.statement;
+    let Statement {
+        revision,
+        members,
+        exceptions,
+        ..
+    } = *statement;
+    let family = Text(&statement.family);
+    writeln!(
+        out,
+        "<title>Convergence certificate: {family} revision {revision}</title>"
+    )?;
+    writeln!(out, "<h1>Convergence certificate</h1>")?;
+    writeln!(
+        out,
+        "<p>The rollout of <b>{family}</b> revision <b>{revision}</b> completed at {}. By their own reports, <b>{} of {}</b> ran that revision, with <b>{}</b>.</p>",
+        Text(&statement.observed_at),
+        thousands(members.saturating_sub(exceptions)),
+        plural(members, "member"),
+        plural(exceptions, "exception"),
+    )?;
+    if document.inclusion.is_some() {
+        writeln!(
+            out,
+            "<p><b>This is an excerpt.</b> It lists one of {}.</p>",
+            plural(statement.agents, "agent")
+        )?;
+    }
+    let statuses = statement
+        .statuses
+        .iter()
+        .map(|count| format!("{} {}", thousands(count.agents), count.status));
+    let approvals = statement
+        .approvals
+        .iter()
+        .map(|given| format!("{} for plan {} at {}", given.by, given.plan, given.at));
+    let mut approvals: Vec<String> = approvals.collect();
+    approvals.extend(
+        statement
+            .break_glass
+            .then(|| "required approvals were skipped (break glass)".to_owned()),
+    );
+    let facts = [
+        ("Rollout", statement.rollout.clone()),
+        ("Revision hash", statement.revision_hash.clone()),
+        (
+            "Started",
+            format!("{} by {}", statement.started_at, statement.started_by),
+        ),
+        ("Approvals", approvals.join("; ")),
+        ("Members", statuses.collect::<Vec<_>>().join(", ")),
+        ("Late joiners", thousands(statement.late_joiners)),
+        ("Absent", thousands(statement.absent)),
+        ("Left out", thousands(statement.left_out)),
+        ("Cluster", statement.cluster.clone()),
+    ];
+    writeln!(out, "<dl>")?;
+    for (name, value) in &facts {
+        writeln!(
+            out,
+            "<dt>{name}<dd>{}",
+            Text(if value.is_empty() { "none" } else { value })
+        )?;
+    }
+    writeln!(out, "</dl>")
+}
+
+fn details(out: &mut String, document: &Document) -> fmt::Result {
+    writeln!(
+        out,
+        "<h2>Roles</h2>\n<table>\n<tr><th>Role<th>Selector<th>Config hash"
+    )?;
+    for role in &document.statement.roles {
+        writeln!(
+            out,
+            "<tr><td>{}<td><code>{}</code><td><code>{}</code>",
+            Text(&role.name),
+            Text(&role.selector),
+            Text(&role.delivery_hash)
+        )?;
+    }
+    writeln!(
+        out,
+        "</table>\n<h2>Signature</h2>\n<p>The signature covers the JSON certificate, not this page. To check the JSON and produce this page from it, run <code>muster rollout verify certificate.json --key signing-key.pem --html certificate.html</code> with a public key that you obtained separately.</p>\n<dl>"
+    )?;
+    for (name, value) in [
+        ("Merkle root", &document.merkle_root),
+        ("Key fingerprint", &document.key_fingerprint),
+        ("Ed25519 signature", &document.signature),
+    ] {
+        writeln!(out, "<dt>{name}<dd><code>{}</code>", Text(value))?;
+    }
+    writeln!(
+        out,
+        "</dl>\n<h2>Audit log positions</h2>\n<table>\n<tr><th>Group<th>Log index<th>Last audit event<th>Its hash"
+    )?;
+    for group in &document.statement.groups {
+        writeln!(
+            out,
+            "<tr><td>{}<td>{}<td>{}<td><code>{}</code>",
+            Text(&group.name),
+            group.log_index,
+            group.audit_seq,
+            Text(&group.audit_hash)
+        )?;
+    }
+    writeln!(out, "</table>")
+}

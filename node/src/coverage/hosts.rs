@@ -1,0 +1,193 @@
+//! Reads host lists as people save them. Where a file could mean two things, it is refused with the fix.
+
+mod kubernetes;
+mod table;
+
+use std::collections::{BTreeMap, HashMap};
+use std::net::IpAddr;
+
+use fleet::coverage::{Host, normalise};
+use fleet::wording::{plural, thousands};
+use proto::api::{HostListFile, HostListFormat};
+
+/// Hosts in one list.
+pub const HOSTS_MAX: usize = 100_000;
+pub const FILE_BYTES_MAX: usize = 30 << 20;
+const ENVIRONMENT_BYTES_MAX: usize = 63;
+const ENVIRONMENTS_SHOWN: usize = 10;
+
+/// A parsed file.
+#[derive(Debug, Default)]
+pub struct HostList {
+    pub hosts: Vec<Host>,
+    pub format: HostListFormat,
+    /// The decisions that the reader made.
+    pub notes: Vec<String>,
+}
+
+/// A host as the file has it.
+struct Entry {
+    /// Such as `line 3`.
+    place: String,
+    name: String,
+    environment: String,
+}
+
+/// Parses a file. An error names the line, the cause and the fix.
+pub fn parse(file: &HostListFile) -> Result<HostList, String> {
+    if file.content.len() > FILE_BYTES_MAX {
+        return Err(format!(
+            "the file is larger than {} MiB: keep only the names, for example with `kubectl get nodes -o name`",
+            FILE_BYTES_MAX >> 20
+        ));
+    }
+    let text = decode(&file.content)?;
+    let mut list = HostList::default();
+    let entries = match text.trim_start().starts_with(['{', '[']) {
+        true => kubernetes::read(&text, &file.environment_column, &mut list)?,
+        false => table::read(&text, file, &mut list)?,
+    };
+    let mut seen: HashMap<String, usize> = HashMap::new();
+    for Entry {
+        place,
+        name,
+        environment,
+    } in &entries
+    {
+        if name.is_empty() {
+            return Err(format!(
+                "{place} has no host name: add one, or comment the line out with #"
+            ));
+        }
+        let name = host_name(name).ok_or_else(|| {
+            format!("{place}: {} is not a host name: correct it, comment the line out with #, or choose another column with --host-column", quoted(name))
+        })?;
+        let environment = environment_name(environment).map_err(|why| format!("{place}: {why}"))?;
+        match seen.get(&name).map(|index| &list.hosts[*index].environment) {
+            Some(first) if *first != environment => {
+                return Err(format!(
+                    "{place}: {name} is listed in both environment `{first}` and `{environment}`: keep one"
+                ));
+            }
+            Some(_) => {}
+            None => {
+                seen.insert(name.clone(), list.hosts.len());
+                list.hosts.push(Host { name, environment });
+            }
+        }
+    }
+    if list.hosts.is_empty() {
+        return Err("the file lists no hosts".to_owned());
+    }
+    if list.hosts.len() > HOSTS_MAX {
+        return Err(too_many());
+    }
+    let duplicates = (entries.len() - list.hosts.len()) as u64;
+    list.notes
+        .extend((duplicates > 0).then(|| format!("ignored {}", plural(duplicates, "duplicate"))));
+    list.notes.extend(environments(&list.hosts));
+    Ok(list)
+}
+
+/// Hosts by environment, which shows a misspelt one.
+fn environments(hosts: &[Host]) -> Option<String> {
+    let mut counts: BTreeMap<&str, u64> = BTreeMap::new();
+    for host in hosts {
+        *counts.entry(&host.environment).or_default() += 1;
+    }
+    let show = |(name, count): (&&str, &u64)| match *name {
+        "" => format!("{} without one", thousands(*count)),
+        name => format!("{} in {name}", thousands(*count)),
+    };
+    let mut shown: Vec<String> = counts.iter().take(ENVIRONMENTS_SHOWN).map(show).collect();
+    shown.extend((counts.len() > ENVIRONMENTS_SHOWN).then(|| "...".to_owned()));
+    let has_any = counts.keys().any(|name| !name.is_empty());
+    has_any.then(|| format!("hosts by environment: {}", shown.join(", ")))
+}
+
+fn too_many() -> String {
+    format!(
+        "the file lists more than {} hosts: split it into several expectations",
+        thousands(HOSTS_MAX as u64)
+    )
+}
+
+/// An environment as it is stored and compared: in lower case, without a final dot.
+pub fn environment_name(text: &str) -> Result<String, String> {
+    let name = normalise(text);
+    match name.len() <= ENVIRONMENT_BYTES_MAX && !name.contains(char::is_control) {
+        true => Ok(name),
+        false => Err(format!(
+            "{} is not an environment: use one line of at most {ENVIRONMENT_BYTES_MAX} bytes",
+            quoted(text)
+        )),
+    }
+}
+
+fn decode(bytes: &[u8]) -> Result<String, String> {
+    let marked = match bytes {
+        [1..=0x7f, 0, ..] => [&[0xff, 0xfe][..], bytes].concat(),
+        [0, 1..=0x7f, ..] => [&[0xfe, 0xff][..], bytes].concat(),
+        _ => bytes.to_vec(),
+    };
+    // Excel saves CSV in a legacy code page. Host names are ASCII, so the choice of Latin-1 cannot change one.
+    let text = proto::text::decode(marked)
+        .unwrap_or_else(|_| bytes.iter().copied().map(char::from).collect());
+    if text.contains('\0') {
+        return Err(
+            "the file is not text: save a spreadsheet as CSV, and unpack an archive".to_owned(),
+        );
+    }
+    let text: String = text
+        .replace("\r\n", "\n")
+        .chars()
+        .filter_map(plain)
+        .collect();
+    // Markdown fences come along when a list is copied from a page.
+    let lines = text
+        .lines()
+        .map(|line| if line.starts_with("```") { "" } else { line });
+    Ok(lines.collect::<Vec<_>>().join("\n"))
+}
+
+/// The character that a look-alike stands for. None: it is invisible.
+fn plain(c: char) -> Option<char> {
+    match c {
+        '\r' => Some('\n'),
+        '\u{a0}' => Some(' '),
+        '\u{feff}' | '\u{200b}' | '\u{1a}' => None,
+        // Full-width forms of ASCII.
+        '\u{ff01}'..='\u{ff5e}' => char::from_u32(u32::from(c) - 0xfee0),
+        c => Some(c),
+    }
+}
+
+/// The normalised name in a cell, without kubectl's `node/` prefix or a port.
+fn host_name(cell: &str) -> Option<String> {
+    let name = normalise(cell.trim().trim_matches(['"', '\'']));
+    if is_address(&name) {
+        return Some(name);
+    }
+    let name = name.strip_prefix("node/").unwrap_or(&name);
+    let port = name
+        .rsplit_once(':')
+        .filter(|(_, port)| port.parse::<u16>().is_ok());
+    let name = port.map_or(name, |(host, _)| host);
+    let is_label = |label: &str| {
+        label.starts_with(|c: char| c.is_ascii_alphanumeric())
+            && label
+                .bytes()
+                .all(|b| b.is_ascii_alphanumeric() || b == b'-' || b == b'_')
+    };
+    let is_name = name.contains(|c: char| c.is_ascii_alphabetic()) && name.split('.').all(is_label);
+    (name.len() <= 253 && (is_name || is_address(name))).then(|| name.to_owned())
+}
+
+fn is_address(text: &str) -> bool {
+    text.parse::<IpAddr>().is_ok()
+}
+
+/// The start of a value from the file, for a message.
+fn quoted(text: &str) -> String {
+    format!("`{}`", text[..text.floor_char_boundary(60)].escape_debug())
+}

@@ -1,0 +1,280 @@
+//! Events for conditions that last: pending approvals, coverage gaps and outliers.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use fleet::digest::Digest;
+use fleet::rollout::{Check, Waiting};
+use fleet::wording::{plural, thousands};
+use proto::api::{CoverageGap, EventType, GapKind};
+use proto::store::{self, RolloutState};
+use raft::Fatal;
+use serde_json::{Value, json};
+
+use super::Error;
+use super::event::{Event, one_line, type_name};
+use super::known::Known;
+use super::outbox::{self, Webhook};
+use crate::api::governance::still_missing;
+use crate::client::Info;
+use crate::ledger::{entry, now_ms, put, table};
+use crate::local::Node;
+use crate::usage::{self, Outlier};
+
+/// Items that one event lists, and approval events in one pass.
+const LISTED_MAX: usize = 20;
+
+/// Something that holds now.
+struct Condition {
+    /// Identifies it across passes and leaders.
+    key: u64,
+    /// One line for people.
+    text: String,
+    data: Value,
+}
+
+/// Announces the conditions of one kind as they appear.
+pub(super) struct Watcher {
+    kind: EventType,
+    known: Known,
+    /// How long a condition must last to be announced.
+    hold_ms: fn(&Node) -> u64,
+    find: fn(&Node) -> Result<Vec<Condition>, Fatal>,
+    /// The noun for one event about all new conditions. None: each has an event of its own.
+    batch: Option<&'static str>,
+}
+
+impl Watcher {
+    pub(super) fn approvals() -> Self {
+        Watcher {
+            kind: EventType::ApprovalNeeded,
+            known: Known::new(LISTED_MAX),
+            hold_ms: |_| 0,
+            find: |node| Ok(approvals(node)),
+            batch: None,
+        }
+    }
+
+    pub(super) fn gaps() -> Self {
+        Watcher {
+            kind: EventType::CoverageGap,
+            known: Known::new(usize::MAX),
+            // A pod that is being replaced is missing or unmanaged for a moment, which is not worth a message.
+            hold_ms: |node| {
+                node.gather(&Info)
+                    .map(|info| info.lost_after_ms)
+                    .max()
+                    .unwrap_or(0)
+            },
+            find: |node| {
+                Ok(crate::coverage::report(node, "", "")?
+                    .gaps
+                    .iter()
+                    .map(gap)
+                    .collect())
+            },
+            batch: Some("new coverage gap"),
+        }
+    }
+
+    pub(super) fn outliers() -> Self {
+        Watcher {
+            kind: EventType::OutlierFound,
+            known: Known::new(usize::MAX),
+            hold_ms: |_| 0,
+            find: |node| Ok(usage::outliers(node).iter().map(outlier).collect()),
+            batch: Some("new outlier"),
+        }
+    }
+
+    pub(super) async fn announce(
+        &mut self,
+        node: &Arc<Node>,
+        webhooks: &[Webhook],
+    ) -> Result<(), Error> {
+        if !webhooks
+            .iter()
+            .any(|webhook| outbox::subscribes(webhook, self.kind))
+        {
+            self.known.reset();
+            return Ok(());
+        }
+        let (find, scanned) = (self.find, node.clone());
+        let mut conditions = tokio::task::spawn_blocking(move || find(&scanned)).await??;
+        let source = type_name(self.kind);
+        let (version, before) = outbox::progress(&node.control_ledger.view()?, source)?;
+        let mut progress = before.clone();
+        let current: BTreeSet<u64> = conditions.iter().map(|condition| condition.key).collect();
+        let mut new = self
+            .known
+            .advance(&mut progress, &current, now_ms(), (self.hold_ms)(node));
+        if progress == before {
+            return Ok(());
+        }
+        conditions.retain(|condition| new.remove(&condition.key));
+        let mut writes = vec![put(table::NOTIFIER, source, version, &progress)];
+        for event in self.events(conditions) {
+            writes.extend(outbox::enqueue(webhooks, &event));
+        }
+        node.control_ledger.propose(entry(writes, vec![])).await?;
+        Ok(())
+    }
+
+    fn events(&self, mut new: Vec<Condition>) -> Vec<Event> {
+        let (kind, at_ms, count) = (self.kind, now_ms(), new.len() as u64);
+        let Some(noun) = self.batch.filter(|_| count > 0) else {
+            let event = |condition: Condition| Event {
+                kind,
+                at_ms,
+                summary: condition.text,
+                details: ["reason", "command"]
+                    .iter()
+                    .filter_map(|key| condition.data[key].as_str())
+                    .map(str::to_owned)
+                    .collect(),
+                data: condition.data,
+            };
+            return new.into_iter().map(event).collect();
+        };
+        new.truncate(LISTED_MAX);
+        let (mut details, items): (Vec<String>, Vec<Value>) = new
+            .into_iter()
+            .map(|condition| (condition.text, condition.data))
+            .unzip();
+        let unlisted = count - items.len() as u64;
+        details.extend((unlisted > 0).then(|| format!("and {} more", thousands(unlisted))));
+        vec![Event {
+            kind,
+            at_ms,
+            summary: plural(count, noun),
+            details,
+            data: json!({"count": count, "items": items}),
+        }]
+    }
+}
+
+fn key(parts: &[&str]) -> u64 {
+    let parts: Vec<&[u8]> = parts.iter().map(|part| part.as_bytes()).collect();
+    let digest = Digest::of("muster.condition.v1", &parts);
+    u64::from_be_bytes(std::array::from_fn(|index| digest.as_bytes()[index]))
+}
+
+fn approvals(node: &Node) -> Vec<Condition> {
+    let mut found = Vec::new();
+    let mut running = Vec::new();
+    {
+        let documents = node.control.read();
+        for stored in documents.rollouts.values().map(|doc| &doc.value) {
+            match stored.state() {
+                RolloutState::AwaitingApproval => {
+                    found.extend(still_missing(&documents, stored).map(|missing| {
+                        let command =
+                            format!("muster approve {} --revision {}", stored.family, stored.to);
+                        approval(stored, "revision", &missing.to_string(), &command)
+                    }))
+                }
+                RolloutState::Running => running.push((stored.clone(), documents.domain(stored))),
+                _ => {}
+            }
+        }
+    }
+    for (stored, rollout) in running {
+        // A manual check is due only once the rest of its gate has passed.
+        let is_manual = |waiting: &Waiting| matches!(waiting, Waiting::Person { .. });
+        if !node.waiting.of(&stored.id).iter().any(is_manual) {
+            continue;
+        }
+        for (role, wave) in rollout
+            .roles
+            .iter()
+            .flat_map(|role| role.judged().map(move |wave| (role, wave)))
+        {
+            for spec in rollout.wave(role, wave).gate.checks {
+                let is_answered = |who: &str| {
+                    stored
+                        .answers
+                        .iter()
+                        .any(|said| said.role == role.name && said.wave == wave && said.who == who)
+                };
+                if let Check::Person(who) = &spec.check
+                    && !spec.observe
+                    && !is_answered(who)
+                {
+                    let reason = format!("wave {} of role {} waits for {who}", wave + 1, role.name);
+                    found.push(approval(
+                        &stored,
+                        "manual_check",
+                        &reason,
+                        &format!("muster rollout pass {}", stored.id),
+                    ));
+                }
+            }
+        }
+    }
+    found
+}
+
+fn approval(rollout: &store::Rollout, kind: &str, reason: &str, command: &str) -> Condition {
+    Condition {
+        // The reason for a revision changes with each approval that it gets.
+        key: key(&[&rollout.id, if kind == "revision" { kind } else { reason }]),
+        text: format!(
+            "The rollout of {} revision {} needs approval",
+            rollout.family, rollout.to
+        ),
+        data: json!({
+            "rollout": rollout.id,
+            "family": rollout.family,
+            "revision": rollout.to,
+            "kind": kind,
+            "reason": one_line(reason),
+            "command": command,
+        }),
+    }
+}
+
+fn gap(gap: &CoverageGap) -> Condition {
+    let kind = match gap.kind() {
+        GapKind::Missing | GapKind::Unspecified => "missing",
+        GapKind::Silent => "silent",
+        GapKind::Outdated => "outdated",
+        GapKind::Unmanaged => "unmanaged",
+    };
+    let name = match gap.name.as_str() {
+        "" => plural(gap.agents, "agent"),
+        name => one_line(name),
+    };
+    let environment = match gap.environment.as_str() {
+        "" => String::new(),
+        environment => format!(" in {environment}"),
+    };
+    Condition {
+        key: key(&[&gap.expectation, kind, &gap.name]),
+        text: format!("{kind}{environment}: {name} ({})", gap.expectation),
+        data: json!({
+            "kind": kind,
+            "expectation": gap.expectation,
+            "environment": gap.environment,
+            "name": one_line(&gap.name),
+            "uid": gap.uid,
+            "agents": gap.agents,
+            "detail": one_line(&gap.detail),
+        }),
+    }
+}
+
+fn outlier(outlier: &Outlier) -> Condition {
+    let (uid, finding) = (outlier.uid.to_string(), &outlier.finding);
+    Condition {
+        key: key(&[&uid, finding.resource.name()]),
+        text: format!("{}: {}", one_line(&outlier.name), finding.explanation()),
+        data: json!({
+            "uid": uid,
+            "name": one_line(&outlier.name),
+            "resource": finding.resource.name().to_lowercase(),
+            "ratio": finding.ratio(),
+            "peer_group": one_line(&outlier.peer_group),
+            "explanation": finding.explanation(),
+        }),
+    }
+}

@@ -1,0 +1,79 @@
+//! Events, and the request bodies that carry them.
+
+use proto::api::{EventType, WebhookFormat};
+use serde_json::{Value, json};
+
+use crate::certificate::timestamp;
+
+/// The types that a webhook can subscribe to.
+pub const SUBSCRIBABLE: [EventType; 5] = [
+    EventType::RolloutHalted,
+    EventType::RolloutCompleted,
+    EventType::ApprovalNeeded,
+    EventType::OutlierFound,
+    EventType::CoverageGap,
+];
+
+const LINE_BYTES_MAX: usize = 500;
+
+/// Something to announce.
+pub struct Event {
+    pub kind: EventType,
+    pub at_ms: u64,
+    /// One sentence of validated names and numbers. It is formatted as a title.
+    pub summary: String,
+    /// May contain text from operators and agents.
+    pub details: Vec<String>,
+    /// A JSON object with the fields of this type.
+    pub data: Value,
+}
+
+/// The `type` of the JSON body.
+pub fn type_name(kind: EventType) -> &'static str {
+    match kind {
+        EventType::RolloutHalted => "rollout.halted",
+        EventType::RolloutCompleted => "rollout.completed",
+        EventType::ApprovalNeeded => "approval.needed",
+        EventType::OutlierFound => "outlier.found",
+        EventType::CoverageGap => "coverage.gap",
+        EventType::Test => "webhook.test",
+        EventType::Unspecified => "unknown",
+    }
+}
+
+/// Text from outside as one line of bounded length.
+pub(super) fn one_line(text: &str) -> String {
+    text[..text.floor_char_boundary(LINE_BYTES_MAX)].replace(char::is_control, " ")
+}
+
+impl Event {
+    pub fn body(&self, format: WebhookFormat) -> Vec<u8> {
+        let details: Vec<String> = self.details.iter().map(|line| one_line(line)).collect();
+        let body = match format {
+            WebhookFormat::Slack => {
+                let mut text = format!("*{}*", slack_text(&self.summary));
+                if !details.is_empty() {
+                    // In a code block, Slack and its clones format nothing.
+                    text += &format!("\n```\n{}\n```", slack_text(&details.join("\n")));
+                }
+                json!({"text": text, "unfurl_links": false, "unfurl_media": false})
+            }
+            WebhookFormat::Json | WebhookFormat::Unspecified => json!({
+                "type": type_name(self.kind),
+                "timestamp": timestamp(self.at_ms),
+                "summary": self.summary,
+                "data": self.data,
+            }),
+        };
+        body.to_string().into_bytes()
+    }
+}
+
+/// Escapes Slack's control characters, and keeps text from ending a code block or mentioning anyone.
+fn slack_text(text: &str) -> String {
+    let escaped = text
+        .replace('&', "&amp;")
+        .replace('<', "&lt;")
+        .replace('>', "&gt;");
+    escaped.replace('`', "'").replace('@', "@\u{200b}")
+}

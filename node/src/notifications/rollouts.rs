@@ -1,0 +1,100 @@
+//! Rollout events, read from the control audit chain.
+
+use proto::api::EventType;
+use proto::store::{self, NotifierProgress};
+use serde_json::json;
+
+use super::Error;
+use super::event::{Event, one_line};
+use super::outbox::{self, Webhook};
+use crate::ledger::{entry, put, table};
+use crate::local::Node;
+
+const SOURCE: &str = "audit";
+/// Audit events that one pass reads, and how many of them it announces.
+const READ_MAX: u64 = 1_000;
+const EVENTS_MAX: usize = 20;
+/// The cursor is stored without an event only once it is this far behind.
+const CURSOR_LAG_MAX: u64 = 100;
+
+pub(super) async fn follow_audit(node: &Node, webhooks: &[Webhook]) -> Result<(), Error> {
+    let Some(oldest) = webhooks.iter().map(|webhook| webhook.value.audit_seq).min() else {
+        return Ok(());
+    };
+    let ledger = &node.control_ledger;
+    let (version, progress) = outbox::progress(&ledger.view()?, SOURCE)?;
+    let cursor = progress.audit_seq.max(oldest);
+    let mut end = ledger.audit_head()?.clamp(cursor, cursor + READ_MAX);
+    let is_announced = |record: &store::ActRecord| record.act.as_ref().and_then(meaning).is_some();
+    let records = ledger.audit_among(cursor + 1..=end, EVENTS_MAX, is_announced)?;
+    if let Some(last) = records.get(EVENTS_MAX - 1) {
+        end = last.seq;
+    }
+    if records.is_empty() && end - cursor < CURSOR_LAG_MAX {
+        return Ok(());
+    }
+    let progress = NotifierProgress {
+        audit_seq: end,
+        ..progress
+    };
+    let mut writes = vec![put(table::NOTIFIER, SOURCE, version, &progress)];
+    for record in &records {
+        if let Some(event) = record.act.as_ref().and_then(|act| event(node, act)) {
+            let earlier = webhooks
+                .iter()
+                .filter(|webhook| webhook.value.audit_seq < record.seq);
+            writes.extend(outbox::enqueue(earlier, &event));
+        }
+    }
+    ledger.propose(entry(writes, vec![])).await?;
+    Ok(())
+}
+
+/// The event type of an audit event, and what it did to the rollout.
+fn meaning(act: &store::Act) -> Option<(EventType, &'static str)> {
+    Some(match act.action.as_str() {
+        "rollout.complete" => (EventType::RolloutCompleted, "completed"),
+        "rollout.stop" => (EventType::RolloutHalted, "was stopped by a gate"),
+        "rollout.halt" => (EventType::RolloutHalted, "was halted"),
+        "rollout.rollback" => (EventType::RolloutHalted, "is being rolled back"),
+        "rollout.pause" if act.actor == "controller" => {
+            (EventType::RolloutHalted, "was paused and needs an operator")
+        }
+        _ => return None,
+    })
+}
+
+fn event(node: &Node, act: &store::Act) -> Option<Event> {
+    let (kind, happened) = meaning(act)?;
+    let id = act.object.strip_prefix("rollout/")?;
+    let rollout = node
+        .control
+        .read()
+        .rollouts
+        .get(id)
+        .map(|doc| doc.value.clone());
+    // The family may have been deleted since.
+    let (family, revision) = rollout
+        .as_ref()
+        .map_or(("", 0), |rollout| (&rollout.family, rollout.to));
+    Some(Event {
+        kind,
+        at_ms: act.at_ms,
+        summary: match family {
+            "" => format!("Rollout {id} {happened}"),
+            _ => format!("The rollout of {family} revision {revision} {happened}"),
+        },
+        details: vec![
+            format!("{}: {}", act.actor, act.detail),
+            format!("muster rollout get {id}"),
+        ],
+        data: json!({
+            "rollout": id,
+            "family": family,
+            "revision": revision,
+            "action": act.action,
+            "actor": one_line(&act.actor),
+            "reason": one_line(&act.detail),
+        }),
+    })
+}

@@ -1,1 +1,0 @@
-//! What should report, and what is missing.
