@@ -25,9 +25,10 @@ use std::time::Duration;
 
 use proto::uid::Uid;
 
-use crate::collector::Composer;
+use crate::collector::{Composer, Health};
 use crate::identity::Identity;
 use crate::script::Script;
+use crate::telemetry::Condition;
 use client::Client;
 use supervise::Collector;
 
@@ -126,6 +127,19 @@ impl SimAgent {
 
     pub(crate) fn config(&self) -> &Arc<crate::collector::Composed> {
         &self.collector.config
+    }
+
+    /// When the collector's process started, while it runs.
+    pub(crate) fn running_since(&self) -> Option<Duration> {
+        let has_ended = matches!(self.collector.health, Health::Exited(_) | Health::Stopped);
+        (self.alive && !has_ended).then_some(self.collector.started)
+    }
+
+    /// What its script does to the collector's own metrics under the running config.
+    pub(crate) fn condition(&self) -> Condition {
+        let scripted = Some(self.script.condition()).filter(|c| *c != Condition::default());
+        let applies = |_: &Condition| self.script.concerns(self.collector.config.bodies());
+        scripted.filter(applies).unwrap_or_default()
     }
 
     /// The number that the next new message will have.

@@ -8,11 +8,13 @@ pub mod bare;
 mod change;
 mod cpu;
 mod idle;
+mod metrics;
 mod register;
 mod wire;
 
 pub use change::change;
 pub use idle::idle;
+pub use metrics::metrics;
 pub use register::register;
 
 use std::time::{Duration, Instant};

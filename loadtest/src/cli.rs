@@ -29,7 +29,10 @@ Examples:
   Measure the throughput of registrations and status changes:
     muster-loadtest bench-register --server http://127.0.0.1:4320 --agents 20000
     muster-loadtest bench-change --server http://127.0.0.1:4320 --agents 10000 --connections 512
-    muster-loadtest bench-change --server http://127.0.0.1:4320 --agents 10000 --under-way 64";
+    muster-loadtest bench-change --server http://127.0.0.1:4320 --agents 10000 --under-way 64
+
+  Measure what the own metrics of 10,000 collectors cost:
+    muster-loadtest bench-metrics --server http://127.0.0.1:4320 --agents 10000 --duration 2m --cpu-of $(pidof muster)";
 
 const SCRIPT_HELP: &str = "\
 A script file assigns behaviours. Each agent uses the first matching rule:
@@ -46,6 +49,9 @@ A script file assigns behaviours. Each agent uses the first matching rule:
 
 Behaviours: applies, rejects {error}, crashes_after {after}, unhealthy_after {after}, sleeps {from, for},
 kills_pod_after {after}, clones_uid {of}, never_answers, rollback, no_config_status.
+
+Agents whose config has a periodic OTLP reader send their own metrics. These behaviours show only there:
+noisy {cpu, memory} (multiples of the usual use), dead_exporter, blocked_exporter, drops_data.
 
 Ctrl-C ends a run early; the results are still written.";
 
@@ -68,6 +74,8 @@ pub enum Command {
     BenchRegister(Bench),
     /// Measure the throughput of status changes, each stored before it is acknowledged; prints JSON.
     BenchChange(BenchChange),
+    /// Send collectors' own metrics at a fixed interval; prints JSON.
+    BenchMetrics(BenchMetrics),
     /// Serve a constant response to every POST, as a baseline for bench-idle --plain.
     BareServer {
         /// Address to listen on; port 0 selects a free port.
@@ -190,6 +198,15 @@ pub struct BenchChange {
 }
 
 #[derive(Debug, Args)]
+pub struct BenchMetrics {
+    #[command(flatten)]
+    pub bench: Bench,
+    /// Time between one agent's exports; 0s sends as fast as the server responds.
+    #[arg(long, value_parser = proto::duration::parse, default_value = "60s")]
+    pub interval: Duration,
+}
+
+#[derive(Debug, Args)]
 pub struct Bench {
     /// URL of the OpAMP server (http only).
     #[arg(long, value_name = "URL")]
@@ -209,7 +226,7 @@ pub struct Bench {
     /// Random seed for UIDs [default: random, so that the agents are new].
     #[arg(long)]
     pub seed: Option<u64>,
-    /// Benchmark a bare-server: skip registration and ignore responses.
+    /// Skip registration and ignore responses: for a bare-server, or for bench-metrics with agents that --seed registered before.
     #[arg(long)]
     pub plain: bool,
     /// Also report the CPU time used by this process.

@@ -20,6 +20,8 @@ use proto::opamp::AgentConfigMap;
 use proto::uid::Uid;
 use serde_json::{Value, json};
 
+use crate::telemetry::Reader;
+
 /// Stands in the composed text where each agent's own uid belongs.
 const UID_PLACEHOLDER: &str = "MUSTER-SIM-INSTANCE-UID";
 
@@ -35,6 +37,7 @@ pub struct Composed {
     value: Value,
     /// `value` as YAML.
     template: String,
+    reader: Option<Reader>,
     /// The config map was empty: the collector is stopped on purpose.
     pub stopped: bool,
     /// Comes from a server, rather than being the pipeline that runs before any config has arrived.
@@ -57,6 +60,7 @@ impl Composed {
     fn new(value: Value, source: AgentConfigMap, remote: bool) -> Self {
         let template = serde_saphyr::to_string(&value).unwrap_or_default();
         Composed {
+            reader: Reader::of(&value),
             source,
             value,
             template,
@@ -76,6 +80,11 @@ impl Composed {
     /// The effective config as the agent with `uid` reports it. Empty while the collector is stopped.
     pub fn text(&self, uid: Uid) -> String {
         self.template.replace(UID_PLACEHOLDER, &uid.to_string())
+    }
+
+    /// Where it sends its own metrics, if anywhere.
+    pub(crate) fn reader(&self) -> Option<&Reader> {
+        self.reader.as_ref()
     }
 
     pub(crate) fn value(&self) -> &Value {
@@ -136,6 +145,7 @@ fn composed(map: &AgentConfigMap) -> Result<Composed, String> {
     if map.config_map.is_empty() {
         let (source, template) = (AgentConfigMap::default(), String::new());
         return Ok(Composed {
+            reader: None,
             source,
             value: json!({}),
             template,

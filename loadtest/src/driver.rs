@@ -10,6 +10,8 @@ use tokio::time::Instant;
 use crate::agent::{ConfigStatus, Disk, Effect, Event, Order, Settings, SimAgent, Timer};
 use crate::collector::Composed;
 use crate::stats::Record;
+use crate::telemetry::Exporter;
+use crate::transport::Route;
 
 /// What a handle can ask of an agent's task.
 #[derive(Debug)]
@@ -51,6 +53,9 @@ pub(crate) struct Driver {
     sent_at: Option<Instant>,
     connected: bool,
     pub suspended: bool,
+    /// The server and token that the host gives its collector.
+    route: Route,
+    exporter: Option<Exporter>,
 }
 
 // === impl View ===
@@ -81,6 +86,7 @@ impl Driver {
         controls: mpsc::Receiver<Control>,
         record: Arc<Record>,
         view: Arc<Mutex<View>>,
+        route: Route,
     ) -> Self {
         record.started.fetch_add(1, Relaxed);
         Driver {
@@ -93,6 +99,8 @@ impl Driver {
             sent_at: None,
             connected: false,
             suspended: false,
+            route,
+            exporter: None,
         }
     }
 
@@ -138,6 +146,12 @@ impl Driver {
             .into_iter()
             .filter_map(|effect| self.perform(effect))
             .collect();
+        Exporter::follow(
+            &mut self.exporter,
+            &self.agent,
+            &self.route,
+            !self.suspended,
+        );
         self.show(true);
         ios
     }

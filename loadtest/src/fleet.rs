@@ -204,7 +204,7 @@ impl Fleet {
         );
         let task = tokio::spawn(async move {
             tokio::time::sleep(delay).await;
-            let driver = Driver::new(index, agent, orders, record, seen);
+            let driver = Driver::new(index, agent, orders, record, seen, route.clone());
             match wire {
                 Wire::Http => Box::pin(transport::http::run(driver, route)).await,
                 Wire::Ws => Box::pin(transport::ws::run(driver, route)).await,

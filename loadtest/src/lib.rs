@@ -14,6 +14,7 @@ pub mod identity;
 pub mod report;
 pub mod script;
 pub mod stats;
+pub mod telemetry;
 pub mod transport;
 
 pub use fleet::{AgentHandle, Fleet, FleetConfig};

@@ -22,6 +22,12 @@ async fn main() -> ExitCode {
         Command::BenchIdle(args) => bench(args.plan(), bench::idle).await,
         Command::BenchRegister(args) => bench(args.plan(), bench::register).await,
         Command::BenchChange(args) => bench(args.plan(), bench::change).await,
+        Command::BenchMetrics(args) => {
+            bench(args.bench.plan(), |plan| {
+                bench::metrics(plan, args.interval)
+            })
+            .await
+        }
         Command::BareServer {
             listen,
             allow_remote,

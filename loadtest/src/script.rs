@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
+use crate::telemetry::Condition;
+
 /// One deviation from applying every config and staying healthy.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
@@ -44,6 +46,23 @@ pub enum Behaviour {
     Rollback,
     /// Lacks the capability ReportsRemoteConfig.
     NoConfigStatus,
+    /// Its own metrics show these multiples of the usual CPU and memory use.
+    Noisy {
+        #[serde(default = "one")]
+        cpu: u32,
+        #[serde(default = "one")]
+        memory: u32,
+    },
+    /// Stays healthy while every send of its exporters fails.
+    DeadExporter,
+    /// Stays healthy while its exporters retry for ever: their queues fill, and then refuse items.
+    BlockedExporter,
+    /// Stays healthy while its processors drop everything.
+    DropsData,
+}
+
+fn one() -> u32 {
+    1
 }
 
 /// What one agent does.
@@ -52,7 +71,8 @@ pub enum Behaviour {
 pub struct Script {
     /// In any order.
     pub does: Vec<Behaviour>,
-    /// Restricts rejects, crashes_after, kills_pod_after, unhealthy_after and never_answers to configs with this text in a body.
+    /// Restricts rejects, crashes_after, kills_pod_after, unhealthy_after, never_answers and what shows in own metrics
+    /// to configs with this text in a body.
     pub bad_when: Option<String>,
 }
 
@@ -175,6 +195,23 @@ impl Script {
                 None
             }
         })
+    }
+
+    /// What it does to the collector's own metrics.
+    pub fn condition(&self) -> Condition {
+        let mut condition = Condition::default();
+        for behaviour in &self.does {
+            match *behaviour {
+                Behaviour::Noisy { cpu, memory } => {
+                    (condition.cpu, condition.memory) = (cpu, memory)
+                }
+                Behaviour::DeadExporter => condition.dead_exporter = true,
+                Behaviour::BlockedExporter => condition.blocked_exporter = true,
+                Behaviour::DropsData => condition.drops_data = true,
+                _ => {}
+            }
+        }
+        condition
     }
 
     pub fn never_answers(&self) -> bool {

@@ -81,6 +81,15 @@ impl Endpoint {
     ///
     /// [`Error::Url`], and [`Error::Remote`] for a host that is not loopback unless `allow_remote`.
     pub fn parse(url: &str, allow_remote: bool) -> Result<Self, Error> {
+        Endpoint::parse_with_path(url, allow_remote, "/v1/opamp")
+    }
+
+    /// As [`Endpoint::parse`], with another default path.
+    pub(crate) fn parse_with_path(
+        url: &str,
+        allow_remote: bool,
+        path: &str,
+    ) -> Result<Self, Error> {
         let bad = || Error::Url(url.to_owned());
         let uri: ::http::Uri = url.parse().map_err(|_| bad())?;
         let tls = match uri.scheme_str() {
@@ -95,7 +104,7 @@ impl Endpoint {
             .to_owned();
         let port = uri.port_u16().unwrap_or(if tls { 443 } else { 80 });
         let path = if matches!(uri.path(), "" | "/") {
-            "/v1/opamp"
+            path
         } else {
             uri.path()
         }

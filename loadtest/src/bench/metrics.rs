@@ -1,0 +1,93 @@
+//! Exports of own metrics at a fixed interval.
+//!
+//! As with real collectors, each export is gzipped and chunked, and each agent uses a connection of its own.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use super::idle::registered;
+use super::{Error, Outcome, Plan, Tally, measure};
+use crate::identity::Identity;
+use crate::telemetry::{Client, Condition, Meter, PATH, Pipelines, unix_time};
+use crate::transport::{self, Endpoint};
+
+/// An agent, and the offset of its exports in the interval.
+struct Exporting {
+    offset: Duration,
+    meter: Meter,
+    client: Client,
+}
+
+/// Has every agent export once per `interval`, evenly spread, with [`Plan::connections`] exports in flight at most. If
+/// the server is slower than that, exports follow each other without a pause. With [`Plan::plain`] the agents are not
+/// registered first.
+///
+/// # Errors
+///
+/// See [`Error`]; a broken connection ends the bench.
+pub async fn metrics(plan: Plan, interval: Duration) -> Result<Outcome, Error> {
+    if plan.endpoint.tls {
+        return Err(Error::Tls);
+    }
+    let plan = Arc::new(plan);
+    if !plan.plain {
+        registered(&plan).await?;
+    }
+    let tls = transport::tls(None).map_err(std::io::Error::other)?;
+    let endpoint = Endpoint {
+        path: PATH.to_owned(),
+        ..plan.endpoint.clone()
+    };
+    let bearer = |token| ("authorization".to_owned(), format!("Bearer {token}"));
+    let headers: Vec<_> = plan.token.iter().map(bearer).collect();
+    let pipelines = Arc::new(Pipelines::typical());
+    let started = unix_time().saturating_sub(Duration::from_secs(60));
+    let agent = |index: usize| {
+        let identity = Identity::drawn(plan.seed, index as u64, "agent");
+        Exporting {
+            offset: interval.mul_f64(index as f64 / plan.agents as f64),
+            meter: Meter::new(&identity, identity.uid, pipelines.clone(), started),
+            client: Client::new(endpoint.clone(), headers.clone(), true, tls.clone()),
+        }
+    };
+    let lane = |lane| {
+        (lane..plan.agents)
+            .step_by(plan.connections)
+            .map(agent)
+            .collect()
+    };
+    let lanes: Vec<Vec<Exporting>> = (0..plan.connections.min(plan.agents)).map(lane).collect();
+    measure(&plan, lanes, |agents, end| {
+        export(agents, interval, end - plan.duration, end)
+    })
+    .await
+}
+
+async fn export(
+    mut agents: Vec<Exporting>,
+    interval: Duration,
+    mut round: Instant,
+    end: Instant,
+) -> Result<Tally, Error> {
+    let mut tally = Tally::new();
+    loop {
+        for agent in &mut agents {
+            tokio::time::sleep_until((round + agent.offset).min(end).into()).await;
+            let sent = Instant::now();
+            if sent >= end {
+                return Ok(tally);
+            }
+            let body = agent.meter.export(unix_time(), Condition::default());
+            match agent
+                .client
+                .export(body)
+                .await
+                .map_err(std::io::Error::other)?
+            {
+                200 => (tally.latency).saturating_record(sent.elapsed().as_micros() as u64),
+                _ => tally.non_200 += 1,
+            }
+        }
+        round += interval;
+    }
+}

@@ -1,0 +1,246 @@
+//! A simulated collector's own metrics: where its config sends them, and the task that does so.
+
+mod meter;
+mod otlp;
+
+use std::io::Write;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use bytes::Bytes;
+use http_body_util::{BodyExt, Full, Limited};
+use hyper::client::conn::http1::{self, SendRequest};
+use hyper_util::rt::TokioIo;
+use serde_json::Value;
+use tokio::sync::watch;
+use tokio::task::AbortHandle;
+use tokio::time::{Instant, MissedTickBehavior};
+
+pub use meter::{Condition, Meter, Pipelines};
+
+use crate::agent::SimAgent;
+use crate::transport::{Endpoint, Route};
+
+/// The path of OTLP/HTTP.
+pub const PATH: &str = "/v1/metrics";
+
+const DEFAULT_INTERVAL_MS: u64 = 60_000;
+const INTERVAL_MIN_MS: u64 = 100;
+const TIMEOUT: Duration = Duration::from_secs(10);
+const ANSWER_BYTES_MAX: usize = 64 << 10;
+
+/// Marks a value that the host supplies. A simulated host supplies its agent's server and token.
+const FROM_HOST: &str = "${env:";
+
+type BoxError = Box<dyn std::error::Error + Send + Sync>;
+
+/// The periodic OTLP reader of a config. Of several, the last is simulated.
+#[derive(Debug)]
+pub(crate) struct Reader {
+    endpoint: String,
+    headers: Vec<(String, String)>,
+    interval: Duration,
+    gzip: bool,
+    delta: bool,
+    pipelines: Arc<Pipelines>,
+}
+
+impl Reader {
+    pub fn of(config: &Value) -> Option<Reader> {
+        let metrics = &config["service"]["telemetry"]["metrics"];
+        if (metrics["level"].as_str()).is_some_and(|level| level.eq_ignore_ascii_case("none")) {
+            return None;
+        }
+        let mut readers = metrics["readers"]
+            .as_array()?
+            .iter()
+            .map(|r| &r["periodic"]);
+        let periodic = readers.rfind(|periodic| periodic["exporter"]["otlp"].is_object())?;
+        let otlp = &periodic["exporter"]["otlp"];
+        let header = |name: Option<&str>, value: &Value| {
+            Some((name?.to_owned(), value.as_str()?.to_owned()))
+        };
+        let as_list = otlp["headers"].as_array().into_iter().flatten();
+        let as_list = as_list.filter_map(|pair| header(pair["name"].as_str(), &pair["value"]));
+        let as_map = otlp["headers"].as_object().into_iter().flatten();
+        let as_map = as_map.filter_map(|(name, value)| header(Some(name), value));
+        let interval_ms = periodic["interval"].as_u64().unwrap_or(DEFAULT_INTERVAL_MS);
+        Some(Reader {
+            endpoint: otlp["endpoint"].as_str()?.to_owned(),
+            headers: as_list.chain(as_map).collect(),
+            interval: Duration::from_millis(interval_ms.max(INTERVAL_MIN_MS)),
+            gzip: otlp["compression"] == "gzip",
+            delta: otlp["temporality_preference"] == "delta",
+            pipelines: Arc::new(Pipelines::of(config)),
+        })
+    }
+
+    fn client(&self, route: &Route) -> Result<Client, crate::transport::Error> {
+        let endpoint = match self.endpoint.contains(FROM_HOST) {
+            true => None,
+            false => Some(Endpoint::parse_with_path(
+                &self.endpoint,
+                route.allow_remote,
+                PATH,
+            )?),
+        };
+        let endpoint = endpoint.unwrap_or_else(|| Endpoint {
+            path: PATH.to_owned(),
+            ..route.endpoint().clone()
+        });
+        let resolve = |header: &(String, String)| match header.1.contains(FROM_HOST) {
+            true => (route.headers.iter())
+                .find(|(name, _)| name.eq_ignore_ascii_case(&header.0))
+                .cloned(),
+            false => Some(header.clone()),
+        };
+        let headers = self.headers.iter().filter_map(resolve).collect();
+        Ok(Client::new(endpoint, headers, self.gzip, route.tls.clone()))
+    }
+}
+
+/// One collector's OTLP/HTTP client. It keeps its connection for as long as the server does.
+pub(crate) struct Client {
+    endpoint: Endpoint,
+    headers: Vec<(String, String)>,
+    gzip: bool,
+    tls: Arc<rustls::ClientConfig>,
+    connection: Option<SendRequest<Full<Bytes>>>,
+}
+
+impl Client {
+    pub fn new(
+        endpoint: Endpoint,
+        headers: Vec<(String, String)>,
+        gzip: bool,
+        tls: Arc<rustls::ClientConfig>,
+    ) -> Self {
+        Client {
+            endpoint,
+            headers,
+            gzip,
+            tls,
+            connection: None,
+        }
+    }
+
+    /// Returns the status of the response.
+    pub async fn export(&mut self, body: Vec<u8>) -> Result<u16, BoxError> {
+        tokio::time::timeout(TIMEOUT, self.post(body)).await?
+    }
+
+    async fn post(&mut self, mut body: Vec<u8>) -> Result<u16, BoxError> {
+        let mut request = http::Request::post(&self.endpoint.path)
+            .header("host", self.endpoint.authority())
+            .header("content-type", "application/x-protobuf");
+        for (name, value) in &self.headers {
+            request = request.header(name, value);
+        }
+        if self.gzip {
+            let mut encoder = flate2::write::GzEncoder::new(Vec::new(), Default::default());
+            encoder.write_all(&body)?;
+            body = encoder.finish()?;
+            // As the real collector, which does not state the length of a compressed body.
+            request = request
+                .header("content-encoding", "gzip")
+                .header("transfer-encoding", "chunked");
+        }
+        let mut sender = self.connect().await?;
+        let response = sender.send_request(request.body(Full::from(body))?).await?;
+        let (head, body) = response.into_parts();
+        Limited::new(body, ANSWER_BYTES_MAX).collect().await?;
+        let is_closed = head.headers.get("connection").is_some_and(|v| v == "close");
+        self.connection = (!is_closed).then_some(sender);
+        Ok(head.status.as_u16())
+    }
+
+    async fn connect(&mut self) -> Result<SendRequest<Full<Bytes>>, BoxError> {
+        if let Some(mut sender) = self.connection.take()
+            && sender.ready().await.is_ok()
+        {
+            return Ok(sender);
+        }
+        let stream = self.endpoint.dial(&self.tls).await?;
+        let (sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
+        tokio::spawn(connection);
+        Ok(sender)
+    }
+}
+
+/// The exports of one collector process. Dropping it ends them.
+pub(crate) struct Exporter {
+    /// When the process started, on the agent's clock.
+    started: Duration,
+    /// None while the machine is suspended.
+    condition: watch::Sender<Option<Condition>>,
+    task: AbortHandle,
+}
+
+impl Exporter {
+    /// Starts, updates or ends an agent's exports to match its collector.
+    pub fn follow(exporter: &mut Option<Exporter>, agent: &SimAgent, route: &Route, awake: bool) {
+        let (Some(reader), Some(started)) = (agent.config().reader(), agent.running_since()) else {
+            *exporter = None;
+            return;
+        };
+        let condition = awake.then(|| agent.condition());
+        match exporter {
+            Some(exporter) if exporter.started == started => {
+                exporter.condition.send_replace(condition);
+            }
+            _ => {
+                let meter = Meter::new(
+                    agent.identity(),
+                    agent.uid(),
+                    reader.pipelines.clone(),
+                    unix_time(),
+                );
+                let meter = meter.with_delta(reader.delta);
+                let (sender, condition) = watch::channel(condition);
+                let task = export_every(reader.interval, meter, reader.client(route), condition);
+                *exporter = Some(Exporter {
+                    started,
+                    condition: sender,
+                    task: tokio::spawn(task).abort_handle(),
+                });
+            }
+        }
+    }
+}
+
+impl Drop for Exporter {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+async fn export_every(
+    interval: Duration,
+    mut meter: Meter,
+    client: Result<Client, crate::transport::Error>,
+    condition: watch::Receiver<Option<Condition>>,
+) {
+    let mut client = match client {
+        Ok(client) => client,
+        Err(error) => return tracing::warn!(%error, "own metrics are not sent"),
+    };
+    let mut ticks = tokio::time::interval_at(Instant::now() + interval, interval);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        ticks.tick().await;
+        let Some(condition) = *condition.borrow() else {
+            continue;
+        };
+        match client.export(meter.export(unix_time(), condition)).await {
+            Ok(200) => {}
+            Ok(status) => tracing::debug!(status, "own metrics were refused"),
+            Err(error) => tracing::debug!(%error, "own metrics were not sent"),
+        }
+    }
+}
+
+/// The time since 1970.
+pub fn unix_time() -> Duration {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH);
+    now.unwrap_or_default()
+}
