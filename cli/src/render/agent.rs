@@ -25,7 +25,7 @@ pub fn detail(answer: &api::AgentDetail, part: Part, look: &Look) -> String {
     match part {
         Part::Effective => files(&answer.effective),
         Part::Delivered => files(&answer.delivered),
-        Part::All => whole(answer, look),
+        Part::All => whole(answer, "", look),
     }
 }
 
@@ -58,10 +58,11 @@ pub fn history(transitions: &[api::Transition], look: &Look) -> String {
     )
 }
 
-fn whole(answer: &api::AgentDetail, look: &Look) -> String {
+/// Every section. `usage` is rendered already, and follows the summary.
+pub fn whole(answer: &api::AgentDetail, usage: &str, look: &Look) -> String {
     let empty = api::Agent::default();
     let agent = answer.agent.as_ref().unwrap_or(&empty);
-    let mut text = head(agent, answer, look);
+    let mut text = head(agent, answer, look) + usage;
     let mut section = |title: &str, body: String| {
         if !body.is_empty() {
             text += &format!("\n{}\n{}", look.paint(Tone::Title, title), indent(&body, 2));

@@ -1,5 +1,7 @@
 //! Lists of agents.
 
+pub mod usage;
+
 use comfy_table::Cell;
 use proto::api;
 

@@ -2,6 +2,7 @@
 
 use clap::{Args, Subcommand};
 
+use super::usage::{Scope, TopArgs};
 use crate::operator::moment::Moment;
 
 const LIST_EXAMPLES: &str = "\
@@ -73,8 +74,9 @@ pub enum Command {
     /// List agents
     #[command(visible_alias = "ls", after_help = LIST_EXAMPLES)]
     List(ListArgs),
-    /// Show one agent: health, delivery, effective config, components
+    /// Show one agent: health, usage, delivery, effective config, components
     #[command(
+        visible_alias = "show",
         after_help = "Examples:\n  muster agents get web-1\n  muster agents get 0192f3 --effective\n  muster agents get web-1 --config > sent.yaml\n  muster agents get web-1 --why pii-redaction"
     )]
     Get(GetArgs),
@@ -156,6 +158,24 @@ pub enum Command {
         after_help = "Examples:\n  muster agents count --by service.version\n  muster agents count --by state -l 'env = prod'"
     )]
     Count(CountArgs),
+    /// List the collectors that use the most CPU or memory, or move or lose the most data
+    #[command(
+        after_help = "Needs `telemetry: true` in the agents' family. CPU is in millicores; rates are items per second.\n\nExamples:\n  muster agents top\n  muster agents top --by memory -l 'env = prod'\n  muster agents top --by failed --family pii-redaction"
+    )]
+    Top(TopArgs),
+    /// List the collectors that use much more CPU or memory than their peers at similar load
+    #[command(
+        after_help = "Peers are the agents with the same family and role, whatever the selector.\n\nExamples:\n  muster agents outliers\n  muster agents outliers -l 'env = prod' -o json"
+    )]
+    Outliers(Scope),
+    /// Show one collector's resource use and data flow, or why it sends no metrics
+    #[command(
+        after_help = "Examples:\n  muster agents usage web-1\n  muster agents usage 0192f3 -o json"
+    )]
+    Usage {
+        /// Agent UID, UID prefix or unique name
+        agent: String,
+    },
 }
 
 #[derive(Args)]

@@ -4,6 +4,7 @@ mod acts;
 mod args;
 mod hints;
 mod orders;
+mod usage;
 
 use indicatif::{ProgressBar, ProgressStyle};
 use proto::api;
@@ -12,7 +13,7 @@ use crate::exit::Failure;
 use crate::operator::client::Client;
 use crate::operator::names;
 use crate::operator::output::{Output, now_ms, talk};
-use crate::render::agent::{Part, detail, history, why};
+use crate::render::agent::{Part, detail, history, whole, why};
 use crate::render::agents as render;
 use crate::render::at as render_at;
 use crate::render::groups;
@@ -71,6 +72,9 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
         Command::Owner(args) => orders::owner(args, client, out).await,
         Command::Stop(args) => orders::stop(args, client, out).await,
         Command::Start(args) => orders::start(args, client, out).await,
+        Command::Top(args) => usage::top(args, client, out).await,
+        Command::Outliers(scope) => usage::outliers(scope, client, out).await,
+        Command::Usage { agent } => usage::show(&agent, client, out).await,
         Command::At(args) => at(args, client, out).await,
         Command::Errors { selector } => {
             let request = api::ListErrorsRequest {
@@ -209,7 +213,16 @@ async fn get(args: GetArgs, client: &Client, out: Output) -> Result<(), Failure>
         (_, true) => Part::Delivered,
         _ => Part::All,
     };
-    out.show(&answer, |answer, look| detail(answer, part, look))
+    let usage = match &answer.agent {
+        Some(agent) if part == Part::All && !out.for_programs() => {
+            usage::read_if_available(&agent.uid, client).await
+        }
+        _ => None,
+    };
+    out.show(&answer, |answer, look| match &usage {
+        Some(usage) => whole(answer, &render::usage::section(usage, look), look),
+        None => detail(answer, part, look),
+    })
 }
 
 async fn at(args: AtArgs, client: &Client, out: Output) -> Result<(), Failure> {

@@ -1,0 +1,229 @@
+//! Collectors' resource use and data flow.
+
+use proto::api::{self, UsageComponentKind, UsageInterval, UsageMetric};
+
+use crate::render::table::{facts, table};
+use crate::render::text::{age, clean, indent, plural, thousands};
+use crate::render::{Look, Tone};
+
+const BARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
+
+/// The table of `agents top`. The trend is that of the metric it is sorted by.
+pub fn top(answer: &api::ListTopAgentsResponse, by: UsageMetric, look: &Look) -> String {
+    let mut headers = vec![
+        "NAME",
+        "ROLE",
+        ">CPU",
+        ">MEMORY",
+        ">IN/S",
+        ">OUT/S",
+        ">FAILED/S",
+        ">QUEUE",
+        "TREND",
+    ];
+    headers.extend(look.wide.then_some("UID"));
+    let row = |agent: &api::AgentUsage| {
+        let now = agent.current.unwrap_or_default();
+        let mut row = vec![
+            clean(&agent.name),
+            role(agent),
+            cores(now.cpu_cores),
+            bytes(now.rss_bytes as f64),
+            rate(now.accepted),
+            rate(now.sent),
+            rate(now.failed),
+            percent(now.queue_fill),
+            sparkline(&agent.history, |interval| value(interval, by)),
+        ];
+        row.extend(look.wide.then(|| clean(&agent.uid)));
+        row
+    };
+    table(&headers, answer.agents.iter().map(row))
+}
+
+/// The table of `agents outliers`.
+pub fn outliers(answer: &api::ListOutliersResponse, look: &Look) -> String {
+    if answer.outliers.is_empty() {
+        return format!(
+            "no outliers among {}\n",
+            plural(answer.compared, "compared agent")
+        );
+    }
+    let mut headers = vec!["NAME", "PEERS", ">USES", ">EXPECTED", ">IN/S", "FINDING"];
+    headers.extend(look.wide.then_some("UID"));
+    let row = |outlier: &api::UsageOutlier| {
+        let agent = outlier.agent.clone().unwrap_or_default();
+        let amount = if outlier.metric() == UsageMetric::Cpu {
+            cores
+        } else {
+            bytes
+        };
+        let mut row = vec![
+            clean(&agent.name),
+            clean(&outlier.peer_group),
+            amount(outlier.value),
+            amount(outlier.expected),
+            rate(outlier.throughput),
+            clean(&outlier.explanation),
+        ];
+        row.extend(look.wide.then(|| clean(&agent.uid)));
+        row
+    };
+    table(&headers, answer.outliers.iter().map(row))
+}
+
+/// `agents usage`, and a section of `agents get`.
+pub fn detail(answer: &api::AgentUsageDetail, look: &Look) -> String {
+    let Some(usage) = &answer.usage else {
+        return String::new();
+    };
+    let Some(now) = &usage.current else {
+        return format!("No metrics: {}\n", clean(&usage.reason_text));
+    };
+    let line = |of: fn(&UsageInterval) -> f64, show: fn(f64) -> String, unit: &str| {
+        let line = sparkline(&usage.history, of);
+        format!("{line}  {}{unit}", show(of(now)))
+    };
+    let since_ms = usage
+        .history
+        .first()
+        .map_or(now.from_ms, |first| first.from_ms);
+    let span = age(now.to_ms.saturating_sub(since_ms));
+    let mut text = facts([
+        ("CPU", line(|i| i.cpu_cores, cores, "")),
+        ("Memory", line(|i| i.rss_bytes as f64, bytes, "")),
+        ("Accepted", line(|i| i.accepted, rate, "/s")),
+        ("Refused", line(|i| i.refused, rate, "/s")),
+        ("Sent", line(|i| i.sent, rate, "/s")),
+        ("Failed", line(|i| i.failed, rate, "/s")),
+        ("Queue", line(|i| i.queue_fill, percent, "")),
+        (
+            "History",
+            format!("{span}; last export {} ago", look.age(now.to_ms)),
+        ),
+    ]);
+    for outlier in &answer.outliers {
+        let finding = format!("Outlier: {}", clean(&outlier.explanation));
+        text += &format!("{}\n", look.paint(Tone::Bad, &finding));
+    }
+    if !answer.components.is_empty() {
+        let headers = [
+            "KIND",
+            "COMPONENT",
+            "SIGNAL",
+            ">IN/S",
+            ">OUT/S",
+            ">FAILED/S",
+            ">QUEUE",
+        ];
+        text += &format!(
+            "\n{}",
+            table(&headers, answer.components.iter().map(component))
+        );
+    }
+    if answer.omitted_components > 0 {
+        let omitted = plural(answer.omitted_components.into(), "more component");
+        text += &format!("and {omitted}\n");
+    }
+    text
+}
+
+/// [`detail`] under a title.
+pub fn section(answer: &api::AgentUsageDetail, look: &Look) -> String {
+    let title = look.paint(Tone::Title, "Usage");
+    format!("\n{title}\n{}", indent(&detail(answer, look), 2))
+}
+
+fn component(component: &api::ComponentUsage) -> Vec<String> {
+    let (kind, queue) = match component.kind() {
+        UsageComponentKind::Receiver => ("receiver", None),
+        UsageComponentKind::Processor => ("processor", None),
+        UsageComponentKind::Exporter => ("exporter", Some(percent(component.queue_fill))),
+        UsageComponentKind::Unspecified => ("-", None),
+    };
+    vec![
+        kind.to_owned(),
+        clean(&component.id),
+        clean(&component.signal),
+        rate(component.incoming),
+        rate(component.outgoing),
+        rate(component.failed),
+        queue.unwrap_or_else(|| "-".to_owned()),
+    ]
+}
+
+fn role(agent: &api::AgentUsage) -> String {
+    match agent.family.is_empty() {
+        true => "-".to_owned(),
+        false => clean(&format!("{}/{}", agent.family, agent.role)),
+    }
+}
+
+fn value(interval: &UsageInterval, metric: UsageMetric) -> f64 {
+    match metric {
+        UsageMetric::Unspecified | UsageMetric::Cpu => interval.cpu_cores,
+        UsageMetric::Memory => interval.rss_bytes as f64,
+        UsageMetric::Throughput => interval.accepted,
+        UsageMetric::Failed => interval.failed,
+        UsageMetric::Queue => interval.queue_fill,
+    }
+}
+
+/// One bar for each interval, on a scale from zero to the highest.
+fn sparkline(history: &[UsageInterval], of: impl Fn(&UsageInterval) -> f64) -> String {
+    let highest = history.iter().map(&of).fold(f64::MIN_POSITIVE, f64::max);
+    let bar = |interval| BARS[(of(interval) / highest * 7.0).round().clamp(0.0, 7.0) as usize];
+    history.iter().map(bar).collect()
+}
+
+/// In millicores, as Kubernetes writes them.
+fn cores(cores: f64) -> String {
+    format!("{:.0}m", cores * 1000.0)
+}
+
+fn bytes(bytes: f64) -> String {
+    format!(
+        "{} MiB",
+        thousands((bytes / f64::from(1 << 20)).round() as u64)
+    )
+}
+
+/// A small loss must not be rounded to none.
+fn rate(per_second: f64) -> String {
+    match per_second {
+        ..=0.0 => "0".to_owned(),
+        ..0.1 => "<0.1".to_owned(),
+        ..10.0 => format!("{per_second:.1}"),
+        _ => thousands(per_second.round() as u64),
+    }
+}
+
+fn percent(share: f64) -> String {
+    format!("{:.0}%", share * 100.0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sparklines_start_at_zero() {
+        let line = |values: &[f64]| {
+            let interval = |&sent| UsageInterval {
+                sent,
+                ..Default::default()
+            };
+            sparkline(&values.iter().map(interval).collect::<Vec<_>>(), |i| i.sent)
+        };
+        assert_eq!(line(&[0.0, 40.0, 69.0, 70.0]), "▁▅██");
+        assert_eq!(line(&[0.0, 0.0]), "▁▁");
+    }
+
+    #[test]
+    fn small_rates_stay_visible() {
+        assert_eq!(
+            [0.0, 0.02, 2.54, 12_345.6].map(rate),
+            ["0", "<0.1", "2.5", "12,346"]
+        );
+    }
+}
