@@ -1,5 +1,6 @@
 //! Collectors' own metrics on a node: samples from gateways, and the fleet-wide reads of them.
 
+mod backend;
 pub(crate) mod describe;
 mod outliers;
 pub(crate) mod queries;
@@ -9,6 +10,7 @@ use std::collections::HashMap;
 use proto::edge::{Report, Sample};
 use proto::uid::Uid;
 
+pub use backend::Backend;
 pub use outliers::{Outlier, outliers};
 pub(crate) use outliers::{compare, outliers_of};
 

@@ -50,6 +50,10 @@ pub async fn listen<L: Link, A: Access + Clone>(
         limits: limits.clone(),
     };
     let bound = Gateway::bind(opamp, behind.link, behind.access.clone())?;
+    if let Some(backend) = options.forwarding.backend()? {
+        let forwarding = super::forward::run(backend, bound.forwards(), bound.metrics().exports);
+        tokio::spawn(stop.clone().run_until_cancelled_owned(forwarding));
+    }
     let mut registry = behind.registry;
     bound.metrics().register(&mut registry);
     let registry = Arc::new(registry);

@@ -2,6 +2,7 @@
 //! (`local-cluster`). `restore` makes the data that they start with of a backup.
 
 mod access;
+mod forward;
 mod gates;
 pub mod gateway;
 mod link;

@@ -93,7 +93,7 @@ pub struct Edge {
     )]
     pub opamp_listen: SocketAddr,
 
-    /// URL path of the OpAMP endpoint; other paths return 404
+    /// URL path of the OpAMP endpoint; other paths, except /v1/metrics, return 404
     #[arg(long, default_value = gateway::config::OPAMP_PATH, value_name = "PATH", value_parser = gateway::config::opamp_path)]
     pub opamp_path: String,
 
@@ -134,6 +134,9 @@ pub struct Edge {
     /// Override a gateway limit, e.g. body_timeout=30s (repeatable); `--limit help` lists all limits
     #[arg(long, value_name = "NAME=VALUE", value_parser = read_limit)]
     pub limit: Vec<(String, String)>,
+
+    #[command(flatten)]
+    pub forwarding: super::forward::Forwarding,
 }
 
 /// What nodes and gateways show each other.
@@ -241,11 +244,12 @@ pub fn private_dir(dir: &Path) -> anyhow::Result<()> {
 // === impl Edge ===
 
 impl Edge {
-    /// What is wrong with the addresses, said before anything is made on disk.
-    pub fn check(&self) -> Result<(), gateway::StartError> {
-        [self.opamp_listen, self.api_listen]
-            .into_iter()
-            .try_for_each(|address| self.listener(address).check(self.require_tokens))
+    /// What is wrong with the addresses or with forwarding, said before anything is made on disk.
+    pub fn check(&self) -> anyhow::Result<()> {
+        for address in [self.opamp_listen, self.api_listen] {
+            self.listener(address).check(self.require_tokens)?;
+        }
+        self.forwarding.backend().map(drop)
     }
 
     /// One of the two listeners.

@@ -27,7 +27,7 @@ use crate::link::{Access, Link};
 use crate::listen::Connection;
 use crate::opamp::body::{self, BodyError};
 use crate::opamp::http::Answer;
-use crate::opamp::{Edge, negotiate};
+use crate::opamp::{Edge, inflate, negotiate};
 
 /// The path that OTLP/HTTP specifies.
 pub const PATH: &str = "/v1/metrics";
@@ -52,8 +52,21 @@ pub struct Ingest {
 
 /// An authenticated, uncompressed `ExportMetricsServiceRequest` for another backend.
 pub struct Forward {
-    pub request: Bytes,
+    request: Bytes,
     _share: Share,
+}
+
+impl Forward {
+    /// Its size.
+    pub fn bytes(&self) -> usize {
+        self.request.len()
+    }
+
+    /// One gzipped request with the resources of all. Concatenating protobuf messages merges their lists.
+    pub fn gzip(batch: &[Forward]) -> Option<Bytes> {
+        let requests: Vec<&[u8]> = batch.iter().map(|one| &one.request[..]).collect();
+        inflate::deflate(&requests.concat())
+    }
 }
 
 /// A token bucket that holds one second's worth.
