@@ -271,8 +271,12 @@ impl Http {
     }
 
     pub async fn post(&mut self, body: &[u8]) -> Answer {
+        self.post_to("/v1/opamp", body).await
+    }
+
+    pub async fn post_to(&mut self, path: &str, body: &[u8]) -> Answer {
         let head = format!(
-            "POST /v1/opamp HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/x-protobuf\r\n{}Content-Length: {}\r\n\r\n",
+            "POST {path} HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/x-protobuf\r\n{}Content-Length: {}\r\n\r\n",
             self.headers,
             body.len()
         );

@@ -316,3 +316,65 @@ fn each<'a>(
         _ => Ok(()),
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fuzzing::fuzz_otlp;
+
+    // Exports of collector 0.158.0 after it received 7 log records. One of its two exporters was answered 400.
+    const CUMULATIVE: &[u8] = include_bytes!("../../../fuzz/corpus/otlp/cumulative");
+    const DELTAS: [&[u8]; 2] = [
+        include_bytes!("../../../fuzz/corpus/otlp/delta"),
+        include_bytes!("../../../fuzz/corpus/otlp/delta-idle"),
+    ];
+
+    fn only_sample(request: &[u8]) -> Sample {
+        let [sample] = decode(request).unwrap().samples.try_into().unwrap();
+        sample
+    }
+
+    fn items(sample: &Sample) -> [u64; 4] {
+        [sample.accepted, sample.refused, sample.sent, sample.failed]
+    }
+
+    #[test]
+    fn a_real_export_is_reduced_to_its_totals() {
+        let sample = only_sample(CUMULATIVE);
+        let uid = Uid::from_wire(&sample.instance_uid).unwrap();
+        assert_eq!(uid.to_string(), "019a0000-0000-7000-8000-000000000001");
+        assert_eq!((items(&sample), sample.delta), ([7, 0, 7, 7], false));
+        assert!((5.0..7.0).contains(&sample.uptime_seconds));
+        assert!(sample.cpu_seconds > 0.0 && sample.rss_bytes > 10 << 20);
+        let components = sample.components.iter();
+        let components: Vec<_> = components
+            .map(|c| (c.kind, &*c.id, c.signal, c.passed, c.other))
+            .collect();
+        let expected = [
+            (RECEIVER, "otlp", 2, 7, 0),
+            (PROCESSOR, "redaction", 2, 7, 7),
+            (EXPORTER, "otlphttp", 2, 7, 0),
+            (EXPORTER, "otlphttp/broken", 2, 0, 7),
+        ];
+        assert_eq!(components, expected);
+    }
+
+    #[test]
+    fn real_deltas_begin_where_the_previous_one_ended() {
+        let [busy, idle] = DELTAS.map(only_sample);
+        assert_eq!((items(&busy), items(&idle)), ([7, 0, 7, 7], [0; 4]));
+        assert!(idle.delta && idle.start_ms == busy.time_ms);
+        assert!((2.0..4.0).contains(&idle.uptime_seconds));
+    }
+
+    #[test]
+    fn no_cut_or_changed_byte_breaks_the_scan() {
+        let mut request = CUMULATIVE.to_vec();
+        for at in 1..request.len() {
+            assert!(decode(&request[..at]).is_err());
+            request[at] ^= 0xff;
+            fuzz_otlp(&request);
+            request[at] ^= 0xff;
+        }
+    }
+}
