@@ -96,6 +96,12 @@ async fn present(args: &DemoArgs, sandbox: &mut Sandbox) -> anyhow::Result<()> {
         .await?;
     sandbox.run("families list", Code::Ok).await?;
 
+    heading("5. The collectors' own metrics show a noisy neighbour");
+    sandbox
+        .run("agents top --by memory --limit 5", Code::Ok)
+        .await?;
+    sandbox.run("agents outliers", Code::Ok).await?;
+
     // Faults and churn come last, so that they cannot change the outcome of a scripted rollout.
     if args.exit {
         heading("More commands to try");
@@ -103,7 +109,7 @@ async fn present(args: &DemoArgs, sandbox: &mut Sandbox) -> anyhow::Result<()> {
             sandbox.run(command, Code::Ok).await?;
         }
     }
-    heading("5. A few collectors become unhealthy, and Kubernetes starts to replace pods");
+    heading("6. A few collectors become unhealthy, and Kubernetes starts to replace pods");
     let unhealthy = fleet.inject_faults().await;
     sandbox.until_listed(UNHEALTHY, unhealthy).await?;
     sandbox

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::Context;
 use muster_loadtest::agent::Order;
 use muster_loadtest::fleet::Transport;
-use muster_loadtest::{AgentHandle, Fleet, FleetConfig, Script};
+use muster_loadtest::{AgentHandle, Behaviour, Fleet, FleetConfig, Script};
 
 use super::topology;
 
@@ -37,6 +37,9 @@ const FAULTS: [(usize, &str, &str); 4] = [
         "data refused due to high memory usage",
     ),
 ];
+
+/// The node whose collector uses six times the memory that its load explains.
+const NOISY: usize = 7;
 
 pub struct DemoFleet {
     fleet: Fleet,
@@ -114,7 +117,11 @@ impl DemoFleet {
 }
 
 fn start_pod(fleet: &Fleet, node: usize) -> AgentHandle {
-    fleet.agent(fleet.spawn_as(topology::pod(node, fleet.len()), script()))
+    let script = match node {
+        NOISY => script().and(Behaviour::Noisy { cpu: 1, memory: 6 }),
+        _ => script(),
+    };
+    fleet.agent(fleet.spawn_as(topology::pod(node, fleet.len()), script))
 }
 
 /// Simulated collectors do not know the keys of a processor, so they are told what a real one refuses.

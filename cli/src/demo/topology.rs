@@ -130,6 +130,8 @@ fn describe(
     let common = [
         ("role", identity.role.as_str()),
         ("env", site.env),
+        // As set by `muster supervisor-config`.
+        ("muster.own_metrics", "true"),
         ("cloud.provider", "aws"),
         ("cloud.region", site.region),
         ("cloud.availability_zone", &zone),

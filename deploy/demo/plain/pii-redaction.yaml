@@ -4,6 +4,7 @@ kind: Family
 metadata: { name: pii-redaction, owner: platform-security }
 spec:
   precedence: 100
+  telemetry: { interval: 1s } # for a short demo; `telemetry: true` exports every 60 s
   roles:
     - name: gateway
       selector: "role = gateway"
