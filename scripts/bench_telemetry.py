@@ -33,15 +33,20 @@ class Bench(Protocol):
     def load(self, kind: str, server: Any, *options: object, token: str | None = None) -> dict[str, Any]: ...
 
 
-def metric(server: Server, series: str) -> int:
+def admin_token_file(bench: Bench) -> Path:
+    return bench.work / "telemetry-data/admin.token"
+
+
+def metric(bench: Bench, server: Server, series: str) -> int:
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    with opener.open(f"{server.api_url}/metrics", timeout=10) as response:
+    headers = {"Authorization": f"Bearer {admin_token_file(bench).read_text().strip()}"}
+    with opener.open(urllib.request.Request(f"{server.api_url}/metrics", headers=headers), timeout=10) as response:
         found = re.search(rf"^{re.escape(series)} (\d+)$", response.read().decode(), re.M)
     return int(found[1]) if found else sys.exit(f"the server does not expose {series}")
 
 
 def enrolment_token(bench: Bench, server: Server) -> str:
-    admin = bench.work / "telemetry-data/admin.token"
+    admin = admin_token_file(bench)
     command = [str(bench.muster), "--server", server.api_url, "--token-file", str(admin), "tokens", "create", "bench"]
     return subprocess.run(command, check=True, capture_output=True, text=True).stdout.strip()
 
@@ -58,8 +63,8 @@ def telemetry(bench: Bench) -> dict[str, float]:
         timing = ("--interval", f"{INTERVAL_S}s", "--duration", f"{INTERVALS * INTERVAL_S}s")
         outcome = bench.load("bench-metrics", server, *fleet, *timing, "--plain", token=token)
         time.sleep(1)
-        recorded = metric(server, 'muster_usage_samples_total{outcome="accepted"}')
-        with_usage = metric(server, "muster_usage_agents")
+        recorded = metric(bench, server, 'muster_usage_samples_total{outcome="accepted"}')
+        with_usage = metric(bench, server, "muster_usage_agents")
         after_kib = server.settled_kib()
     result = {
         "agents": AGENTS,

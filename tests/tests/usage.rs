@@ -124,7 +124,7 @@ async fn a_noisy_neighbour_and_a_dead_exporter_stand_out() {
     let script = |behaviour| muster_loadtest::Script::new([behaviour]);
     let edge = family("edge", 10, &[role("agent", "role = agent", &config("a"))]);
     let edge = edge.replacen("spec:\n", "spec:\n  telemetry: {interval: 1s}\n", 1);
-    scene.apply(&[edge, plan("all", &["size: 100%"], "")].join("---\n"));
+    scene.apply(&[edge, plan("all", &["size: 1", "size: 100%"], "")].join("---\n"));
     let rollout = scene.api.start("edge", "all").await.unwrap().id;
     let noisy = Behaviour::Noisy { cpu: 1, memory: 6 };
     scene.fleet.agent(3).follow(script(noisy)).await;
@@ -177,8 +177,11 @@ async fn cumulative_and_delta_exports_give_the_same_rates_across_a_restart() {
     let mut http = Http::connect(server.opamp).await;
     let mut histories = Vec::new();
     for delta in [false, true] {
-        let agent = enrol(&mut http, "web").await;
+        let mut agent = Script::new("web");
         for (start, times) in [(0, &[60, 120, 180][..]), (200, &[260])] {
+            let mut report = agent.full();
+            report.health.as_mut().unwrap().start_time_unix_nano = seconds(start).as_nanos() as u64;
+            http.ask(&report).await;
             let mut collector = collector(&agent, seconds(start)).with_delta(delta);
             for time in times {
                 export(&mut http, &mut collector, seconds(*time)).await;
@@ -399,7 +402,7 @@ async fn overloaded_ingest_answers_200_and_a_rollout_completes() {
 
 #[tokio::test]
 async fn exports_are_forwarded_in_batches_and_dropped_while_the_backend_is_down() {
-    // Muster is an OTLP backend itself, and counts the resources that it does not know.
+    // A second server is the OTLP backend.
     let (mut backend, admin) = secured();
     let token = admin.ok(&["tokens", "create", "forwarded"]);
     let headers = backend.write("headers", &format!("Authorization: Bearer {token}"));
@@ -408,14 +411,19 @@ async fn exports_are_forwarded_in_batches_and_dropped_while_the_backend_is_down(
         &format!("--forward-metrics-headers-file={}", headers.display()),
     ]);
     let mut http = Http::connect(server.opamp).await;
-    let agent = enrol(&mut http, "web").await;
+    let mut at_backend = Http::connect_with_token(backend.opamp, token.trim()).await;
+    let mut agent = enrol(&mut http, "web").await;
+    at_backend.ask(&agent.full()).await;
     let mut collector = collector(&agent, seconds(0));
     for minute in 1..=5 {
         export(&mut http, &mut collector, seconds(minute * 60)).await;
     }
     until_counted(server.api, "muster_gateway_exports_forwarded_total", 5).await;
-    let received = "muster_usage_samples_total{outcome=\"unknown_agent\"}";
-    until_counted(backend.api, received, 5).await;
+    eventually(SOON, "the backend to have every export", async || {
+        let history = admin.json(&["agents", "usage", "web"])["usage"]["history"].clone();
+        holds(history.as_array().unwrap().len() == 5, history)
+    })
+    .await;
 
     backend.kill();
     export(&mut http, &mut collector, seconds(360)).await;
