@@ -55,7 +55,9 @@ pub struct DemoArgs {
 pub async fn run(args: DemoArgs) -> anyhow::Result<()> {
     let stop = CancellationToken::new();
     tokio::spawn(crate::server::signals(stop.clone()));
-    let mut sandbox = Sandbox::start(&MANIFESTS)?;
+    let nodes = topology::node_list(args.agents.into());
+    let files = [&MANIFESTS[..], &[("nodes.csv", nodes.as_str())]].concat();
+    let mut sandbox = Sandbox::start(&files)?;
     let outcome = stop.run_until_cancelled(present(&args, &mut sandbox)).await;
     sandbox.stop().await?;
     outcome.unwrap_or(Ok(()))
@@ -96,11 +98,17 @@ async fn present(args: &DemoArgs, sandbox: &mut Sandbox) -> anyhow::Result<()> {
         .await?;
     sandbox.run("families list", Code::Ok).await?;
 
-    heading("5. The collectors' own metrics show a noisy neighbour");
+    heading("5. One collector is a noisy neighbour, and one node has no collector");
     sandbox
         .run("agents top --by memory --limit 5", Code::Ok)
         .await?;
     sandbox.run("agents outliers", Code::Ok).await?;
+    sandbox
+        .run("coverage set nodes --hosts nodes.csv", Code::Ok)
+        .await?;
+    sandbox
+        .run("coverage --only missing", Code::NotCovered)
+        .await?;
 
     // Faults and churn come last, so that they cannot change the outcome of a scripted rollout.
     if args.exit {

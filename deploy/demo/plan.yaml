@@ -5,7 +5,7 @@ kind: Plan
 metadata: { name: demo }
 spec:
   waves:
-    - { size: 1, soak: 2s }
-    - { size: 10%, soak: 3s, gate: { success: 99%, maxFailures: 1 } }
+    - { size: 1, soak: 1s }
+    - { size: 10%, soak: 2s, gate: { success: 99%, maxFailures: 1 } }
     - { size: 100% }
   onStop: hold

@@ -33,6 +33,8 @@ fn the_demo_stops_the_typo_ignores_the_users_settings_and_leaves_nothing_behind(
     for expected in [
         "is halted",
         "1 rejected",
+        "× the memory of",
+        "ip-10-10-16-25 ",
         "has invalid keys: blocked_valuse",
         "Console: http://127.0.0.1:",
         "checkout.log: permission denied",

@@ -118,7 +118,8 @@ impl DemoFleet {
 
 fn start_pod(fleet: &Fleet, node: usize) -> AgentHandle {
     let script = match node {
-        NOISY => script().and(Behaviour::Noisy { cpu: 1, memory: 6 }),
+        // It never sees the typo, which stops at the gateways.
+        NOISY => Script::new([Behaviour::Noisy { cpu: 1, memory: 6 }]),
         _ => script(),
     };
     fleet.agent(fleet.spawn_as(topology::pod(node, fleet.len()), script))

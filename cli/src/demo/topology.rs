@@ -105,6 +105,16 @@ pub fn pod(node: usize, index: usize) -> Identity {
     describe(identity, cluster, zone, version, &attributes)
 }
 
+/// The nodes of a fleet of `agents` as CSV, with one more that has no collector.
+pub fn node_list(agents: usize) -> String {
+    let line = |node| {
+        let attributes = pod(node, node).non_identifying;
+        format!("{},{}\n", attributes["k8s.node.name"], attributes["env"])
+    };
+    let lines = (0..=agents - vm_count(agents)).map(line);
+    format!("host,environment\n{}", lines.collect::<String>())
+}
+
 /// VM number `number`. `index` is as for [`pod`].
 pub fn vm(number: usize, index: usize) -> Identity {
     let (role, os, description) = VMS[number % VMS.len()];
