@@ -55,7 +55,9 @@ pub struct DemoArgs {
 pub async fn run(args: DemoArgs) -> anyhow::Result<()> {
     let stop = CancellationToken::new();
     tokio::spawn(crate::server::signals(stop.clone()));
-    let mut sandbox = Sandbox::start(&MANIFESTS)?;
+    let nodes = topology::node_list(args.agents.into());
+    let files = [&MANIFESTS[..], &[("nodes.csv", nodes.as_str())]].concat();
+    let mut sandbox = Sandbox::start(&files)?;
     let outcome = stop.run_until_cancelled(present(&args, &mut sandbox)).await;
     sandbox.stop().await?;
     outcome.unwrap_or(Ok(()))
@@ -96,6 +98,18 @@ async fn present(args: &DemoArgs, sandbox: &mut Sandbox) -> anyhow::Result<()> {
         .await?;
     sandbox.run("families list", Code::Ok).await?;
 
+    heading("5. One collector is a noisy neighbour, and one node has no collector");
+    sandbox
+        .run("agents top --by memory --limit 5", Code::Ok)
+        .await?;
+    sandbox.run("agents outliers", Code::Ok).await?;
+    sandbox
+        .run("coverage set nodes --hosts nodes.csv", Code::Ok)
+        .await?;
+    sandbox
+        .run("coverage --only missing", Code::NotCovered)
+        .await?;
+
     // Faults and churn come last, so that they cannot change the outcome of a scripted rollout.
     if args.exit {
         heading("More commands to try");
@@ -103,7 +117,7 @@ async fn present(args: &DemoArgs, sandbox: &mut Sandbox) -> anyhow::Result<()> {
             sandbox.run(command, Code::Ok).await?;
         }
     }
-    heading("5. A few collectors become unhealthy, and Kubernetes starts to replace pods");
+    heading("6. A few collectors become unhealthy, and Kubernetes starts to replace pods");
     let unhealthy = fleet.inject_faults().await;
     sandbox.until_listed(UNHEALTHY, unhealthy).await?;
     sandbox
