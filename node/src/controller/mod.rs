@@ -267,9 +267,13 @@ impl Controller {
         let steps: Vec<_> = next.steps.iter().map(tally::step_name).collect();
         let node = self.node.clone();
         let change = aside(move || apply(&node, stored, version, &next.steps, &observed));
-        let Some(change) = change.await else {
+        let Some(mut change) = change.await else {
             return Ok(()); // the node stops
         };
+        if completes {
+            let certificate = crate::certificate::record(&self.node, &ended, version).await?;
+            change.writes.extend(certificate);
+        }
         self.node.control_ledger.propose(change).await?;
         self.node.tally.stepped(&steps);
         self.memory.remove(id);

@@ -144,6 +144,9 @@ pub enum Command {
     /// Show what agents were running at a given time
     #[command(after_help = AT_EXAMPLES)]
     At(AtArgs),
+    /// Show how agents changed between two times
+    #[command(after_help = crate::operator::catalog::DIFF_EXAMPLES)]
+    Diff(crate::operator::catalog::DiffArgs),
     /// Group identical errors across the fleet, most frequent first
     #[command(
         after_help = "Examples:\n  muster agents errors\n  muster agents errors -l 'role = agent, env = prod'"

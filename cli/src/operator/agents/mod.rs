@@ -76,6 +76,7 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
         Command::Outliers(scope) => usage::outliers(scope, client, out).await,
         Command::Usage { agent } => usage::show(&agent, client, out).await,
         Command::At(args) => at(args, client, out).await,
+        Command::Diff(args) => crate::operator::catalog::diff(args, client, out).await,
         Command::Errors { selector } => {
             let request = api::ListErrorsRequest {
                 selector,
@@ -240,11 +241,7 @@ async fn at(args: AtArgs, client: &Client, out: Output) -> Result<(), Failure> {
         selector: args.selector,
         at_ms,
     };
-    let answer = client
-        .call("read what ran on agents", async || {
-            client.agents().agents_at(request.clone()).await
-        })
-        .await?;
+    let answer = crate::operator::catalog::at(request, client).await?;
     out.show(&answer, render_at::at)?;
     Ok(())
 }
