@@ -17,7 +17,6 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::registry::Registry;
-use proto::store::Link;
 use raft::{DiskUse, GroupCounts, GroupId, GroupStatus, Progress, Role, quorum_silence};
 
 use crate::cluster::compare::{found_differing, found_disputed};
@@ -98,18 +97,18 @@ impl Metrics {
         metrics
     }
 
-    /// Looks at every agent and rollout of the node, and shows this node from now on. Call it every few seconds.
+    /// Counts the agents and rollouts of the node, and shows this node from now on. Call it every few seconds.
     pub fn refresh(&self, node: &Arc<Node>) {
         let mut agents = BTreeMap::from(["connected", "lost", "left"].map(|link| (link, 0)));
         for partition in node.hosted() {
-            let columns = partition.index().read();
-            for row in columns.rows.values().filter(|row| !row.alias) {
-                let link = match row.link {
-                    Link::Connected => "connected",
-                    Link::Lost | Link::Unspecified => "lost",
-                    Link::Left => "left",
-                };
-                *agents.entry(link).or_default() += 1;
+            let watched = &partition.index().read().watched;
+            let connected = watched.connected.len() as u64;
+            for (link, count) in [
+                ("connected", connected),
+                ("lost", watched.lost),
+                ("left", watched.left),
+            ] {
+                *agents.entry(link).or_default() += count;
             }
         }
         let mut rollouts = BTreeMap::new();

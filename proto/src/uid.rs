@@ -4,7 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 
 /// Identity of an agent: 16 bytes, not all zero. Text form is the canonical UUID with hyphens.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Uid([u8; 16]);
 
 /// Why bytes or text are no uid.
@@ -42,6 +42,7 @@ impl Uid {
     }
 
     /// The text form, without allocating.
+    #[inline]
     pub fn text(&self) -> [u8; 36] {
         const DIGITS: &[u8; 16] = b"0123456789abcdef";
         const OFFSETS: [usize; 16] = [0, 2, 4, 6, 9, 11, 14, 16, 19, 21, 24, 26, 28, 30, 32, 34];
@@ -56,6 +57,21 @@ impl Uid {
     /// Hash slot, 0 to 1023: the last two bytes, which are random in every UUID version that agents use.
     pub fn slot(&self) -> u16 {
         u16::from_be_bytes([self.0[14], self.0[15]]) & 1023
+    }
+}
+
+// The order of the bytes, in two instructions. The derived one calls `memcmp` at every step through a map.
+impl Ord for Uid {
+    #[inline]
+    fn cmp(&self, other: &Self) -> std::cmp::Ordering {
+        u128::from_be_bytes(self.0).cmp(&u128::from_be_bytes(other.0))
+    }
+}
+
+impl PartialOrd for Uid {
+    #[inline]
+    fn partial_cmp(&self, other: &Self) -> Option<std::cmp::Ordering> {
+        Some(self.cmp(other))
     }
 }
 

@@ -11,6 +11,10 @@ mod world;
 
 use std::time::Duration;
 
+// As in the server.
+#[global_allocator]
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+
 fn main() {
     // Cargo adds `--bench`.
     let words: Vec<String> = std::env::args()

@@ -134,11 +134,14 @@ pub async fn run(agents: usize, rounds: usize) -> serde_json::Value {
             .into_inner()
     };
     measure("rollout", &|| rollout().convergence.len() as u64);
+    // No page, filter or count, so it has no target.
+    let rollout = figures.remove("rollout");
     node.stop().await;
     serde_json::json!({
         "agents": agents,
         "rounds": rounds,
         "wall_ms": figures,
+        "get_rollout_ms": rollout,
         "after_new_desired_state_ms": after_new_desired_state.round(),
     })
 }

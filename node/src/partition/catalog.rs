@@ -51,8 +51,7 @@ impl Partition {
     }
 
     fn read_presence(&self, catalog: &mut Catalog) {
-        let uids = catalog.uids();
-        let heard = self.core().heard_at(&uids);
+        let heard = self.core().heard_at(catalog.uids());
         catalog.set_presence(&heard, self.monotonic_ms(), self.silent_after_ms());
     }
 

@@ -7,6 +7,7 @@
 //! The catalog is derived. It catches up from the rows before each query, and can be dropped at any time.
 
 mod fold;
+mod positions;
 mod select;
 mod status;
 mod table;
@@ -14,7 +15,7 @@ mod table;
 mod tests;
 mod texts;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use fleet::program::Program;
@@ -27,8 +28,9 @@ pub use status::{FLAGS, Owner, Status, competing_claims};
 pub use table::{Column, Table};
 pub use texts::Texts;
 
+use self::positions::{Position, Positions};
 use crate::Rising;
-use crate::inventory::{Columns, Index, Row};
+use crate::inventory::{Index, Row};
 
 /// Rows that are read under one lock, so that a rebuild does not hold up writes.
 const BATCH: usize = 1024;
@@ -50,12 +52,6 @@ pub struct Cohort<'a> {
     pub agents: u64,
 }
 
-#[derive(Clone, Copy)]
-struct Position {
-    table: u32,
-    slot: u32,
-}
-
 struct Known {
     status: Arc<Status>,
     folded_error: String,
@@ -74,7 +70,7 @@ struct Basis {
 pub struct Catalog {
     tables: Vec<Table>,
     shapes: HashMap<table::Shape, u32>,
-    positions: BTreeMap<Uid, Position>,
+    positions: Positions,
     vacant: usize,
     known: Vec<Known>,
     numbers: HashMap<Arc<Status>, u32>,
@@ -113,19 +109,33 @@ impl Catalog {
             .iter()
             .filter(|known| known.agents == [0, 0])
             .count();
-        if self.vacant + unused > self.positions.len() + SLACK {
+        if self.vacant + unused > self.positions.uids.len() + SLACK {
             *self = Catalog::default();
         }
+        let (mut added, mut removed) = (Vec::new(), Vec::new());
         for batch in self.outdated(index, program, now_ms).chunks(BATCH) {
             let columns = index.read();
             let mut rows = Rising::of(&columns.rows);
             for (uid, facts_may_differ) in batch {
-                match rows.find(uid).filter(|row| !row.alias) {
-                    Some(row) => self.update(row, *facts_may_differ, &columns, program, now_ms),
-                    None => self.remove(*uid),
+                let known = self.positions.find(*uid);
+                let before = known.map(|index| self.positions.at[index]);
+                let Some(row) = rows.find(uid).filter(|row| !row.alias) else {
+                    before.into_iter().for_each(|at| self.vacate(at));
+                    removed.extend(known);
+                    continue;
+                };
+                let status = Status::of(row, &columns, program, now_ms);
+                let at = self.update(row, status, before, *facts_may_differ);
+                match known {
+                    Some(index) => self.positions.at[index] = at,
+                    None => added.push((*uid, at)),
                 }
+                self.expiries
+                    .extend(Status::expires_ms(row, now_ms).map(|at_ms| (at_ms, *uid)));
             }
         }
+        self.positions.remove(&removed);
+        self.positions.insert(&added);
     }
 
     /// The agents to read again, in rising order, each with whether its facts may have changed.
@@ -153,7 +163,7 @@ impl Catalog {
             self.presence_ms = None;
         }
         if !is_incremental || !same_basis {
-            outdated.extend(self.positions.keys().map(|uid| (*uid, false)));
+            outdated.extend(self.positions.uids.iter().map(|uid| (*uid, false)));
         }
         while let Some(&(_, uid)) = self.expiries.first().filter(|(at_ms, _)| *at_ms <= now_ms) {
             self.expiries.pop_first();
@@ -168,12 +178,10 @@ impl Catalog {
     fn update(
         &mut self,
         row: &Row,
+        status: Status,
+        before: Option<Position>,
         facts_may_differ: bool,
-        columns: &Columns,
-        program: &Program,
-        now_ms: u64,
-    ) {
-        let before = self.positions.get(&row.uid).copied();
+    ) -> Position {
         let presence = before.map(|at| {
             let table = &self.tables[at.table as usize];
             let silent = table
@@ -188,25 +196,26 @@ impl Catalog {
         };
         let at = match before.filter(is_current) {
             Some(at) => at,
-            None => self.append(row),
+            None => {
+                before.into_iter().for_each(|at| self.vacate(at));
+                self.append(row)
+            }
         };
         let (heard_ms, silent) = presence.unwrap_or((u64::MAX, false));
         let table = &mut self.tables[at.table as usize];
         table.heard_ms[at.slot as usize] = heard_ms;
         table.versions[at.slot as usize] = row.version;
-        let status = self.number(Status::of(row, columns, program, now_ms));
+        let status = self.number(status);
         set_class(
             &mut self.tables,
             &mut self.known,
             at,
             Class::new(status, silent),
         );
-        self.expiries
-            .extend(Status::expires_ms(row, now_ms).map(|at_ms| (at_ms, row.uid)));
+        at
     }
 
     fn append(&mut self, row: &Row) -> Position {
-        self.remove(row.uid);
         let table = *self
             .shapes
             .entry(table::shape(row))
@@ -215,16 +224,12 @@ impl Catalog {
                 self.tables.len() as u32 - 1
             });
         let slot = self.tables[table as usize].push(row);
-        let at = Position { table, slot };
-        self.positions.insert(row.uid, at);
-        at
+        Position { table, slot }
     }
 
-    fn remove(&mut self, uid: Uid) {
-        if let Some(at) = self.positions.remove(&uid) {
-            set_class(&mut self.tables, &mut self.known, at, Class::VACANT);
-            self.vacant += 1;
-        }
+    fn vacate(&mut self, at: Position) {
+        set_class(&mut self.tables, &mut self.known, at, Class::VACANT);
+        self.vacant += 1;
     }
 
     fn number(&mut self, status: Status) -> u32 {
@@ -242,13 +247,13 @@ impl Catalog {
     }
 
     /// Every agent, in rising order.
-    pub fn uids(&self) -> Vec<Uid> {
-        self.positions.keys().copied().collect()
+    pub fn uids(&self) -> &[Uid] {
+        &self.positions.uids
     }
 
     /// Whether presence should be set again. That reads every agent, so a large partition reuses it, for up to 2 s.
     pub fn needs_presence(&self, now_ms: u64) -> bool {
-        let reuse_ms = (self.positions.len() as u64 / 64).min(2000);
+        let reuse_ms = (self.positions.uids.len() as u64 / 64).min(2000);
         self.presence_ms
             .is_none_or(|at_ms| now_ms.saturating_sub(at_ms) >= reuse_ms)
     }
@@ -256,7 +261,7 @@ impl Catalog {
     /// Takes, for each of [`Catalog::uids`], when it was last heard and whether its connection is open. Times are monotonic.
     pub fn set_presence(&mut self, heard: &[(u64, bool)], now_ms: u64, silent_after_ms: u64) {
         self.presence_ms = Some(now_ms);
-        for (at, (heard_ms, open)) in self.positions.values().zip(heard) {
+        for (at, (heard_ms, open)) in self.positions.at.iter().zip(heard) {
             let table = &mut self.tables[at.table as usize];
             table.heard_ms[at.slot as usize] = *heard_ms;
             let Some((status, was_silent)) = table.class(at.slot).parts() else {

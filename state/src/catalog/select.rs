@@ -5,7 +5,6 @@ use memchr::memmem::Finder;
 use proto::uid::Uid;
 
 use super::{Catalog, Cohort, Table};
-use crate::Rising;
 
 /// Some of a catalog's agents.
 pub struct Selection<'a> {
@@ -72,10 +71,15 @@ impl<'a> Selection<'a> {
             .iter()
             .map(|table| vec![false; table.classes.len()])
             .collect();
-        let (mut positions, mut unknown) = (Rising::of(&self.catalog.positions), Vec::new());
+        let positions = &self.catalog.positions;
+        let (mut known, mut unknown) = (
+            positions.uids.iter().zip(&positions.at).peekable(),
+            Vec::new(),
+        );
         for uid in uids {
-            match positions.find(uid) {
-                Some(at) => listed[at.table as usize][at.slot as usize] = true,
+            while known.next_if(|(other, _)| *other < uid).is_some() {}
+            match known.next_if(|(other, _)| *other == uid) {
+                Some((_, at)) => listed[at.table as usize][at.slot as usize] = true,
                 None => unknown.push(*uid),
             }
         }

@@ -1,5 +1,7 @@
 //! The catalog against a plain scan of the rows, over seeded sequences of changes.
 
+use std::collections::BTreeMap;
+
 use fleet::digest::Digest;
 use fleet::program::{Epoch, OwnerChange, ProgramFamily, ProgramRole, RevisionNumber};
 use fleet::selector::Selector;
@@ -180,6 +182,12 @@ fn the_catalog_answers_as_a_scan_of_the_rows_does() {
             let scan = |holds: &dyn Fn(&Row) -> bool| -> Vec<Uid> {
                 rows().filter(|row| holds(row)).map(|row| row.uid).collect()
             };
+            let connected: Vec<Uid> = columns.watched.connected.keys().copied().collect();
+            assert_eq!(connected, scan(&|row| row.link == store::Link::Connected));
+            assert_eq!(
+                columns.watched.lost,
+                scan(&|row| row.link == store::Link::Lost).len() as u64
+            );
             let all = || catalog.select(|_| true);
             for text in SELECTORS {
                 let selector = Selector::parse(text).unwrap();

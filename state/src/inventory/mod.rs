@@ -7,7 +7,9 @@ mod list;
 mod matched;
 mod record;
 mod row;
+mod watched;
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::{Arc, RwLock, RwLockReadGuard};
 
@@ -25,6 +27,7 @@ pub use record::{
     state_word_stored, stored_state, whose, word,
 };
 pub use row::{Delivery, Interner, NAME_KEYS, Row};
+pub use watched::Watched;
 
 use crate::ledger::{Mirror, table};
 
@@ -72,6 +75,7 @@ pub struct Columns {
     pub builds_told: u64,
     /// Agents whose record or place in a member list changed.
     pub changes: Changes,
+    pub watched: Watched,
 }
 
 /// Shared between the state machine, which writes, and everybody else.
@@ -257,11 +261,20 @@ impl Columns {
                     }
                     self.components.insert(hash, told);
                 }
-                self.rows.insert(uid, row);
+                match self.rows.entry(uid) {
+                    Entry::Occupied(mut entry) => {
+                        let old = entry.insert(row);
+                        self.watched.replace(uid, Some(&old), Some(entry.get()));
+                    }
+                    Entry::Vacant(entry) => {
+                        self.watched.replace(uid, None, Some(entry.insert(row)))
+                    }
+                }
                 self.touch(&uid);
             }
             Staged::Agent(uid, None) => {
-                self.rows.remove(&uid);
+                self.watched
+                    .replace(uid, self.rows.remove(&uid).as_ref(), None);
                 self.touch(&uid);
             }
             Staged::Chunk((rollout, number), Some(chunk)) => {

@@ -29,17 +29,13 @@ pub fn back(columns: &Columns, heard: Vec<(Uid, News)>) -> Vec<Uid> {
 
 /// Agents whose records say that they are there, and whether silence says nothing while their connection stands.
 pub fn connected(columns: &Columns) -> Vec<(Uid, bool)> {
-    let rows = columns.rows.values();
-    let connected = rows.filter(|row| row.link == Link::Connected && !row.alias);
-    connected.map(|row| (row.uid, is_quiet(row))).collect()
+    let connected = columns.watched.connected.iter();
+    connected.map(|(uid, quiet)| (*uid, *quiet)).collect()
 }
 
 /// Those of them that have been silent for too long.
 pub fn lost(core: &Core, connected: Vec<(Uid, bool)>, now_ms: u64) -> Vec<Uid> {
-    let is_lost =
-        |(uid, quiet): &(Uid, bool)| core.is_lost(*uid, now_ms) && !(*quiet && core.is_open(*uid));
-    let lost = connected.into_iter().filter(is_lost);
-    lost.map(|(uid, _)| uid).collect()
+    core.lost_among(connected, now_ms)
 }
 
 /// What is known of whether an agent that has not answered has received its offer.
@@ -74,7 +70,13 @@ pub fn late(
     if led_ms < offer_timeout_ms {
         return late;
     }
-    for row in columns.rows.values() {
+    let mut rows = crate::Rising::of(&columns.rows);
+    for row in columns
+        .watched
+        .offered
+        .iter()
+        .filter_map(|uid| rows.find(uid))
+    {
         let Some(mut offer) = row.offer(wall_ms) else {
             continue;
         };

@@ -151,20 +151,39 @@ impl GroupBy<'_> {
 fn merge(values: &[Texts], counts: &mut [Vec<Counts>]) {
     let hasher = foldhash::fast::RandomState::default();
     let value = |(part, index): &(u32, u32)| values[*part as usize].get(*index as usize);
-    let mut firsts = HashTable::with_capacity(values.iter().map(Texts::len).sum());
-    for (part, texts) in values.iter().enumerate() {
-        for index in 0..texts.len() {
-            let text = texts.get(index);
-            match firsts.entry(
-                hasher.hash_one(text),
-                |at| value(at) == text,
-                |at| hasher.hash_one(value(at)),
-            ) {
-                Entry::Vacant(entry) => _ = entry.insert((part as u32, index as u32)),
-                Entry::Occupied(entry) => {
-                    let (repeated, first) = (std::mem::take(&mut counts[part][index]), entry.get());
-                    counts[first.0 as usize][first.1 as usize].add(repeated);
-                }
+    let all = || {
+        (0..)
+            .zip(values)
+            .flat_map(|(part, texts)| (0..texts.len() as u32).map(move |index| (part, index)))
+    };
+    let hashes: Vec<u64> = all().map(|at| hasher.hash_one(value(&at))).collect();
+    // A table of a million unique values misses the cache at every step. Bit sets fit in it, and rule most values out.
+    let words = (hashes.len() / 8).next_power_of_two();
+    let bit = |hash: u64| {
+        (
+            (hash >> 32) as usize & (words - 1),
+            1u64 << (hash >> 26 & 63),
+        )
+    };
+    let mut bits = vec![(0u64, 0u64); words];
+    for (word, mask) in hashes.iter().copied().map(bit) {
+        let (once, twice) = &mut bits[word];
+        *twice |= *once & mask;
+        *once |= mask;
+    }
+    let may_repeat = |(_, hash): &(_, u64)| bits[bit(*hash).0].1 & bit(*hash).1 != 0;
+    let mut firsts = HashTable::new();
+    for (at, hash) in all().zip(hashes).filter(may_repeat) {
+        let is_same =
+            |(first, first_hash): &(_, u64)| *first_hash == hash && value(first) == value(&at);
+        match firsts.entry(hash, is_same, |(_, hash)| *hash) {
+            Entry::Vacant(entry) => _ = entry.insert((at, hash)),
+            Entry::Occupied(entry) => {
+                let (repeated, (first, _)) = (
+                    std::mem::take(&mut counts[at.0 as usize][at.1 as usize]),
+                    entry.get(),
+                );
+                counts[first.0 as usize][first.1 as usize].add(repeated);
             }
         }
     }
@@ -220,5 +239,30 @@ impl Api {
         };
         response.groups = top.into_sorted().into_iter().map(group).collect();
         Ok(response)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn equal_values_of_all_partitions_become_one_group() {
+        let (mut values, mut counts) = (Vec::new(), Vec::new());
+        for part in [0..3000, 2000..5000, 0..0, 4999..5000] {
+            let mut texts = Texts::default();
+            part.for_each(|n| texts.push(&format!("host-{n}")));
+            counts.push(vec![Counts([1; 5]); texts.len()]);
+            values.push(texts);
+        }
+        merge(&values, &mut counts);
+        let with = |agents| {
+            counts
+                .iter()
+                .flatten()
+                .filter(|counts| counts.agents() == agents)
+                .count()
+        };
+        assert_eq!((with(1), with(2)), (3999, 1001));
     }
 }

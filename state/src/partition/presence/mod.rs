@@ -376,7 +376,20 @@ impl Core {
 
     /// Has it been silent for too long, of a time in which it could be heard?
     pub fn is_lost(&self, uid: Uid, now_ms: u64) -> bool {
-        let live = self.live.get(&uid);
+        self.has_timed_out(self.live.get(&uid), now_ms)
+    }
+
+    /// The lost ones among these agents, which come in rising order, each with whether its open connection excuses silence.
+    pub fn lost_among(&self, agents: Vec<(Uid, bool)>, now_ms: u64) -> Vec<Uid> {
+        let mut all = Rising::of(&self.live);
+        let lost = agents.into_iter().filter(|(uid, quiet)| {
+            let live = all.find(uid);
+            self.has_timed_out(live, now_ms) && !(*quiet && live.is_some_and(|live| live.open))
+        });
+        lost.map(|(uid, _)| uid).collect()
+    }
+
+    fn has_timed_out(&self, live: Option<&Live>, now_ms: u64) -> bool {
         let since_ms = self.grace.since_ms(live.map(|live| live.gateway));
         let seen_ms = live.map_or(0, |live| live.seen_ms);
         since_ms.is_some_and(|since| {
