@@ -26,6 +26,8 @@ const segment = encodeURIComponent
 export const paths = {
   agents: (params?: AgentFilter & { view?: string; by?: string }) => withParams('/agents', params),
   agent: (uid: string) => `/agents/${segment(uid)}`,
+  agentUsage: (uid: string) => `/agents/${segment(uid)}?tab=usage`,
+  usage: (params?: { view?: 'outliers'; family?: string }) => withParams('/usage', params),
   family: (name: string, params?: { revision?: bigint; from?: bigint; tab?: string }) =>
     withParams(`/families/${segment(name)}`, params),
   newFamily: (params?: { selector?: string; agent?: string; name?: string }) => withParams('/families/_new', params),

@@ -21,9 +21,22 @@ static COMPRESSED: [OnceLock<Option<Vec<u8>>>; FILES.len()] =
     [const { OnceLock::new() }; FILES.len()];
 
 /// The console's top-level routes. The browser resolves what is below them.
-const SECTIONS: [&str; 11] = [
-    "agents", "families", "previews", "rollouts", "audit", "plans", "freezes", "pins", "tokens",
-    "cluster", "connect",
+const SECTIONS: [&str; 15] = [
+    "agents",
+    "usage",
+    "coverage",
+    "history",
+    "families",
+    "previews",
+    "rollouts",
+    "audit",
+    "plans",
+    "freezes",
+    "pins",
+    "notifications",
+    "tokens",
+    "cluster",
+    "connect",
 ];
 
 const INDEX: &str = "index.html";

@@ -4,9 +4,13 @@ import { createGrpcWebTransport } from '@connectrpc/connect-web'
 import { AdminService } from '../gen/muster/v1/admin_pb'
 import { AgentService } from '../gen/muster/v1/agents_pb'
 import { ClusterService } from '../gen/muster/v1/cluster_pb'
+import { CoverageService } from '../gen/muster/v1/coverage_pb'
 import { FamilyService } from '../gen/muster/v1/families_pb'
 import { GovernanceService } from '../gen/muster/v1/governance_pb'
+import { NotificationService } from '../gen/muster/v1/notifications_pb'
+import { ProofService, type CertificateFormat } from '../gen/muster/v1/proof_pb'
 import { RolloutService } from '../gen/muster/v1/rollouts_pb'
+import { UsageService } from '../gen/muster/v1/usage_pb'
 import { session } from './session'
 
 const TIMEOUT_MS = 60_000
@@ -25,9 +29,13 @@ export const rpc = {
   ...AdminService.method,
   ...AgentService.method,
   ...ClusterService.method,
+  ...CoverageService.method,
   ...FamilyService.method,
   ...GovernanceService.method,
+  ...NotificationService.method,
+  ...ProofService.method,
   ...RolloutService.method,
+  ...UsageService.method,
 }
 
 export async function call<I extends DescMessage, O extends DescMessage>(
@@ -40,6 +48,9 @@ export async function call<I extends DescMessage, O extends DescMessage>(
 }
 
 export const verifyAudit = (signal: AbortSignal) => createClient(AdminService, transport).verifyAudit({}, { signal })
+
+export const exportCertificate = (rollout: string, format: CertificateFormat) =>
+  createClient(ProofService, transport).exportCertificate({ rollout, format })
 
 /** `crypto.randomUUID` is missing on plain-HTTP origins. */
 export function newIdempotencyKey(): string {

@@ -58,29 +58,36 @@ interface Options<T> {
   uncached?: boolean
 }
 
-/** The cache key and the fetch function of a call. */
-export function apiQuery<I extends DescMessage, O extends DescMessage>(
-  method: DescMethodUnary<I, O>,
-  input: MessageInitShape<I>,
-) {
+/** The cache key and the fetch function of a read, which may take several calls. */
+export function namedQuery<T>(name: string, input: unknown, load: (signal: AbortSignal) => Promise<T>) {
   return {
-    queryKey: [method.name, toJson(method.input, create(method.input, input))],
+    queryKey: [name, input] as const,
     queryFn: async ({ signal }: { signal: AbortSignal }) => {
       const started = performance.now()
-      const response = await call(method, input, signal)
-      durationsMs.set(method.name, performance.now() - started)
+      const response = await load(signal)
+      durationsMs.set(name, performance.now() - started)
       return response
     },
   }
 }
 
-export function useApi<I extends DescMessage, O extends DescMessage>(
+export const apiQuery = <I extends DescMessage, O extends DescMessage>(
   method: DescMethodUnary<I, O>,
   input: MessageInitShape<I>,
-  { poll = POLL.normal, enabled, freshMs = FRESH_MS, keepPrevious, uncached }: Options<MessageShape<O>> = {},
+) => namedQuery(method.name, toJson(method.input, create(method.input, input)), (signal) => call(method, input, signal))
+
+export const useApi = <I extends DescMessage, O extends DescMessage>(
+  method: DescMethodUnary<I, O>,
+  input: MessageInitShape<I>,
+  options?: Options<MessageShape<O>>,
+) => usePolled(apiQuery(method, input), options)
+
+export function usePolled<T>(
+  query: ReturnType<typeof namedQuery<T>>,
+  { poll = POLL.normal, enabled, freshMs = FRESH_MS, keepPrevious, uncached }: Options<T> = {},
 ) {
-  return useQuery<MessageShape<O>>({
-    ...apiQuery(method, input),
+  return useQuery<T>({
+    ...query,
     enabled,
     staleTime: freshMs,
     ...(uncached && { gcTime: 0 }),
@@ -93,7 +100,7 @@ export function useApi<I extends DescMessage, O extends DescMessage>(
         return false
       const interval = typeof poll === 'function' ? poll(state.data) : poll
       if (interval === POLL.never) return false
-      return Math.min(MAX_INTERVAL_MS, Math.max(interval, (durationsMs.get(method.name) ?? 0) * IDLE_FACTOR))
+      return Math.min(MAX_INTERVAL_MS, Math.max(interval, (durationsMs.get(query.queryKey[0]) ?? 0) * IDLE_FACTOR))
     },
   })
 }

@@ -16,3 +16,14 @@ export function RevisionLink({ family, number }: { family: string; number: bigin
   if (number === 0n) return <span className="muted">none</span>
   return <Link to={paths.family(family, { revision: number })}>{revision(number)}</Link>
 }
+
+/** The family and role that own an agent. */
+export function Owner({ family, role }: { family: string; role: string }) {
+  if (!family) return <span className="muted">unassigned</span>
+  return (
+    <>
+      <FamilyLink name={family} />
+      <span className="muted">/{role}</span>
+    </>
+  )
+}

@@ -54,6 +54,9 @@ export function timestamp(ms: Numeric): string {
 /** The Unix time of a `datetime-local` value read as UTC, or 0. */
 export const parseUtc = (value: string) => BigInt(Math.max(0, Date.parse(`${value}Z`) || 0))
 
+/** The `datetime-local` value of a Unix time, in UTC. */
+export const utcInput = (ms: number) => new Date(ms).toISOString().slice(0, 19)
+
 /** A revision number from the URL, or 0. */
 export const parseRevision = (value: string) => (/^\d{1,18}$/.test(value) ? BigInt(value) : 0n)
 

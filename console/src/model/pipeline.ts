@@ -5,6 +5,8 @@ export interface PipelineNode {
   id: string
   kind: 'receiver' | 'processor' | 'exporter' | 'connector' | 'pipeline'
   name: string
+  /** For a processor, the signal of its pipeline. */
+  signal?: string
   /** `undefined` if the agent reports no health for it. */
   health?: Health
 }
@@ -33,7 +35,9 @@ export function pipelineGraph(configs: string[], health: Health | undefined): Pi
       const reported = kind === 'pipeline' ? pipelineHealth : child(pipelineHealth, `${kind}:${name}`)
       const known = nodes.get(id)?.health
       // A shared component is unhealthy if it is in any pipeline.
-      nodes.set(id, { id, kind, name, health: known?.healthy === false ? known : (reported ?? known) })
+      const node: PipelineNode = { id, kind, name, health: known?.healthy === false ? known : (reported ?? known) }
+      if (kind === 'processor') node.signal = pipeline.split('/')[0]
+      nodes.set(id, node)
       return id
     }
 

@@ -1,3 +1,5 @@
+import { GapKind } from '../gen/muster/v1/coverage_pb'
+import { WebhookDeliveryState, type WebhookDelivery } from '../gen/muster/v1/notifications_pb'
 import {
   AgentState,
   Connection,
@@ -76,7 +78,40 @@ export const outcomeStatus = statusOf<Outcome>(Outcome, {
   bad: [Outcome.FAIL],
 })
 
+export const gapStatus = statusOf<GapKind>(GapKind, {
+  info: [GapKind.OUTDATED],
+  warn: [GapKind.SILENT],
+  bad: [GapKind.MISSING],
+})
+
+const deliveryStateStatus = statusOf<WebhookDeliveryState>(WebhookDeliveryState, {
+  ok: [WebhookDeliveryState.DELIVERED],
+  info: [WebhookDeliveryState.PENDING],
+  bad: [WebhookDeliveryState.FAILED],
+})
+
+export const deliveryStatus = ({ state, attempts }: WebhookDelivery): Status =>
+  state === WebhookDeliveryState.PENDING && attempts > 0
+    ? { label: 'retrying', tone: 'warn' }
+    : deliveryStateStatus(state)
+
 export const windowStatus = statusOf<WindowState>(WindowState, {
   info: [WindowState.SCHEDULED],
   warn: [WindowState.ACTIVE],
 })
+
+const TRANSITION_TONES = new Map<string, Tone>([
+  ['healthy', 'ok'],
+  ['applied', 'ok'],
+  ['offered', 'info'],
+  ['applying', 'info'],
+  ['lost', 'warn'],
+  ['drifted', 'warn'],
+  ['unhealthy', 'bad'],
+  ['failed', 'bad'],
+  ['no answer', 'bad'],
+  ['rolled back by the agent', 'bad'],
+])
+
+/** An agent's history has the names of states, where other messages have enums. */
+export const transitionTone = (name: string) => TRANSITION_TONES.get(name) ?? 'muted'

@@ -4,6 +4,8 @@ metadata:
   name: my-family
 spec:
   precedence: ${precedence}
+  # true: collectors send their own metrics, for usage charts and the flow check.
+  telemetry: false
   roles:
     - name: agent
       selector: ${JSON.stringify(selector || 'role = agent')}

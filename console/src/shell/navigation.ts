@@ -1,5 +1,8 @@
 import {
+  Bell,
   Boxes,
+  Gauge,
+  History,
   KeyRound,
   Layers,
   LayoutDashboard,
@@ -7,6 +10,7 @@ import {
   Network,
   Pin,
   Plug,
+  Radar,
   Rocket,
   ScrollText,
   Snowflake,
@@ -23,6 +27,14 @@ export const NAVIGATION = [
     ],
   },
   {
+    section: 'Insight',
+    pages: [
+      { label: 'Usage', to: '/usage', Icon: Gauge },
+      { label: 'Coverage', to: '/coverage', Icon: Radar },
+      { label: 'History', to: '/history', Icon: History },
+    ],
+  },
+  {
     section: 'Change control',
     pages: [
       { label: 'Plans', to: '/plans', Icon: ListOrdered },
@@ -34,6 +46,7 @@ export const NAVIGATION = [
   {
     section: 'System',
     pages: [
+      { label: 'Notifications', to: '/notifications', Icon: Bell },
       { label: 'Tokens', to: '/tokens', Icon: KeyRound },
       { label: 'Cluster', to: '/cluster', Icon: Network },
       { label: 'Connect', to: '/connect', Icon: Plug },

@@ -13,6 +13,7 @@ import { toast } from './toast'
 export interface Submission {
   /** The trimmed value of a form field; empty if the field is missing or unchecked. */
   value: (name: string) => string
+  file: (name: string) => File | undefined
   idempotencyKey: string
 }
 
@@ -57,14 +58,17 @@ function ActionDialog({
   const unanswered = useRef<{ values: string; key: string }>(undefined)
   const mutation = useMutation({
     async mutationFn(form: FormData) {
-      const values = JSON.stringify([...form])
+      const values = JSON.stringify([...form], (_, entry: unknown) =>
+        entry instanceof File ? [entry.name, entry.size, entry.lastModified] : entry,
+      )
       const key = unanswered.current?.values === values ? unanswered.current.key : newIdempotencyKey()
       const value = (name: string) => {
         const entry = form.get(name)
         return typeof entry === 'string' ? entry.trim() : ''
       }
+      const file = (name: string) => form.getAll(name).find((entry) => entry instanceof File)
       try {
-        return await run({ value, idempotencyKey: key })
+        return await run({ value, file, idempotencyKey: key })
       } catch (error) {
         unanswered.current = isTransient(error) ? { values, key } : undefined
         throw error

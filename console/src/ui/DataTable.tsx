@@ -7,6 +7,8 @@ export interface Column<T> {
   cell: (row: T) => ReactNode
   /** The key that the server sorts this column by. */
   sortKey?: string
+  /** The first click sorts in descending order. */
+  largestFirst?: boolean
   /** `fill` takes the width that the other columns leave, and truncates. */
   layout?: 'number' | 'wrap' | 'fill' | 'actions'
 }
@@ -85,14 +87,21 @@ export function DataTable<T>({ label, rows, columns, rowId, empty, stack, sort, 
   )
 }
 
-function Header<T>({ column: { header, sortKey, layout }, sort }: { column: Column<T>; sort: Props<T>['sort'] }) {
+function Header<T>({
+  column: { header, sortKey, largestFirst, layout },
+  sort,
+}: {
+  column: Column<T>
+  sort: Props<T>['sort']
+}) {
   if (!sort || !sortKey) {
     return <th data-layout={layout}>{layout === 'actions' ? <span className="sr-only">{header}</span> : header}</th>
   }
   const order = sort.value === sortKey ? 'ascending' : sort.value === `-${sortKey}` ? 'descending' : undefined
+  const descend = order ? order === 'ascending' : largestFirst
   return (
     <th data-layout={layout} aria-sort={order}>
-      <button type="button" onClick={() => sort.onChange(order === 'ascending' ? `-${sortKey}` : sortKey)}>
+      <button type="button" onClick={() => sort.onChange(descend ? `-${sortKey}` : sortKey)}>
         {header}
         {order === 'ascending' && <ArrowUp aria-hidden />}
         {order === 'descending' && <ArrowDown aria-hidden />}

@@ -2,7 +2,7 @@ import { Link } from 'react-router'
 import { count } from '../model/format'
 import type { Tone } from '../model/status'
 
-/** A headline number. It takes its tone only when it is above zero. */
+/** A headline number. Zero and a dash do not take its tone. */
 export function Stat({
   label,
   value,
@@ -11,7 +11,8 @@ export function Stat({
   to,
 }: {
   label: string
-  value: bigint
+  /** A string is a formatted measurement. */
+  value: bigint | string
   note?: string
   tone?: Tone
   to?: string
@@ -19,7 +20,9 @@ export function Stat({
   const content = (
     <>
       <span>{label}</span>
-      <b data-tone={value > 0n ? tone : undefined}>{count(value)}</b>
+      <b data-tone={value === 0n || value === '–' ? undefined : tone}>
+        {typeof value === 'string' ? value : count(value)}
+      </b>
       {note && <small>{note}</small>}
     </>
   )

@@ -67,7 +67,7 @@ export function FilterField({
   value,
   onApply,
   ...props
-}: Labelled & { value: string; onApply: (value: string) => void; placeholder?: string; type?: string }) {
+}: Labelled & { value: string; onApply: (value: string) => void; placeholder?: string; type?: string; step?: number }) {
   const [draft, setDraft] = useDraft(value)
   const apply = () => {
     if (draft.trim() !== value) onApply(draft.trim())

@@ -15,10 +15,11 @@ import { Page } from '../../ui/Page'
 import { Tabs, useTab } from '../../ui/Tabs'
 import { AgentConfig } from './AgentConfig'
 import { AgentSummary } from './AgentSummary'
+import { AgentUsageTab } from './AgentUsageTab'
 import { Ownership } from './Ownership'
 import { Timeline } from './Timeline'
 
-const TABS = { summary: 'Summary', config: 'Config', ownership: 'Ownership', timeline: 'Timeline' }
+const TABS = { summary: 'Summary', usage: 'Usage', config: 'Config', ownership: 'Ownership', timeline: 'Timeline' }
 
 export default function AgentPage() {
   const { uid = '' } = useParams()
@@ -72,6 +73,7 @@ export default function AgentPage() {
               ))}
               <Tabs label="Agent details" param="tab" options={TABS} />
               {tab === 'summary' && <AgentSummary agent={agent} detail={detail} />}
+              {tab === 'usage' && <AgentUsageTab uid={agent.uid} />}
               {tab === 'config' && <AgentConfig detail={detail} />}
               {tab === 'ownership' && <Ownership agent={agent} detail={detail} />}
               {tab === 'timeline' && <Timeline uid={agent.uid} />}

@@ -1,4 +1,6 @@
 import { Link } from 'react-router'
+import { rpc } from '../../api/client'
+import { useApi } from '../../api/query'
 import { Chips } from '../../components/Chips'
 import { FamilyLink, RevisionLink, RolloutLink } from '../../components/links'
 import type { Agent, AgentDetail } from '../../gen/muster/v1/agents_pb'
@@ -9,6 +11,7 @@ import { paths } from '../../paths'
 import { DataTable, type Column } from '../../ui/DataTable'
 import { Card, Facts } from '../../ui/Page'
 import { Time } from '../../ui/Time'
+import { OutlierNotices } from './OutlierNotices'
 import { Pipelines } from './Pipelines'
 
 interface Fact {
@@ -64,9 +67,11 @@ function facts({ operatorLabels, tokenLabels, attributes }: AgentDetail): Fact[]
 
 export function AgentSummary({ agent, detail }: { agent: Agent; detail: AgentDetail }) {
   const { delivery, health, refused, components } = detail
+  const usage = useApi(rpc.getAgentUsage, { uid: agent.uid }).data
   return (
     <>
-      <Pipelines detail={detail} />
+      <OutlierNotices outliers={usage?.outliers ?? []} />
+      <Pipelines detail={detail} usage={usage} />
       <div className="grid-2 top">
         <div className="stack">
           <Card title="Details">

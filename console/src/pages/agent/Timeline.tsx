@@ -2,23 +2,13 @@ import { Link } from 'react-router'
 import { rpc } from '../../api/client'
 import { useApi } from '../../api/query'
 import { capitalize, timestamp } from '../../model/format'
-import type { Tone } from '../../model/status'
+import { transitionTone } from '../../model/status'
 import { paths } from '../../paths'
 import { useUrlState } from '../../ui/hooks'
 import { Loaded } from '../../ui/Loaded'
 import { Empty } from '../../ui/Notice'
 import { Card } from '../../ui/Page'
 import { PAGE_SIZE, Pager } from '../../ui/Pager'
-
-const TONES = new Map<string, Tone>([
-  ['healthy', 'ok'],
-  ['applied', 'ok'],
-  ['offered', 'info'],
-  ['applying', 'info'],
-  ['lost', 'warn'],
-  ['unhealthy', 'bad'],
-  ['failed', 'bad'],
-])
 
 export function Timeline({ uid }: { uid: string }) {
   const query = useApi(rpc.agentHistory, { uid, limit: PAGE_SIZE, pageToken: useUrlState().get('page') })
@@ -30,7 +20,7 @@ export function Timeline({ uid }: { uid: string }) {
             {transitions.length === 0 && <Empty title="No history is retained for this agent" />}
             <ol className="timeline">
               {transitions.map(({ atMs, kind, from, to, detail }, index) => (
-                <li key={index} data-tone={TONES.get(kind) ?? 'muted'}>
+                <li key={index} data-tone={transitionTone(kind)}>
                   <span className="muted">{timestamp(atMs)}</span>
                   <div>
                     <strong>{capitalize(kind)}</strong>

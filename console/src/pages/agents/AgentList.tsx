@@ -2,38 +2,67 @@ import { useState } from 'react'
 import { Link } from 'react-router'
 import { AgentActions } from '../../components/AgentActions'
 import { Unreadable } from '../../components/Unreadable'
+import { TelemetryHint } from '../../components/TelemetryHint'
 import { count, plural } from '../../model/format'
 import type { AgentFilter } from '../../paths'
 import { Button } from '../../ui/Button'
 import { DataTable } from '../../ui/DataTable'
 import { useUrlState } from '../../ui/hooks'
 import { Loaded } from '../../ui/Loaded'
-import { Empty } from '../../ui/Notice'
+import { Empty, Notice } from '../../ui/Notice'
 import { Pager } from '../../ui/Pager'
 import { ColumnPicker } from './ColumnPicker'
-import { chosenColumns } from './columns'
+import { chosenColumns, USAGE_PRESET } from './columns'
 import { ExportCsv } from './ExportCsv'
 import { useAgentRows } from './useAgentRows'
 
 const SELECTED_MAX = 1000
 
+function leftOut(agents: bigint, columns: number): string {
+  const parts = [agents > 0n && `${plural(agents, 'agent')} without metrics`, columns > 0 && plural(columns, 'column')]
+  return parts.some(Boolean) ? `Sorting by usage hides ${parts.filter(Boolean).join(' and ')}.` : ''
+}
+
 export function AgentList({ filter }: { filter: AgentFilter }) {
   const url = useUrlState()
   const [selected, setSelected] = useState<string[] | 'all'>([])
-  const { ids, request, query } = useAgentRows(filter)
-  const columns = chosenColumns(ids)
+  const { ids, shownIds, ranked, cannotRank, request, query } = useAgentRows(filter)
+  const columns = chosenColumns(shownIds)
+  const unranked = query.data?.withoutUsage ?? 0n
   const total = query.data?.total ?? 0n
-  const selectedCount = selected === 'all' ? total : selected.length
+  const selectedCount = selected === 'all' ? total + unranked : selected.length
   // Bulk calls take a selector and none of the other filters, so with those they would reach agents that are not listed.
-  const onlySelector = Object.keys(filter).every((key) => key === 'selector')
+  const selectAllBlocker = Object.keys(filter).some((key) => key !== 'selector')
+    ? 'Only a selector can address all matching agents. Remove the other filters.'
+    : unranked > 0n
+      ? 'The selector also matches agents without metrics. Sort by name first.'
+      : undefined
 
   return (
     <>
       <Unreadable partitions={query.data?.unreadablePartitions ?? 0n} />
+      {cannotRank && (
+        <Notice tone="info" title="Sorted by name">
+          Sorting by usage works with a selector and a family. Remove the other filters.
+        </Notice>
+      )}
       <div className="card">
         <header>
-          <h2 aria-live="polite">{query.data ? plural(total, 'agent') : 'Agents'}</h2>
+          <h2 aria-live="polite">
+            {query.data ? `${plural(total, 'agent')}${query.data.ranked ? ' with metrics' : ''}` : 'Agents'}
+          </h2>
           <div className="row">
+            <nav className="segments" aria-label="Column presets">
+              <Link to={url.href({ columns: '', sort: '' })} aria-current={url.get('columns') ? undefined : 'true'}>
+                Status
+              </Link>
+              <Link
+                to={url.href({ columns: USAGE_PRESET.join() })}
+                aria-current={ids.join() === USAGE_PRESET.join() ? 'true' : undefined}
+              >
+                Resources
+              </Link>
+            </nav>
             <ColumnPicker ids={ids} onChange={(next) => url.set({ columns: next.join(',') || 'name' })} />
             <ExportCsv request={request} columns={columns} total={total} />
           </div>
@@ -53,7 +82,11 @@ export function AgentList({ filter }: { filter: AgentFilter }) {
                   rowName: ({ name }) => name,
                 }}
                 empty={
-                  Object.keys(filter).length > 0 ? (
+                  unranked > 0n ? (
+                    <Empty title="None of these agents sends its own metrics">
+                      <TelemetryHint /> Or <Link to={url.href({ sort: '' })}>sort by name</Link>.
+                    </Empty>
+                  ) : Object.keys(filter).length > 0 ? (
                     <Empty title="No agents match">Change or clear the filters.</Empty>
                   ) : (
                     <Empty title="No agents yet">
@@ -62,7 +95,9 @@ export function AgentList({ filter }: { filter: AgentFilter }) {
                   )
                 }
               />
-              <Pager next={nextPageToken} />
+              <Pager next={nextPageToken}>
+                {ranked && agents.length > 0 && leftOut(unranked, ids.length - shownIds.length)}
+              </Pager>
             </>
           )}
         </Loaded>
@@ -71,13 +106,7 @@ export function AgentList({ filter }: { filter: AgentFilter }) {
         <div className="bulk-bar" role="group" aria-label="Bulk actions">
           <strong>{count(selectedCount)} selected</strong>
           {selectedCount < total && (
-            <Button
-              variant="quiet"
-              disabledReason={
-                onlySelector ? undefined : 'Only a selector can address all matching agents. Remove the other filters.'
-              }
-              onClick={() => setSelected('all')}
-            >
+            <Button variant="quiet" disabledReason={selectAllBlocker} onClick={() => setSelected('all')}>
               Select all {count(total)}
             </Button>
           )}

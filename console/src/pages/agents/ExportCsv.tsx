@@ -1,21 +1,20 @@
 import { useMutation } from '@tanstack/react-query'
 import { Download } from 'lucide-react'
 import { useEffect, useRef, useState } from 'react'
-import { call, rpc } from '../../api/client'
 import { errorMessage } from '../../api/errors'
 import { csvLine } from '../../model/csv'
 import { count, plural } from '../../model/format'
-import type { AgentFilter } from '../../paths'
 import { Button } from '../../ui/Button'
 import { download } from '../../ui/download'
 import { toast } from '../../ui/toast'
 import { UID_COLUMN, type AgentColumn } from './columns'
+import { fetchRows, type RowsRequest } from './fetchRows'
 
 const ROWS_MAX = 100_000
 const PAGE_SIZE = 1000
 
 interface Props {
-  request: AgentFilter & { sort: string; attributes: string[] }
+  request: RowsRequest
   columns: AgentColumn[]
   total: bigint
 }
@@ -38,13 +37,16 @@ export function ExportCsv({ request, columns, total }: Props) {
       let pageToken = ''
       do {
         setExported(lines.length)
-        const page = await call(rpc.listAgents, { ...request, pageSize: PAGE_SIZE, pageToken }, signal)
+        const page = await fetchRows(request, { pageSize: PAGE_SIZE, pageToken }, signal)
         if (page.unreadablePartitions > 0n)
           throw new Error('Some partitions cannot be read, so the export would be incomplete.')
         lines.push(...page.agents.map((agent) => csvLine(fields.map(({ text }) => text(agent)))))
         pageToken = page.nextPageToken
       } while (pageToken && lines.length < ROWS_MAX)
-      download('agents.csv', 'text/csv', [csvLine(fields.map(({ header }) => header)), ...lines])
+      download('agents.csv', 'text/csv', [
+        csvLine(fields.map(({ header, csvHeader }) => csvHeader ?? header)),
+        ...lines,
+      ])
       toast(
         `Exported ${plural(lines.length, 'agent')}${pageToken ? ', which is the limit' : ''}.`,
         pageToken ? 'warn' : 'ok',

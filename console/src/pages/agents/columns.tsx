@@ -1,35 +1,45 @@
 import { Link } from 'react-router'
 import { Chips, LabelChips } from '../../components/Chips'
 import { FamilyLink } from '../../components/links'
-import type { Agent } from '../../gen/muster/v1/agents_pb'
+import { UsageCell } from '../../components/UsageCell'
 import { DriftKind } from '../../gen/muster/v1/types_pb'
 import { ago, revision } from '../../model/format'
 import { lookup } from '../../model/labels'
 import { agentStatus, enumLabel, healthStatus } from '../../model/status'
+import { MEASURES, usageSortKey } from '../../model/usage'
 import { paths } from '../../paths'
 import { Badge, Dot } from '../../ui/Badge'
 import type { Column } from '../../ui/DataTable'
+import type { AgentRow } from './fetchRows'
 
-export interface AgentColumn extends Column<Agent> {
+export interface AgentColumn extends Column<AgentRow> {
   /** Its name in the URL. Attribute columns start with `@`. */
   id: string
   /** Its value in a CSV file. */
-  text: (agent: Agent) => string
+  text: (agent: AgentRow) => string
+  /** Its name in a CSV file, if that differs from `header`. */
+  csvHeader?: string
 }
 
 /** The most that ListAgents returns. */
 export const ATTRIBUTE_COLUMNS_MAX = 32
 export const DEFAULT_COLUMNS = ['health', 'status', 'family', 'version', 'seen', 'error']
+export const USAGE_PRESET = ['family', 'cpu', 'memory', 'throughput', 'queue']
 
-function column(id: string, header: string, text: AgentColumn['text'], rest: Partial<Column<Agent>> = {}): AgentColumn {
+function column(
+  id: string,
+  header: string,
+  text: AgentColumn['text'],
+  rest: Partial<Column<AgentRow>> = {},
+): AgentColumn {
   return { id, header, text, cell: (agent) => <span title={text(agent)}>{text(agent)}</span>, ...rest }
 }
 
-const conditions = (agent: Agent) => [
+const conditions = (agent: AgentRow) => [
   ...agent.conditions,
   ...agent.driftKinds.map((kind) => `${enumLabel(DriftKind, kind)} drift`),
 ]
-const assignment = (agent: Agent) => `/${agent.role}${agent.revision > 0n ? ` ${revision(agent.revision)}` : ''}`
+const assignment = (agent: AgentRow) => `/${agent.role}${agent.revision > 0n ? ` ${revision(agent.revision)}` : ''}`
 
 export const NAME_COLUMN = column('name', 'Name', ({ name }) => name, {
   sortKey: 'name',
@@ -40,6 +50,19 @@ export const NAME_COLUMN = column('name', 'Name', ({ name }) => name, {
   ),
 })
 export const UID_COLUMN = column('uid', 'UID', ({ uid }) => uid, { cell: ({ uid }) => <code>{uid}</code> })
+
+const USAGE_COLUMNS = MEASURES.map((measure): AgentColumn => ({
+  id: measure.id,
+  header: measure.label,
+  csvHeader: `${measure.label} (${measure.unit})`,
+  layout: 'number',
+  sortKey: usageSortKey(measure),
+  largestFirst: true,
+  text: ({ usage }) => (usage?.current ? String(measure.value(usage.current)) : ''),
+  cell: ({ usage }) => <UsageCell usage={usage} measure={measure} />,
+}))
+
+export const isUsageColumn = (id: string) => USAGE_COLUMNS.some((other) => other.id === id)
 
 export const BUILT_IN_COLUMNS = [
   column('health', 'Health', (agent) => healthStatus(agent).label, {
@@ -62,6 +85,7 @@ export const BUILT_IN_COLUMNS = [
   }),
   column('version', 'Version', ({ version }) => version, { sortKey: 'version' }),
   column('seen', 'Last seen', ({ lastSeenMsAgo }) => ago(lastSeenMsAgo), { sortKey: 'seen' }),
+  ...USAGE_COLUMNS,
   column('conditions', 'Conditions', (agent) => conditions(agent).join('; '), {
     cell: (agent) => <Chips items={conditions(agent)} />,
   }),

@@ -4,7 +4,7 @@ import { ConfigFiles } from '../../components/ConfigFiles'
 import { Findings } from '../../components/Findings'
 import type { Family, Revision } from '../../gen/muster/v1/families_pb'
 import { Permission, RevisionState } from '../../gen/muster/v1/types_pb'
-import { plural, revision as revisionLabel, shortHash, timestamp } from '../../model/format'
+import { duration, plural, revision as revisionLabel, shortHash, timestamp } from '../../model/format'
 import { revisionStatus } from '../../model/status'
 import { paths } from '../../paths'
 import { Action } from '../../ui/Action'
@@ -50,6 +50,18 @@ export function RevisionView({ family, revision }: { family: Family; revision: R
             Created: `${timestamp(revision.createdMs)} by ${revision.author}`,
             Hash: <code title={revision.hash}>{shortHash(revision.hash)}</code>,
             Commit: revision.commit && <code>{revision.commit}</code>,
+            Telemetry:
+              revision.telemetryIntervalMs > 0n ? (
+                <>
+                  On, every {duration(revision.telemetryIntervalMs)}. See the{' '}
+                  <Link to={paths.usage({ family: family.name })}>usage</Link>.
+                </>
+              ) : (
+                <>
+                  Off. For usage charts and the flow check, set <code>telemetry: true</code> under <code>spec</code> and
+                  roll out the new revision.
+                </>
+              ),
             Approvals: (
               <span className="prewrap">
                 {[revision.approvals > 0 ? `${revision.approvals} required` : 'None required', ...approvals].join('\n')}

@@ -18,6 +18,7 @@ import { Empty } from '../../ui/Notice'
 import { Card, Page } from '../../ui/Page'
 import { Stat } from '../../ui/Stat'
 import { Attention } from './Attention'
+import { CoverageStat, OutlierStat } from './InsightStats'
 
 const VERSIONS_SHOWN = 6
 const ERRORS_SHOWN = 5
@@ -36,7 +37,7 @@ export default function OverviewPage() {
         {(fleet) => (
           <>
             <Unreadable partitions={fleet.unreadablePartitions} />
-            <div className="stats">
+            <div className="stats of-8">
               <Stat label="Agents" value={fleet.agents} note="in the inventory" to={paths.agents()} />
               <Stat
                 label="Connected"
@@ -65,7 +66,9 @@ export default function OverviewPage() {
                 note="stopped reporting"
                 to={paths.agents({ state: 'lost' })}
               />
-              <Stat label="Left" value={fleet.left} note="disconnected cleanly" to={paths.agents({ state: 'left' })} />
+              <Stat label="Left" value={fleet.left} note="clean disconnect" to={paths.agents({ state: 'left' })} />
+              <OutlierStat />
+              <CoverageStat />
             </div>
             <div className="grid-2">
               <Attention fleet={fleet} />

@@ -1,6 +1,7 @@
 import { call, rpc } from '../../api/client'
-import type { CheckAnswer, Counts, RoleRollout, Rollout, WaveRollout } from '../../gen/muster/v1/rollouts_pb'
+import type { Counts, RoleRollout, Rollout, WaveRollout } from '../../gen/muster/v1/rollouts_pb'
 import { CheckKind, Outcome, Permission, WaveState } from '../../gen/muster/v1/types_pb'
+import { checkStatus, waveChecks, type WaveCheck } from '../../model/evidence'
 import { capitalize, duration, plural } from '../../model/format'
 import { checkLabel, gateLabel } from '../../model/plan'
 import { buckets, isOpen, NOT_BEGUN, passEvidence, takesAnswers } from '../../model/rollout'
@@ -11,6 +12,7 @@ import { TextField } from '../../ui/fields'
 import { Message } from '../../ui/Message'
 import { Legend, Meter } from '../../ui/Meter'
 import { Card } from '../../ui/Page'
+import { Evidence } from './Evidence'
 
 export function RoleWaves({ rollout, role }: { rollout: Rollout; role: RoleRollout }) {
   return (
@@ -40,9 +42,11 @@ function Wave({ rollout, wave }: { rollout: Rollout; wave: WaveRollout }) {
   const segments = buckets(wave.counts, isOpen(rollout))
   const soaked = wave.soakedMs < soakMs ? wave.soakedMs : soakMs
   const current = ![WaveState.WAITING, WaveState.PASSED, WaveState.RETURNED].includes(waveState)
+  const checks = waveChecks(wave)
+  const failed = checks.some(({ evidence }) => evidence?.outcome === Outcome.FAIL)
   const answerable = takesAnswers(rollout) && [WaveState.IN_FLIGHT, WaveState.SOAKING].includes(waveState)
   return (
-    <details className="wave" open={current}>
+    <details className="wave" open={current || failed}>
       <summary>
         <span className="wave-number" data-tone={status.tone}>
           <span className="sr-only">Wave </span>
@@ -71,8 +75,8 @@ function Wave({ rollout, wave }: { rollout: Rollout; wave: WaveRollout }) {
               <Message text={[result?.reason, spec?.gate && gateLabel(spec.gate)].filter(Boolean).join('\n')} />
             </span>
           </li>
-          {wave.checks.map((check, index) => (
-            <Check key={index} check={check} counts={wave.counts} rolloutId={answerable ? rollout.id : undefined} />
+          {checks.map((check, index) => (
+            <Check key={index} {...check} counts={wave.counts} rolloutId={answerable ? rollout.id : undefined} />
           ))}
         </ul>
       </div>
@@ -84,23 +88,31 @@ function Wave({ rollout, wave }: { rollout: Rollout; wave: WaveRollout }) {
 function Check({
   check: { spec, result, observe },
   counts,
+  evidence,
   rolloutId,
-}: {
-  check: CheckAnswer
+}: WaveCheck & {
   counts?: Counts
   rolloutId?: string
 }) {
+  const status = checkStatus(result, evidence)
+  // The summary of a pass only repeats the counts below it.
+  const reason = !evidence ? result?.reason : status.tone === 'ok' ? '' : evidence.summary
   return (
     <li>
-      <Badge {...(result ? outcomeStatus(result.outcome) : { label: 'not run', tone: 'muted' })} />
+      <Badge {...status} />
       <span>
         {capitalize(checkLabel(spec))}
         {observe && <small> (observe)</small>}
       </span>
       <span className="muted">
         {spec?.argument && <code className="block">{spec.argument}</code>}
-        {result?.outcome === Outcome.PASS && !result.reason ? passEvidence(spec?.kind, counts) : result?.reason}
+        {result?.outcome === Outcome.PASS && !reason ? (
+          passEvidence(spec?.kind, counts)
+        ) : (
+          <Message text={reason ?? ''} />
+        )}
       </span>
+      {evidence && <Evidence evidence={evidence} />}
       {spec?.kind === CheckKind.MANUAL && rolloutId && (
         <span className="row">
           <Answer id={rolloutId} check={spec.argument} fail={false} answered={result?.outcome === Outcome.PASS} />

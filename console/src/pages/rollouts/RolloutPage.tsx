@@ -3,6 +3,7 @@ import { rpc } from '../../api/client'
 import { isLarge, POLL, useApi } from '../../api/query'
 import { FamilyLink, RevisionLink, RolloutLink } from '../../components/links'
 import type { Rollout } from '../../gen/muster/v1/rollouts_pb'
+import { RolloutState } from '../../gen/muster/v1/types_pb'
 import { count, duration, percent, plural } from '../../model/format'
 import { onStopLabel } from '../../model/plan'
 import { buckets, done, isOpen, rolloutTitle } from '../../model/rollout'
@@ -13,7 +14,9 @@ import { Loaded } from '../../ui/Loaded'
 import { Legend, Meter } from '../../ui/Meter'
 import { Card, Facts, Page } from '../../ui/Page'
 import { Time } from '../../ui/Time'
+import { Certificate } from './Certificate'
 import { ConvergenceChart } from './ConvergenceChart'
+import { RevisionCosts } from './RevisionCosts'
 import { RoleWaves } from './RoleWaves'
 import { RolloutActions } from './RolloutActions'
 import { RolloutNotices } from './RolloutNotices'
@@ -47,6 +50,8 @@ export default function RolloutPage() {
                 {rollout.roles.map((role) => (
                   <RoleWaves key={role.role} rollout={rollout} role={role} />
                 ))}
+                <RevisionCosts rollout={rollout} />
+                {rollout.rolloutState === RolloutState.COMPLETED && <Certificate rollout={rollout.id} />}
               </div>
               <div className="stack">
                 <ConvergenceChart rollout={rollout} />

@@ -1,0 +1,9 @@
+import { Link } from 'react-router'
+
+export function TelemetryHint() {
+  return (
+    <>
+      Set <code>telemetry: true</code> under <code>spec</code> in a <Link to="/families">family</Link> and roll it out.
+    </>
+  )
+}

@@ -1,0 +1,30 @@
+import { rpc } from '../../api/client'
+import { POLL, useApi } from '../../api/query'
+import { gapCount } from '../../model/coverage'
+import { count } from '../../model/format'
+import { paths } from '../../paths'
+import { Stat } from '../../ui/Stat'
+
+/** A dash, because zero would claim that something was checked. */
+const unchecked = (note: string) => ({ value: '–', note })
+const withoutData = (error: unknown) => unchecked(error ? 'could not load' : 'loading')
+
+export function OutlierStat() {
+  const { data, error } = useApi(rpc.listOutliers, { pageSize: 1 }, { poll: POLL.slow })
+  const reading = !data
+    ? withoutData(error)
+    : data.compared > 0n
+      ? { value: data.total, note: `of ${count(data.compared)} compared` }
+      : unchecked(data.notCompared > 0n ? 'too little data' : 'no telemetry')
+  return <Stat label="Outliers" tone="warn" to={paths.usage({ view: 'outliers' })} {...reading} />
+}
+
+export function CoverageStat() {
+  const { data, error } = useApi(rpc.getCoverage, { pageSize: 1 }, { poll: POLL.slow })
+  const reading = !data
+    ? withoutData(error)
+    : data.total?.expected
+      ? { value: gapCount(data.total), note: `of ${count(data.total.expected)} expected` }
+      : unchecked('nothing declared')
+  return <Stat label="Coverage gaps" tone="warn" to="/coverage" {...reading} />
+}

@@ -1,0 +1,43 @@
+import { rpc } from '../../api/client'
+import { POLL, useApi } from '../../api/query'
+import { SelectorFilter } from '../../components/SelectorFilter'
+import { Select } from '../../ui/fields'
+import { useUrlState } from '../../ui/hooks'
+import { Page } from '../../ui/Page'
+import { PAGE_SIZE } from '../../ui/Pager'
+import { Tabs, useTab } from '../../ui/Tabs'
+import { Outliers } from './Outliers'
+import { TopAgents } from './TopAgents'
+
+const VIEWS = { top: 'Top consumers', outliers: 'Outliers' }
+
+export default function UsagePage() {
+  const url = useUrlState()
+  const view = useTab('view', VIEWS)
+  const family = url.get('family')
+  const families = useApi(rpc.listFamilies, { pageSize: 1000 }, { poll: POLL.never }).data?.families ?? []
+  const names = new Set([...families.map(({ name }) => name), family].filter(Boolean))
+  const request = { selector: url.get('selector'), family, pageSize: PAGE_SIZE, pageToken: url.get('page') }
+  return (
+    <Page
+      title="Usage"
+      description={
+        view === 'top'
+          ? 'Resource use and data flow in the latest interval, from the collectors’ own metrics.'
+          : 'Collectors that use much more CPU or memory than their peers at similar load.'
+      }
+      actions={<Tabs compact label="View" param="view" options={VIEWS} />}
+    >
+      <div className="filters" role="search">
+        <SelectorFilter />
+        <Select
+          label="Family"
+          options={[['', 'All'], ...names]}
+          value={family}
+          onChange={(event) => url.set({ family: event.target.value })}
+        />
+      </div>
+      {view === 'top' ? <TopAgents request={request} /> : <Outliers request={request} />}
+    </Page>
+  )
+}

@@ -1,0 +1,7 @@
+/** The fields that ListTopAgents and ListOutliers share. */
+export interface UsageRequest {
+  selector: string
+  family: string
+  pageSize: number
+  pageToken: string
+}
