@@ -48,6 +48,7 @@ pub enum Command {
     },
     /// Show one rollout: waves, counts, errors
     #[command(
+        visible_alias = "status",
         after_help = "Examples:\n  muster rollout get pii-redaction\n  muster rollout get pii-redaction -o json | jq .total"
     )]
     Get {
