@@ -41,7 +41,7 @@ def metric(bench: Bench, server: Server, series: str) -> int:
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     headers = {"Authorization": f"Bearer {admin_token_file(bench).read_text().strip()}"}
     with opener.open(urllib.request.Request(f"{server.api_url}/metrics", headers=headers), timeout=10) as response:
-        found = re.search(rf"^{re.escape(series)} (\d+)$", response.read().decode(), re.M)
+        found = re.search(rf"^{re.escape(series)} (\d+)$", response.read().decode(), re.MULTILINE)
     return int(found[1]) if found else sys.exit(f"the server does not expose {series}")
 
 

@@ -332,12 +332,7 @@ async fn malformed_and_oversized_exports_get_otlp_errors() {
     }
 
     // These are too large only once they are decompressed.
-    let gzipped = load(
-        &server,
-        Duration::from_millis(200),
-        Duration::from_millis(200),
-    )
-    .await;
+    let gzipped = load(&server, Duration::from_secs(1), Duration::from_secs(1)).await;
     assert!(gzipped.checkins == 0 && gzipped.non_200 > 0, "{gzipped:?}");
     let too_large = counter(
         server.api,
