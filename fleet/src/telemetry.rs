@@ -150,10 +150,11 @@ impl Telemetry {
         let from_host = |name: &str, default: &str| format!("${{env:{name}:-{default}}}");
         let endpoint = self.endpoint.clone();
         let endpoint = endpoint.unwrap_or_else(|| from_host(ENDPOINT_VARIABLE, NO_ENDPOINT));
-        // The collector treats a null as unset: no header, and the system's CAs.
+        // An unset variable becomes a null: no header, and the system's CAs. Only the CA has `null` as its default,
+        // which avoids a warning in the collector's log; in a header it would look like a literal secret.
         let authorization = match &self.token_env {
             Some(name) => format!("Bearer ${{env:{name}}}"),
-            None => from_host(AUTHORIZATION_VARIABLE, "null"),
+            None => format!("${{env:{AUTHORIZATION_VARIABLE}}}"),
         };
         let ca_file = self.ca_file.clone();
         let ca_file = ca_file.unwrap_or_else(|| from_host(CA_FILE_VARIABLE, "null"));

@@ -24,7 +24,12 @@ impl Api {
 /// One warning for each role with literal secrets. It names their paths, never their values.
 pub(super) fn warnings(family: &FamilySpec) -> Vec<api::Finding> {
     let warn = |role: &fleet::family::Role| {
-        let configs = [&role.config, &role.baseline]
+        // The generated reader has only references and paths, and copies of what the author's files say.
+        let mut authored = role.config.clone();
+        if family.settings.telemetry.is_some() {
+            authored.remove(fleet::telemetry::FILE);
+        }
+        let configs = [&authored, &role.baseline]
             .into_iter()
             .filter_map(merged_config);
         let paths: Vec<String> = configs

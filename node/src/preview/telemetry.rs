@@ -14,19 +14,27 @@ use crate::client::Query;
 use crate::local::Node;
 use crate::partition::Partition;
 
-/// Counts the members whose Supervisor config does not set the reader's variables.
+/// Counts the members that send no metrics now, and do not report that they have the reader's variables.
 struct Unprepared<'a>(&'a BTreeSet<Uid>);
 
 impl Query for Unprepared<'_> {
     type Reply = u64;
 
     fn run(&self, partition: &Partition) -> u64 {
-        let columns = partition.index().read();
-        let rows = columns
-            .rows
-            .values()
-            .filter(|row| row.get(READY_ATTRIBUTE).is_none());
-        rows.filter(|row| self.0.contains(&row.uid)).count() as u64
+        let unmarked: Vec<Uid> = {
+            let columns = partition.index().read();
+            let rows = columns
+                .rows
+                .values()
+                .filter(|row| row.get(READY_ATTRIBUTE).is_none());
+            rows.map(|row| row.uid)
+                .filter(|uid| self.0.contains(uid))
+                .collect()
+        };
+        unmarked
+            .into_iter()
+            .filter(|uid| partition.usage(*uid).is_empty())
+            .count() as u64
     }
 }
 

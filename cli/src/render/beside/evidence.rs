@@ -48,8 +48,9 @@ pub fn cost(cost: &RevisionCost) -> String {
         let text =
             |side: Option<f64>| side.map_or("?".to_owned(), |value| format!("{value:.decimals$}"));
         let change = before.filter(|before| *before > 0.0).zip(after);
-        let change =
-            change.map(|(before, after)| format!(" ({:+.0}%)", (after / before - 1.0) * 100.0));
+        let change = change.map(|(before, after)| {
+            format!(" ({:+}%)", ((after / before - 1.0) * 100.0).round() as i64)
+        });
         format!(
             "{} → {} {unit}{}",
             text(before),
