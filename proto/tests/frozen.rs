@@ -799,6 +799,58 @@ fn where_a_replaced_way_back_was_leading_and_who_came_late_are_frozen() {
 }
 
 #[test]
+fn telemetry_settings_and_wave_samples_are_frozen() {
+    let telemetry = store::Telemetry {
+        interval_ms: 1,
+        endpoint: text("e"),
+        token_env: text("t"),
+        ca_file: text("a"),
+        cert_file: text("c"),
+        key_file: text("k"),
+        may_drop: [(text("r"), 2)].into(),
+    };
+    let settings = store::FamilySettings {
+        telemetry: Some(telemetry),
+        ..store::FamilySettings::default()
+    };
+    frozen("family-settings-telemetry", &settings);
+    let baseline = store::Baseline {
+        started_ms: 1,
+        cpu_cores: 2.0,
+        rss_bytes: 3.0,
+        accepted: 4.0,
+        sent: 5.0,
+        failed: 6.0,
+        queue_fill: 7.0,
+        items: 8.0,
+        lag: 9,
+        steady: true,
+    };
+    let agent = |uid, baseline| {
+        vec![store::SampledAgent {
+            uid: vec![uid],
+            baseline,
+        }]
+    };
+    let sample = store::WaveSample {
+        role: text("r"),
+        wave: 1,
+        members: agent(1, Some(baseline)),
+        control: agent(2, None),
+        control_updated: true,
+        evidence: vec![3],
+        flow_accepted: true,
+        resources_accepted: true,
+    };
+    let rollout = store::Rollout {
+        flow_by_default: true,
+        samples: vec![sample],
+        ..store::Rollout::default()
+    };
+    frozen("rollout-samples", &rollout);
+}
+
+#[test]
 fn previews_are_frozen() {
     let preview = store::Preview {
         id: text("p1"),

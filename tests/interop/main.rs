@@ -9,6 +9,7 @@ mod site;
 
 mod adoption;
 mod fallback;
+mod flow;
 mod forms;
 mod port;
 mod prometheus;

@@ -22,6 +22,9 @@ pub const QUICK: &str = "--apply-timeout=5s";
 /// A supervisor that is asked to stop has stopped its collector and itself after this.
 const STOP: Duration = Duration::from_secs(15);
 
+/// A config file that the collector reads last. It keeps port 8888 free while the Supervisor bootstraps.
+const METRICS_SWITCH: &str = "metrics-switch.yaml";
+
 /// The folder of this file.
 pub fn source() -> &'static Path {
     Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/interop"))
@@ -147,6 +150,33 @@ impl Supervisor {
     /// Starts it with what `muster supervisor-config` prints. The collector's OTLP address is given to it under both names
     /// that the configurations use.
     pub fn start(setup: Setup<'_>, home: &Home) -> Self {
+        Self::start_with(
+            setup,
+            home,
+            "--set=service.telemetry.metrics.level=none",
+            false,
+        )
+    }
+
+    /// As [`Supervisor::start`], but own metrics are off only until [`Supervisor::allow_own_metrics`]. `outdated` removes
+    /// from its config what releases without own metrics did not print.
+    pub fn start_for_own_metrics(setup: Setup<'_>, home: &Home, outdated: bool) -> Self {
+        let switch = home.directory(setup.name).join(METRICS_SWITCH);
+        std::fs::write(&switch, "service: {telemetry: {metrics: {level: none}}}").unwrap();
+        Self::start_with(
+            setup,
+            home,
+            &format!("--config={}", switch.display()),
+            outdated,
+        )
+    }
+
+    /// Takes effect when its collector next starts.
+    pub fn allow_own_metrics(&self) {
+        std::fs::write(self.directory.join(METRICS_SWITCH), "{}").unwrap();
+    }
+
+    fn start_with(setup: Setup<'_>, home: &Home, metrics_off: &str, outdated: bool) -> Self {
         let directory = home.directory(setup.name);
         let otlp = free_address();
         let mut env = setup.env;
@@ -168,7 +198,7 @@ impl Supervisor {
             .arg(format!("--attribute=role={}", setup.role))
             .arg(format!("--attribute=host.name={}", setup.name))
             // Otherwise every collector on this machine wants port 8888.
-            .arg("--collector-arg=--set=service.telemetry.metrics.level=none")
+            .arg(format!("--collector-arg={metrics_off}"))
             .args(setup.options);
         if let Some(token) = setup.token {
             print.arg("--token-env=AGENT_TOKEN");
@@ -179,7 +209,17 @@ impl Supervisor {
         }
         let printed = print.output().unwrap();
         assert!(printed.status.success(), "{printed:?}");
-        std::fs::write(directory.join("supervisor.yaml"), printed.stdout).unwrap();
+        let is_new = |line: &str| {
+            ["  env:", "MUSTER_METRICS_", "muster.own_metrics"]
+                .iter()
+                .any(|new| line.contains(new))
+        };
+        let printed = String::from_utf8(printed.stdout).unwrap();
+        let config: String = printed
+            .split_inclusive('\n')
+            .filter(|line| !(outdated && is_new(line)))
+            .collect();
+        std::fs::write(directory.join("supervisor.yaml"), config).unwrap();
         let mut supervisor = Supervisor {
             name: setup.name.to_owned(),
             otlp,

@@ -6,3 +6,4 @@ mod failures;
 mod meanwhile;
 mod persons;
 mod starts;
+mod telemetry;

@@ -1,0 +1,154 @@
+//! `spec.telemetry`, and gates that judge simulated collectors by their own metrics.
+
+use proto::api::{Outcome, Rollout, WaveEvidence};
+use system_tests::api::Api;
+use system_tests::manifest::{config, family, plan, role};
+use system_tests::scene::Scene;
+use system_tests::server::Server;
+use system_tests::wait::{SOON, eventually, holds};
+
+fn edge(config: &str, telemetry: &str) -> String {
+    family("edge", 10, &[role("agent", "role = agent", config)])
+        + &format!("  telemetry: {telemetry}\n")
+}
+
+fn canary(rollout: &Rollout) -> WaveEvidence {
+    let wave = rollout.roles[0].waves.first();
+    wave.and_then(|wave| wave.evidence.clone())
+        .unwrap_or_default()
+}
+
+#[test]
+fn telemetry_round_trips_without_its_reader_and_off_changes_no_hash() {
+    let server = Server::start(&[]);
+    let cli = server.cli();
+    let apply = |yaml: &str| cli.apply(&server.write("edge.yaml", yaml))["results"][0].clone();
+    let config = config("one");
+    apply(&family(
+        "edge",
+        10,
+        &[role("agent", "role = agent", &config)],
+    ));
+    assert_eq!(apply(&edge(&config, "false"))["change"], "unchanged");
+    let long = "{interval: 15s, endpoint: 'https://[::1]:4320/v1/metrics', tokenEnv: TOKEN, caFile: /ca.pem, \
+                certFile: /c.pem, keyFile: /k.pem, mayDrop: {agent: 99.5%}}";
+    for telemetry in ["true", "{mayDrop: 80%}", long] {
+        let applied = apply(&edge(&config, telemetry));
+        assert_eq!(applied["change"], "new revision");
+        assert!(!applied.to_string().contains("secret"), "{applied}");
+        let role = cli.json(&["families", "get", "edge"])["revision"]["roles"][0].clone();
+        assert!(
+            role["config"][1]["body"]
+                .as_str()
+                .unwrap()
+                .contains("periodic"),
+            "{role}"
+        );
+        if telemetry == "true" {
+            // A change here would turn every unchanged manifest with telemetry into a new revision.
+            assert_eq!(
+                role["delivery_hash"],
+                "bc0fdc3ebbc851fd1688b0ed0f69791e27babb3e9b261ac674b6e289d3c8b958",
+                "{role}"
+            );
+        }
+        let exported = cli.ok(&["families", "export", "edge"]);
+        assert!(!exported.contains("periodic"), "{exported}");
+        assert_eq!(apply(&exported)["change"], "unchanged");
+    }
+}
+
+#[test]
+fn telemetry_that_would_break_or_silence_collectors_is_refused() {
+    let server = Server::start(&[]);
+    let good = config("one");
+    let off = good.replace(
+        "service: {",
+        "service: {telemetry: {metrics: {level: none}}, ",
+    );
+    for (config, telemetry, expected) in [
+        (
+            &good,
+            "{endpoint: 'http://a b/v1/metrics'}",
+            "endpoint is not valid",
+        ),
+        (
+            &good,
+            "{endpoint: 'http://a:port/v1/metrics'}",
+            "endpoint is not valid",
+        ),
+        (&good, "{endpoint: 'muster:4320'}", "endpoint is not valid"),
+        (&good, "{tokenEnv: 'a\"b'}", "tokenEnv is not valid"),
+        (&good, "{interval: 10m}", "from 1s to 2m"),
+        (&good, "{mayDrop: {gateway: 50%}}", "not a role"),
+        (&good, "{mayDrop: 101%}", "from 0% to 100%"),
+        (&good, "{certFile: /c.pem}", "both or neither"),
+        (&off, "true", "use `basic` or higher"),
+    ] {
+        let path = server.write("edge.yaml", &edge(config, telemetry));
+        let output = server.cli().run(&["apply", "-f", path.to_str().unwrap()]);
+        let said = output
+            .stderr
+            .split_whitespace()
+            .collect::<Vec<_>>()
+            .join(" ");
+        assert!(
+            output.code != 0 && said.contains(expected),
+            "{telemetry}: {output:#?}"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_baseline_survives_a_restart_of_the_server() {
+    let mut scene = Scene::of(3).await;
+    scene.store("zero").await;
+    scene.apply(&edge(&config("one"), "{interval: 1s}"));
+    scene.complete("edge").await;
+    eventually(SOON, "samples of every agent", async || {
+        let top = scene.cli.json(&["agents", "top"]);
+        let agents = top["agents"].as_array().unwrap().iter();
+        let sampled = agents.filter(|agent| agent["history"].as_array().unwrap().len() > 1);
+        holds(sampled.count() == 3, &top)
+    })
+    .await;
+    scene.apply(&edge(&config("two"), "{interval: 1s}"));
+    let id = scene.start("canary").await;
+    let opened = scene
+        .until(&id, "a baseline", |rollout| canary(rollout).cost.is_some())
+        .await;
+    let opened = canary(&opened);
+    assert_eq!(opened.flow.unwrap().outcome(), Outcome::Inconclusive);
+    let before = opened.cost.unwrap().before;
+    assert!(before.is_some());
+
+    scene.server.kill_and_restart();
+    scene.api = Api::new(scene.server.api);
+    let is_judged = |rollout: &Rollout| canary(rollout).flow.is_some_and(|flow| flow.passed == 1);
+    let judged = canary(&scene.until(&id, "the canary to pass", is_judged).await);
+    assert_eq!(judged.cost.unwrap().before, before);
+
+    scene.cli.ok(&["rollout", "rollback", &id]);
+    let ended = scene.state(&id, "rolled back").await;
+    let cost = ended.roles[0].cost.unwrap();
+    assert!(cost.before.is_some() && cost.after.is_some(), "{cost:?}");
+    let shown = scene.cli.ok(&["rollout", "get", &id]);
+    assert!(
+        shown.contains("check flow: pass") && shown.contains("cost per agent"),
+        "{shown}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_revision_that_turns_telemetry_off_passes_a_flow_check_and_says_why() {
+    let scene = Scene::of(2).await;
+    scene.store("zero").await;
+    scene.apply(&edge(&config("one"), "{interval: 1s}"));
+    scene.complete("edge").await;
+    scene.apply(&edge(&config("one"), "false"));
+    let wave = "size: 1, gate: {checks: [flow, resource regression]}";
+    scene.apply(&plan("measured", &[wave], ""));
+    let id = scene.start("measured").await;
+    let flow = canary(&scene.state(&id, "completed").await).flow.unwrap();
+    assert!(flow.summary.starts_with("not verified"), "{flow:?}");
+}
