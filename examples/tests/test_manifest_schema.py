@@ -32,6 +32,7 @@ BASES: dict[str, dict[str, Any]] = {
         "spec": {
             "precedence": 7,
             "versions": {},
+            "telemetry": {},
             "roles": [ROLE],
             "policies": [
                 {"require": {"pipeline": "logs", "processor": "batch"}},
@@ -65,6 +66,12 @@ CASES: list[tuple[str, list[object], list[object]]] = [
     ("Family.spec.identity", [list("abcdefgh")], [list("abcdefghi"), [" "], "host.name"]),
     ("Family.spec.versions.from", ["0.150", "v0.150.0-rc.1"], [0.15, "latest"]),
     ("Family.spec.versions.behind", [0], [-1]),
+    ("Family.spec.telemetry", [True, False, {"certFile": "/c.pem", "keyFile": "/k.pem"}], ["yes", {"keyFile": "/k"}]),
+    ("Family.spec.telemetry.interval", ["15s"], [15, "often"]),
+    ("Family.spec.telemetry.endpoint", ["https://[::1]:4320/v1/metrics"], ["muster:4320", "http://a b", "http://u@a"]),
+    ("Family.spec.telemetry.tokenEnv", ["AGENT_TOKEN"], ["a-b"]),
+    ("Family.spec.telemetry.caFile", ["/etc/ca.pem"], [" "]),
+    ("Family.spec.telemetry.mayDrop", ["0%", "100%", {"agent": "99.5%"}], [90, "101%", {"agent": "most"}]),
     ("Family.spec.roles", [], [[], ABSENT, [{**ROLE, "name": f"r{n}"} for n in range(33)]]),
     ("Family.spec.roles.0", [{"name": "a", "selector": "a = b", "configFile": "collector.yaml"}], ["agent"]),
     ("Family.spec.roles.0.name", [], ["Agent", ABSENT]),
@@ -117,6 +124,7 @@ LEVELS = {
     "require": "Family.spec.policies.0.require",
     "forbid": "Family.spec.policies.1.forbid",
     "versions": "Family.spec.versions",
+    "telemetry": "Family.spec.telemetry",
     "planMetadata": "Plan.metadata",
     "plan": "Plan.spec",
     "wave": WAVE,
