@@ -15,7 +15,10 @@ use system_tests::wait::{SOON, eventually_blocking, holds};
 
 use crate::fleet::{self, Ended, FAMILY, ROLLOUT, STARTING, arrives};
 use crate::logs::Stream;
-use crate::peers::{Home, QUICK, Setup, Supervisor};
+use crate::peers::{Home, Setup, Supervisor};
+
+/// Covers the old collector's last export, of up to 3 s, and the start of the new one on a busy machine.
+const APPLY_TIMEOUT: &str = "--apply-timeout=10s";
 
 /// The author's own reader, on a port that differs between the collectors of one machine.
 const OWN_READER: &str = "{metrics: {readers: [{pull: {exporter: {prometheus: {host: 127.0.0.1, port: '${env:METRICS_PORT}'}}}}]}}";
@@ -76,7 +79,7 @@ impl Site {
                 token: Some(&token),
                 authority: options.secure.then_some(certificate.as_path()),
                 env: vec![("METRICS_PORT", metrics.port().to_string())],
-                options: &[QUICK],
+                options: &[APPLY_TIMEOUT],
             };
             Supervisor::start_for_own_metrics(
                 setup,
