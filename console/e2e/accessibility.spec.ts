@@ -1,9 +1,8 @@
-import type { Page } from '@playwright/test'
-import axe from 'axe-core'
 import { AgentService } from '../src/gen/muster/v1/agents_pb'
 import { FamilyService } from '../src/gen/muster/v1/families_pb'
 import { GovernanceService } from '../src/gen/muster/v1/governance_pb'
 import { RolloutService } from '../src/gen/muster/v1/rollouts_pb'
+import { expectAccessible, loadAxe, open } from './support/axe'
 import { button, heading, signIn } from './support/console'
 import { family, plan } from './support/manifests'
 import { OFTEN } from './support/server'
@@ -12,42 +11,6 @@ import { expect, test } from './support/test'
 test.use({ requireTokens: true })
 
 const SCRIPT = 'agents: [{bad_when: debug/broken, does: [{rejects: {error: invalid exporter}}]}]'
-
-declare global {
-  interface Window {
-    axe: typeof axe
-  }
-}
-
-const OPTIONS: Record<'light' | 'dark', axe.RunOptions> = {
-  light: { resultTypes: ['violations'] },
-  // The themes differ only in colour.
-  dark: { resultTypes: ['violations'], runOnly: ['color-contrast', 'link-in-text-block'] },
-}
-
-/** Navigates without loading the application and axe again, which would take most of the test's time. */
-async function open(page: Page, path: string) {
-  const push = (url: string) => {
-    history.pushState(null, '', url)
-    dispatchEvent(new PopStateEvent('popstate'))
-  }
-  // Going through an empty page ensures that no text of the previous one is taken for the next.
-  await page.evaluate(push, '/nowhere')
-  await expect(heading(page, 'Page not found')).toBeVisible()
-  await page.evaluate(push, path)
-}
-
-async function expectAccessible(page: Page, name: string) {
-  await expect(page.getByRole('status', { name: 'Loading' })).toHaveCount(0)
-  for (const colorScheme of ['light', 'dark'] as const) {
-    await page.emulateMedia({ colorScheme })
-    const { violations } = await page.evaluate((options) => window.axe.run(options), OPTIONS[colorScheme])
-    const serious = violations
-      .filter(({ impact }) => impact === 'serious' || impact === 'critical')
-      .flatMap(({ id, nodes }) => nodes.map(({ html, failureSummary }) => `${id}: ${html}\n${failureSummary}`))
-    expect.soft(serious, `${name}, ${colorScheme}`).toEqual([])
-  }
-}
 
 test('no page has a serious accessibility finding in either theme', async ({ page, server }) => {
   await server.simulate({ agent: 3 }, SCRIPT)
@@ -65,7 +28,7 @@ test('no page has a serious accessibility finding in either theme', async ({ pag
 
   await page.goto('/')
   await expect(heading(page, 'Sign in to Muster')).toBeVisible()
-  await page.evaluate(axe.source)
+  await loadAxe(page)
   await expectAccessible(page, 'sign-in')
   await signIn(page, server.adminToken)
 

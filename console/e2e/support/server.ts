@@ -73,6 +73,7 @@ export class Server {
       // No agent counts as lost during a test, however slow the machine is.
       '--agent-interval=1s',
       '--lost-after=100',
+      '--webhook-hosts=127.0.0.1',
       ...(this.requireTokens ? ['--require-tokens'] : []),
     ])
     this.process = server
