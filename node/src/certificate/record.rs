@@ -22,6 +22,7 @@ use crate::partition::{Partition, chain, desired_of};
 /// Lines in one stored chunk. With the longest names, a chunk is still well below the entry limit.
 const CHUNK_LINES: usize = 2_000;
 const NAME_BYTES_MAX: usize = 253;
+const NOT_APPLIED: &str = "not applied";
 
 /// Stores the agent lines of a rollout at this version, and returns the writes that publish its certificate. They belong
 /// in the entry that completes the rollout.
@@ -227,15 +228,21 @@ impl Query for Evidence<'_> {
         let columns = partition.index().read();
         let mut lines = Vec::with_capacity(members.len());
         for member in members {
-            let kind = match member.bucket {
-                Bucket::Converged | Bucket::Unchanged => Kind::Member,
-                _ => Kind::Exception,
-            };
             let (row, role) = (
                 columns.rows.get(&member.uid),
                 roles.get(member.role as usize),
             );
-            lines.push(line(member.uid, row, role, kind, member.bucket.name()));
+            // `Unchanged` was decided when the rollout opened, and the agent may have reported something else since.
+            let still_runs = || {
+                row.zip(role)
+                    .is_some_and(|(row, role)| has_applied(row, role))
+            };
+            let (kind, status) = match member.bucket {
+                Bucket::Unchanged if !still_runs() => (Kind::Exception, NOT_APPLIED),
+                Bucket::Converged | Bucket::Unchanged => (Kind::Member, member.bucket.name()),
+                other => (Kind::Exception, other.name()),
+            };
+            lines.push(line(member.uid, row, role, kind, status));
         }
         let (listed, absent) = (columns.lists.get(id), columns.absent.get(id));
         let others = columns.rows.values();
@@ -258,9 +265,9 @@ impl Query for Evidence<'_> {
                 }
                 None => Kind::LeftOut,
             };
-            let status = match row.reported == Some((role.delivery, Reported::Applied)) {
+            let status = match has_applied(row, role) {
                 true => "applied",
-                false => "not applied",
+                false => NOT_APPLIED,
             };
             lines.push(line(row.uid, Some(row), Some(role), kind, status));
         }
@@ -277,6 +284,10 @@ impl Query for Evidence<'_> {
             roles: roles.collect(),
         })
     }
+}
+
+fn has_applied(row: &Row, role: &ProgramRole) -> bool {
+    row.reported == Some((role.delivery, Reported::Applied))
 }
 
 fn line(uid: Uid, row: Option<&Row>, role: Option<&ProgramRole>, kind: Kind, status: &str) -> Line {
