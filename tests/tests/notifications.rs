@@ -8,6 +8,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use axum::http::{HeaderMap, StatusCode, Uri};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use muster_loadtest::{Behaviour, Script};
 use node::notifications::known::{Known, QUIET_MS};
 use proto::store::NotifierProgress;
 use ring::hmac;
@@ -302,6 +303,49 @@ async fn only_allowed_hosts_are_called_and_viewers_see_no_secret() {
         viewer.json(&["notifications", "deliveries"])["deliveries"],
         json!([])
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn slow_a_new_outlier_and_a_missing_host_are_announced() {
+    let receiver = Receiver::start(200).await;
+    let scene = Scene::at(12, &["--webhook-hosts", &receiver.host]).await;
+    let noisy = Script::new([Behaviour::Noisy { cpu: 1, memory: 6 }]);
+    scene.fleet.agent(3).follow(noisy).await;
+    let edge = family("edge", 10, &[role("agent", "role = agent", &config("one"))])
+        + "  telemetry: {interval: 1s}\n";
+    scene.apply(&[edge, plan("quick", &["size: 1", "size: 100%"], "")].join("---\n"));
+    receiver.add(&scene.cli, "outliers", &["--events", "outlier.found"]);
+    scene.complete("edge").await;
+    receiver.add(
+        &scene.cli,
+        "gaps",
+        &["--events", "coverage.gap", "--format", "slack"],
+    );
+    let hosts = scene.server.write("hosts.txt", "agent-000001\ndb-1\n");
+    scene.cli.ok(&[
+        "coverage",
+        "set",
+        "cmdb",
+        "--hosts",
+        hosts.to_str().unwrap(),
+        "--env",
+        "prod",
+    ]);
+
+    let gaps = receiver.until("gaps", 200, 1).await;
+    assert_eq!(
+        gaps[0].json()["text"],
+        "*1 new coverage gap*\n```\nmissing in prod: db-1 (cmdb)\n```"
+    );
+    let events = receiver.until("outliers", 200, 1).await;
+    let items = events
+        .iter()
+        .flat_map(|event| event.json()["data"]["items"].as_array().unwrap().clone());
+    let memory: Vec<Value> = items
+        .filter(|item| item["resource"] == "memory")
+        .map(|item| item["name"].clone())
+        .collect();
+    assert_eq!(memory, ["agent-000003"]);
 }
 
 /// Slow because a gap must last as long as an agent takes to be lost.

@@ -32,11 +32,11 @@ pub struct Gates {
     #[arg(long, requires = "prometheus_cert", value_name = "FILE")]
     prometheus_key: Option<PathBuf>,
 
-    /// Comma-separated allowlist of hosts (HOST or HOST:PORT) for webhook gate checks
+    /// Comma-separated allowlist of hosts (HOST or HOST:PORT) for webhook gate checks and notifications
     #[arg(long, value_delimiter = ',', value_name = "HOST")]
     webhook_hosts: Vec<ask::Host>,
 
-    /// File of `Name: value` lines to send to webhooks on HOST, or to all webhooks (repeatable)
+    /// File of `Name: value` lines to send to webhooks on HOST, or to all webhook gate checks (repeatable)
     #[arg(long, value_name = "[HOST=]FILE")]
     webhook_headers_file: Vec<HeadersFile>,
 

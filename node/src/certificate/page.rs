@@ -150,6 +150,14 @@ fn summary(out: &mut String, document: &Document) -> fmt::Result {
         plural(members, "member"),
         plural(exceptions, "exception"),
     )?;
+    let others = statement.agents.saturating_sub(members);
+    if others > 0 {
+        let others = plural(others, "other matching agent");
+        writeln!(
+            out,
+            "<p>The rollout did not cover <b>{others}</b>: late, absent or left out.</p>"
+        )?;
+    }
     if document.inclusion.is_some() {
         writeln!(
             out,
