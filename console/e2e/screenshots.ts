@@ -66,6 +66,7 @@ test('screenshots', async ({ page }) => {
     await page.emulateMedia({ colorScheme: 'light' })
     await page.goto(origin)
     await expect(card(page, 'Fleet map')).toContainText('healthy')
+    await expect(page.getByRole('main')).not.toContainText('loading')
     await save(page, 'overview')
   } finally {
     await demo.stop('SIGINT')
