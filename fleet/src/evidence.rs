@@ -425,7 +425,7 @@ impl Tally {
 }
 
 impl Report {
-    /// For example "2 of 3 updated agents: exporter queue keeps growing (queue 0% → 35% full)".
+    /// For example "1 of 3 updated agents: exporter queue keeps growing (queue 0% → 35% full)".
     fn problem(&self, judged: u32) -> String {
         let agents = format!(
             "{} of {}",
@@ -433,6 +433,9 @@ impl Report {
             plural(judged.into(), "updated agent")
         );
         match self.examples.first() {
+            Some(example) if self.tally.failed > 1 => {
+                format!("{agents}, for example: {}", example.words())
+            }
             Some(example) => format!("{agents}: {}", example.words()),
             None => agents,
         }
