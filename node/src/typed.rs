@@ -199,6 +199,11 @@ pub fn waiting(waiting: &Waiting) -> api::WaitingReason {
             wave,
             left_ms,
         } => (Kind::Soak, role, Some(wave), 0, *left_ms),
+        // Only failed members are left, so the rollout will not finish by itself.
+        Waiting::Rest {
+            in_flight: 0,
+            failed,
+        } => (Kind::Operator, none, None, *failed, 0),
         Waiting::Rest { in_flight, failed } => (Kind::Remainder, none, None, in_flight + failed, 0),
         Waiting::Evidence { .. } => (Kind::Evidence, none, None, 0, 0),
         Waiting::Returning { role, members } => (Kind::Rollback, role, None, *members, 0),

@@ -122,7 +122,7 @@ export function AgentActions({
         }}
       >
         <Select
-          label="Order"
+          label="Action"
           name="order"
           options={[
             ['stop', 'Stop the collectors'],

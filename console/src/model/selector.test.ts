@@ -23,7 +23,7 @@ test.each([
 test('a group narrows the filter that matches its key', () => {
   expect(narrow({ text: 'x' }, 'version', '0.1')).toEqual({ text: 'x', selector: 'service.version = 0.1' })
   expect(narrow({}, 'link', 'lost')).toEqual({ state: 'lost' })
-  expect(narrow({}, 'family', '')).toEqual({ state: 'unassigned' })
+  expect(narrow({}, 'family', '')).toEqual({ state: 'unowned' })
 })
 
 test('a key that contains selector syntax is never put into a selector', () => {

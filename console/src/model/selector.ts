@@ -22,7 +22,7 @@ export const GROUP_COLUMNS = ['state', 'link', 'family', 'revision', 'version']
 /** Narrows a filter to one group of GroupAgents, if a filter can express that group. */
 export function narrow(filter: AgentFilter, by: string, value: string): AgentFilter | undefined {
   if (by === 'state' || by === 'link') return { ...filter, state: value }
-  if (by === 'family') return value ? { ...filter, family: value } : { ...filter, state: 'unassigned' }
+  if (by === 'family') return value ? { ...filter, family: value } : { ...filter, state: 'unowned' }
   if (by === 'revision' || !isSelectorKey(by)) return undefined
   return { ...filter, selector: addTerm(filter.selector ?? '', term(by === 'version' ? 'service.version' : by, value)) }
 }

@@ -39,11 +39,6 @@ impl Partition {
         }
     }
 
-    /// What to add to the catalog's monotonic times to get wall-clock times.
-    pub fn wall_offset_ms(&self) -> u64 {
-        now_ms().saturating_sub(self.monotonic_ms())
-    }
-
     fn refreshed(&self) -> MutexGuard<'_, Catalog> {
         let mut catalog = self.locked_catalog();
         catalog.refresh(&self.index, &self.program(), now_ms());

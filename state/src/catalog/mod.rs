@@ -20,6 +20,7 @@ use std::sync::Arc;
 
 use fleet::program::Program;
 use foldhash::HashMap;
+use proto::store::Link;
 use proto::uid::Uid;
 
 pub use fold::fold;
@@ -47,6 +48,8 @@ pub struct Class(u32);
 pub struct Cohort<'a> {
     pub status: &'a Arc<Status>,
     pub state: &'static str,
+    /// Not heard for two intervals.
+    pub silent: bool,
     /// The error with ids, numbers and addresses replaced.
     pub folded_error: &'a str,
     pub agents: u64,
@@ -182,14 +185,8 @@ impl Catalog {
         before: Option<Position>,
         facts_may_differ: bool,
     ) -> Position {
-        let presence = before.map(|at| {
-            let table = &self.tables[at.table as usize];
-            let silent = table
-                .class(at.slot)
-                .parts()
-                .is_some_and(|(_, silent)| silent);
-            (table.heard_ms(at.slot), silent)
-        });
+        let class = before.and_then(|at| self.tables[at.table as usize].class(at.slot).parts());
+        let silent = class.is_some_and(|(_, silent)| silent);
         let is_current = |at: &Position| {
             let table = &self.tables[at.table as usize];
             !facts_may_differ && table.version(at.slot) == row.version || table.holds(at.slot, row)
@@ -201,9 +198,11 @@ impl Catalog {
                 self.append(row)
             }
         };
-        let (heard_ms, silent) = presence.unwrap_or((u64::MAX, false));
         let table = &mut self.tables[at.table as usize];
-        table.heard_ms[at.slot as usize] = heard_ms;
+        table.absent_since_ms[at.slot as usize] = match row.link {
+            Link::Connected => u64::MAX,
+            _ => row.link_since_ms,
+        };
         table.versions[at.slot as usize] = row.version;
         let status = self.number(status);
         set_class(
@@ -262,8 +261,7 @@ impl Catalog {
     pub fn set_presence(&mut self, heard: &[(u64, bool)], now_ms: u64, silent_after_ms: u64) {
         self.presence_ms = Some(now_ms);
         for (at, (heard_ms, open)) in self.positions.at.iter().zip(heard) {
-            let table = &mut self.tables[at.table as usize];
-            table.heard_ms[at.slot as usize] = *heard_ms;
+            let table = &self.tables[at.table as usize];
             let Some((status, was_silent)) = table.class(at.slot).parts() else {
                 continue;
             };
@@ -287,6 +285,7 @@ impl Catalog {
                 (known.agents[silent] > 0).then(|| Cohort {
                     status: &known.status,
                     state: known.status.states[silent],
+                    silent: silent == 1,
                     folded_error: &known.folded_error,
                     agents: known.agents[silent],
                 })

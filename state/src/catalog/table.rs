@@ -27,7 +27,7 @@ pub struct Table {
     columns: Vec<Column>,
     uids: Vec<Uid>,
     pub(super) classes: Vec<Class>,
-    pub(super) heard_ms: Vec<u64>,
+    pub(super) absent_since_ms: Vec<u64>,
     pub(super) versions: Vec<u64>,
 }
 
@@ -56,7 +56,7 @@ impl Table {
             columns: shape.iter().map(column).collect(),
             uids: Vec::new(),
             classes: Vec::new(),
-            heard_ms: Vec::new(),
+            absent_since_ms: Vec::new(),
             versions: Vec::new(),
         }
     }
@@ -68,7 +68,7 @@ impl Table {
         }
         self.uids.push(row.uid);
         self.classes.push(Class::VACANT);
-        self.heard_ms.push(u64::MAX);
+        self.absent_since_ms.push(u64::MAX);
         self.versions.push(row.version);
         self.uids.len() as u32 - 1
     }
@@ -117,10 +117,10 @@ impl Table {
         self.versions[slot as usize]
     }
 
-    /// When the agent was last heard, on the clock of [`super::Catalog::set_presence`]. `u64::MAX`: since that call.
+    /// When the agent was lost or left. `u64::MAX`: it is connected.
     #[inline]
-    pub fn heard_ms(&self, slot: u32) -> u64 {
-        self.heard_ms[slot as usize]
+    pub fn absent_since_ms(&self, slot: u32) -> u64 {
+        self.absent_since_ms[slot as usize]
     }
 }
 

@@ -44,6 +44,28 @@ async fn agents_that_enrol_between_pages_repeat_none_and_hide_none() {
 }
 
 #[tokio::test]
+async fn check_ins_between_pages_by_last_seen_repeat_none_and_hide_none() {
+    let server = Server::start(&[]);
+    let client = Client::of(&server);
+    let mut http = Http::connect(server.opamp).await;
+    let mut agents = ["a", "b", "c", "d", "e"].map(Script::new);
+    for sort in ["seen", "-seen"] {
+        let mut request = json!({"pageSize": 2, "sort": sort, "state": "unowned"});
+        let mut names = Vec::new();
+        while request["pageToken"] != "" && names.len() <= agents.len() {
+            for agent in &mut agents {
+                http.ask(&agent.full()).await;
+            }
+            let mut page = client.ok("AgentService/ListAgents", &request);
+            names.extend(column(&page["agents"], "name"));
+            request["pageToken"] = page["nextPageToken"].take();
+        }
+        names.sort_by_key(ToString::to_string);
+        assert_eq!(names, ["a", "b", "c", "d", "e"], "{sort}");
+    }
+}
+
+#[tokio::test]
 async fn keys_values_and_the_summary_count_the_same_agents() {
     let server = Server::start(&[]);
     let client = Client::of(&server);

@@ -12,9 +12,9 @@ Examples:
   muster agents list --rollout pii-redaction --bucket rejected
   muster agents list --limit 0 -o json | jq -r '.agents[].uid'
 
-States: connected, lost, left, absent, healthy, unhealthy, unassigned, pending pickup, applying,
-soaking, converged, failed, rolled back, refused, no answer, drifted, content drift,
-assignment drift, version drift, identity drift, fallback drift, conflict.";
+States: connected, lost, left, absent, healthy, unhealthy, unassigned, unowned, pending pickup,
+applying, soaking, converged, failed, rolled back, refused, no answer, drifted,
+content drift, assignment drift, version drift, identity drift, fallback drift, conflict.";
 
 const RETRY_EXAMPLES: &str = "\
 After a restore, an agent has the condition \"conflict\" if its config differs from the last one the

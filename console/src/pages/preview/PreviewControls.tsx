@@ -63,21 +63,19 @@ export function PreviewActions({ preview }: { preview: PreviewResponse }) {
   const request = requestOf(preview)
   const subject = { family: preview.family, revision: preview.revision }
   const needsApproval = requires(preview, RequirementKind.APPROVALS)
+  const rejected = requires(preview, RequirementKind.REJECTED) ? 'The revision is rejected.' : undefined
   const plans = useApi(rpc.listPlans, {}, { poll: POLL.never }).data?.plans
   const urgent = plans?.find(({ name }) => name === planName(request))?.urgent
   const mayBreakGlass = useDenial(Permission.BREAK_GLASS) === undefined
 
   return (
     <>
-      <Reject
-        {...subject}
-        disabledReason={requires(preview, RequirementKind.REJECTED) ? 'The revision is already rejected.' : undefined}
-      />
+      <Reject {...subject} disabledReason={rejected} />
       <Approve
         {...subject}
         plan={planName(request)}
         revisionHash={preview.revisionHash}
-        disabledReason={needsApproval ? undefined : 'This rollout needs no approval.'}
+        disabledReason={rejected ?? (needsApproval ? undefined : 'This rollout needs no approval.')}
       />
       <Action
         label="Start rollout"

@@ -26,7 +26,7 @@ export function RoleWaves({ rollout, role }: { rollout: Rollout; role: RoleRollo
         </>
       }
     >
-      {role.waves.length === 0 && role.members > 0n && (
+      {role.waves.length === 0 && role.members > 0n && rollout.startedMs > 0n && (
         <p className="card-body muted">No waves: no member needs a new config.</p>
       )}
       {role.waves.map((wave) => (
@@ -44,7 +44,8 @@ function Wave({ rollout, wave }: { rollout: Rollout; wave: WaveRollout }) {
   const current = ![WaveState.WAITING, WaveState.PASSED, WaveState.RETURNED].includes(waveState)
   const checks = waveChecks(wave)
   const failed = checks.some(({ evidence }) => evidence?.outcome === Outcome.FAIL)
-  const answerable = takesAnswers(rollout) && [WaveState.IN_FLIGHT, WaveState.SOAKING].includes(waveState)
+  const answerable =
+    takesAnswers(rollout) && [WaveState.IN_FLIGHT, WaveState.SOAKING, WaveState.STOPPED].includes(waveState)
   return (
     <details className="wave" open={current || failed}>
       <summary>

@@ -11,7 +11,7 @@ use crate::drift::{KINDS, Norms};
 use crate::partition::is_failing;
 
 /// Names of connections, health, delivery states and flags.
-const STATES: [&str; 26] = [
+const STATES: [&str; 27] = [
     "connected",
     "lost",
     "left",
@@ -19,6 +19,7 @@ const STATES: [&str; 26] = [
     "healthy",
     "unhealthy",
     "unassigned",
+    "unowned",
     "pending pickup",
     "not reached",
     "applying",
@@ -138,6 +139,7 @@ fn is_in(Cohort { status, state, .. }: Cohort<'_>, wanted: &str) -> bool {
         "absent" => status.link != Link::Connected,
         "healthy" => status.counts_as_healthy(),
         "unhealthy" => status.counts_as_unhealthy(),
+        "unowned" => status.owner.is_none(),
         "failing" => is_failing(state),
         flag if FLAGS.contains(&flag) => status.conditions.contains(&flag),
         other => state == other,

@@ -20,7 +20,6 @@ use crate::api::rollouts::ABSENT;
 use crate::client::agents::GetRow;
 use crate::client::{PartitionClient, Query};
 use crate::drift::Norms;
-use crate::ledger::now_ms;
 use crate::partition::Partition;
 use crate::typed;
 
@@ -49,6 +48,8 @@ fn class_key(by: &str) -> Option<fn(Cohort<'_>) -> (u64, String)> {
             let text = owner.map(|o| format!("{}\0{}\0{:020}", o.family, o.role, o.revision));
             (0, text.unwrap_or_default())
         },
+        // The exact time changes with every check-in, so pages would skip and repeat agents.
+        "seen" => |cohort| (cohort.silent.into(), String::new()),
         "health" => |cohort| (cohort.status.counts_as_healthy().into(), String::new()),
         _ => return None,
     })
@@ -110,12 +111,7 @@ impl Query for Scan<'_> {
         for uid in unknown.into_iter().filter(|_| self.filter.is_everybody()) {
             offer((Key::default(), uid));
         }
-        self.rank(
-            &selection,
-            class_keys.as_deref(),
-            partition.wall_offset_ms(),
-            offer,
-        );
+        self.rank(&selection, class_keys.as_deref(), offer);
         let owned = |((number, text), uid): Rank<'_>| ((number, text.into_owned().into()), uid);
         Scanned {
             first: top.into_sorted().into_iter().map(owned).collect(),
@@ -133,11 +129,9 @@ impl Scan<'_> {
         &self,
         selection: &Selection<'a>,
         class_keys: Option<&'a [(u64, String)]>,
-        wall_offset_ms: u64,
         mut offer: impl FnMut(Rank<'a>),
     ) {
-        let (by_name, by_seen, now_ms) =
-            (matches!(self.by, "" | "name"), self.by == "seen", now_ms());
+        let (by_name, by_seen) = (matches!(self.by, "" | "name"), self.by == "seen");
         for (table, slots) in selection.tables() {
             let column = if by_name {
                 table.names()
@@ -146,16 +140,11 @@ impl Scan<'_> {
             };
             for &slot in slots {
                 let uid = table.uid(slot);
-                let key = if let Some(keys) = class_keys {
+                let key = if by_seen && table.absent_since_ms(slot) != u64::MAX {
+                    (u64::MAX - table.absent_since_ms(slot), Cow::default())
+                } else if let Some(keys) = class_keys {
                     let (number, text) = &keys[table.class(slot).index()];
                     (*number, text.into())
-                } else if by_seen {
-                    // As a time, not an age, it stays put between two pages.
-                    let seen_ms = table
-                        .heard_ms(slot)
-                        .saturating_add(wall_offset_ms)
-                        .min(now_ms);
-                    (u64::MAX - seen_ms, Cow::default())
                 } else if let Some(column) = column {
                     (0, column.value(slot).into())
                 } else if by_name {
@@ -252,9 +241,19 @@ impl Api {
             self.line(*uid, &norms, &request.attributes)
                 .or_else(|| listed.is_some().then(|| deleted(*uid)))
         };
+        let mut agents: Vec<_> = found.first.iter().filter_map(line).collect();
+        if by == "seen" {
+            agents.sort_by_key(|agent| {
+                if scan.descending {
+                    u64::MAX - agent.last_seen_ms_ago
+                } else {
+                    agent.last_seen_ms_ago
+                }
+            });
+        }
         let last = found.first.last().filter(|_| found.remaining > size);
         Ok(api::ListAgentsResponse {
-            agents: found.first.iter().filter_map(line).collect(),
+            agents,
             next_page_token: last
                 .map(|last| cursor.token(&position(last, by)))
                 .unwrap_or_default(),
