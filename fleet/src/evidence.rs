@@ -202,6 +202,15 @@ fn since_offer(usage: &[Usage], offered_ms: u64) -> &[Usage] {
     &recent[older.map_or(0, |at| at + 1)..]
 }
 
+/// Since when an agent has run a config that it converged on. Normally that is the offer, which restarts the collector.
+/// A Supervisor that rolled back by itself restarted it earlier, and that process goes on exporting.
+pub fn running_since(usage: &[Usage], offered_ms: u64, converged_ms: u64) -> u64 {
+    let current = usage
+        .last()
+        .filter(|last| converged_ms != 0 && last.to_ms > converged_ms + SKEW_MS);
+    current.map_or(offered_ms, |last| last.started_ms.min(offered_ms))
+}
+
 /// The value below which this share of the values lies.
 fn quantile(values: impl Iterator<Item = f64>, share: f64) -> Option<f64> {
     let mut values: Vec<f64> = values.collect();

@@ -27,6 +27,8 @@ pub struct Import {
     pub config: Value,
     pub variables: Vec<Variable>,
     pub warnings: Vec<String>,
+    /// The interval of `spec.telemetry`, if the agent's family has it on.
+    pub telemetry_interval_ms: Option<u64>,
 }
 
 /// Imports `effective`. `delivered` is the config that the agent is known to run, or null: it still has the references
@@ -58,6 +60,7 @@ pub fn import(effective: &Map, delivered: &Value, attributes: &[&str]) -> Import
         config,
         variables,
         warnings,
+        telemetry_interval_ms: None,
     }
 }
 

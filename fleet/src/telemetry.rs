@@ -91,6 +91,25 @@ pub fn why_silent(effective: &Value) -> Option<Silence> {
     endpoints.is_empty().then_some(Silence::NoReader)
 }
 
+/// Takes the reader that [`Telemetry::overlay`] appends out of a merged config, and returns its interval.
+pub fn remove_reader(config: &mut Value) -> Option<u64> {
+    let mut keys = METRICS.into_iter().chain(["readers"]);
+    let Value::List(readers) = keys.try_fold(config, |node, key| match node {
+        Value::Map(map) => map.get_mut(key),
+        _ => None,
+    })?
+    else {
+        return None;
+    };
+    let is_ours = |reader: &mut Value| {
+        reader.at(&["periodic", "timeout"]) == Some(&Value::Int(EXPORT_TIMEOUT_MS))
+    };
+    match readers.pop_if(is_ours)?.at(&["periodic", "interval"]) {
+        Some(Value::Int(interval_ms)) => u64::try_from(*interval_ms).ok(),
+        _ => Some(DEFAULT_INTERVAL_MS),
+    }
+}
+
 fn is_off(metrics: &Value) -> bool {
     let level = metrics.at(&["level"]).and_then(Value::as_str);
     level.is_some_and(|level| level.eq_ignore_ascii_case("none"))
@@ -269,6 +288,14 @@ mod tests {
         let config = with_metrics(&format!("{{readers: [{own}]}}"));
         assert_eq!(readers(&config), [flow(own), ours.clone()]);
         assert_eq!(readers(&with_metrics("{readers: []}")), [ours]);
+    }
+
+    #[test]
+    fn only_the_generated_reader_is_removed_again() {
+        let own = with_metrics("{readers: [{periodic: {interval: 5000}}]}");
+        let mut config = Telemetry::default().overlay(&own).unwrap();
+        assert_eq!(remove_reader(&mut config), Some(DEFAULT_INTERVAL_MS));
+        assert_eq!((remove_reader(&mut config), &config), (None, &own));
     }
 
     #[test]

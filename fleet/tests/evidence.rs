@@ -285,3 +285,17 @@ fn the_cost_compares_the_same_agents_before_and_after() {
     let cpu = [cost.before, cost.after].map(|side| (side.unwrap().cpu_cores * 100.0).round());
     assert_eq!((cost.agents, cpu), (1, [20.0, 40.0]));
 }
+
+#[test]
+fn a_collector_that_its_supervisor_rolled_back_before_the_offer_has_a_baseline() {
+    let usage = process(OFFERED, &[WELL; 4]);
+    let (first_ms, last_ms) = (usage[0].to_ms, usage[3].to_ms);
+    let baseline = |converged_ms| {
+        let since_ms = fleet::evidence::running_since(&usage, first_ms, converged_ms);
+        Baseline::of(&usage, since_ms, last_ms)
+    };
+    assert_eq!(baseline(first_ms + 1), Baseline::of(&usage, 0, last_ms));
+    assert!(baseline(first_ms + 1).is_some());
+    // These could still be the exports of a process that the offer has replaced.
+    assert_eq!((baseline(0), baseline(last_ms)), (None, None));
+}

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 pub use fleet::import::Import;
 use fleet::import::import;
 use fleet::selector::Selector;
+use fleet::telemetry;
 use fleet::value::Value;
 use proto::api;
 
@@ -40,7 +41,19 @@ pub fn imported(detail: &api::AgentDetail) -> Result<Import, &'static str> {
         .filter(|_| runs_it)
         .unwrap_or_default();
     let attributes: Vec<&str> = detail.attributes.iter().map(|a| a.key.as_str()).collect();
-    let import = import(&effective, &delivered, &attributes);
+    let mut import = import(&effective, &delivered, &attributes);
+    // Left in the config, Muster's reader would send metrics that no gate looks at.
+    if detail
+        .delivered
+        .iter()
+        .any(|file| file.name == telemetry::FILE)
+    {
+        import.telemetry_interval_ms = telemetry::remove_reader(&mut import.config);
+        import.warnings.push(
+            "spec.telemetry has only its interval: copy any other options from the agent's family"
+                .to_owned(),
+        );
+    }
     match import.config.at(&["service", "pipelines"]) {
         Some(_) => Ok(import),
         None => Err("it runs no pipeline; choose an agent that has a config"),
@@ -80,13 +93,20 @@ pub fn manifest(
     notes: &[String],
 ) -> String {
     let mut lines: Vec<String> = notes.iter().map(|note| format!("# {note}")).collect();
+    let telemetry = import.telemetry_interval_ms.map(|ms| {
+        format!(
+            "\n  telemetry: {{interval: {}}}",
+            crate::manifest::duration_text(ms)
+        )
+    });
+    let telemetry = telemetry.unwrap_or_default();
     lines.push(format!(
         "apiVersion: muster/v1
 kind: Family
 metadata:
   name: {}
 spec:
-  precedence: {precedence}
+  precedence: {precedence}{telemetry}
   roles:
     - name: agent
       selector: {}

@@ -180,6 +180,13 @@ async fn a_certificate_names_exceptions_and_stays_true_when_the_fleet_moves_on()
         .await
         .ask(&late.full())
         .await;
+    let unmanaged =
+        system_tests::raw::managed_without(proto::opamp::AgentCapabilities::AcceptsRemoteConfig);
+    let mut idle = Script::new("idle").with("role", "agent").capable(unmanaged);
+    Http::connect(scene.server.opamp)
+        .await
+        .ask(&idle.full())
+        .await;
     cli.ok(&["rollout", "resume", &id]);
     scene.state(&id, "completed").await;
 
@@ -192,9 +199,10 @@ async fn a_certificate_names_exceptions_and_stays_true_when_the_fleet_moves_on()
         json!(["agent-000001", "exception", "pinned"]),
         json!([MARKUP, "late_joiner", "not applied"]),
         json!(["agent-000002", "absent", "not applied"]),
+        json!(["idle", "left_out", "not applied"]),
         json!(["agent-000000", "member", "converged"]),
     ];
-    assert_eq!((&lines[..4], lines.len()), (&expected[..], 7));
+    assert_eq!((&lines[..5], lines.len()), (&expected[..], 8));
 
     cli.ok(&["agents", "forget", &late.uid(), "--yes"]);
     scene.stable("three").await;

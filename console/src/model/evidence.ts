@@ -26,6 +26,7 @@ export function waveChecks({ checks, evidence, spec }: WaveRollout): WaveCheck[]
 
 /** A check that passes without one passing member lets the wave go on, but has shown nothing. */
 export function checkStatus(result: Verdict | undefined, evidence: CheckEvidence | undefined): Status {
+  if (evidence?.accepted) return { label: 'failure accepted', tone: 'warn' }
   if (evidence?.outcome === Outcome.PASS && evidence.passed === 0) return { label: 'not verified', tone: 'muted' }
   const outcome = evidence?.outcome ?? result?.outcome
   return outcome === undefined ? { label: 'not run', tone: 'muted' } : outcomeStatus(outcome)

@@ -266,6 +266,11 @@ impl Evidence {
         }
     }
 
+    /// Has the next pass measure this rollout again, whatever the last one found.
+    pub(super) fn forget(&self, rollout: &str) {
+        self.lock().remove(rollout);
+    }
+
     /// Forgets all other rollouts.
     pub(super) fn keep(&self, open: &[String]) {
         self.lock().retain(|id, _| open.contains(id));

@@ -328,6 +328,7 @@ fn change(
             if seen.is_some() && stored.roll_back.is_none() {
                 super::evidence::accept_failures(stored);
             }
+            node.evidence.forget(&stored.id);
             stored.held_by_person = false;
             for role in &mut stored.roles {
                 if let Some(seen) = seen {

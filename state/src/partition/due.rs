@@ -90,7 +90,14 @@ fn situation<'r>(row: &'r Row, desired: &Desired<&str>, doubt: Doubt) -> Situati
 
 /// What a row should run.
 pub fn desired_of(row: &Row, place: Option<Place<'_>>, program: &Program) -> Desired {
-    desired(&subject_of(row, place), program)
+    let mut desired = desired(&subject_of(row, place), program);
+    // An agent that cannot be configured is on no member list, and would otherwise be late to every rollout.
+    if !row.can(AgentCapabilities::AcceptsRemoteConfig) || row.many_collectors() {
+        desired
+            .conditions
+            .retain(|condition| !matches!(condition, Condition::Late { .. }));
+    }
+    desired
 }
 
 /// Who claims it beside its owner: see [`fleet::program::claimed_beside`].

@@ -145,6 +145,11 @@ async fn a_revision_that_turns_telemetry_off_passes_a_flow_check_and_says_why() 
     scene.store("zero").await;
     scene.apply(&edge(&config("one"), "{interval: 1s}"));
     scene.complete("edge").await;
+    let imported = scene.cli.ok(&["families", "import", "agent-000000"]);
+    assert!(
+        imported.contains("  telemetry: {interval: 1s}") && !imported.contains("periodic"),
+        "{imported}"
+    );
     scene.apply(&edge(&config("one"), "false"));
     let wave = "size: 1, gate: {checks: [flow, resource regression]}";
     scene.apply(&plan("measured", &[wave], ""));

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use fleet::bucket::Bucket;
-use fleet::evidence::{Agent, Baseline, Mean, Progress};
+use fleet::evidence::{Agent, Baseline, Mean, Progress, running_since};
 use proto::store::{self, Link};
 use proto::uid::Uid;
 use state::partition::stand::Stand;
@@ -45,6 +45,12 @@ fn offered_ms(row: &Row) -> u64 {
     restarted.map_or(0, |delivery| delivery.offered_ms)
 }
 
+fn converged_ms(row: &Row) -> u64 {
+    row.delivery
+        .as_ref()
+        .map_or(0, |delivery| delivery.converged_ms)
+}
+
 impl Choose<'_> {
     /// Combines the partitions' replies, preferring agents that have a baseline.
     pub fn merge(
@@ -62,7 +68,7 @@ impl Query for Choose<'_> {
     type Reply = Vec<store::SampledAgent>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
-        let chosen: Vec<(Uid, u64)> = {
+        let chosen: Vec<(Uid, u64, u64)> = {
             let columns = partition.index().read();
             let members = columns
                 .lists
@@ -88,13 +94,16 @@ impl Query for Choose<'_> {
             let connected = rows.filter(|row| row.link == Link::Connected);
             connected
                 .take(self.limit)
-                .map(|row| (row.uid, offered_ms(row)))
+                .map(|row| (row.uid, offered_ms(row), converged_ms(row)))
                 .collect()
         };
-        let sampled = |(uid, offered_ms): (Uid, u64)| store::SampledAgent {
-            uid: uid.as_bytes().to_vec(),
-            baseline: Baseline::of(&partition.usage(uid), offered_ms, self.now_ms)
-                .map(baseline_to_store),
+        let sampled = |(uid, offered_ms, converged_ms): (Uid, u64, u64)| {
+            let usage = partition.usage(uid);
+            let since_ms = running_since(&usage, offered_ms, converged_ms);
+            store::SampledAgent {
+                uid: uid.as_bytes().to_vec(),
+                baseline: Baseline::of(&usage, since_ms, self.now_ms).map(baseline_to_store),
+            }
         };
         chosen.into_iter().map(sampled).collect()
     }
@@ -114,7 +123,14 @@ impl Query for Read<'_> {
                 let (member, row) = (list?.get(&uid)?, columns.rows.get(&uid));
                 let progress = row.map_or(Progress::Gone, |row| {
                     let running = Progress::Running {
-                        offered_ms: offered_ms(row),
+                        offered_ms: match self.wave {
+                            Some(_) => offered_ms(row),
+                            None => running_since(
+                                &partition.usage(uid),
+                                offered_ms(row),
+                                converged_ms(row),
+                            ),
+                        },
                         applied_ms: row
                             .delivery
                             .as_ref()
