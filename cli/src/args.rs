@@ -83,7 +83,7 @@ pub enum Command {
     /// Restore a backup into a new data directory (offline)
     Restore(Box<restore::RestoreArgs>),
     #[command(flatten)]
-    Operator(Operator),
+    Operator(Box<Operator>),
     /// Print the CLI reference, or write the man pages (offline)
     Manual(crate::manual::ManualArgs),
 }

@@ -37,9 +37,8 @@ fn main() -> ExitCode {
         Command::Gateway(args) => run_server(gateway::run(*args)),
         Command::LocalCluster(args) => run_server(local_cluster::run(*args)),
         Command::Restore(args) => run_server(restore::run(*args)),
-        Command::Operator(command) => {
-            runtime(false).and_then(|runtime| runtime.block_on(operator::run(command, &connection)))
-        }
+        Command::Operator(command) => runtime(false)
+            .and_then(|runtime| runtime.block_on(operator::run(*command, &connection))),
     };
     match ended {
         Ok(()) => Code::Ok.into(),

@@ -197,7 +197,7 @@ pub fn make_with(
         maker.shown.findings.push(checks::warning("", message));
     }
     maker.shown.findings.extend(unanswerable(node, &plan));
-    let own_metrics = settings.telemetry.as_ref();
+    let own_metrics = settings.telemetry.as_deref();
     maker
         .shown
         .findings

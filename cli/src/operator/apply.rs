@@ -205,7 +205,10 @@ mod tests {
     fn parsed(options: &str) -> Option<ApplyArgs> {
         let line = format!("muster apply -f a.yaml {options}");
         match Cli::try_parse_from(line.split_whitespace()).ok()?.command {
-            Command::Operator(Operator::Apply(args)) => Some(args),
+            Command::Operator(command) => match *command {
+                Operator::Apply(args) => Some(args),
+                _ => None,
+            },
             _ => None,
         }
     }

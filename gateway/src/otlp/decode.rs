@@ -113,13 +113,16 @@ impl Meaning {
     }
 }
 
+/// Kind, ID and signal.
+type ComponentKey<'a> = (u32, &'a [u8], Option<usize>);
+
 /// One collector's metrics so far.
 #[derive(Default)]
 struct Totals<'a> {
     sample: Sample,
     has_uptime: bool,
-    /// By kind, ID and signal; indexed by [`Field`].
-    components: BTreeMap<(u32, &'a [u8], Option<usize>), [u64; 4]>,
+    /// Indexed by [`Field`].
+    components: BTreeMap<ComponentKey<'a>, [u64; 4]>,
 }
 
 impl<'a> Totals<'a> {

@@ -124,10 +124,7 @@ pub async fn run(agents: usize, rounds: usize) -> serde_json::Value {
     let families =
         || wait(api.list_families(as_viewer(ListFamiliesRequest::default()))).expect("families");
     measure("families", &|| families().into_inner().families[0].owned);
-    let request = GetRolloutRequest {
-        id: ROLLOUT.into(),
-        ..GetRolloutRequest::default()
-    };
+    let request = GetRolloutRequest { id: ROLLOUT.into() };
     let rollout = || {
         wait(api.get_rollout(as_viewer(request.clone())))
             .expect("a rollout")

@@ -50,7 +50,7 @@ struct Setup {
     /// The target's role names, by their index in member lists.
     roles: Vec<String>,
     had_telemetry: bool,
-    telemetry: Option<Telemetry>,
+    telemetry: Option<Box<Telemetry>>,
 }
 
 impl Setup {

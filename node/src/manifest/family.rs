@@ -157,7 +157,7 @@ fn settings(family: &str, spec: &Map, reader: &mut Reader) -> Settings {
         versions: versions(family, spec, reader).unwrap_or_default(),
         missing,
         identity: identity(spec, reader),
-        telemetry: telemetry::read(spec, reader),
+        telemetry: telemetry::read(spec, reader).map(Box::new),
     }
 }
 

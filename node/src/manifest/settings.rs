@@ -62,7 +62,7 @@ fn parts(settings: &Settings) -> [(&'static str, String); 6] {
         [] => "default".to_owned(),
         keys => format!("{keys:?}"),
     };
-    let telemetry = telemetry.as_ref().map(super::telemetry::write);
+    let telemetry = telemetry.as_deref().map(super::telemetry::write);
     [
         ("owner change", owner_change_word(*owner_change).to_owned()),
         ("drift", drift_word(*drift).to_owned()),

@@ -80,6 +80,7 @@ pub struct Catalog {
     /// When a status changes by time alone.
     expiries: BTreeSet<(u64, Uid)>,
     basis: Option<Basis>,
+    overdue: Vec<(Uid, bool)>,
     presence_ms: Option<u64>,
 }
 
@@ -185,8 +186,6 @@ impl Catalog {
         before: Option<Position>,
         facts_may_differ: bool,
     ) -> Position {
-        let class = before.and_then(|at| self.tables[at.table as usize].class(at.slot).parts());
-        let silent = class.is_some_and(|(_, silent)| silent);
         let is_current = |at: &Position| {
             let table = &self.tables[at.table as usize];
             !facts_may_differ && table.version(at.slot) == row.version || table.holds(at.slot, row)
@@ -205,13 +204,21 @@ impl Catalog {
         };
         table.versions[at.slot as usize] = row.version;
         let status = self.number(status);
+        self.classify(row.uid, at, status);
+        at
+    }
+
+    fn classify(&mut self, uid: Uid, at: Position, status: u32) {
+        let overdue = self.overdue.binary_search_by_key(&uid, |(uid, _)| *uid);
+        let silent = overdue.is_ok_and(|index| {
+            !(self.overdue[index].1 && self.known[status as usize].status.quiet)
+        });
         set_class(
             &mut self.tables,
             &mut self.known,
             at,
             Class::new(status, silent),
         );
-        at
     }
 
     fn append(&mut self, row: &Row) -> Position {
@@ -257,23 +264,23 @@ impl Catalog {
             .is_none_or(|at_ms| now_ms.saturating_sub(at_ms) >= reuse_ms)
     }
 
-    /// Takes, for each of [`Catalog::uids`], when it was last heard and whether its connection is open. Times are monotonic.
-    pub fn set_presence(&mut self, heard: &[(u64, bool)], now_ms: u64, silent_after_ms: u64) {
+    /// Takes the agents that have not been heard lately, in rising order, each with whether its connection is open.
+    pub fn set_presence(&mut self, overdue: Vec<(Uid, bool)>, now_ms: u64) {
         self.presence_ms = Some(now_ms);
-        for (at, (heard_ms, open)) in self.positions.at.iter().zip(heard) {
-            let table = &self.tables[at.table as usize];
-            let Some((status, was_silent)) = table.class(at.slot).parts() else {
+        let before = std::mem::replace(&mut self.overdue, overdue);
+        let changed: Vec<Uid> = without(&before, &self.overdue)
+            .chain(without(&self.overdue, &before))
+            .collect();
+        for uid in changed {
+            let Some(at) = self
+                .positions
+                .find(uid)
+                .map(|index| self.positions.at[index])
+            else {
                 continue;
             };
-            let silent = now_ms.saturating_sub(*heard_ms) >= silent_after_ms
-                && !(*open && self.known[status as usize].status.quiet);
-            if silent != was_silent {
-                set_class(
-                    &mut self.tables,
-                    &mut self.known,
-                    *at,
-                    Class::new(status, silent),
-                );
+            if let Some((status, _)) = self.tables[at.table as usize].class(at.slot).parts() {
+                self.classify(uid, at, status);
             }
         }
     }
@@ -300,6 +307,19 @@ impl Catalog {
             .map(|cohort| cohort.map(&mut of).unwrap_or_default())
             .collect()
     }
+}
+
+/// The agents whose entry in one sorted list is not in another.
+fn without<'a>(
+    list: &'a [(Uid, bool)],
+    other: &'a [(Uid, bool)],
+) -> impl Iterator<Item = Uid> + 'a {
+    let mut other = other.iter().peekable();
+    let missing = list.iter().filter(move |entry| {
+        while other.next_if(|next| next < entry).is_some() {}
+        other.next_if_eq(entry).is_none()
+    });
+    missing.map(|(uid, _)| *uid)
 }
 
 /// The only writer of classes, which keeps their counts right.

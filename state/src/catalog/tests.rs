@@ -170,12 +170,8 @@ fn the_catalog_answers_as_a_scan_of_the_rows_does() {
             now_ms += dice.below(25_000);
             catalog.refresh(&index, &desired, now_ms);
             let is_overdue = |uid: &Uid| (u64::from(uid.as_bytes()[0]) + step).is_multiple_of(3);
-            let heard: Vec<_> = catalog
-                .uids()
-                .iter()
-                .map(|uid| (if is_overdue(uid) { 0 } else { 100 }, true))
-                .collect();
-            catalog.set_presence(&heard, 100, 60);
+            let overdue = catalog.uids().iter().filter(|uid| is_overdue(uid));
+            catalog.set_presence(overdue.map(|uid| (*uid, true)).collect(), 0);
 
             let columns = index.read();
             let rows = || columns.rows.values().filter(|row| !row.alias);

@@ -34,7 +34,7 @@ pub struct Settings {
     /// Attributes that identify a workload, sorted. Empty for the default.
     pub identity: Vec<String>,
     /// How its collectors send their own metrics. None if they do not.
-    pub telemetry: Option<Telemetry>,
+    pub telemetry: Option<Box<Telemetry>>,
 }
 
 /// Names of the plans that are always there and that nobody can change.
@@ -188,7 +188,7 @@ pub fn settings(stored: Option<&store::FamilySettings>) -> Settings {
             false => components::Policy::Exclude,
         },
         identity: identity.clone(),
-        telemetry: telemetry.as_ref().map(telemetry_from_store),
+        telemetry: telemetry.as_ref().map(telemetry_from_store).map(Box::new),
     }
 }
 
@@ -223,7 +223,7 @@ pub fn settings_to_store(settings: &Settings) -> Option<store::FamilySettings> {
         versions: version_policy_to_store(versions),
         missing_blocks: *missing == components::Policy::Block,
         identity: identity.clone(),
-        telemetry: telemetry.as_ref().map(telemetry_to_store),
+        telemetry: telemetry.as_deref().map(telemetry_to_store),
     })
 }
 
@@ -714,11 +714,11 @@ mod tests {
             },
             missing: components::Policy::Block,
             identity: vec!["k8s.pod.name".to_owned()],
-            telemetry: Some(Telemetry {
+            telemetry: Some(Box::new(Telemetry {
                 ca_file: Some("/etc/ca.pem".to_owned()),
                 may_drop: BTreeMap::from([("agent".to_owned(), 90_000)]),
                 ..Telemetry::default()
-            }),
+            })),
         };
         assert_eq!(settings(settings_to_store(&all).as_ref()), all);
         assert_eq!(settings_to_store(&Settings::default()), None);

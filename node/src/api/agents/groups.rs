@@ -107,6 +107,12 @@ impl Query for GroupBy<'_> {
         }
         for (table, slots) in selection.tables() {
             let column = table.column(self.by);
+            if let Some(column) = column.filter(|column| column.values().len() > slots.len() / 2) {
+                // Hardly any value repeats, so counting by code first would only add a pass.
+                let counts = slots.iter().map(|slot| each[table.class(*slot).index()]);
+                self.collect(&mut groups, counts, |index| column.value(slots[index]));
+                continue;
+            }
             let counts = count_by_code(table, slots, column, &each);
             self.collect(&mut groups, counts, |code| {
                 column.map_or("", |column| column.values().get(code))
@@ -133,7 +139,7 @@ impl GroupBy<'_> {
     fn collect<'v>(
         &self,
         groups: &mut Groups,
-        counts: Vec<Counts>,
+        counts: impl IntoIterator<Item = Counts>,
         value: impl Fn(usize) -> &'v str,
     ) {
         for (index, counts) in counts.into_iter().enumerate() {

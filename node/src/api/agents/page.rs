@@ -160,12 +160,22 @@ impl Scan<'_> {
 
 #[inline]
 fn compare(a: &Rank<'_>, b: &Rank<'_>, descending: bool) -> Ordering {
-    let order = if descending {
-        b.0.cmp(&a.0)
+    let (first, second) = if descending {
+        (&b.0, &a.0)
     } else {
-        a.0.cmp(&b.0)
+        (&a.0, &b.0)
     };
-    order.then_with(|| a.1.cmp(&b.1))
+    // Agents with the same key usually share its text, and `memcmp` is slow on empty strings.
+    let texts = || match std::ptr::eq::<str>(&*first.1, &*second.1) {
+        true => Ordering::Equal,
+        false if first.1.is_empty() || second.1.is_empty() => first.1.len().cmp(&second.1.len()),
+        false => first.1.cmp(&second.1),
+    };
+    first
+        .0
+        .cmp(&second.0)
+        .then_with(texts)
+        .then_with(|| a.1.cmp(&b.1))
 }
 
 /// A member of a rollout whose record is gone.
