@@ -21,6 +21,7 @@ fn every_input_passes_the_checks_of_its_target() {
             match target.file_name().to_str().unwrap() {
                 "gzip" => fuzzing::fuzz_gzip(&bytes),
                 "opamp" => fuzzing::fuzz_opamp(&bytes),
+                "otlp" => fuzzing::fuzz_otlp(&bytes),
                 "ws" => fuzzing::fuzz_ws(&bytes),
                 "manifest" => manifest_target::check(&text),
                 "redact" => redact_target::check(&text),
