@@ -5,6 +5,7 @@ import type { AgentFilter } from '../src/paths'
 import { FAMILY, type Fleet } from './fleet'
 
 const TIMEOUT_MS = 60_000
+const WINDOW_MS = 3000
 const SELECTOR = 'env = production, region in (eu-west-1, us-east-1)'
 const TEXT = 'gateway-'
 
@@ -87,6 +88,8 @@ export async function measureCatalog(browser: Browser, fleet: Fleet) {
   try {
     page.setDefaultTimeout(TIMEOUT_MS)
     await page.addInitScript(installProbe, TIMEOUT_MS)
+    // A new page is a new window, whose own interface takes Chromium about a second of CPU. A user's window is already open.
+    await page.waitForTimeout(WINDOW_MS)
     await page.goto(`${fleet.url}/agents`, { waitUntil: 'commit' })
     const loaded = await page.evaluate(usable)
     await expectTotal(fleet, {}, loaded.total)
