@@ -34,7 +34,7 @@ use crate::control::Settings;
 #[derive(Clone, Debug, PartialEq)]
 pub enum Manifest {
     /// A family as its author wants it.
-    Family(FamilySpec),
+    Family(Box<FamilySpec>),
     /// A plan.
     Plan {
         /// Unique name.
@@ -165,7 +165,9 @@ fn one(
         return None;
     }
     match reader.text(map, "", "kind")?.as_str() {
-        "Family" => family::family(map, files, reader).map(Manifest::Family),
+        "Family" => family::family(map, files, reader)
+            .map(Box::new)
+            .map(Manifest::Family),
         "Plan" => plan::plan(map, reader),
         "Budget" => budget::budget(map, reader).map(Manifest::Budget),
         kind => {

@@ -134,7 +134,7 @@ fn whole() -> String {
 fn family(yaml: &str) -> FamilySpec {
     let manifests = parse("f.yaml", yaml, &files()).unwrap();
     let mut families = manifests.into_iter().filter_map(|manifest| match manifest {
-        Manifest::Family(family) => Some(family),
+        Manifest::Family(family) => Some(*family),
         _ => None,
     });
     families.next_back().unwrap()
@@ -499,7 +499,10 @@ fn a_patch_shows_what_differs_and_nothing_else() {
     after.settings.owner_change = OwnerChange::Auto;
     let config = after.roles[0].config.values_mut().next().unwrap();
     config.body = "receivers: {nop: {}}".to_owned();
-    let (before, after) = (Manifest::Family(before), Manifest::Family(after));
+    let (before, after) = (
+        Manifest::Family(Box::new(before)),
+        Manifest::Family(Box::new(after)),
+    );
     let text = patch(&before, &after);
     for expected in [
         "--- a/family/pii-redaction.yaml\n+++ b/family/pii-redaction.yaml\n",

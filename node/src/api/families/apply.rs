@@ -213,7 +213,7 @@ pub(super) fn stored_manifest(documents: &Documents, object: &Object) -> Option<
         FAMILY => {
             let family = &documents.families.get(&object.name)?.value;
             let latest = &documents.revision(&object.name, 0)?.value;
-            Some(Manifest::Family(spec_of(family, latest)))
+            Some(Manifest::Family(Box::new(spec_of(family, latest))))
         }
         PLAN => {
             let spec = plan_spec(&documents.plans.get(&object.name)?.value);

@@ -36,7 +36,7 @@ pub(super) fn export(
             })?;
             response.latest_revision = family.latest;
             response.source.clone_from(&family.source);
-            Manifest::Family(spec_of(family, &revision.value))
+            Manifest::Family(Box::new(spec_of(family, &revision.value)))
         }
         Some(Object::Plan(name)) => {
             let stored = documents.plans.get(name).map(|plan| &plan.value);
@@ -104,7 +104,7 @@ pub(super) fn check_expected(
     expected: &BTreeMap<String, u64>,
 ) -> Result<(), Status> {
     let families = manifests.iter().filter_map(|manifest| match manifest {
-        Manifest::Family(family) => Some((&family.name, family)),
+        Manifest::Family(family) => Some((&family.name, &**family)),
         _ => None,
     });
     let families: BTreeMap<_, _> = families.collect();

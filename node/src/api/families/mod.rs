@@ -42,7 +42,7 @@ impl Api {
     fn fresh(&self, manifests: &[Manifest]) -> Vec<FamilySpec> {
         let documents = self.node.control.read().clone();
         let families = manifests.iter().filter_map(|manifest| match manifest {
-            Manifest::Family(family) => Some(family),
+            Manifest::Family(family) => Some(&**family),
             _ => None,
         });
         let fresh = families.filter(|family| is_fresh(&documents, family));

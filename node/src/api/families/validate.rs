@@ -26,7 +26,7 @@ impl Api {
         }
         let name = &request.family;
         let mut seen = self.look(vec![family.clone()]).await?;
-        let all = [Manifest::Family(family.clone())];
+        let all = [Manifest::Family(Box::new(family.clone()))];
         let precedences = checks::Precedences::new(&self.node.control.read(), &all, &[]);
         let mut findings = super::heavy::run(|| checks::by_itself(&precedences, &family));
         findings.extend(seen.remove(name).unwrap_or_default());
