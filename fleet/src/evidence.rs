@@ -434,7 +434,7 @@ impl Tally {
 }
 
 impl Report {
-    /// For example "1 of 3 updated agents: exporter queue keeps growing (queue 0% → 35% full)".
+    /// For example "1 of 3 updated agents: no data arrives any more (20.0 accepted/s before, 0.0 accepted/s now)".
     fn problem(&self, judged: u32) -> String {
         let agents = format!(
             "{} of {}",

@@ -12,11 +12,11 @@ use fleet::value::Value;
 use proto::api::Finding;
 use proto::store::Link;
 
-use crate::client::agents::{GetBody, GetRecord};
+use crate::client::agents::{GetMergedConfig, GetRecord};
 use crate::client::{PartitionClient, Query};
 use crate::inventory::Row;
 use crate::local::Node;
-use crate::partition::{Partition, body, delivered_config, merged_config};
+use crate::partition::{Partition, delivered_config, merged_config};
 
 /// Distinct effective configs that are read for one role. Hosts beyond that are left to the rollout's gates.
 const CONFIGS_MAX: usize = 256;
@@ -124,12 +124,6 @@ fn on_host(node: &Node, row: &Row, config: &Value) -> Option<Local> {
     if row.delivery.is_none() && agent.status.is_some_and(|status| !status.hash.is_empty()) {
         return None;
     }
-    let mut files = BTreeMap::new();
-    for file in agent.effective?.files {
-        let bytes = client.query(&GetBody(&file.body)).ok()??;
-        let text = body::restore(String::from_utf8(bytes).ok()?, &file.substitutions);
-        files.insert(file.name, proto::yaml::parse(&text).ok()?);
-    }
-    let effective = fleet::merge::merge(&files).ok()?;
+    let effective = client.query(&GetMergedConfig(&agent.effective?))?;
     Some(fleet::host::check(config, &delivered, &effective))
 }

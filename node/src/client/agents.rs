@@ -1,8 +1,10 @@
 //! Queries about agents that several callers share.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use fleet::selector::Selector;
+use fleet::value::Value;
 use proto::store;
 use proto::uid::Uid;
 use raft::Fatal;
@@ -50,6 +52,23 @@ impl Query for GetBody<'_> {
         }
         let kept: Option<(u64, store::Body)> = partition.ledger.view()?.get(table::BODY, self.0)?;
         Ok(kept.and_then(|(_, kept)| body::open(&kept)))
+    }
+}
+
+/// An effective config with its files merged. `None` if a file cannot be read.
+pub struct GetMergedConfig<'a>(pub &'a store::EffectiveConfig);
+
+impl Query for GetMergedConfig<'_> {
+    type Reply = Option<Value>;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        let mut files = BTreeMap::new();
+        for file in &self.0.files {
+            let bytes = GetBody(&file.body).run(partition).ok()??;
+            let text = body::restore(String::from_utf8(bytes).ok()?, &file.substitutions);
+            files.insert(file.name.clone(), proto::yaml::parse(&text).ok()?);
+        }
+        fleet::merge::merge(&files).ok()
     }
 }
 

@@ -53,16 +53,8 @@ impl Partition {
         read().map_err(|source| Error::Read { uid, source })
     }
 
-    /// Changes a record by itself, e.g. a label. `None` from the closure: leave it. Answers whether it was changed.
-    pub async fn change(
-        &self,
-        uid: Uid,
-        change: impl Fn(&mut store::Agent) -> Option<store::Transition>,
-    ) -> Result<bool, Error> {
-        self.change_with(uid, String::new(), vec![], change).await
-    }
-
-    /// As [`Partition::change`], with entries for the audit chain, and once for a key that is not empty.
+    /// Changes a record, once for a key that is not empty, and adds `acts` to the audit chain. `None` from the closure
+    /// leaves the record as it is. Returns whether it changed.
     pub async fn change_with(
         &self,
         uid: Uid,
@@ -74,7 +66,7 @@ impl Partition {
             .await
     }
 
-    /// As [`Partition::change`], by a key and with entries for the audit chain.
+    /// As [`Partition::change_with`], with a choice of which leader may store it.
     pub(super) async fn change_through(
         &self,
         through: Through,

@@ -8,14 +8,15 @@ use fleet::usage::Usage;
 use fleet::usage::components::{Kind, Rates};
 use fleet::value::Value;
 use proto::api::{self, NoUsageReason};
-use proto::store::{self, Link};
+use proto::store::Link;
 use proto::uid::Uid;
 
 use super::queries::live_series;
 use crate::client::Query;
+use crate::client::agents::GetMergedConfig;
 use crate::inventory::Row;
-use crate::ledger::{now_ms, table};
-use crate::partition::{Partition, Usages, body};
+use crate::ledger::now_ms;
+use crate::partition::{Partition, Usages};
 
 /// Added to the export interval before an export counts as missing: the time to apply a config and start.
 const START_MS: u64 = 10_000;
@@ -176,19 +177,8 @@ fn reader(partition: &Partition, uid: Uid) -> Reader {
 /// None if the agent reports none, or it cannot be read.
 fn effective_config(partition: &Partition, uid: Uid) -> Option<Value> {
     let (_, agent) = partition.agent(uid).ok()??;
-    let view = partition.ledger.view().ok()?;
-    let files = agent.effective?.files.into_iter().map(|file| {
-        let (_, stored): (u64, store::Body) = view.get(table::BODY, &file.body).ok()??;
-        let text = body::restore(
-            String::from_utf8(body::open(&stored)?).ok()?,
-            &file.substitutions,
-        );
-        Some((file.name, proto::yaml::parse(&text).ok()?))
-    });
-    let files: std::collections::BTreeMap<_, _> = files.collect::<Option<_>>()?;
-    fleet::merge::merge(&files)
-        .ok()
-        .filter(|_| !files.is_empty())
+    let effective = agent.effective.filter(|config| !config.files.is_empty())?;
+    GetMergedConfig(&effective).run(partition)
 }
 
 fn interval(usage: Usage) -> api::UsageInterval {

@@ -41,7 +41,7 @@ const COLUMNS: Column<CatalogChange>[] = [
   },
 ]
 
-/** `toMs` is 0 for now. */
+/** A `toMs` of 0 means the current time. */
 export function CatalogDiff({ fromMs, toMs, selector }: { fromMs: bigint; toMs: bigint; selector: string }) {
   const page = useUrlState().get('page')
   const query = usePolled(

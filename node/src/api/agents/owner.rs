@@ -339,7 +339,7 @@ mod tests {
             seen.push(family.clone());
             if seen.len() == 1 {
                 // Somebody else is quicker.
-                let taken_over = partition.change(uid(), |agent| {
+                let taken_over = partition.change_with(uid(), String::new(), vec![], |agent| {
                     agent.delivery = owned_by("web").delivery;
                     Some(transition())
                 });
