@@ -13,6 +13,7 @@ use proto::cluster::NodeDescription;
 use proto::edge::Notice;
 use proto::uid::Uid;
 use raft::{DiskUse, Group, GroupConfig, GroupId, GroupStatus, NodeId, Store, StoreConfig};
+use state::layout::Layout;
 use tokio::sync::broadcast;
 use tokio_util::sync::CancellationToken;
 
@@ -296,6 +297,16 @@ impl Node {
     /// The replicas that this node runs, for the code that serves and maintains them. Fleet-wide code uses [`Node::clients`].
     pub fn hosted(&self) -> &[Arc<Partition>] {
         &self.partitions
+    }
+
+    /// The cluster's regions and partitions.
+    pub fn layout(&self) -> Arc<Layout> {
+        Arc::default()
+    }
+
+    /// This node's replica of a partition, if it runs one.
+    pub fn replica(&self, partition: usize) -> Option<Arc<Partition>> {
+        self.partitions.get(partition).cloned()
     }
 
     /// The hosted replica that keeps this agent.

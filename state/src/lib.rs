@@ -5,6 +5,7 @@
 //! `drift` about what they run. Sans-I/O: the shells around it are in `node`, over RocksDB and gRPC, and in `sim`, over
 //! simulated disks and a simulated network.
 
+pub mod layout;
 pub mod ledger;
 
 pub mod catalog;
