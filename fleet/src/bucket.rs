@@ -13,7 +13,9 @@ pub const UNHEALTHY_AFTER_MS: u64 = 30_000;
 pub const DRIFTED_AFTER_MS: u64 = 300_000;
 
 /// Buckets in the order in which people read them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize,
+)]
 pub enum Bucket {
     /// Its wave has not begun.
     Waiting,
@@ -263,7 +265,7 @@ fn unverified(s: &Sighting<'_>) -> Bucket {
 }
 
 /// Members by bucket.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Counts([u64; ALL.len()]);
 
 // === impl Bucket ===

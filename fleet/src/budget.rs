@@ -24,7 +24,7 @@ pub struct Budget {
 }
 
 /// A failure domain as it is now.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Domain {
     /// Agents in it.
     pub agents: u64,

@@ -11,7 +11,7 @@ use crate::validate::Policy;
 const EXAMPLES_MAX: usize = 5;
 
 /// Agents of one combination of roles.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, serde::Serialize, serde::Deserialize)]
 struct Overlap {
     agents: usize,
     examples: Vec<String>,
@@ -26,7 +26,7 @@ pub struct Census<'a> {
 }
 
 /// What a census has found in some of the agents.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, serde::Serialize, serde::Deserialize)]
 pub struct Seen {
     overlaps: BTreeMap<Vec<usize>, Overlap>,
     /// Roles that have agents.

@@ -14,7 +14,9 @@ use aliases::{canonical, is_renamed};
 mod aliases;
 
 /// A kind of component; its config section and, in an agent's report, the top-level key is [`Kind::section`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize,
+)]
 pub enum Kind {
     Receiver,
     Processor,

@@ -14,7 +14,7 @@ pub const ENVIRONMENT_KEYS: [&str; 4] = [
 ];
 
 /// The status of an agent, best first.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 pub enum Status {
     Covered,
     /// With the reason.
@@ -25,7 +25,7 @@ pub enum Status {
 }
 
 /// An agent that an expectation's selector matches.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct Agent {
     pub uid: [u8; 16],
     pub name: String,

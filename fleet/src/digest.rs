@@ -14,7 +14,9 @@ pub const LEN: usize = 32;
 const SHORT_HEX: usize = 12;
 
 /// A BLAKE3 digest. `Display` is the short form (12 hex digits), [`Digest::to_hex`] the full one (64).
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
+)]
 pub struct Digest([u8; LEN]);
 
 /// The text is not a full digest.

@@ -45,7 +45,7 @@ const ITEMS_MIN: f64 = 10.0;
 const EXAMPLES_MAX: usize = 3;
 
 /// A collector's mean use over some intervals. Rates are items per second.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, serde::Serialize, serde::Deserialize)]
 pub struct Mean {
     pub cpu_cores: f64,
     pub rss_bytes: f64,
@@ -58,7 +58,7 @@ pub struct Mean {
 }
 
 /// What a collector did before its wave opened.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, serde::Serialize, serde::Deserialize)]
 pub struct Baseline {
     /// When that process started.
     pub started_ms: u64,
@@ -72,7 +72,7 @@ pub struct Baseline {
 }
 
 /// One sampled agent.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct Agent {
     pub uid: [u8; 16],
     pub baseline: Option<Baseline>,
@@ -82,7 +82,7 @@ pub struct Agent {
 }
 
 /// Whether an agent runs the config that it is sampled for: the revision, or for the control group what it had.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum Progress {
     Pending,
     Running {

@@ -13,7 +13,7 @@ pub const ROLES_MAX: usize = 32;
 pub type ConfigMap = BTreeMap<String, ConfigFile>;
 
 /// One entry of a config map.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 pub struct ConfigFile {
     /// Text, as the author wrote it.
     pub body: String,
@@ -22,7 +22,7 @@ pub struct ConfigFile {
 }
 
 /// Part of a family: who, what, and after whom.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Role {
     /// `gateway`, `cluster`, `agent` or any name.
     pub name: String,

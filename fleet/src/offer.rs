@@ -10,7 +10,9 @@ use crate::digest::Digest;
 use crate::restored::Doubt;
 
 /// Where an offer stands.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize,
+)]
 pub enum State {
     /// Written, or about to be; not answered.
     Offered,
@@ -29,7 +31,7 @@ pub enum State {
 }
 
 /// What an agent says about a config.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum Reported {
     /// Nothing yet.
     Unset,
@@ -258,7 +260,9 @@ fn may_be_repeated(last: &Offer) -> bool {
 }
 
 /// The failure kinds by which a rollout stops.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize,
+)]
 pub enum Failure {
     /// The agent refused the config.
     Rejected,

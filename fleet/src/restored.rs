@@ -19,7 +19,7 @@ pub enum Doubt {
 }
 
 /// What stands in an agent's record about it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Word {
     /// Incarnation of the cluster in which it last said in full what it runs; 0: the first, or never.
     pub heard_in: u16,

@@ -7,7 +7,7 @@ pub mod series;
 /// What one collector process did during one interval. Times are on the server's clock.
 ///
 /// Rates are items (spans, metric points and log records) per second, summed over components.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, serde::Serialize, serde::Deserialize)]
 pub struct Usage {
     /// When the process started. Its first interval begins here.
     pub started_ms: u64,

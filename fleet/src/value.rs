@@ -19,7 +19,9 @@ mod text;
 pub type Map = BTreeMap<String, Value>;
 
 /// One node of a document.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default)]
+#[derive(
+    Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default, serde::Serialize, serde::Deserialize,
+)]
 pub enum Value {
     #[default]
     Null,
@@ -32,7 +34,7 @@ pub enum Value {
 }
 
 /// A float with a total order (IEEE 754 `totalOrder`).
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, serde::Serialize, serde::Deserialize)]
 pub struct Float(f64);
 
 // === impl Float ===

@@ -6,7 +6,7 @@ use std::fmt;
 use crate::selector::Version;
 
 /// What a family allows. Nothing set: everything.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Policy {
     /// Lowest version, itself allowed.
     pub from: Option<Version>,
@@ -49,7 +49,7 @@ pub enum Violation {
 }
 
 /// Agents by version.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Spread {
     versions: BTreeMap<Version, u64>,
     unknown: u64,

@@ -286,19 +286,22 @@ pub fn census<'a>(node: &Node, roles: &'a [Role], policies: &'a [Policy]) -> Cen
     if !census.asks() {
         return census;
     }
-    for seen in node.gather(&TakeCensus(roles, policies)) {
+    for seen in node.gather(&TakeCensus(roles.to_vec(), policies.to_vec())) {
         census.merge(seen);
     }
     census
 }
 
-struct TakeCensus<'a>(&'a [Role], &'a [Policy]);
+#[derive(serde::Serialize, serde::Deserialize)]
+struct TakeCensus(Vec<Role>, Vec<Policy>);
 
-impl Query for TakeCensus<'_> {
+crate::client::register!(TakeCensus, "take_census");
+
+impl Query for TakeCensus {
     type Reply = fleet::census::Seen;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
-        let mut census = Census::of(self.0, self.1);
+        let mut census = Census::of(&self.0, &self.1);
         let columns = partition.index().read();
         for row in columns.rows.values().filter(|row| !row.alias) {
             census.see(row, || row.name());

@@ -1,156 +1,265 @@
 //! The boundary between fleet-wide code (API, controller, previews) and the partitions that hold the agents.
+//!
+//! A partition is read from this node's replica if the node is a member of its group, and over gRPC otherwise.
+//! Reads block the calling thread, so do not hold a lock across one. A read leaves out the partitions that do not
+//! respond: wrap it in [`Node::complete`] to fail instead, or in [`Node::partial`] to name them.
 
 pub mod agents;
+mod command;
 mod group;
+mod missed;
+mod remote;
 pub mod rollouts;
+mod routes;
+mod server;
+pub(crate) mod wire;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use fleet::program::Program;
-use proto::edge::notice;
-use proto::store;
+use fleet::program::{Epoch, Program};
 use proto::uid::Uid;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 
-pub use group::GroupClient;
+pub use group::{GroupClient, ReadAudit};
+pub use missed::{Missed, Unreadable, track};
+pub use routes::Routes;
+pub use wire::{Named, StoreError};
+pub(crate) use wire::{REQUEST_BYTES_MAX, register};
 
-use crate::ledger::ProposeError;
-use crate::partition::{Decided, Error, Partition};
+use crate::local::Node;
+use crate::partition::Partition;
+use agents::LastSeen;
+use remote::{Call, Remote};
 
-/// A read that one partition answers from its own data.
+/// A read that one partition answers from its own data. Name it with `register!`.
 ///
-/// A query holds data, never a closure, and its reply borrows nothing, so both can be sent to another node. Filter,
-/// count and truncate in `run`: a reply should not grow with the fleet unless the caller needs every agent.
-pub trait Query: Sync {
-    type Reply: Send + 'static;
+/// Filter, count and truncate in `run`: a reply should not grow with the fleet unless the caller needs every agent.
+/// Nodes of different releases exchange queries and replies. Give a new field `#[serde(default)]`, and give a query
+/// a new name if an older node would answer it wrongly.
+pub trait Query: Named + Serialize + DeserializeOwned + Send + Sync {
+    type Reply: Serialize + DeserializeOwned + Send + 'static;
 
     fn run(&self, partition: &Partition) -> Self::Reply;
 }
 
+/// An agent, and the index of the partition that stores it.
+pub type Located = (usize, Uid);
+
 /// Access to one partition, wherever it is stored.
-pub trait PartitionClient: Send + Sync {
-    /// Its Raft group.
-    fn group(&self) -> &dyn GroupClient;
-
-    fn query<Q: Query>(&self, query: &Q) -> Q::Reply;
-
-    /// Changes an agent's record, once for a key that is not empty. `decide` runs at the caller, and again if the record
-    /// changes meanwhile. None from it: leave the record.
-    fn decide<T: Send, E: From<Error> + Send>(
-        &self,
-        uid: Uid,
-        key: String,
-        decide: impl Fn(&mut store::Agent) -> Result<Option<Decided<T>>, E> + Send + Sync,
-    ) -> impl Future<Output = Result<Option<T>, E>> + Send;
-
-    /// As [`PartitionClient::decide`], for a change that cannot be refused. Returns whether the record changed.
-    fn change(
-        &self,
-        uid: Uid,
-        acts: Vec<store::Act>,
-        change: impl Fn(&mut store::Agent) -> Option<store::Transition> + Send + Sync,
-    ) -> impl Future<Output = Result<bool, Error>> + Send;
-
-    /// Forgets an agent if its record still has this version.
-    fn remove(
-        &self,
-        uid: Uid,
-        record: (u64, store::Agent),
-        event: store::Act,
-        key: String,
-    ) -> impl Future<Output = Result<(), ProposeError>> + Send;
-
-    /// Replaces its part of a rollout's member list.
-    fn store_members(
-        &self,
-        rollout: &str,
-        members: Vec<store::Member>,
-    ) -> impl Future<Output = Result<(), ProposeError>> + Send;
-
-    /// Appends changes to its part of a member list, which has so many chunks.
-    fn amend_members(
-        &self,
-        rollout: &str,
-        chunks: &mut u32,
-        members: &[store::Member],
-    ) -> impl Future<Output = Result<(), ProposeError>> + Send;
-
-    fn drop_members(&self, rollout: &str) -> impl Future<Output = Result<(), ProposeError>> + Send;
-
-    /// Has the agent's gateway ask what is pending for it.
-    fn wake(&self, uid: Uid);
+#[derive(Clone, Copy)]
+pub struct PartitionClient<'a> {
+    node: &'a Node,
+    pub index: usize,
 }
 
-impl PartitionClient for Partition {
-    fn group(&self) -> &dyn GroupClient {
-        &self.ledger
+impl PartitionClient<'_> {
+    pub fn name(&self) -> String {
+        state::layout::partition_name(self.index)
     }
 
-    fn query<Q: Query>(&self, query: &Q) -> Q::Reply {
-        query.run(self)
+    pub fn group_id(&self) -> raft::GroupId {
+        routes::group_of(self.index)
     }
 
-    async fn decide<T: Send, E: From<Error> + Send>(
-        &self,
-        uid: Uid,
-        key: String,
-        decide: impl Fn(&mut store::Agent) -> Result<Option<Decided<T>>, E> + Send + Sync,
-    ) -> Result<Option<T>, E> {
-        Partition::decide(self, uid, key, decide).await
+    /// This node's replica, if it is a member of the group.
+    pub(crate) fn local(&self) -> Option<Arc<Partition>> {
+        let replica = self.node.replica(self.index)?;
+        if self.node.cluster.is_none() || replica.ledger.leads() {
+            return Some(replica);
+        }
+        let status = replica.ledger.group().status();
+        let is_member =
+            status.voters.contains(&status.node) || status.learners.contains(&status.node);
+        (is_member && !self.node.routes.is_excluded(self.index)).then_some(replica)
     }
 
-    async fn change(
-        &self,
-        uid: Uid,
-        acts: Vec<store::Act>,
-        change: impl Fn(&mut store::Agent) -> Option<store::Transition> + Send + Sync,
-    ) -> Result<bool, Error> {
-        self.change_with(uid, String::new(), acts, change).await
+    pub fn is_local(&self) -> bool {
+        self.local().is_some()
     }
 
-    async fn remove(
-        &self,
-        uid: Uid,
-        record: (u64, store::Agent),
-        event: store::Act,
-        key: String,
-    ) -> Result<(), ProposeError> {
-        Partition::remove(self, uid, record, event, key).await
+    pub fn query<Q: Query>(&self, query: &Q) -> Result<Q::Reply, Unreadable> {
+        let reply = self.node.ask(&[(self.index, query)]).pop().flatten();
+        reply.ok_or_else(|| self.unreadable())
     }
 
-    async fn store_members(
-        &self,
-        rollout: &str,
-        members: Vec<store::Member>,
-    ) -> Result<(), ProposeError> {
-        self.drop_list(rollout).await?;
-        self.store_list(rollout, members).await
+    /// As [`PartitionClient::query`], without blocking and without tracking. For small queries.
+    pub async fn fetch<Q: Query>(&self, query: &Q) -> Result<Q::Reply, Unreadable> {
+        if let Some(replica) = self.local() {
+            return Ok(query.run(&replica));
+        }
+        let fetched = async {
+            let call = Call::query(self.index, Q::NAME, wire::encode(&[query]).ok()?);
+            let reply = Remote::of(self.node)?.query(call).await?;
+            reply.decode::<Vec<Q::Reply>>(Q::NAME)?.pop()
+        };
+        fetched.await.ok_or_else(|| self.unreadable())
     }
 
-    async fn amend_members(
-        &self,
-        rollout: &str,
-        chunks: &mut u32,
-        members: &[store::Member],
-    ) -> Result<(), ProposeError> {
-        self.amend_list(rollout, chunks, members).await
+    /// Whether a confirmed leader on another node responds.
+    pub(crate) async fn is_led_elsewhere(&self) -> bool {
+        let asked = async { Remote::of(self.node)?.query(probe(self.index)?).await };
+        asked.await.is_some_and(|reply| !reply.stale)
     }
 
-    async fn drop_members(&self, rollout: &str) -> Result<(), ProposeError> {
-        self.drop_list(rollout).await
+    /// Finds out in the background whether this node was removed from the group. A removed replica is not told.
+    pub(crate) fn check_membership(&self) {
+        if let Some((remote, call)) = Remote::of(self.node).zip(probe(self.index)) {
+            tokio::spawn(remote.query(call));
+        }
     }
 
-    fn wake(&self, uid: Uid) {
-        self.tell(uid, notice::Kind::Pending);
+    fn unreadable(&self) -> Unreadable {
+        Unreadable::of(self.node, [self.index])
     }
+}
+
+fn probe(partition: usize) -> Option<Call> {
+    Some(Call::query(
+        partition,
+        Info::NAME,
+        wire::encode(&[Info]).ok()?,
+    ))
+}
+
+impl Node {
+    pub fn client(&self, partition: usize) -> PartitionClient<'_> {
+        PartitionClient {
+            node: self,
+            index: partition,
+        }
+    }
+
+    /// A client for each partition, by index.
+    pub fn clients(&self) -> Vec<PartitionClient<'_>> {
+        self.layout()
+            .partitions()
+            .map(|index| self.client(index))
+            .collect()
+    }
+
+    /// The client of the partition that stores this agent.
+    pub fn client_of(&self, uid: Uid) -> PartitionClient<'_> {
+        self.client(self.locate(&[uid])[0].0)
+    }
+
+    /// Finds each agent's partition. If several regions know an agent, the one that saw it last wins. An agent that
+    /// none knows is placed in a partition that did not respond, if there is one, so that reading it fails.
+    pub fn locate(&self, uids: &[Uid]) -> Vec<Located> {
+        let layout = self.layout();
+        let candidates = |uid: &Uid| {
+            layout
+                .candidates(*uid)
+                .map(|at| (at, LastSeen(*uid)))
+                .collect::<Vec<_>>()
+        };
+        let asked: Vec<_> = uids.iter().flat_map(candidates).collect();
+        let regions = layout.regions().len();
+        if regions == 1 {
+            return asked.into_iter().map(|(at, query)| (at, query.0)).collect();
+        }
+        let replies = missed::untracked(|| self.scatter(&asked));
+        let best = |(asked, replies): (&[(usize, LastSeen)], &[Option<Option<(bool, u64)>>])| {
+            let ranked = asked.iter().zip(replies);
+            let best = ranked.max_by_key(|(_, reply)| (reply.flatten(), reply.is_none()));
+            best.map(|((at, query), _)| (*at, query.0))
+        };
+        asked
+            .chunks(regions)
+            .zip(replies.chunks(regions))
+            .filter_map(best)
+            .collect()
+    }
+
+    /// The replies of the partitions that respond.
+    pub fn gather<Q: Query>(&self, query: &Q) -> std::vec::IntoIter<Q::Reply> {
+        let replies: Vec<_> = self.gather_each(query).into_iter().flatten().collect();
+        replies.into_iter()
+    }
+
+    /// Each partition's reply, by index. None: it did not respond.
+    pub fn gather_each<Q: Query>(&self, query: &Q) -> Vec<Option<Q::Reply>> {
+        let all: Vec<_> = self.layout().partitions().map(|at| (at, query)).collect();
+        self.ask(&all)
+    }
+
+    /// Sends each query to its partition, all in one round trip. The replies are in the same order.
+    pub fn scatter<Q: Query>(&self, queries: &[(usize, Q)]) -> Vec<Option<Q::Reply>> {
+        let queries: Vec<_> = queries.iter().map(|(at, query)| (*at, query)).collect();
+        self.ask(&queries)
+    }
+
+    fn ask<Q: Query>(&self, queries: &[(usize, &Q)]) -> Vec<Option<Q::Reply>> {
+        let (mut local, mut remote, mut calls) = (Vec::new(), Vec::new(), Vec::new());
+        for (partition, positions) in by_partition(&mut queries.iter().map(|(at, _)| *at)) {
+            if let Some(replica) = self.client(partition).local() {
+                local.push((replica, positions));
+                continue;
+            }
+            let batch: Vec<&Q> = positions.iter().map(|at| queries[*at].1).collect();
+            calls.push(
+                wire::encode(&batch)
+                    .ok()
+                    .map(|body| Call::query(partition, Q::NAME, body)),
+            );
+            remote.push((partition, positions));
+        }
+        let pending = remote::start(self, calls);
+        let mut replies: Vec<Option<Q::Reply>> = queries.iter().map(|_| None).collect();
+        for (replica, positions) in local {
+            for at in positions {
+                replies[at] = Some(queries[at].1.run(&replica));
+            }
+        }
+        for ((partition, positions), pending) in remote.into_iter().zip(pending) {
+            let reply = pending.wait();
+            let batch = reply
+                .as_ref()
+                .and_then(|reply| reply.decode::<Vec<Q::Reply>>(Q::NAME));
+            let batch = batch.filter(|batch| batch.len() == positions.len());
+            missed::note(
+                partition,
+                batch.is_none(),
+                reply.is_some_and(|reply| reply.stale),
+            );
+            for (at, reply) in positions.into_iter().zip(batch.unwrap_or_default()) {
+                replies[at] = Some(reply);
+            }
+        }
+        replies
+    }
+
+    /// The newest desired state on this node.
+    pub fn program(&self) -> Arc<Program> {
+        let documents = self.control.read();
+        let mut program = self.routes.program.load_full();
+        if program.epoch != documents.epoch() {
+            program = Arc::new(crate::control::build_program(&documents));
+            self.routes.program.store(program.clone());
+        }
+        program
+    }
+}
+
+/// The positions at which each partition occurs.
+fn by_partition(partitions: &mut dyn Iterator<Item = usize>) -> BTreeMap<usize, Vec<usize>> {
+    let mut positions: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
+    for (position, partition) in partitions.enumerate() {
+        positions.entry(partition).or_default().push(position);
+    }
+    positions
 }
 
 /// Asks for a [`PartitionInfo`].
+#[derive(Serialize, Deserialize)]
 pub struct Info;
 
 /// A partition's settings, and how current it is.
+#[derive(Serialize, Deserialize)]
 pub struct PartitionInfo {
-    /// The desired state that it decides by.
-    pub program: Arc<Program>,
+    /// Of the desired state that it decides by.
+    pub epoch: Epoch,
     /// Time since its leader last checked its agents' liveness.
     pub evidence_age_ms: u64,
     /// Its Raft group has stopped after an error.
@@ -159,19 +268,26 @@ pub struct PartitionInfo {
     pub lost_after_ms: u64,
     /// A budget or a wave limits its offers.
     pub has_quotas: bool,
+    pub term: u64,
+    pub applied: u64,
 }
+
+register!(Info, "info");
 
 impl Query for Info {
     type Reply = PartitionInfo;
 
     fn run(&self, partition: &Partition) -> PartitionInfo {
+        let status = partition.ledger.group().status();
         PartitionInfo {
-            program: partition.program(),
+            epoch: partition.program().epoch,
             evidence_age_ms: partition.evidence_age_ms(),
-            stopped: partition.ledger.group().status().stopped.is_some(),
+            stopped: status.stopped.is_some(),
             offer_open_ms: partition.offer_open_ms(),
             lost_after_ms: partition.lost_after_ms(),
             has_quotas: !partition.rooms().limits().is_empty(),
+            term: status.leadership.term,
+            applied: status.applied.unwrap_or(0),
         }
     }
 }

@@ -235,10 +235,13 @@ fn gap_of(agent: &Agent) -> Option<CoverageGap> {
 }
 
 /// The agents that match any selector, each with a bit per matching selector, and the number of all connected agents.
+#[derive(serde::Serialize, serde::Deserialize)]
 struct Matching {
     selectors: Vec<Selector>,
     norms: Norms,
 }
+
+crate::client::register!(Matching, "coverage");
 
 impl Query for Matching {
     type Reply = (Vec<(u128, Agent)>, u64);

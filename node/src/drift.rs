@@ -32,8 +32,13 @@ pub struct FamilyDrift {
 /// What every family says.
 pub fn norms(node: &Node) -> Norms {
     let mut norms = Norms::of(&node.control.read());
+    let mut by_family = None;
     for family in norms.limiting() {
-        norms.measure(&family, spread(&tallies(node, &family)));
+        let by_family = by_family.get_or_insert_with(|| tallies_by_family(node));
+        norms.measure(
+            &family,
+            spread(&by_family.remove(&family).unwrap_or_default()),
+        );
     }
     norms
 }
@@ -43,10 +48,22 @@ pub fn norms_of(node: &Node, family: &str) -> Norms {
     measured(node, family, &tallies(node, family))
 }
 
+/// Every family's agents by status, in one round trip.
+pub fn tallies_by_family(node: &Node) -> BTreeMap<String, Vec<Tally>> {
+    let mut by_family: BTreeMap<String, Vec<Tally>> = BTreeMap::new();
+    for tally in node.gather(&Tallies { family: None }).flatten() {
+        by_family
+            .entry(tally.status.family().to_owned())
+            .or_default()
+            .push(tally);
+    }
+    by_family
+}
+
 /// A family's agents by status.
 pub fn tallies(node: &Node, family: &str) -> Vec<Tally> {
     node.gather(&Tallies {
-        family: Some(family),
+        family: Some(family.to_owned()),
     })
     .flatten()
     .collect()
@@ -81,7 +98,7 @@ pub fn of_family(node: &Node, family: &str, tallies: &[Tally]) -> FamilyDrift {
 }
 
 /// For a preview: the collectors' versions of these agents, newest first.
-pub fn versions(node: &Node, members: &BTreeSet<Uid>) -> Spread {
+pub fn versions(node: &Node, members: &[BTreeSet<Uid>]) -> Spread {
     spread_of(&by_version(node, members, None))
 }
 
@@ -90,7 +107,7 @@ pub fn outside(
     node: &Node,
     family: &str,
     policy: &versions::Policy,
-    members: &BTreeSet<Uid>,
+    members: &[BTreeSet<Uid>],
 ) -> Vec<api::Finding> {
     if *policy == versions::Policy::default() {
         return vec![];
@@ -175,22 +192,31 @@ fn spread_of(versions: &[(String, (u64, String))]) -> Spread {
 
 fn by_version(
     node: &Node,
-    members: &BTreeSet<Uid>,
+    members: &[BTreeSet<Uid>],
     family: Option<&str>,
 ) -> Vec<(String, (u64, String))> {
-    node.gather(&ByVersion(members, family)).flatten().collect()
+    let query = |members: &BTreeSet<Uid>| ByVersion(members.clone(), family.map(str::to_owned));
+    let queries: Vec<_> = members.iter().map(query).enumerate().collect();
+    node.scatter(&queries)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .collect()
 }
 
 /// Counts these agents, and those of a family, by version, with the name of one for each.
-struct ByVersion<'a>(&'a BTreeSet<Uid>, Option<&'a str>);
+#[derive(serde::Serialize, serde::Deserialize)]
+struct ByVersion(BTreeSet<Uid>, Option<String>);
 
-impl Query for ByVersion<'_> {
+crate::client::register!(ByVersion, "by_version");
+
+impl Query for ByVersion {
     type Reply = BTreeMap<String, (u64, String)>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
         let columns = partition.index().read();
         let counts = |row: &&Row| {
-            self.0.contains(&row.uid) || self.1.is_some_and(|family| owns(family, row))
+            self.0.contains(&row.uid) || self.1.as_ref().is_some_and(|family| owns(family, row))
         };
         let mut versions: BTreeMap<&str, (u64, String)> = BTreeMap::new();
         for row in columns.rows.values().filter(counts) {

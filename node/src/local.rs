@@ -18,9 +18,7 @@ use tokio::sync::broadcast;
 use tokio_util::sync::CancellationToken;
 
 use crate::backup;
-use crate::client::agents::Tallies;
-use crate::client::rollouts::CountLate;
-use crate::client::{GroupClient, Info, PartitionClient, PartitionInfo, Query};
+
 use crate::cluster::compare::{Compared, found_differing, found_disputed};
 use crate::cluster::group::{AnyGroup, any};
 use crate::cluster::{Cluster, Wires, handover, members};
@@ -40,9 +38,6 @@ pub const PARTITIONS: u32 = 8;
 
 /// Notices that a slow gateway may be behind by. Beyond it asks anew at each agent's next message.
 const NOTICES: usize = 4096;
-
-/// What is known of a partition is old after this: leaders look each second, and are asked twice a second.
-const STALE: Duration = Duration::from_secs(5);
 
 /// What handing over the lead may take at the end.
 const HAND_OVER: Duration = Duration::from_secs(2);
@@ -138,6 +133,8 @@ pub struct Node {
     pub(crate) gateways: Gateways,
     /// What comparisons of the groups that are led here have shown.
     pub(crate) compared: Compared,
+    /// Where the partitions are led.
+    pub(crate) routes: Arc<crate::client::Routes>,
     /// One backup at a time: each keeps old state from being removed while it reads.
     pub(crate) backing_up: Arc<tokio::sync::Semaphore>,
     /// One plan of the cluster at a time.
@@ -242,6 +239,7 @@ impl Node {
             cluster: config.cluster,
             gateways: Gateways::default(),
             compared: Compared::default(),
+            routes: Arc::default(),
             backing_up: Arc::new(tokio::sync::Semaphore::new(1)),
             arranging: Arc::new(tokio::sync::Semaphore::new(1)),
             started: Instant::now(),
@@ -273,28 +271,7 @@ impl Node {
         self.control_ledger.leads()
     }
 
-    /// The client of the partition that holds this agent.
-    pub fn client(&self, uid: Uid) -> &impl PartitionClient {
-        &*self.partitions[self.partition_index(uid)]
-    }
-
-    /// A client for each partition, in order of [`Node::partition_index`].
-    pub fn clients(&self) -> impl ExactSizeIterator<Item = &impl PartitionClient> + Clone {
-        self.partitions.iter().map(|partition| &**partition)
-    }
-
-    /// Each partition's reply to a query.
-    pub fn gather<Q: Query>(&self, query: &Q) -> impl Iterator<Item = Q::Reply> {
-        self.clients().map(move |client| client.query(query))
-    }
-
-    /// A client for each group, the control group first.
-    pub fn group_clients(&self) -> impl Iterator<Item = &dyn GroupClient> {
-        std::iter::once(&self.control_ledger as &dyn GroupClient)
-            .chain(self.clients().map(PartitionClient::group))
-    }
-
-    /// The replicas that this node runs, for the code that serves and maintains them. Fleet-wide code uses [`Node::clients`].
+    /// The replicas that this node runs, for the code that serves and maintains them. Fleet-wide code uses [`Node::client`].
     pub fn hosted(&self) -> &[Arc<Partition>] {
         &self.partitions
     }
@@ -314,7 +291,7 @@ impl Node {
         &self.partitions[self.partition_index(uid)]
     }
 
-    /// Its index among [`Node::hosted`] and [`Node::clients`].
+    /// Its index among [`Node::hosted`] and [`Node::client`].
     pub fn partition_index(&self, uid: Uid) -> usize {
         (u32::from(uid.slot()) * PARTITIONS / 1024) as usize
     }
@@ -333,27 +310,6 @@ impl Node {
     /// Cancelled when the node stops.
     pub fn stopping(&self) -> CancellationToken {
         self.stop.clone()
-    }
-
-    /// Agents that have joined since this rollout's lists were made: see [`Partition::late`].
-    pub(crate) fn late(&self, rollout: &str) -> u64 {
-        self.gather(&CountLate(rollout)).sum()
-    }
-
-    /// Agents of a family that run what no rollout brings any more.
-    pub fn left_behind(&self, family: &str) -> u64 {
-        let query = Tallies {
-            family: Some(family),
-        };
-        let tallies = self.gather(&query).flatten();
-        let behind = tallies.filter(|tally| tally.status.conditions.contains(&"left behind"));
-        behind.map(|tally| tally.agents).sum()
-    }
-
-    /// Partitions whose leader has not been heard of lately: lists show what was known of their agents then.
-    pub(crate) fn unreadable(&self) -> u64 {
-        let stale = |info: &PartitionInfo| info.evidence_age_ms > partition::millis(STALE);
-        self.gather(&Info).filter(stale).count() as u64
     }
 
     /// The partition of an inventory group.

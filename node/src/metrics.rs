@@ -19,10 +19,12 @@ use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::registry::Registry;
 use raft::{DiskUse, GroupCounts, GroupId, GroupStatus, Progress, Role, quorum_silence};
 
+use crate::client::Query;
+use crate::client::agents::CountLinks;
 use crate::cluster::compare::{found_differing, found_disputed};
 use crate::controller::tally::{Counts, STEPS};
 use crate::edge::Streams;
-use crate::local::{Node, PARTITIONS};
+use crate::local::Node;
 use crate::partition::{Partition, Recorded, Room};
 
 /// A member that was heard within this answers: a leader speaks to each of them four times a second.
@@ -100,14 +102,16 @@ impl Metrics {
     /// Counts the agents and rollouts of the node, and shows this node from now on. Call it every few seconds.
     pub fn refresh(&self, node: &Arc<Node>) {
         let mut agents = BTreeMap::from(["connected", "lost", "left"].map(|link| (link, 0)));
-        for partition in node.hosted() {
-            let watched = &partition.index().read().watched;
-            let connected = watched.connected.len() as u64;
-            for (link, count) in [
-                ("connected", connected),
-                ("lost", watched.lost),
-                ("left", watched.left),
-            ] {
+        // The control leader counts the fleet, and any other node the agents that it stores.
+        let counts: Vec<[u64; 3]> = match node.leads() {
+            true => node.gather(&CountLinks).collect(),
+            false => replicas(node)
+                .iter()
+                .map(|replica| CountLinks.run(replica))
+                .collect(),
+        };
+        for counts in counts {
+            for (link, count) in ["connected", "lost", "left"].into_iter().zip(counts) {
                 *agents.entry(link).or_default() += count;
             }
         }
@@ -153,10 +157,14 @@ impl Metrics {
                 true => node.waiting.kinds(),
                 false => BTreeMap::new(),
             },
-            groups: (0..=PARTITIONS)
+            groups: (0..)
+                .take(node.layout().partitions().len() + 1)
                 .filter_map(|id| OneGroup::of(&node, GroupId(id)))
                 .collect(),
-            partitions: node.hosted().iter().map(|p| OnePartition::of(p)).collect(),
+            partitions: replicas(&node)
+                .iter()
+                .map(|p| OnePartition::of(p))
+                .collect(),
             disk: node.disk_use(),
             streams: node.gateways.streams(),
             notices: node.notices_waiting(),
@@ -166,6 +174,13 @@ impl Metrics {
             validations: node.otelcol.under_way(),
         }
     }
+}
+
+fn replicas(node: &Node) -> Vec<Arc<Partition>> {
+    node.layout()
+        .partitions()
+        .filter_map(|at| node.replica(at))
+        .collect()
 }
 
 impl fmt::Debug for Metrics {
@@ -194,14 +209,14 @@ impl Collector for Metrics {
 impl OneGroup {
     fn of(node: &Node, id: GroupId) -> Option<Self> {
         let name = match id.0 {
-            0 => node.control_ledger.name(),
-            _ => node.of_group(id)?.ledger.name(),
+            0 => node.control_ledger.name().to_owned(),
+            group => state::layout::partition_name(group as usize - 1),
         };
         let group = node.group(id)?;
         let differing = found_differing(&node.control.read(), id.0).len();
         let disputed = found_disputed(&node.control.read(), id.0).len();
         Some(OneGroup {
-            name: name.to_owned(),
+            name,
             status: group.status(),
             progress: group.progress(),
             counts: group.counts(),

@@ -77,7 +77,8 @@ async fn follow_fleet(node: &Arc<Node>) {
         tokio::time::sleep(pause).await;
         let webhooks = active_webhooks(node).await;
         let began = Instant::now();
-        if node.unreadable() == 0 {
+        // Other nodes' partitions are checked by the scan itself.
+        if node.partial(|| ()).1.is_empty() {
             for watcher in &mut watchers {
                 log(watcher.announce(node, &webhooks).await);
             }

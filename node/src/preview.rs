@@ -28,7 +28,7 @@ use proto::uid::Uid;
 
 use crate::checks;
 use crate::client::agents::GetRow;
-use crate::client::{PartitionClient, Query};
+use crate::client::{Query, Unreadable};
 use crate::control::{
     self, Documents, Settings, built_in_plan, is_draft, plan_spec, plan_to_store, policy,
     revision_settings, role,
@@ -78,6 +78,9 @@ pub enum Error {
     /// A body cannot be read.
     #[error("the inventory cannot be read")]
     Read(#[source] raft::Fatal),
+    /// A partition does not respond.
+    #[error("a preview needs every partition")]
+    Unreadable(#[from] Unreadable),
     /// Not stored.
     #[error("the preview was not stored")]
     Store(#[source] crate::ledger::ProposeError),
@@ -124,6 +127,14 @@ pub fn make_with(
     asked: &api::PreviewRequest,
     plan: PlanSpec,
 ) -> Result<Preview, Error> {
+    node.complete(|| compute(node, asked, plan))?
+}
+
+fn compute(
+    node: &Arc<Node>,
+    asked: &api::PreviewRequest,
+    plan: PlanSpec,
+) -> Result<Preview, Error> {
     let (family, revision, back) = (asked.family.as_str(), asked.revision, asked.back);
     let (stored, precedence, before, settings, continued) = {
         let documents = node.control.read();
@@ -154,8 +165,9 @@ pub fn make_with(
         &[&plan_to_store("", &plan).encode_to_vec()],
     );
     let plan_hash = plan_hash.as_bytes().to_vec();
-    let (mut candidates, unknown) =
-        candidates(node, family, precedence, &stored).map_err(Error::Read)?;
+    let (mut candidates, unknown) = node
+        .complete(|| candidates(node, family, precedence, &stored))?
+        .map_err(Error::Read)?;
     if let Some(continued) = continued {
         put_ahead(node, &continued, &mut candidates);
     }
@@ -175,8 +187,13 @@ pub fn make_with(
         );
         maker.shown.findings.push(checks::warning("", message));
     }
-    let members = candidates.iter().flatten().filter(|c| c.role.is_some());
-    let members: BTreeSet<Uid> = members.map(|c| c.uid).collect();
+    let uids = |of: &Vec<Candidate>| {
+        of.iter()
+            .filter(|c| c.role.is_some())
+            .map(|c| c.uid)
+            .collect()
+    };
+    let members: Vec<BTreeSet<Uid>> = candidates.iter().map(uids).collect();
     let versions = crate::drift::versions(node, &members);
     maker.shown.versions = versions.to_string();
     maker.shown.version_counts = typed::versions(&versions);
@@ -340,12 +357,16 @@ fn failed_before(documents: &Documents, revision: &store::Revision) -> BTreeSet<
 
 /// Agents of the family that no role among these matches.
 fn without_role(node: &Node, family: &str, roles: &[Role]) -> usize {
-    node.gather(&WithoutRole(family, roles)).sum()
+    node.gather(&WithoutRole(family.to_owned(), roles.to_vec()))
+        .sum()
 }
 
-struct WithoutRole<'a>(&'a str, &'a [Role]);
+#[derive(serde::Serialize, serde::Deserialize)]
+struct WithoutRole(String, Vec<Role>);
 
-impl Query for WithoutRole<'_> {
+crate::client::register!(WithoutRole, "without_role");
+
+impl Query for WithoutRole {
     type Reply = usize;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
@@ -379,27 +400,36 @@ fn workloads_taken(
     family: &str,
     identity: &[String],
 ) -> usize {
-    let mut workloads = BTreeSet::new();
-    for (client, candidates) in node.clients().zip(candidates) {
+    let mut queries = Vec::new();
+    for (at, candidates) in candidates.iter().enumerate() {
         let foreign = candidates.iter().filter(|c| c.role.is_some() && !c.owned);
         let taken = foreign.filter(|c| c.taken_from.as_ref().is_some_and(|from| from.0 == family));
         let uids: Vec<Uid> = taken.map(|c| c.uid).collect();
-        workloads.extend(client.query(&Workloads(&uids, identity)));
+        queries.push((at, Workloads(uids, identity.to_vec())));
     }
+    let workloads: BTreeSet<_> = node
+        .scatter(&queries)
+        .into_iter()
+        .flatten()
+        .flatten()
+        .collect();
     workloads.len().max(1)
 }
 
 /// The identity of each of these agents by these keys, or its uid if it has none.
-struct Workloads<'a>(&'a [Uid], &'a [String]);
+#[derive(serde::Serialize, serde::Deserialize)]
+struct Workloads(Vec<Uid>, Vec<String>);
 
-impl Query for Workloads<'_> {
+crate::client::register!(Workloads, "workloads");
+
+impl Query for Workloads {
     type Reply = Vec<Result<Identity, Uid>>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
         let columns = partition.index().read();
         let workload = |uid: &Uid| {
             let row = columns.rows.get(uid);
-            row.and_then(|row| Identity::of(self.1, &row.token, row))
+            row.and_then(|row| Identity::of(&self.1, &row.token, row))
                 .ok_or(*uid)
         };
         self.0.iter().map(workload).collect()
@@ -464,10 +494,15 @@ impl Maker<'_> {
     }
 
     fn why(&self, candidates: &[Vec<Candidate>], i: usize, role: &Role) -> String {
-        let Some(uid) = members(candidates, i).next().map(|c| c.uid) else {
+        let Some((at, member)) = located(candidates, i).next() else {
             return String::new();
         };
-        let row = self.node.client(uid).query(&GetRow(uid));
+        let row = self
+            .node
+            .client(at)
+            .query(&GetRow(member.uid))
+            .ok()
+            .flatten();
         row.map(|row| format!("{}: {}", row.name(), role.selector.explain(&row)))
             .unwrap_or_default()
     }
@@ -516,6 +551,15 @@ fn members(candidates: &[Vec<Candidate>], role: usize) -> impl Iterator<Item = &
         .iter()
         .flatten()
         .filter(move |c| c.role.is_some_and(|r| r as usize == role))
+}
+
+/// A role's members, each with the index of its partition.
+fn located(
+    candidates: &[Vec<Candidate>],
+    role: usize,
+) -> impl Iterator<Item = (usize, &Candidate)> {
+    let partitions = candidates.chunks(1).enumerate();
+    partitions.flat_map(move |(at, of)| members(of, role).map(move |member| (at, member)))
 }
 
 fn examples(uids: impl Iterator<Item = Uid>) -> Vec<String> {

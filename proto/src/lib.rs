@@ -74,6 +74,7 @@ pub mod text;
 pub mod timing;
 pub mod token;
 pub mod uid;
+pub mod wire;
 pub mod yaml;
 
 /// Descriptors of every `.proto` file, for gRPC reflection.

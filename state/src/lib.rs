@@ -18,5 +18,6 @@ pub mod partition;
 pub mod drift;
 
 mod rising;
+pub mod wire;
 
 pub use rising::Rising;

@@ -372,6 +372,7 @@ async fn answer(
 fn routes(door: &Door, registry: Arc<Registry>) -> axum::Router {
     let mut services = tonic::service::Routes::builder();
     services.add_service(door.service());
+    services.add_service(door.partition_service());
     services.add_service(EdgeDoor::new(door.clone()).service());
     let operators = Operators {
         door: door.clone(),

@@ -7,7 +7,9 @@ use crate::selector::Facts;
 pub const IDENTITY_KEYS_MAX: usize = 8;
 
 /// An enrolment token and the values of the identifying attributes. Several live agents can share one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize,
+)]
 pub struct Identity(Digest);
 
 impl Identity {

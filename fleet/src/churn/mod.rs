@@ -21,7 +21,7 @@ use crate::offer::Failure;
 const VANISHED: Bucket = Bucket::Failed(Failure::Vanished);
 
 /// A member of one role of a rollout, or a connected agent that could become one. Times are wall clock.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct Agent {
     /// Instance uid.
     pub uid: [u8; 16],
@@ -48,7 +48,7 @@ pub struct Agent {
 }
 
 /// The part of a list entry that churn changes.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Entry {
     /// Wave index from 0.
     pub wave: u32,
@@ -116,7 +116,7 @@ pub enum Refill {
 }
 
 /// Members of a wave that are between one pod and the next. A large fleet always has some.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Turnover {
     /// Converged or rolled back, then silent for two intervals, and not yet lost.
     pub overdue: u64,

@@ -119,7 +119,7 @@ pub fn drift(subject: &Subject<'_>) -> Vec<Drift> {
 }
 
 /// What a family does about drift.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum Policy {
     /// Shows it.
     #[default]

@@ -22,14 +22,28 @@ use crate::selector::{Facts, Selector};
 
 /// Stamp of a program: a higher one replaces a lower one. The upper 16 bits are the incarnation of the cluster, so
 /// that a restored cluster is always ahead of its own past.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    Default,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    serde::Serialize,
+    serde::Deserialize,
+)]
 pub struct Epoch(pub u64);
 
 /// Bits of an epoch that count within one incarnation: a thousand changes a second for 8,900 years.
 const COUNTER_BITS: u32 = 48;
 
 /// Number of a revision within its family, from 1.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
+)]
 pub struct RevisionNumber(pub u64);
 
 /// What every partition needs to know to decide for its agents.
@@ -67,7 +81,7 @@ pub struct ProgramPin {
 }
 
 /// Whom a pin holds.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum PinTarget {
     /// One agent, which is also brought there.
     Agent([u8; 16]),
@@ -271,7 +285,7 @@ pub struct Subject<'a, F> {
 }
 
 /// What an agent should run, and why. Its names are owned, or borrowed from the program: see [`desired_borrowed`].
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Desired<S = String> {
     /// Family and role; none: unassigned.
     pub owner: Option<(S, S)>,
@@ -288,7 +302,7 @@ pub struct Desired<S = String> {
 }
 
 /// Why an agent should run what it should run.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum Reason<S = String> {
     /// No family claims it.
     Unassigned,
@@ -318,7 +332,7 @@ pub enum Reason<S = String> {
 }
 
 /// A condition of an agent, by its name in SEMANTICS.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 pub enum Condition {
     /// A family of higher precedence owns it; this one claims it too.
     Shadowed {

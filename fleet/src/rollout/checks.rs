@@ -73,7 +73,7 @@ pub struct Finding {
 }
 
 /// Signs of one wave's members that are no outcome by themselves.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Signs {
     /// Reachable members without a failure that have not applied the config yet, or are not healthy with it.
     pub unhealthy: u64,

@@ -62,7 +62,9 @@ pub trait Facts {
 }
 
 /// A parsed selector; no terms means `*`, every agent. Terms are kept in the order in which they were written.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
+)]
 pub struct Selector {
     terms: Vec<Term>,
 }

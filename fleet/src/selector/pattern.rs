@@ -14,24 +14,46 @@ use super::term::{Quoted, Shown};
 const COMPILED_BYTES_MAX: usize = 256 << 10;
 
 /// A compiled pattern. Two patterns are equal if they were written the same way.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, serde::Serialize, serde::Deserialize)]
+#[serde(try_from = "Source", into = "Source")]
 pub struct Pattern {
     source: Source,
     compiled: Arc<Regex>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
+)]
 enum Source {
     Regex(String),
     AnyOf(BTreeSet<Operand>),
 }
 
 /// A value after `=`, `!=`, `in` or `notin`.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
+)]
 pub(super) enum Operand {
     Literal(String),
     /// Unquoted, with `*` or `?` in it.
     Glob(String),
+}
+
+impl From<Pattern> for Source {
+    fn from(pattern: Pattern) -> Self {
+        pattern.source
+    }
+}
+
+impl TryFrom<Source> for Pattern {
+    type Error = String;
+
+    fn try_from(source: Source) -> Result<Self, String> {
+        match source {
+            Source::Regex(text) => Pattern::regex(text),
+            Source::AnyOf(operands) => Pattern::any_of(operands),
+        }
+    }
 }
 
 impl Pattern {

@@ -8,7 +8,9 @@ use std::fmt;
 /// Before a key: the term ignores what the agent reports.
 pub(super) const LABEL_PREFIX: &str = "label:";
 
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
+)]
 pub struct Term {
     pub(super) key: String,
     pub(super) labels_only: bool,
@@ -16,7 +18,9 @@ pub struct Term {
 }
 
 /// What a term asks of the value. The `Not…` tests hold for an agent without the key.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
+)]
 pub enum Test {
     Exists,
     Missing,
@@ -34,7 +38,9 @@ pub enum Test {
 }
 
 /// How a version has to stand to the one in the term.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
+)]
 pub enum Order {
     Less,
     LessOrEqual,

@@ -10,7 +10,7 @@ use std::fmt;
 /// Segments shown at least, as in `0.150.0`.
 const SEGMENTS_SHOWN: usize = 3;
 
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub struct Version {
     /// Without trailing zeros, so that `0.150` is `0.150.0`.
     segments: Vec<u64>,

@@ -59,7 +59,7 @@ impl Resource {
 }
 
 /// An agent's averages over its recent intervals.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, serde::Serialize, serde::Deserialize)]
 pub struct Profile {
     /// Items accepted per second.
     pub throughput: f64,

@@ -12,14 +12,14 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 /// A rule, and the agents that it is about. Which roles have such agents is [`crate::census`]'s to say.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 pub struct Policy {
     pub rule: Rule,
     /// It counts for roles with such agents; none: for every role.
     pub only: Option<Selector>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 pub enum Rule {
     /// Every pipeline of that signal (`logs`), or the one of that id (`logs/audit`), has the processor.
     RequireProcessor { pipeline: String, processor: String },

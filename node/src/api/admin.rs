@@ -6,6 +6,7 @@ use fleet::governance::actor::{self, Act, Role, is_reserved};
 use proto::api;
 use proto::api::admin_service_server::AdminService;
 use proto::store::{self, ActRecord};
+use proto::wire::Encoded;
 use rand::RngCore;
 use tokio::sync::mpsc::Sender;
 use tokio_stream::wrappers::ReceiverStream;
@@ -15,8 +16,9 @@ use super::cursor::Cursor;
 use super::watch::Watch;
 use super::{Api, broken, heavy, not_stored};
 use crate::client::agents::Tallies;
-use crate::client::{GroupClient, PartitionClient};
+use crate::client::{GroupClient, Info, PartitionClient, Query, ReadAudit, StoreError};
 use crate::ledger::{act, entry, now_ms, once, put, table};
+use crate::partition::Partition;
 use crate::typed;
 
 /// Whoever has not got the answer of a call repeats it within this.
@@ -24,6 +26,9 @@ pub(super) const REPEATED_MS: u64 = 600_000;
 
 /// Entries of an export that wait for its reader.
 const EXPORTED: usize = 256;
+
+/// Entries of an export that are read from a partition at a time.
+const EXPORT_BATCH: usize = 10_000;
 
 /// A new secret: 256 random bits behind a prefix that scanners for leaked secrets can know.
 pub fn new_secret() -> String {
@@ -73,7 +78,7 @@ pub(super) fn entry_view(group: &str, record: ActRecord) -> api::AuditEntry {
     }
 }
 
-pub(super) fn is_wanted(act: &store::Act, request: &api::ListAuditRequest) -> bool {
+pub(crate) fn is_wanted(act: &store::Act, request: &api::ListAuditRequest) -> bool {
     act.object.starts_with(&request.object)
         && act.action.starts_with(&request.action)
         && (request.actor.is_empty() || act.actor == request.actor)
@@ -125,9 +130,56 @@ fn export(
     flow
 }
 
-fn verified(ledger: &dyn GroupClient) -> Result<api::VerifyAuditResponse, Status> {
+/// As [`export`], for a partition. Err: it cannot be read.
+fn export_partition(
+    client: PartitionClient<'_>,
+    span: &api::ExportAuditRequest,
+    send: &Sender<Result<api::AuditEntry, Status>>,
+) -> Result<(), Status> {
+    let filter = api::ListAuditRequest {
+        since_ms: span.since_ms,
+        until_ms: span.until_ms,
+        ..api::ListAuditRequest::default()
+    };
+    let mut query = ReadAudit {
+        first: 1,
+        last: u64::MAX,
+        newest_first: false,
+        limit: EXPORT_BATCH,
+        filter,
+    };
+    loop {
+        let (records, last) = client.query(&query)??;
+        let is_last = records.len() < EXPORT_BATCH;
+        query.last = last;
+        for record in records {
+            query.first = record.seq + 1;
+            let sent = send.blocking_send(Ok(exported(&client.name(), record)));
+            sent.map_err(|_| Status::cancelled("the client stopped reading"))?;
+        }
+        if is_last {
+            return Ok(());
+        }
+    }
+}
+
+/// Recomputes a partition's audit chain where it is stored.
+#[derive(serde::Serialize, serde::Deserialize)]
+struct VerifyAudit;
+
+crate::client::register!(VerifyAudit, "verify_audit");
+
+impl Query for VerifyAudit {
+    type Reply = Result<Encoded<api::VerifyAuditResponse>, StoreError>;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        verified(&partition.ledger).map(Encoded)
+    }
+}
+
+fn verified(ledger: &dyn GroupClient) -> Result<api::VerifyAuditResponse, StoreError> {
     let group = ledger.name().to_owned();
-    Ok(match ledger.verify().map_err(|error| broken(&error))? {
+    Ok(match ledger.verify()? {
         Ok(head) => api::VerifyAuditResponse {
             group,
             entries: head.seq,
@@ -390,10 +442,19 @@ impl AdminService for Api {
         let (send, receive) = tokio::sync::mpsc::channel(4);
         let node = self.node.clone();
         tokio::task::spawn_blocking(move || {
-            for group in node.group_clients() {
-                if send.blocking_send(verified(group)).is_err() {
-                    return;
-                }
+            let control = std::iter::once(verified(&node.control_ledger));
+            // The error for the partitions that do not respond ends the stream, so it comes last.
+            let read = node.complete(|| {
+                let partitions = node
+                    .clients()
+                    .into_iter()
+                    .filter_map(|client| client.query(&VerifyAudit).ok());
+                let mut results =
+                    control.chain(partitions.map(|result| result.map(|encoded| encoded.0)));
+                results.all(|result| send.blocking_send(result.map_err(Status::from)).is_ok())
+            });
+            if let Err(unreadable) = read {
+                let _gone = send.blocking_send(Err(unreadable.into()));
             }
         });
         Ok(Response::new(ReceiverStream::new(receive)))
@@ -409,19 +470,35 @@ impl AdminService for Api {
             ..Default::default()
         };
         info.groups.push(group_info(&self.node.control_ledger, 0));
-        for client in self.node.clients() {
-            let mut agents = 0;
-            for tally in heavy::run(|| client.query(&Tallies { family: None })) {
-                agents += tally.agents;
-                if tally.status.link == store::Link::Connected {
-                    info.connected += tally.agents;
-                }
-            }
-            info.agents += agents;
-            info.groups.push(group_info(client.group(), agents));
-        }
         info.epoch = self.node.control.read().epoch().0;
-        Ok(Response::new(info))
+        let read = || {
+            let replies = self
+                .node
+                .gather_each(&Info)
+                .into_iter()
+                .zip(self.node.gather_each(&Tallies { family: None }));
+            for (client, (status, tallies)) in self.node.clients().into_iter().zip(replies) {
+                let mut agents = 0;
+                for tally in tallies.into_iter().flatten() {
+                    agents += tally.agents;
+                    if tally.status.link == store::Link::Connected {
+                        info.connected += tally.agents;
+                    }
+                }
+                info.agents += agents;
+                let (term, applied) = status.map_or((0, 0), |status| (status.term, status.applied));
+                let leader = client.local().is_some_and(|replica| replica.ledger.leads());
+                info.groups.push(api::GroupInfo {
+                    name: client.name(),
+                    term,
+                    applied,
+                    leader,
+                    agents,
+                });
+            }
+            Ok(info)
+        };
+        heavy::run(|| self.partial(read)).map(Response::new)
     }
 
     type ExportAuditStream = ReceiverStream<Result<api::AuditEntry, Status>>;
@@ -436,10 +513,15 @@ impl AdminService for Api {
         let (send, receive) = tokio::sync::mpsc::channel(EXPORTED);
         let node = self.node.clone();
         tokio::task::spawn_blocking(move || {
-            for group in node.group_clients() {
-                if export(group, &span, &send).is_break() {
-                    return;
-                }
+            if export(&node.control_ledger, &span, &send).is_break() {
+                return;
+            }
+            let exported = node
+                .clients()
+                .into_iter()
+                .try_for_each(|client| export_partition(client, &span, &send));
+            if let Err(status) = exported {
+                let _gone = send.blocking_send(Err(status));
             }
         });
         Ok(Response::new(ReceiverStream::new(receive)))

@@ -4,15 +4,14 @@ use std::collections::VecDeque;
 
 use futures::{StreamExt, TryStreamExt};
 use proto::api;
-use proto::store::ActRecord;
-use raft::Fatal;
+
 use tonic::Status;
 
-use super::admin::{check_span, entry_view, is_wanted};
+use super::admin::{check_span, entry_view};
 use super::cursor::{self, Cursor, Position};
 use super::watch::Watch;
-use super::{Api, broken, heavy};
-use crate::client::GroupClient;
+use super::{Api, heavy};
+use crate::client::ReadAudit;
 
 const PAGE: usize = 100;
 const PAGE_MAX: usize = 10_000;
@@ -20,32 +19,49 @@ const PAGE_MAX: usize = 10_000;
 /// Entries of one group that a watch reads at a time.
 const WATCH_BATCH: u64 = 10_000;
 
-fn read_entries(
-    group: &dyn GroupClient,
-    seqs: &mut dyn Iterator<Item = u64>,
-    limit: usize,
-    filter: &api::ListAuditRequest,
-) -> Result<Vec<api::AuditEntry>, Fatal> {
-    let wanted = |record: &ActRecord| {
-        record
-            .act
-            .as_ref()
-            .is_some_and(|act| is_wanted(act, filter))
-    };
-    let found = group.audit_among(seqs, limit, &wanted)?.into_iter();
-    Ok(found
-        .map(|record| entry_view(group.name(), record))
-        .collect())
-}
+/// A group's entries, and the sequence number at which the range ended.
+type Entries = (Vec<api::AuditEntry>, u64);
 
 impl Api {
-    fn heads(&self) -> Result<Vec<u64>, Status> {
-        let heads: Result<_, _> = self
-            .node
-            .group_clients()
-            .map(GroupClient::audit_head)
+    /// Reads each group with the query for its position, the control group first. None: a partition did not respond.
+    fn read_entries(
+        &self,
+        query: impl Fn(usize) -> ReadAudit,
+    ) -> Result<Vec<Option<Entries>>, Status> {
+        let (control, clients) = (&self.node.control_ledger, self.node.clients());
+        let queries: Vec<_> = clients
+            .iter()
+            .map(|client| (client.index, query(client.index + 1)))
             .collect();
-        heads.map_err(|error| broken(&error))
+        let replies =
+            std::iter::once(Some(query(0).of(control))).chain(self.node.scatter(&queries));
+        let names = std::iter::once(control.name().to_owned())
+            .chain(clients.iter().map(|client| client.name()));
+        let mut groups = Vec::new();
+        for (name, reply) in names.zip(replies) {
+            groups.push(reply.transpose()?.map(|(records, last)| {
+                (
+                    records
+                        .into_iter()
+                        .map(|record| entry_view(&name, record))
+                        .collect(),
+                    last,
+                )
+            }));
+        }
+        Ok(groups)
+    }
+
+    fn heads(&self) -> Result<Vec<u64>, Status> {
+        let query = |_| ReadAudit {
+            first: u64::MAX,
+            last: u64::MAX,
+            newest_first: false,
+            limit: 1,
+            filter: Default::default(),
+        };
+        let groups = self.node.complete(|| self.read_entries(query))??;
+        Ok(groups.into_iter().flatten().map(|(_, head)| head).collect())
     }
 
     /// One page, newest first.
@@ -66,21 +82,30 @@ impl Api {
             &request.action,
             &span,
         ]);
-        let mut starts = self.heads()?;
-        if let Some(position) = cursor.position(&request.page_token)? {
-            if position.numbers.len() != starts.len() {
-                return Err(cursor::invalid(&request.page_token));
-            }
-            for (start, seq) in starts.iter_mut().zip(position.numbers) {
-                *start = seq.min(*start);
-            }
+        let position = cursor.position(&request.page_token)?;
+        if position
+            .as_ref()
+            .is_some_and(|position| position.numbers.len() != self.node.clients().len() + 1)
+        {
+            return Err(cursor::invalid(&request.page_token));
         }
-        let mut groups = Vec::new();
-        for (chain, start) in self.node.group_clients().zip(starts) {
+        let starts = position
+            .map(|position| position.numbers)
+            .unwrap_or_default();
+        let query = |group: usize| ReadAudit {
+            first: 1,
+            last: starts.get(group).copied().unwrap_or(u64::MAX),
+            newest_first: true,
             // One more than the page can take, so that each group's next entry is known.
-            let found = read_entries(chain, &mut (1..=start).rev(), limit + 1, request);
-            groups.push(VecDeque::from(found.map_err(|error| broken(&error))?));
-        }
+            limit: limit + 1,
+            filter: request.clone(),
+        };
+        let groups = self
+            .node
+            .complete(|| self.read_entries(query))??
+            .into_iter()
+            .flatten();
+        let mut groups: Vec<_> = groups.map(|(entries, _)| VecDeque::from(entries)).collect();
         // Taking only from the front of each group keeps the position exact even where timestamps go backwards.
         let newest = || {
             let newest = groups
@@ -122,28 +147,34 @@ impl Api {
         let mut sent = self.heads()?;
         let batches = self.ticks()?.map(move |api| {
             let api = api?;
-            let entries = heavy::run(|| api.entries_after(&mut sent, &filter))
-                .map_err(|error| broken(&error))?;
+            let entries = heavy::run(|| api.entries_after(&mut sent, &filter))?;
             Ok::<_, Status>(futures::stream::iter(entries).map(Ok))
         });
         Ok(batches.try_flatten().boxed())
     }
 
+    /// A partition that does not respond keeps its position, so that its entries follow when it is back.
     fn entries_after(
         &self,
-        sent: &mut [u64],
+        sent: &mut Vec<u64>,
         filter: &api::ListAuditRequest,
-    ) -> Result<Vec<api::AuditEntry>, Fatal> {
+    ) -> Result<Vec<api::AuditEntry>, Status> {
+        let groups = self.read_entries(|group| {
+            let sent = sent.get(group).copied().unwrap_or(0);
+            ReadAudit {
+                first: sent + 1,
+                last: sent + WATCH_BATCH,
+                newest_first: false,
+                limit: usize::MAX,
+                filter: filter.clone(),
+            }
+        })?;
+        sent.resize(groups.len(), 0);
         let mut entries = Vec::new();
-        for (chain, sent) in self.node.group_clients().zip(sent) {
-            let end = chain.audit_head()?.clamp(*sent, *sent + WATCH_BATCH);
-            entries.extend(read_entries(
-                chain,
-                &mut (*sent + 1..=end),
-                usize::MAX,
-                filter,
-            )?);
-            *sent = end;
+        for (group, sent) in groups.into_iter().zip(sent) {
+            let (found, last) = group.unwrap_or_default();
+            entries.extend(found);
+            *sent = last.max(*sent);
         }
         Ok(entries)
     }

@@ -120,7 +120,7 @@ impl CoverageService for Api {
         request: Request<api::GetCoverageRequest>,
     ) -> Result<Response<api::CoverageReport>, Status> {
         self.actor(&request, Act::Read)?;
-        heavy::scan(|| self.coverage(request.get_ref()))
+        heavy::scan(|| self.partial(|| self.coverage(request.get_ref())))
             .await
             .map(Response::new)
     }
@@ -190,7 +190,7 @@ impl Api {
             gaps: page.into_iter().map(|(_, gap)| gap).collect(),
             next_page_token,
             undeclared: report.undeclared,
-            unreadable_partitions: self.node.unreadable(),
+            ..api::CoverageReport::default()
         })
     }
 }

@@ -209,13 +209,15 @@ impl Api {
 
     fn pin_view(&self, stored: &store::Pin) -> api::Pin {
         let held = control::pin(stored).filter(|_| !stored.ended);
-        let (mut agents, mut elsewhere) = (0, 0);
+        let (mut agents, mut elsewhere, mut unreadable) = (0, 0, vec![]);
         if let Some(pin) = held {
             let query = Pinned {
-                stored,
-                target: &pin.held.target,
+                stored: stored.clone(),
+                target: pin.held.target.clone(),
             };
-            for (held, behind) in self.node.gather(&query) {
+            let replies;
+            (replies, unreadable) = self.node.partial(|| self.node.gather(&query));
+            for (held, behind) in replies {
                 agents += held;
                 elsewhere += behind;
             }
@@ -237,6 +239,7 @@ impl Api {
             },
             agents,
             elsewhere,
+            unreadable,
         }
     }
 
@@ -244,7 +247,7 @@ impl Api {
     fn pin_target(&self, request: &api::SetPinRequest) -> Result<(Vec<u8>, String), Status> {
         let (agent, text) = (request.agent.as_str(), request.selector.as_str());
         match (agent.is_empty(), super::selector(text)?) {
-            (false, None) => Ok((self.find(agent)?.as_bytes().to_vec(), String::new())),
+            (false, None) => Ok((self.find(agent)?.1.as_bytes().to_vec(), String::new())),
             (true, Some(selector)) => Ok((vec![], selector.to_string())),
             _ => Err(Status::invalid_argument(format!(
                 "pin {} needs either one agent or a selector: use --agent or --selector",

@@ -104,6 +104,12 @@ impl Api {
         routes.routes()
     }
 
+    /// Runs a read of the fleet that names the partitions it misses.
+    fn partial<T: Partial>(&self, read: impl FnOnce() -> Result<T, Status>) -> Result<T, Status> {
+        let (response, unreadable) = self.node.partial(read);
+        Ok(response?.with(unreadable))
+    }
+
     /// The caller, if it may do this.
     fn actor<T>(&self, request: &Request<T>, act: actor::Act) -> Result<String, Status> {
         let caller = self.caller(request)?;
@@ -120,6 +126,34 @@ impl Api {
         })
     }
 }
+
+/// A response that can leave partitions out.
+trait Partial {
+    fn with(self, unreadable: Vec<proto::api::UnreadablePartition>) -> Self;
+}
+
+macro_rules! partial {
+    ($($response:ident $(counted in $count:ident)?),*) => {$(
+        impl Partial for proto::api::$response {
+            fn with(self, unreadable: Vec<proto::api::UnreadablePartition>) -> Self {
+                Self { $($count: unreadable.len() as u64,)? unreadable, ..self }
+            }
+        }
+    )*};
+}
+
+partial!(
+    ListAgentsResponse counted in unreadable_partitions,
+    FleetSummary counted in unreadable_partitions,
+    CoverageReport counted in unreadable_partitions,
+    GroupAgentsResponse,
+    ListErrorsResponse,
+    ListAttributeKeysResponse,
+    ListTopAgentsResponse,
+    ListOutliersResponse,
+    BatchGetAgentUsageResponse,
+    ServerInfoResponse
+);
 
 fn denied(refused: &actor::Refused) -> Status {
     let needed = crate::typed::PERMISSIONS

@@ -8,12 +8,15 @@ use crate::inventory::{Delivery, Row};
 use crate::partition::Partition;
 
 /// Replies with how many agents the pin holds, and how many of them do not run its revision.
-pub(super) struct Pinned<'a> {
-    pub stored: &'a store::Pin,
-    pub target: &'a PinTarget,
+#[derive(serde::Serialize, serde::Deserialize)]
+pub(super) struct Pinned {
+    pub stored: store::Pin,
+    pub target: PinTarget,
 }
 
-impl Query for Pinned<'_> {
+crate::client::register!(Pinned, "pinned");
+
+impl Query for Pinned {
     type Reply = (u64, u64);
 
     fn run(&self, partition: &Partition) -> Self::Reply {

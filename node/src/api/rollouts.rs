@@ -53,10 +53,9 @@ impl Api {
                 words.join(", ")
             )));
         }
-        let has_list = self
-            .node
-            .gather(&CountChunks(&stored.id))
-            .any(|chunks| chunks > 0);
+        // A partition that does not respond may have a part of it.
+        let chunks = self.node.gather_each(&CountChunks(stored.id.clone()));
+        let has_list = chunks.iter().any(|chunks| *chunks != Some(0));
         if !has_list && stored.prepared && stored.roles.iter().any(|r| r.members > 0) {
             return Err(Status::failed_precondition(format!(
                 "the member list of rollout {id} was discarded when family {} had its next rollout: `muster rollout \
@@ -76,6 +75,14 @@ impl Api {
     }
 
     pub(super) fn rollout_view(&self, stored: &store::Rollout) -> api::Rollout {
+        let (shown, unreadable) = self.node.partial(|| self.describe_rollout(stored));
+        api::Rollout {
+            unreadable,
+            ..shown
+        }
+    }
+
+    fn describe_rollout(&self, stored: &store::Rollout) -> api::Rollout {
         let domain = self.node.control.read().domain(stored);
         let mut observed = if stored.ended_counts.is_empty() {
             observe(&self.node, stored)
@@ -90,7 +97,10 @@ impl Api {
             total.merge(counts);
         }
         let members = if total.failures() > 0 {
-            self.node.gather(&Failed(stored)).flatten().collect()
+            self.node
+                .gather(&Failed(stored.clone()))
+                .flatten()
+                .collect()
         } else {
             vec![]
         };
@@ -145,6 +155,7 @@ impl Api {
             debt: stored.debt.as_ref().map(debt_view),
             supersedes: stored.supersedes.clone(),
             schedule: schedule_lines(&domain),
+            unreadable: vec![],
             left_behind: 0, // looks at every agent: see get_rollout
         }
     }
@@ -352,12 +363,16 @@ impl RolloutService for Api {
     ) -> Result<Response<api::Rollout>, Status> {
         self.actor(&request, Act::Read)?;
         let stored = self.stored_rollout(&request.into_inner().id)?;
-        let shown = heavy::run(|| api::Rollout {
+        let describe = || api::Rollout {
             left_behind: self.left_behind(&stored),
             convergence: window::curve(&self.node, &stored),
-            ..self.rollout_view(&stored)
-        });
-        Ok(Response::new(shown))
+            ..self.describe_rollout(&stored)
+        };
+        let (shown, unreadable) = heavy::run(|| self.node.partial(describe));
+        Ok(Response::new(api::Rollout {
+            unreadable,
+            ..shown
+        }))
     }
 
     type WatchRolloutStream = ReceiverStream<Result<api::Rollout, Status>>;

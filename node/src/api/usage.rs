@@ -1,17 +1,18 @@
 //! Collectors' resource use and data flow, from their own metrics.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use fleet::governance::actor::Act;
 use fleet::usage::outliers::Resource;
 use proto::api::usage_service_server::UsageService;
 use proto::api::{self, UsageMetric};
 use proto::uid::Uid;
+use proto::wire::Encoded;
 use tonic::{Request, Response, Status};
 
 use super::cursor::{self, Cursor, PAGE_MAX, Position};
 use super::{Api, details, heavy, selector};
-use crate::client::PartitionClient;
+
 use crate::usage::describe::Describe;
 use crate::usage::queries::{Rank, Scope, Top, rank_of};
 use crate::usage::{Outlier, compare, outliers_of};
@@ -45,10 +46,13 @@ impl UsageService for Api {
         let uids: Result<Vec<Uid>, _> = uids.iter().map(|uid| uid.parse::<Uid>()).collect();
         let uids =
             uids.map_err(|why| details::bad_field("uids", "INVALID_UID", why.to_string()))?;
-        let agents = heavy::run(|| self.usage_of(&uids)).into_iter().flatten();
-        Ok(Response::new(api::BatchGetAgentUsageResponse {
-            agents: agents.collect(),
-        }))
+        let read = || {
+            Ok(api::BatchGetAgentUsageResponse {
+                agents: self.usage_of(&uids).into_iter().flatten().collect(),
+                unreadable: vec![],
+            })
+        };
+        heavy::run(|| self.partial(read)).map(Response::new)
     }
 
     async fn list_top_agents(
@@ -56,7 +60,7 @@ impl UsageService for Api {
         request: Request<api::ListTopAgentsRequest>,
     ) -> Result<Response<api::ListTopAgentsResponse>, Status> {
         self.actor(&request, Act::Read)?;
-        let page = heavy::scan(|| self.top_agents(request.get_ref()));
+        let page = heavy::scan(|| self.partial(|| self.top_agents(request.get_ref())));
         page.await.map(Response::new)
     }
 
@@ -65,23 +69,28 @@ impl UsageService for Api {
         request: Request<api::ListOutliersRequest>,
     ) -> Result<Response<api::ListOutliersResponse>, Status> {
         self.actor(&request, Act::Read)?;
-        let page = heavy::scan(|| self.outlier_page(request.get_ref()));
+        let page = heavy::scan(|| self.partial(|| self.outlier_page(request.get_ref())));
         page.await.map(Response::new)
     }
 }
 
 impl Api {
     fn agent_usage(&self, agent: &str) -> Result<api::AgentUsageDetail, Status> {
-        let uid = self.find(agent)?;
+        let (partition, uid) = self.find(agent)?;
         let query = Describe {
-            uids: &[uid],
+            uids: vec![uid],
             in_full: true,
         };
-        let (_, mut detail) = self.node.client(uid).query(&query).pop().ok_or_else(|| {
-            Status::not_found(format!(
-                "there is no agent {uid}: list them with `muster agents list`"
-            ))
-        })?;
+        let (_, Encoded(mut detail)) = self
+            .node
+            .client(partition)
+            .query(&query)?
+            .pop()
+            .ok_or_else(|| {
+                Status::not_found(format!(
+                    "there is no agent {uid}: list them with `muster agents list`"
+                ))
+            })?;
         if (detail.usage.as_ref()).is_some_and(|usage| usage.current.is_some()) {
             detail.outliers = self.described(outliers_of(&self.node, uid));
         }
@@ -90,10 +99,26 @@ impl Api {
 
     /// One entry for each uid; None for an unknown one.
     fn usage_of(&self, uids: &[Uid]) -> Vec<Option<api::AgentUsage>> {
-        let in_full = false;
-        let query = Describe { uids, in_full };
-        let found: HashMap<Uid, _> = self.node.gather(&query).flatten().collect();
-        let usage = |uid| found.get(uid)?.usage.clone();
+        let mut by_partition: BTreeMap<usize, Describe> = BTreeMap::new();
+        for (at, uid) in self.node.locate(uids) {
+            by_partition
+                .entry(at)
+                .or_insert(Describe {
+                    uids: vec![],
+                    in_full: false,
+                })
+                .uids
+                .push(uid);
+        }
+        let queries: Vec<_> = by_partition.into_iter().collect();
+        let found: HashMap<Uid, _> = self
+            .node
+            .scatter(&queries)
+            .into_iter()
+            .flatten()
+            .flatten()
+            .collect();
+        let usage = |uid| found.get(uid)?.0.usage.clone();
         uids.iter().map(usage).collect()
     }
 
@@ -110,7 +135,7 @@ impl Api {
         let size = page_size(request.page_size);
         let query = Top {
             scope: scope(&request.selector, &request.family)?,
-            by,
+            by: by.into(),
             ascending: request.ascending,
             after: position(&cursor, &request.page_token)?,
             // One more shows whether there is a next page.
@@ -158,6 +183,7 @@ impl Api {
             total,
             compared: comparison.compared,
             not_compared: comparison.not_compared,
+            unreadable: vec![],
         })
     }
 

@@ -12,7 +12,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::sync::mpsc::Sender;
 use tonic::Status;
 
-use crate::client::{GroupClient, PartitionClient};
+use crate::client::GroupClient;
 use crate::local::Node;
 use crate::partition::chain;
 
@@ -61,10 +61,24 @@ async fn all(
 ) -> Result<(), Status> {
     say(to, Part::Header(header)).await?;
     let begun_before = begun(node);
-    for client in node.clients() {
-        one(client.group(), to).await?;
+    let clients = node.clients();
+    let partitions = clients.len();
+    for client in clients {
+        let unreadable = |why| unreadable(&client.name(), why);
+        let export = Box::pin(client.export()).await.map_err(unreadable)?;
+        let chunks = begin(client.group_id(), &client.name(), export.applied, to).await?;
+        export.write(chunks).await.map_err(unreadable)?;
     }
-    one(&node.control_ledger, to).await?;
+    let control: &dyn GroupClient = &node.control_ledger;
+    let unreadable = |why| unreadable(control.name(), why);
+    let applied = control.sync().await.map_err(unreadable)?;
+    let chunks = begin(control.status().group, control.name(), applied, to).await?;
+    control.export(chunks).await.map_err(unreadable)?;
+    if node.clients().len() != partitions {
+        return Err(Status::aborted(
+            "a region was added during the backup: run the backup again",
+        ));
+    }
     // What was exported is in memory after this, too.
     let synced = node.control_ledger.sync().await;
     synced.map_err(|error| Status::unavailable(chain(&error)))?;
@@ -85,21 +99,22 @@ fn begun(node: &Node) -> BTreeSet<String> {
     begun.map(|rollout| rollout.value.id.clone()).collect()
 }
 
-/// A group as its leader confirms it now, wherever that is.
-async fn one(
-    ledger: &dyn GroupClient,
+fn unreadable(group: &str, why: String) -> Status {
+    Status::unavailable(format!(
+        "group {group} cannot be read: {why}; see `muster cluster status`"
+    ))
+}
+
+/// Announces a group, and returns the writer for its state.
+async fn begin(
+    id: raft::GroupId,
+    name: &str,
+    applied: u64,
     to: &Sender<Result<BackupPart, Status>>,
-) -> Result<(), Status> {
-    let unreadable = |why: String| {
-        Status::unavailable(format!(
-            "group {} cannot be read: {why}; see `muster cluster status`",
-            ledger.name()
-        ))
-    };
-    let applied = ledger.sync().await.map_err(unreadable)?;
+) -> Result<Box<Chunks>, Status> {
     let group = BackupGroup {
-        group: ledger.status().group.0,
-        name: ledger.name().to_owned(),
+        group: id.0,
+        name: name.to_owned(),
         applied,
     };
     say(to, Part::Group(group)).await?;
@@ -108,7 +123,7 @@ async fn one(
         runtime: Handle::current(),
         chunk: Vec::with_capacity(CHUNK),
     };
-    ledger.export(Box::new(chunks)).await.map_err(unreadable)
+    Ok(Box::new(chunks))
 }
 
 async fn say(to: &Sender<Result<BackupPart, Status>>, part: Part) -> Result<(), Status> {

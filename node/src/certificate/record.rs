@@ -13,7 +13,7 @@ use state::ledger::unchanged;
 
 use super::document::{Approval, Group, Kind, Line, Role, Statement, StatusCount, TREE};
 use super::{KEPT, LINES_KEPT, lines_key, timestamp};
-use crate::client::{GroupClient, Query};
+use crate::client::{GroupClient, Query, StoreError};
 use crate::inventory::Row;
 use crate::ledger::{ProposeError, View, delete_any, entry, now_ms, put, put_any, table};
 use crate::local::Node;
@@ -34,7 +34,7 @@ pub async fn record(
     let prepared = tokio::task::spawn_blocking({
         let (node, rollout) = (node.clone(), rollout.clone());
         move || {
-            let (certificate, chunks) = observe(&node, &rollout)?;
+            let (certificate, chunks) = node.current(|| observe(&node, &rollout))??;
             let removals = removals(
                 &node.control_ledger.view()?,
                 &rollout.id,
@@ -101,7 +101,9 @@ fn observe(
 ) -> Result<(store::Certificate, Vec<store::CertificateLines>), Fatal> {
     let (mut lines, mut groups) = (Vec::new(), vec![position(&node.control_ledger)?]);
     let mut roles = Vec::new();
-    for reply in node.gather(&Evidence { rollout }) {
+    for reply in node.gather(&Evidence {
+        rollout: rollout.clone(),
+    }) {
         let reply = reply?;
         lines.extend(reply.lines);
         groups.push(reply.group);
@@ -204,22 +206,26 @@ fn position(ledger: &dyn GroupClient) -> Result<Group, Fatal> {
 }
 
 /// A line for every member of a rollout, and for every other agent that its revision selects.
-struct Evidence<'a> {
-    rollout: &'a store::Rollout,
+#[derive(serde::Serialize, serde::Deserialize)]
+struct Evidence {
+    rollout: store::Rollout,
 }
 
+#[derive(serde::Serialize, serde::Deserialize)]
 struct Observed {
     lines: Vec<Line>,
     group: Group,
     roles: Vec<Role>,
 }
 
-impl Query for Evidence<'_> {
-    type Reply = Result<Observed, Fatal>;
+crate::client::register!(Evidence, "certificate_lines");
+
+impl Query for Evidence {
+    type Reply = Result<Observed, StoreError>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
         let id = &self.rollout.id;
-        let members = partition.members(self.rollout);
+        let members = partition.members(&self.rollout);
         let program = partition.program();
         let family = program.family(&self.rollout.family);
         let roles = family.map_or(&[][..], |family| {

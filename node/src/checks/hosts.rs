@@ -1,7 +1,6 @@
 //! Configs that rely on components or pipelines from the hosts' local files.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use fleet::digest::Digest;
 use fleet::family::Role;
@@ -11,9 +10,10 @@ use fleet::validate::{Severity, validate};
 use fleet::value::Value;
 use proto::api::Finding;
 use proto::store::Link;
+use proto::uid::Uid;
 
-use crate::client::agents::{GetMergedConfig, GetRecord};
-use crate::client::{PartitionClient, Query};
+use crate::client::Query;
+use crate::client::agents::{GetRecord, merged_effective};
 use crate::inventory::Row;
 use crate::local::Node;
 use crate::partition::{Partition, delivered_config, merged_config};
@@ -55,26 +55,39 @@ pub fn incomplete(node: &Node, roles: &[Role]) -> Vec<Finding> {
 
 fn on_hosts(node: &Node, role: &Role, config: &Value) -> Local {
     let mut distinct = BTreeMap::new();
-    for (key, row) in node.gather(&DistinctConfigs(&role.selector)).flatten() {
-        if distinct.len() < CONFIGS_MAX {
-            distinct.entry(key).or_insert(row);
+    let replies = node.gather_each(&DistinctConfigs(role.selector.clone()));
+    for (at, reply) in replies.into_iter().enumerate() {
+        for (key, row) in reply.into_iter().flatten() {
+            if distinct.len() < CONFIGS_MAX {
+                distinct.entry(key).or_insert((at, row));
+            }
         }
     }
     if distinct.is_empty() {
         return Local::Incomplete;
     }
+    let queries: Vec<_> = distinct
+        .values()
+        .map(|(at, row)| (*at, HostConfig(row.uid)))
+        .collect();
     distinct
         .values()
-        .map(|row| on_host(node, row, config).unwrap_or(Local::Incomplete))
+        .zip(node.scatter(&queries))
+        .map(|((_, row), effective)| {
+            on_host(node, row, config, effective.flatten()).unwrap_or(Local::Incomplete)
+        })
         .find(|local| *local != Local::Complete)
         .unwrap_or(Local::Complete)
 }
 
 /// One matching agent for each pair of effective config and delivery.
-struct DistinctConfigs<'a>(&'a Selector);
+#[derive(serde::Serialize, serde::Deserialize)]
+struct DistinctConfigs(Selector);
 
-impl Query for DistinctConfigs<'_> {
-    type Reply = BTreeMap<(Arc<str>, Option<Digest>), Row>;
+crate::client::register!(DistinctConfigs, "distinct_configs");
+
+impl Query for DistinctConfigs {
+    type Reply = BTreeMap<(String, Option<Digest>), Row>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
         let mut distinct = BTreeMap::new();
@@ -87,7 +100,10 @@ impl Query for DistinctConfigs<'_> {
             if distinct.len() == CONFIGS_MAX {
                 break;
             }
-            let key = (row.effective.clone(), row.delivery.as_ref().map(|d| d.hash));
+            let key = (
+                row.effective.to_string(),
+                row.delivery.as_ref().map(|d| d.hash),
+            );
             distinct.entry(key).or_insert_with(|| row.clone());
         }
         distinct
@@ -104,7 +120,7 @@ fn is_evidence(row: &Row) -> bool {
 }
 
 /// `None`: one of the configs cannot be read.
-fn on_host(node: &Node, row: &Row, config: &Value) -> Option<Local> {
+fn on_host(node: &Node, row: &Row, config: &Value, effective: Option<Value>) -> Option<Local> {
     let delivered = match &row.delivery {
         None => Value::Null,
         Some(d) => {
@@ -118,12 +134,24 @@ fn on_host(node: &Node, row: &Row, config: &Value) -> Option<Local> {
             merged_config(&files)?
         }
     };
-    let client = node.client(row.uid);
-    let (_, agent) = client.query(&GetRecord(row.uid)).ok()??;
-    // Another server's hash may have a length that the row does not keep.
-    if row.delivery.is_none() && agent.status.is_some_and(|status| !status.hash.is_empty()) {
-        return None;
+    Some(fleet::host::check(config, &delivered, &effective?))
+}
+
+/// An agent's merged effective config, unless another server's remote config is part of it.
+#[derive(serde::Serialize, serde::Deserialize)]
+struct HostConfig(Uid);
+
+crate::client::register!(HostConfig, "host_config");
+
+impl Query for HostConfig {
+    type Reply = Option<Value>;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        let (_, agent) = GetRecord(self.0).run(partition).ok()??;
+        // Another server's hash may have a length that the row does not keep.
+        if agent.delivery.is_none() && agent.status.is_some_and(|status| !status.hash.is_empty()) {
+            return None;
+        }
+        merged_effective(partition, &agent.effective?)
     }
-    let effective = client.query(&GetMergedConfig(&agent.effective?))?;
-    Some(fleet::host::check(config, &delivered, &effective))
 }

@@ -2,6 +2,7 @@
 
 use std::io::Write;
 use std::ops::ControlFlow;
+use std::sync::Arc;
 
 use fleet::audit::{Broken, Head};
 use futures::FutureExt;
@@ -9,17 +10,16 @@ use futures::future::BoxFuture;
 use proto::store::ActRecord;
 use raft::{Fatal, GroupStatus};
 
+use super::remote::{Call, Method, Opened, Remote};
+use super::{PartitionClient, Query, StoreError};
 use crate::ledger::{Ledger, Mirror};
-use crate::partition::chain;
+use crate::partition::{Partition, chain};
 
-/// Access to one Raft group, wherever it is stored.
+/// A replica of any Raft group on this node.
 pub trait GroupClient: Send + Sync {
     fn name(&self) -> &str;
 
     fn status(&self) -> GroupStatus;
-
-    /// Whether a change with this idempotency key was stored.
-    fn has_done(&self, key: &str) -> Result<bool, Fatal>;
 
     /// The sequence number of the newest audit entry.
     fn audit_head(&self) -> Result<u64, Fatal>;
@@ -51,10 +51,6 @@ impl<M: Mirror> GroupClient for Ledger<M> {
 
     fn status(&self) -> GroupStatus {
         self.group().status()
-    }
-
-    fn has_done(&self, key: &str) -> Result<bool, Fatal> {
-        Ledger::has_done(self, key)
     }
 
     fn audit_head(&self) -> Result<u64, Fatal> {
@@ -93,5 +89,103 @@ impl<M: Mirror> GroupClient for Ledger<M> {
                 .map_err(|error| chain(&error))
         };
         exporting.boxed()
+    }
+}
+
+/// The first `limit` audit entries in a range of sequence numbers that pass a filter.
+#[derive(serde::Serialize, serde::Deserialize)]
+pub struct ReadAudit {
+    pub first: u64,
+    /// Cut to the newest entry.
+    pub last: u64,
+    pub newest_first: bool,
+    pub limit: usize,
+    #[serde(with = "proto::wire")]
+    pub filter: proto::api::ListAuditRequest,
+}
+
+impl ReadAudit {
+    /// The entries, and where the range ended.
+    pub fn of(&self, group: &dyn GroupClient) -> Result<(Vec<ActRecord>, u64), StoreError> {
+        let wanted = |record: &ActRecord| {
+            record
+                .act
+                .as_ref()
+                .is_some_and(|act| crate::api::admin::is_wanted(act, &self.filter))
+        };
+        let last = self.last.min(group.audit_head()?);
+        let mut seqs = self.first..=last;
+        let found = match self.newest_first {
+            true => group.audit_among(&mut seqs.rev(), self.limit, &wanted),
+            false => group.audit_among(&mut seqs, self.limit, &wanted),
+        };
+        Ok((found?, last))
+    }
+}
+
+crate::client::register!(ReadAudit, "read_audit");
+
+impl Query for ReadAudit {
+    type Reply = Result<(Vec<ActRecord>, u64), StoreError>;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        self.of(&partition.ledger)
+    }
+}
+
+/// A partition's whole state, confirmed by its leader and ready to be written.
+pub struct Export {
+    /// The log index that it includes.
+    pub applied: u64,
+    source: Source,
+}
+
+enum Source {
+    Local(Arc<Partition>),
+    Remote(Box<Opened>),
+}
+
+impl PartitionClient<'_> {
+    /// Err: why the partition cannot be read.
+    pub async fn export(&self) -> Result<Export, String> {
+        if let Some(replica) = self.local() {
+            let applied = GroupClient::sync(&replica.ledger).await?;
+            return Ok(Export {
+                applied,
+                source: Source::Local(replica),
+            });
+        }
+        let remote = Remote::of(self.node).ok_or("it has no replica")?;
+        let call = Call {
+            partition: self.index,
+            method: Method::Export,
+            body: Default::default(),
+        };
+        let opened = remote
+            .to_leader(&call)
+            .await
+            .map_err(|status| status.message().to_owned())?;
+        Ok(Export {
+            applied: opened.header.applied,
+            source: Source::Remote(Box::new(opened)),
+        })
+    }
+}
+
+impl Export {
+    /// The writer may block.
+    pub async fn write(self, mut to: Box<dyn Write + Send>) -> Result<(), String> {
+        let mut opened = match self.source {
+            Source::Local(replica) => return GroupClient::export(&replica.ledger, to).await,
+            Source::Remote(opened) => opened,
+        };
+        while let Some(piece) = opened
+            .next()
+            .await
+            .map_err(|status| status.message().to_owned())?
+        {
+            tokio::task::block_in_place(|| to.write_all(&piece)).map_err(|error| chain(&error))?;
+        }
+        tokio::task::block_in_place(|| to.flush()).map_err(|error| chain(&error))
     }
 }

@@ -1,6 +1,6 @@
 //! Connections to the other nodes: made when they are first used, again after they broke.
 //!
-//! Snapshots have one of their own, so that heartbeats never stand behind them.
+//! Snapshots and queries each have their own, so that heartbeats never stand behind them.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -32,6 +32,7 @@ struct Node {
     address: String,
     calls: Channel,
     snapshots: Channel,
+    queries: Channel,
     renew: Instant,
 }
 
@@ -69,13 +70,19 @@ impl Channels {
             address: address.to_owned(),
             calls: self.channel(node, address)?,
             snapshots: self.channel(node, address)?,
+            queries: self.channel(node, address)?,
             renew: Instant::now() + RENEW.mul_f64(rand::random_range(1.0..1.25)),
         })
     }
 
-    /// For everything but snapshots.
+    /// For everything but snapshots and queries.
     pub fn calls(&self, node: NodeId) -> Option<Channel> {
         self.current(node, |node| node.calls.clone())
+    }
+
+    /// For queries, whose replies can be large.
+    pub fn queries(&self, node: NodeId) -> Option<Channel> {
+        self.current(node, |node| node.queries.clone())
     }
 
     /// For snapshots.

@@ -6,13 +6,14 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use proto::cluster::partition_service_server::PartitionServiceServer;
 use proto::cluster::peer_server::{Peer, PeerServer};
 use proto::cluster::{
     ArrivedReply, ArrivedRequest, Caller, ChangeReply, ChangeRequest, DescribeRequest, DigestReply,
     DigestRequest, Held, HelloReply, HelloRequest, HoldRoomsRequest, NodeDescription,
-    OpenRoomsReply, OpenRoomsRequest, ProposeReply, ProposeRequest, RaftAnswer, RaftMessage,
-    RaiseFloorReply, RaiseFloorRequest, ReadIndexReply, ReadIndexRequest, RegisterReply,
-    RegisterRequest, SnapshotPart,
+    OpenRoomsReply, OpenRoomsRequest, PartitionRequest, ProposeReply, ProposeRequest, RaftAnswer,
+    RaftMessage, RaiseFloorReply, RaiseFloorRequest, ReadIndexReply, ReadIndexRequest,
+    RegisterReply, RegisterRequest, SnapshotPart,
 };
 use proto::cluster_id::{self, ClusterId, Foreign};
 use proto::protocol::{self, Spoken};
@@ -91,6 +92,18 @@ impl Door {
         PeerServer::new(self.clone())
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX)
+    }
+
+    /// The service through which other nodes read and change this node's partitions.
+    pub fn partition_service(&self) -> PartitionServiceServer<Door> {
+        PartitionServiceServer::new(self.clone())
+            .max_decoding_message_size(crate::client::REQUEST_BYTES_MAX)
+    }
+
+    /// The running node, if the caller is another node of this cluster.
+    pub(crate) fn admit(&self, request: &Request<PartitionRequest>) -> Result<Arc<Node>, Status> {
+        self.running(&Shown::of(request), request.get_ref().caller.as_ref())
+            .cloned()
     }
 
     fn check(&self, from: &Shown, caller: Option<&Caller>) -> Result<NodeId, Status> {
@@ -179,9 +192,9 @@ impl Door {
         from: &Shown,
         caller: Option<&Caller>,
         group: u32,
-    ) -> Result<&Arc<Partition>, Status> {
+    ) -> Result<Arc<Partition>, Status> {
         let node = self.running(from, caller)?;
-        let partition = node.of_group(GroupId(group));
+        let partition = replica(node, group);
         let partition = partition.filter(|partition| partition.leads());
         partition.ok_or_else(|| not_led(group))
     }
@@ -206,6 +219,10 @@ fn understood(caller: &Caller, own: NodeId) -> Result<(), Status> {
     let spoken = Spoken::of(caller.protocol, caller.protocol_highest);
     protocol::check(&who, spoken, &own.to_string())
         .map_err(|refused| Status::permission_denied(refused.to_string()))
+}
+
+fn replica(node: &Node, group: u32) -> Option<Arc<Partition>> {
+    node.replica((group as usize).checked_sub(1)?)
 }
 
 fn no_group() -> Status {
@@ -365,7 +382,7 @@ impl Peer for Door {
         let node = self.running(&from, request.caller.as_ref())?;
         let group = GroupId(request.group);
         // Who asks counts back from when it did so: an age that includes the read would count that time twice.
-        let looked_ms = node.of_group(group).map_or(0, |p| p.evidence_age_ms());
+        let looked_ms = replica(node, group.0).map_or(0, |p| p.evidence_age_ms());
         let read = node.group(group).ok_or_else(no_group)?.linearize().await;
         let index = read.map_err(|error| match error {
             raft::ReadError::NotLeader { .. } => not_led(request.group),
@@ -395,7 +412,7 @@ impl Peer for Door {
     ) -> Result<Response<RaiseFloorReply>, Status> {
         let (from, request) = (Shown::of(&request), request.into_inner());
         let caller = request.caller.as_ref();
-        let partition = self.led(&from, caller, request.group)?.clone();
+        let partition = self.led(&from, caller, request.group)?;
         let node = self.running(&from, caller)?;
         let mut changes = node.control.changes();
         let arrived = async {
@@ -418,9 +435,7 @@ impl Peer for Door {
         request: Request<HoldRoomsRequest>,
     ) -> Result<Response<Held>, Status> {
         let (from, request) = (Shown::of(&request), request.into_inner());
-        let partition = self
-            .led(&from, request.caller.as_ref(), request.group)?
-            .clone();
+        let partition = self.led(&from, request.caller.as_ref(), request.group)?;
         let count = Count(request.count);
         let counted = tokio::task::spawn_blocking(move || partition.hold_rooms(count)).await;
         let counted = counted.map_err(|error| Status::internal(error.to_string()))?;

@@ -121,7 +121,7 @@ impl Cluster {
     }
 
     /// This node, as it presents itself to another one.
-    fn caller(&self, to: NodeId) -> Option<Caller> {
+    pub(crate) fn caller(&self, to: NodeId) -> Option<Caller> {
         let id = self.id();
         Some(Caller {
             cluster: self.config.name.clone(),

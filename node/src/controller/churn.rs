@@ -13,12 +13,12 @@ use proto::store;
 use proto::uid::Uid;
 
 use super::aside;
+use crate::client::Info;
 use crate::client::rollouts::{ChurnAgents, CountChunks, HasChurn, WaveMatcher};
-use crate::client::{Info, PartitionClient};
 use crate::control::{config_map, revision_settings};
 use crate::ledger::{ProposeError, act, entry, now_ms, put, table};
 use crate::local::Node;
-use crate::partition::{Found, Target};
+use crate::partition::Found;
 
 /// After a pass, the next routine one waits so many times as long as it took.
 const REST: u32 = 10;
@@ -43,7 +43,8 @@ pub enum Next {
 struct Changes {
     /// By partition, the chunks that its list had before the pass.
     chunks: Vec<u32>,
-    entries: Vec<(Uid, store::Member)>,
+    /// Each with the index of its partition.
+    entries: Vec<(usize, store::Member)>,
     excused: Vec<(String, u32)>,
     refilled: BTreeMap<String, u32>,
     findings: BTreeMap<(String, u32), Findings>,
@@ -76,10 +77,16 @@ impl Churn {
                 rollout.clone(),
                 trimmed.clone(),
             );
-            aside(move || decide(&node, &stored, &rollout, &opening).unwrap_or_default())
+            aside(move || {
+                node.current(|| decide(&node, &stored, &rollout, &opening).unwrap_or_default())
+            })
         };
-        let Some(mut changes) = pass.await else {
+        let Some(changes) = pass.await else {
             return Ok(Next::Reload); // the node stops
+        };
+        let Ok(mut changes) = changes else {
+            observed.evidence_age_ms = None;
+            return Ok(Next::Plan(plan(rollout, observed, elapsed_ms)));
         };
         self.rests_until = Some(Instant::now() + began.elapsed() * REST);
         if !changes.refilled.is_empty() {
@@ -126,11 +133,14 @@ fn decide(
     rollout: &Rollout,
     opening: &BTreeSet<String>,
 ) -> Option<Changes> {
-    if !node.gather(&HasChurn(stored)).any(|has_churn| has_churn) {
+    if !node
+        .gather(&HasChurn(stored.clone()))
+        .any(|has_churn| has_churn)
+    {
         return None;
     }
     let mut changes = Changes {
-        chunks: node.gather(&CountChunks(&stored.id)).collect(),
+        chunks: node.gather(&CountChunks(stored.id.clone())).collect(),
         ..Changes::default()
     };
     let mut by_role = gather(node, stored)?;
@@ -151,7 +161,7 @@ fn decide(
     {
         let found = by_role.remove(&role.name).unwrap_or_default().into_iter();
         let (mut agents, rest): (Vec<_>, Vec<_>) = found
-            .map(|found| (found.agent, (found.role, found.taken_from)))
+            .map(|(partition, found)| (found.agent, (partition, found.role, found.taken_from)))
             .unzip();
         let outcome = reconcile(
             rollout,
@@ -180,8 +190,8 @@ fn decide(
     Some(changes)
 }
 
-/// Members and newcomers by role name.
-fn gather(node: &Node, stored: &store::Rollout) -> Option<BTreeMap<String, Vec<Found>>> {
+/// Members and newcomers by role name, each with the index of its partition.
+fn gather(node: &Node, stored: &store::Rollout) -> Option<BTreeMap<String, Vec<(usize, Found)>>> {
     let (family, revision, precedence) = {
         let documents = node.control.read();
         let revision = &documents.revision(&stored.family, stored.to)?.value;
@@ -191,8 +201,9 @@ fn gather(node: &Node, stored: &store::Rollout) -> Option<BTreeMap<String, Vec<F
             documents.precedence(revision),
         )
     };
-    let target = Target {
-        revision: &revision,
+    let query = ChurnAgents {
+        rollout: stored.clone(),
+        revision: store::Revision::clone(&revision),
         precedence,
         identity: revision_settings(&family, &revision).identity,
         deliveries: revision
@@ -201,24 +212,29 @@ fn gather(node: &Node, stored: &store::Rollout) -> Option<BTreeMap<String, Vec<F
             .map(|role| delivery_hash(&config_map(&role.config)))
             .collect(),
     };
-    let found: Vec<Found> = node
-        .gather(&ChurnAgents(stored, &target))
-        .flatten()
+    let replies = node.gather_each(&query).into_iter().enumerate();
+    let found: Vec<(usize, Found)> = replies
+        .flat_map(|(at, found)| found.into_iter().flatten().map(move |found| (at, found)))
         .collect();
     // The start was approved for takeovers from these families only.
-    let members = found.iter().filter(|found| found.agent.entry.is_some());
+    let members = found
+        .iter()
+        .map(|(_, found)| found)
+        .filter(|found| found.agent.entry.is_some());
     let mut owners: BTreeSet<String> = members
         .filter_map(|found| Some(found.taken_from.as_ref()?.family.clone()))
         .collect();
     owners.insert(stored.family.clone());
-    let mut by_role: Vec<Vec<Found>> = revision.roles.iter().map(|_| vec![]).collect();
-    for found in found {
+    let mut by_role: Vec<Vec<(usize, Found)>> = revision.roles.iter().map(|_| vec![]).collect();
+    for (partition, found) in found {
         if found
             .taken_from
             .as_ref()
             .is_none_or(|from| owners.contains(&from.family))
         {
-            by_role.get_mut(found.role as usize)?.push(found);
+            by_role
+                .get_mut(found.role as usize)?
+                .push((partition, found));
         }
     }
     Some(
@@ -233,8 +249,8 @@ fn gather(node: &Node, stored: &store::Rollout) -> Option<BTreeMap<String, Vec<F
 
 fn to_store(
     agent: &Agent,
-    (role, taken_from): (u32, Option<store::Owner>),
-) -> Option<(Uid, store::Member)> {
+    (partition, role, taken_from): (usize, u32, Option<store::Owner>),
+) -> Option<(usize, store::Member)> {
     let Entry {
         wave,
         replaces,
@@ -258,25 +274,25 @@ fn to_store(
         succession: Some(succession),
         ..store::Member::default()
     };
-    Some((Uid::from_wire(&agent.uid).ok()?, member))
+    Some((partition, member))
 }
 
 /// Stores replacements before the members that they replace, so that a crash in between loses no place.
 async fn amend(node: &Node, rollout: &str, changes: &mut Changes) -> Result<(), ProposeError> {
     for vacated in [false, true] {
-        let mut lists = vec![Vec::new(); node.clients().len()];
-        for (uid, member) in &changes.entries {
+        let mut lists = vec![Vec::new(); changes.chunks.len()];
+        for (partition, member) in &changes.entries {
             if member
                 .succession
                 .as_ref()
                 .is_some_and(|s| s.vacated == vacated)
             {
-                lists[node.partition_index(*uid)].push(member.clone());
+                lists[*partition].push(member.clone());
             }
         }
         let mut storing = Vec::new();
-        for ((client, chunks), members) in node.clients().zip(&mut changes.chunks).zip(&lists) {
-            storing.push(client.amend_members(rollout, chunks, members));
+        for (at, (chunks, members)) in changes.chunks.iter_mut().zip(lists).enumerate() {
+            storing.push(node.client(at).amend_members(rollout, chunks, members));
         }
         for outcome in futures::future::join_all(storing).await {
             outcome?;

@@ -102,7 +102,7 @@ impl Setup {
             return vec![];
         };
         let query = Choose {
-            rollout: &stored.id,
+            rollout: stored.id.clone(),
             role,
             waves,
             limit,
@@ -295,8 +295,8 @@ impl Measured {
         let sample = find(stored, role, *wave).unwrap_or(&none);
         let read = |agents: &[store::SampledAgent], wave| -> Vec<Agent> {
             node.gather(&Read {
-                rollout: stored,
-                agents,
+                rollout: stored.clone(),
+                agents: agents.to_vec(),
                 wave,
             })
             .flatten()

@@ -1,7 +1,7 @@
 //! Passes pins, operator labels and refused hashes on to successors, with or without an open rollout.
 //!
-//! Every node indexes the agents that have something to pass on, from the partitions that it has replicas of, so that its
-//! partition leaders can hold back a wrong first offer. The control leader, which has all partitions, writes the changes.
+//! Every node indexes the agents that have something to pass on, in the regions that it has replicas in, so that its
+//! partition leaders can hold back a wrong first offer. The control leader indexes all regions, and writes the changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,8 +16,8 @@ use state::inheritance::{Newcomer, Predecessors, inherit, labels_evade_approvals
 use tokio_util::sync::CancellationToken;
 
 use super::aside;
-use crate::client::agents::{GetRecord, GetRow};
-use crate::client::{Info, PartitionClient, Query};
+use crate::client::agents::GetRow;
+use crate::client::{Located, PartitionClient, Query};
 use crate::control::revision_settings;
 use crate::inventory::Row;
 use crate::ledger::{act, entry, now_ms, put, table};
@@ -40,15 +40,18 @@ const AT_ONCE: usize = 64;
 /// Scans and writes until told to stop.
 pub async fn run(node: Arc<Node>, stop: CancellationToken) {
     let mut pause = Duration::ZERO;
+    let mut bequests = Bequeathed::new();
     while stop
         .run_until_cancelled(tokio::time::sleep(pause))
         .await
         .is_some()
     {
         let (began, shared) = (Instant::now(), node.clone());
-        let pairs = aside(move || scan(&shared)).await.unwrap_or_default();
+        let scanned = aside(move || (scan(&shared, &mut bequests), bequests));
+        let pairs;
+        (pairs, bequests) = scanned.await.unwrap_or_default();
         pause = PAUSE.max(began.elapsed() * REST);
-        let pairs: Vec<(Uid, Uid)> = pairs.into_iter().collect();
+
         for batch in pairs.chunks(AT_ONCE) {
             let mut writes = Vec::new();
             for (old, new) in batch {
@@ -64,46 +67,118 @@ pub async fn run(node: Arc<Node>, stop: CancellationToken) {
     }
 }
 
-/// Publishes the index. On the control leader, returns successors by predecessor.
-fn scan(node: &Node) -> BTreeMap<Uid, Uid> {
-    let predecessors = Arc::new(index(node));
-    let mut pairs = BTreeMap::new();
-    for partition in node.hosted() {
+/// Each partition's last reply to [`Bequests`], which stands in for it while it does not respond.
+type Bequeathed = BTreeMap<usize, Vec<(Row, u64)>>;
+
+/// Publishes the index. On the control leader, returns pairs of predecessor and successor.
+fn scan(node: &Node, bequests: &mut Bequeathed) -> Vec<(Located, Located)> {
+    let (layout, leads) = (node.layout(), node.leads());
+    let is_wanted = |region: &&state::layout::Region| {
+        leads
+            || region
+                .partitions
+                .clone()
+                .any(|at| node.client(at).is_local())
+    };
+    let regions = layout.regions().iter().filter(is_wanted);
+    let queries: Vec<_> = regions
+        .flat_map(|region| region.partitions.clone())
+        .map(|at| (at, Bequests))
+        .collect();
+    let replies = queries.iter().zip(node.scatter(&queries));
+    let kept = replies
+        .filter_map(|((at, _), reply)| Some((*at, reply.or_else(|| bequests.remove(at))?)))
+        .collect();
+    *bequests = kept;
+
+    let predecessors = Arc::new(index(node, bequests));
+    for partition in node.clients().iter().filter_map(PartitionClient::local) {
         let before = partition.predecessors.swap(predecessors.clone());
-        if predecessors.is_empty() && before.is_empty() {
+        if before.is_empty() {
             continue;
         }
-        let (program, now_ms, leads) = (partition.program(), now_ms(), node.control_ledger.leads());
-        let columns = partition.index().read();
-        let is_new = |row: &&Row| {
-            row.link == Link::Connected
-                && !row.alias
-                && !row.inherited
-                && now_ms.saturating_sub(row.first_seen_ms) < partition.hold_ms() + LATE_MS
-        };
-        for row in columns.rows.values().filter(is_new) {
-            let new = Newcomer {
-                token: &row.token,
-                facts: row,
-                arrived_ms: row.first_seen_ms,
-            };
-            if leads
-                && let Some(old) =
-                    predecessors.of(&new, partition.lost_after_ms(), &program, |old| {
-                        !pairs.contains_key(&old)
-                    })
-            {
-                pairs.insert(old, row.uid);
-            } else if row.delivery.is_none() && before.concerns(&new) {
+        each_newcomer(&partition, &before, |row| {
+            if row.delivery.is_none() {
                 // Its wait may be over, and an agent without heartbeats would not ask again.
                 partition.tell(row.uid, notice::Kind::Pending);
+            }
+        });
+    }
+    match leads && !predecessors.is_empty() {
+        true => pair(node, &predecessors, bequests),
+        false => vec![],
+    }
+}
+
+fn pair(
+    node: &Node,
+    predecessors: &Predecessors,
+    bequests: &Bequeathed,
+) -> Vec<(Located, Located)> {
+    let mut unclaimed = BTreeMap::new();
+    for (at, rows) in bequests {
+        unclaimed.extend(rows.iter().map(|(row, _)| (row.uid, *at)));
+    }
+    let (program, mut pairs) = (node.program(), Vec::new());
+    for (at, reply) in node.gather_each(&Newcomers).into_iter().enumerate() {
+        let (rows, lost_after_ms) = reply.unwrap_or_default();
+        for row in rows {
+            let is_free = |old: Uid| old != row.uid && unclaimed.contains_key(&old);
+            let old = predecessors.of(&newcomer(&row), lost_after_ms, &program, is_free);
+            if let Some((old, partition)) = old.and_then(|old| unclaimed.remove_entry(&old)) {
+                pairs.push(((partition, old), (at, row.uid)));
             }
         }
     }
     pairs
 }
 
-fn index(node: &Node) -> Predecessors {
+fn newcomer(row: &Row) -> Newcomer<'_> {
+    Newcomer {
+        token: &row.token,
+        facts: row,
+        arrived_ms: row.first_seen_ms,
+    }
+}
+
+/// Visits the new agents that share their identity with one of these predecessors.
+fn each_newcomer(partition: &Partition, predecessors: &Predecessors, visit: impl FnMut(&Row)) {
+    let now_ms = now_ms();
+    let is_new = |row: &&Row| {
+        row.link == Link::Connected
+            && !row.alias
+            && !row.inherited
+            && now_ms.saturating_sub(row.first_seen_ms) < partition.hold_ms() + LATE_MS
+            && predecessors.concerns(&newcomer(row))
+    };
+    partition
+        .index()
+        .read()
+        .rows
+        .values()
+        .filter(is_new)
+        .for_each(visit);
+}
+
+/// The agents that may be successors, and how long a silent agent takes to be lost.
+#[derive(serde::Serialize, serde::Deserialize)]
+struct Newcomers;
+
+crate::client::register!(Newcomers, "newcomers");
+
+impl Query for Newcomers {
+    type Reply = (Vec<Row>, u64);
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        let mut rows = Vec::new();
+        each_newcomer(partition, &partition.predecessors.load_full(), |row| {
+            rows.push(row.clone())
+        });
+        (rows, partition.lost_after_ms())
+    }
+}
+
+fn index(node: &Node, bequests: &Bequeathed) -> Predecessors {
     let keys: BTreeMap<String, Vec<String>> = {
         let documents = node.control.read();
         let families = documents.families.iter().filter_map(|(name, family)| {
@@ -119,7 +194,7 @@ fn index(node: &Node) -> Predecessors {
         families.collect()
     };
     let mut predecessors = Predecessors::default();
-    for (row, seen_ms) in node.gather(&Bequests).flatten() {
+    for (row, seen_ms) in bequests.values().flatten().cloned() {
         let keys = row.owner().and_then(|(family, _)| keys.get(family));
         predecessors.add(keys.map_or(&[], Vec::as_slice), row, seen_ms);
     }
@@ -127,7 +202,10 @@ fn index(node: &Node) -> Predecessors {
 }
 
 /// Agents that have something to pass on, with when each was last seen.
+#[derive(serde::Serialize, serde::Deserialize)]
 struct Bequests;
+
+crate::client::register!(Bequests, "bequests");
 
 impl Query for Bequests {
     type Reply = Vec<(Row, u64)>;
@@ -159,17 +237,19 @@ impl Query for Bequests {
 
 /// Pins move first, since writing the successor releases its first offer. The predecessor is marked last, so that a crash
 /// loses nothing.
-async fn pass_on(node: &Node, old: Uid, new: Uid) -> Result<(), Error> {
-    let stored = node
-        .client(old)
-        .query(&GetRecord(old))
-        .map_err(|source| Error::Read { uid: old, source })?;
+async fn pass_on(node: &Node, (from, old): Located, (to, new): Located) -> Result<(), Error> {
+    let (from, to) = (node.client(from), node.client(to));
+    let stored = from.record(old).await?;
     let Some((_, mut predecessor)) = stored.filter(|(_, agent)| agent.link() != Link::Connected)
     else {
         return Ok(());
     };
-    let program = node.client(old).query(&Info).program;
-    let row = node.client(old).query(&GetRow(old));
+    let row = from.fetch(&GetRow(old)).await;
+    let row = row.map_err(|error| Error::Read {
+        uid: old,
+        source: error.into(),
+    })?;
+    let program = node.program();
     let mut inherited = "pins, labels and refusals";
     if row.is_none_or(|row| labels_evade_approvals(&row, &program)) {
         predecessor.operator_labels.clear();
@@ -198,8 +278,8 @@ async fn pass_on(node: &Node, old: Uid, new: Uid) -> Result<(), Error> {
             merge::transition(now_ms(), "inherited", "", "", &detail)
         })
     };
-    if node.client(new).change(new, acts, inherits).await? {
-        node.client(new).wake(new);
+    if to.change(new, acts, inherits).await? {
+        to.wake(vec![new]).await;
         let replaced = |agent: &mut store::Agent| {
             agent.successor = new.as_bytes().to_vec();
             Some(merge::transition(
@@ -210,7 +290,7 @@ async fn pass_on(node: &Node, old: Uid, new: Uid) -> Result<(), Error> {
                 &format!("by agent {new}"),
             ))
         };
-        node.client(old).change(old, vec![], replaced).await?;
+        from.change(old, vec![], replaced).await?;
     }
     Ok(())
 }

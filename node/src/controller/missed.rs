@@ -8,7 +8,7 @@ use futures::StreamExt;
 use proto::store::{self, Link};
 use proto::uid::Uid;
 
-use crate::client::{Info, PartitionClient, Query};
+use crate::client::{Located, Query, Unreadable, track};
 use crate::control::role;
 use crate::inventory::Said;
 use crate::ledger::now_ms;
@@ -22,6 +22,7 @@ const AT_ONCE: usize = 256;
 const JUST_ENDED_MS: u64 = 60_000;
 
 /// An agent that is still where it was, and the index of its role in the revision that this rollout has brought.
+#[derive(serde::Serialize, serde::Deserialize)]
 struct Missed {
     uid: Uid,
     from: (String, String),
@@ -31,7 +32,7 @@ struct Missed {
 /// Once a rollout is complete, its list decides no more. Its start has named how many agents it takes over, so that nobody
 /// has to say it again for each that was away: it is let go to who claims it.
 pub async fn let_go(node: &Node, stored: &store::Rollout) {
-    let_go_where(node, stored, &Sleepers(&stored.id), "it was away in").await;
+    let_go_where(node, stored, &Sleepers(stored.id.clone()), "it was away in").await;
 }
 
 /// Who is on no list, as it joined late, stays in its role, also where the revision gives that to others now; and with the
@@ -62,7 +63,7 @@ pub async fn let_follow(node: &Node, stored: &store::Rollout) {
         return; // nobody can be elsewhere: the whole fleet need not be looked at
     }
     let moved = Moved {
-        stored,
+        stored: stored.clone(),
         narrowed,
         now,
         lower,
@@ -71,8 +72,9 @@ pub async fn let_follow(node: &Node, stored: &store::Rollout) {
 }
 
 /// Late joiners that the completed rollout's revision gives to another role or family.
-struct Moved<'a> {
-    stored: &'a store::Rollout,
+#[derive(serde::Serialize, serde::Deserialize)]
+struct Moved {
+    stored: store::Rollout,
     /// Roles of the earlier revision whose selector has changed.
     narrowed: Vec<Role>,
     now: Vec<Role>,
@@ -80,7 +82,9 @@ struct Moved<'a> {
     lower: BTreeSet<String>,
 }
 
-impl Query for Moved<'_> {
+crate::client::register!(Moved, "moved");
+
+impl Query for Moved {
     type Reply = Vec<Missed>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
@@ -135,49 +139,57 @@ async fn let_go_where(
         let roles = revision.iter().flat_map(|revision| &revision.value.roles);
         roles.map(|role| role.name.clone()).collect()
     };
-    for client in node.clients() {
-        let epoch = client.query(&Info).program.epoch.0;
-        let change = async |missed: Missed| {
-            let Some(role) = roles.get(missed.role) else {
-                return;
-            };
-            let to = store::Owner {
-                family: stored.family.clone(),
-                role: role.clone(),
-            };
-            let goes = |agent: &mut store::Agent| {
-                let owner = agent.delivery.as_ref().map(|d| (&d.family, &d.role));
-                let is_there = owner == Some((&missed.from.0, &missed.from.1));
-                if !is_there || agent.resolved_epoch >= stored.opening_epoch {
-                    return None;
-                }
-                let detail = format!("{}/{}: {why} rollout {}", to.family, to.role, stored.id);
-                let said = Said {
-                    granted: Some(to.clone()),
-                    epoch,
-                    ..Said::default()
-                };
-                said.write(agent);
-                Some(merge::transition(
-                    now_ms(),
-                    "owner resolved",
-                    "",
-                    "",
-                    &detail,
-                ))
-            };
-            match client.change(missed.uid, vec![], goes).await {
-                // It may be there, and say nothing new for long.
-                Ok(_) => client.wake(missed.uid),
-                Err(error) => {
-                    tracing::warn!(agent = %missed.uid, rollout = stored.id, error = %chain(&error),
-                        "the rollout has missed it, and it stays where it is until somebody says so");
-                }
-            }
-        };
-        let changes = futures::stream::iter(client.query(missed)).map(change);
-        changes.buffer_unordered(AT_ONCE).collect::<()>().await;
+    let (replies, unread) = track(|| node.gather_each(missed));
+    if !unread.missing.is_empty() {
+        let error = Unreadable::of(node, unread.missing);
+        tracing::warn!(rollout = stored.id, %error, "agents that the rollout missed there keep their owner until the next control leader checks them");
     }
+    let epoch = node.control.read().epoch().0;
+    let mut found = Vec::new();
+    for (at, reply) in replies.into_iter().enumerate() {
+        found.extend(reply.into_iter().flatten().map(|missed| (at, missed)));
+    }
+    let change = async |(at, missed): (usize, Missed)| {
+        let role = roles.get(missed.role)?;
+        let to = store::Owner {
+            family: stored.family.clone(),
+            role: role.clone(),
+        };
+        let goes = |agent: &mut store::Agent| {
+            let owner = agent.delivery.as_ref().map(|d| (&d.family, &d.role));
+            let is_there = owner == Some((&missed.from.0, &missed.from.1));
+            if !is_there || agent.resolved_epoch >= stored.opening_epoch {
+                return None;
+            }
+            let detail = format!("{}/{}: {why} rollout {}", to.family, to.role, stored.id);
+            let said = Said {
+                granted: Some(to.clone()),
+                epoch,
+                ..Said::default()
+            };
+            said.write(agent);
+            Some(merge::transition(
+                now_ms(),
+                "owner resolved",
+                "",
+                "",
+                &detail,
+            ))
+        };
+        match node.client(at).change(missed.uid, vec![], goes).await {
+            // It may be there, and say nothing new for long.
+            Ok(_) => Some((at, missed.uid)),
+            Err(error) => {
+                tracing::warn!(agent = %missed.uid, rollout = stored.id, error = %chain(&error),
+                        "the rollout has missed it, and it stays where it is until somebody says so");
+                None
+            }
+        }
+    };
+    let changes = futures::stream::iter(found).map(change);
+    let changed: Vec<Option<Located>> = changes.buffer_unordered(AT_ONCE).collect().await;
+    let changed: Vec<Located> = changed.into_iter().flatten().collect();
+    node.wake(&changed).await;
 }
 
 /// The same for the last rollout of each family: who led before may have died before it was done. Whoever was relabelled long
@@ -202,13 +214,16 @@ pub async fn let_go_of_all(node: &Node) {
     }
 }
 
-struct Sleepers<'a>(&'a str);
+#[derive(serde::Serialize, serde::Deserialize)]
+struct Sleepers(String);
 
-impl Query for Sleepers<'_> {
+crate::client::register!(Sleepers, "sleepers");
+
+impl Query for Sleepers {
     type Reply = Vec<Missed>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
-        sleepers(partition, self.0)
+        sleepers(partition, &self.0)
     }
 }
 

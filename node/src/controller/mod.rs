@@ -30,7 +30,7 @@ pub use steps::set_state;
 pub use verbs::{Verb, VerbError};
 
 use crate::api::governance::still_missing;
-use crate::client::Info;
+use crate::client::{Info, track};
 use crate::control::{Doc, rollout_state};
 use crate::ledger::{ProposeError, act, entry, now_ms, put, table};
 use crate::local::Node;
@@ -169,15 +169,22 @@ impl Controller {
         observed.findings = self.node.asker.findings(&stored);
         let measured = {
             let (node, stored, rollout) = (self.node.clone(), stored.clone(), rollout.clone());
-            aside(move || node.evidence.pass(&node, &stored, &rollout)).await
+            aside(move || node.current(|| node.evidence.pass(&node, &stored, &rollout))).await
         };
-        evidence::add_findings(&measured.unwrap_or_default(), &mut observed.findings);
+        match measured {
+            Some(Ok(measured)) => evidence::add_findings(&measured, &mut observed.findings),
+            // A part of a sample proves nothing.
+            _ => {
+                self.node.evidence.forget(id);
+                observed.evidence_age_ms = None;
+            }
+        }
         // A partition that decides by an older program than this document sees its members as they were.
         let stored_in = Epoch::new(self.node.control.read().incarnation(), version);
-        if self
-            .node
-            .gather(&Info)
-            .any(|info| info.program.epoch < stored_in)
+        let infos = self.node.gather_each(&Info);
+        if infos
+            .iter()
+            .any(|info| info.as_ref().is_none_or(|info| info.epoch < stored_in))
         {
             observed.evidence_age_ms = None;
         }
@@ -266,10 +273,14 @@ impl Controller {
         let ended = stored.clone();
         let steps: Vec<_> = next.steps.iter().map(tally::step_name).collect();
         let node = self.node.clone();
-        let change = aside(move || apply(&node, stored, version, &next.steps, &observed));
-        let Some(mut change) = change.await else {
+        let change = aside(move || track(|| apply(&node, stored, version, &next.steps, &observed)));
+        let Some((mut change, missed)) = change.await else {
             return Ok(()); // the node stops
         };
+        // Only a stop or a pause may go ahead without some partition.
+        if !fences && !missed.is_empty() {
+            return Ok(());
+        }
         if completes {
             let certificate = crate::certificate::record(&self.node, &ended, version).await?;
             change.writes.extend(certificate);

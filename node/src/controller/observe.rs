@@ -1,6 +1,7 @@
 //! What the partitions see of a rollout's members.
 
 use std::collections::BTreeMap;
+use std::time::Instant;
 
 use fleet::bucket::Counts;
 use fleet::churn::Turnover;
@@ -9,7 +10,7 @@ use proto::store;
 use state::partition::stand::verdicts::Pace;
 
 use crate::client::rollouts::Observe;
-use crate::client::{Info, PartitionClient};
+use crate::client::track;
 use crate::local::Node;
 
 /// Members of whom one look finds anew where they stand, once what all of them rest on has changed: a million after the
@@ -27,7 +28,7 @@ pub fn observe_at_a_pace(node: &Node, stored: &store::Rollout) -> Observed {
     counted(node, stored, Pace::of(ANEW_MAX))
 }
 
-fn counted(node: &Node, stored: &store::Rollout, mut pace: Pace) -> Observed {
+fn counted(node: &Node, stored: &store::Rollout, pace: Pace) -> Observed {
     let revision = node
         .control
         .read()
@@ -54,15 +55,19 @@ fn counted(node: &Node, stored: &store::Rollout, mut pace: Pace) -> Observed {
             vec![Signs::default(); role.wave_ends.len()],
         );
     }
-    let mut evidence_age_ms = Some(0);
+    let (asked, query) = (Instant::now(), Observe(stored.clone(), pace.into()));
+    let (replies, missed) = track(|| node.gather_each(&query));
+    let took_ms = crate::partition::millis(asked.elapsed());
+    let mut evidence_age_ms = missed.is_empty().then_some(0);
     let (mut offer_open_ms, mut members) = (0, 0);
-    for client in node.clients() {
-        let info = client.query(&Info);
-        let (counted, is_whole, rest) = client.query(&Observe(stored, pace));
-        pace = rest;
+    for (client, reply) in node.clients().into_iter().zip(replies) {
+        let Some((info, counted, is_whole)) = reply else {
+            continue;
+        };
+        let age_ms = info.evidence_age_ms + if client.is_local() { 0 } else { took_ms };
         evidence_age_ms = evidence_age_ms
             .filter(|_| is_whole && !info.stopped)
-            .map(|oldest: u64| oldest.max(info.evidence_age_ms));
+            .map(|oldest: u64| oldest.max(age_ms));
         offer_open_ms = offer_open_ms.max(info.offer_open_ms);
         members += counted.listed;
         for ((role, wave), (counts, seen)) in counted.waves {

@@ -18,7 +18,7 @@ use super::steps::{ended_counts, number, set_state};
 use super::verbs::{abort, is_halted_on_its_way_back};
 use super::{aside, observe, window};
 use crate::api::start::supersede_with;
-use crate::client::{PartitionClient, Query};
+use crate::client::{Query, Unreadable};
 use crate::control::{
     Doc, Documents, failures_since, first_epoch, outlines, plan_spec, revision_key,
     revision_settings, rollout_state,
@@ -52,8 +52,10 @@ pub(super) async fn prepare(
         let why = format!("revision {} was rejected {}", stored.to, revision.rejected);
         return abort(node, version, stored, "controller", &why, "").await;
     }
-    if let Some(why) = is_unbound(node, &stored).await {
-        return abort(node, version, stored, "controller", &why, "").await;
+    match is_unbound(node, &stored).await {
+        Ok(None) => {}
+        Ok(Some(why)) => return abort(node, version, stored, "controller", &why, "").await,
+        Err(unreadable) => return wait_for(node, &stored.id, &unreadable),
     }
     if is_going_back(node, &stored) {
         return Ok(()); // what it replaces is rolling back: afterwards
@@ -64,19 +66,23 @@ pub(super) async fn prepare(
     // Whatever a person has said of whose an agent is since the rollout was started is younger than its lists, however
     // long they take, or approvals: nobody can tell when exactly they are made.
     let opening = Epoch::new(node.control.read().incarnation(), version);
-    let words = words(node);
+    let words = match node.current(|| words(node)) {
+        Ok(words) => words,
+        Err(unreadable) => return wait_for(node, &stored.id, &unreadable),
+    };
     let families = node.control.read().families.clone();
     let drawn = aside({
         let (node, stored) = (node.clone(), stored.clone());
         let (family, revision) = (family.value.clone(), revision.clone());
-        move || draw(&node, &stored, &family, &revision)
+        move || node.current(|| draw(&node, &stored, &family, &revision))
     });
     let drawn = match drawn.await {
-        Some(Ok(drawn)) => drawn,
-        Some(Err(NotDrawn::Unfit(why))) => {
+        Some(Ok(Ok(drawn))) => drawn,
+        Some(Err(unreadable)) => return wait_for(node, &stored.id, &unreadable),
+        Some(Ok(Err(NotDrawn::Unfit(why)))) => {
             return abort(node, version, stored, "controller", &why, "").await;
         }
-        Some(Err(NotDrawn::Unreadable(error))) => {
+        Some(Ok(Err(NotDrawn::Unreadable(error)))) => {
             tracing::warn!(rollout = stored.id, error = %crate::partition::chain(&error), "the inventory cannot be read; tried again");
             return Ok(());
         }
@@ -85,13 +91,19 @@ pub(super) async fn prepare(
     let as_drawn = lenders(&drawn.lists, &stored.family, &families);
     enter(&mut stored, &revision, &drawn);
     // All at once: one after the other they take so long over slow links that some lead has moved, and it begins anew.
-    let lists = node.clients().zip(drawn.lists);
-    let storing = lists.map(|(client, members)| client.store_members(&stored.id, members));
+    let mut storing = Vec::new();
+    for (at, members) in drawn.lists.into_iter().enumerate() {
+        storing.push(node.client(at).store_members(&stored.id, members));
+    }
     for outcome in futures::future::join_all(storing).await {
         outcome?;
     }
     // Once more, now that they are complete: who owes an agent a way back was told by what a person had said of it.
-    if !can_read_all(node, &stored.id).await || any_taken_back(node, &words) {
+    if !can_read_all(node, &stored.id).await
+        || node
+            .current(|| any_taken_back(node, &words))
+            .unwrap_or(true)
+    {
         return Ok(()); // they are drawn again
     }
     stored.prepared = true;
@@ -101,10 +113,10 @@ pub(super) async fn prepare(
     stored.from = node.control.read().last_stable(&family.value);
     let figures = {
         let (node, replaced) = (node.clone(), stored.supersedes.clone());
-        aside(move || last_figures(&node, &replaced)).await
+        aside(move || node.complete(|| last_figures(&node, &replaced))).await
     };
-    let Some(figures) = figures else {
-        return Ok(()); // the node stops
+    let Some(Ok(figures)) = figures else {
+        return Ok(()); // the node stops, or the next pass tries again
     };
     let (writes, mut acts) = {
         let documents = node.control.read();
@@ -222,6 +234,16 @@ fn lenders(
     foreign.filter_map(as_it_is).collect()
 }
 
+fn wait_for(node: &Node, rollout: &str, unreadable: &Unreadable) -> Result<(), ProposeError> {
+    node.waiting.write(
+        rollout,
+        vec![Waiting::Evidence {
+            why: unreadable.to_string(),
+        }],
+    );
+    Ok(())
+}
+
 /// Are all partitions here as their leaders have them? If not, that is what the rollout waits for.
 async fn can_read_all(node: &Node, rollout: &str) -> bool {
     let unreadable = node.look().await;
@@ -238,7 +260,10 @@ fn words(node: &Node) -> Vec<BTreeSet<Uid>> {
 }
 
 /// Agents with an ownership override.
+#[derive(serde::Serialize, serde::Deserialize)]
 struct Overridden;
+
+crate::client::register!(Overridden, "overridden");
 
 impl Query for Overridden {
     type Reply = BTreeSet<Uid>;
@@ -336,13 +361,16 @@ fn is_going_back(node: &Node, stored: &store::Rollout) -> bool {
 }
 
 /// What is different from the preview that the start was bound to; none: nothing, or it was bound just now.
-async fn is_unbound(node: &Arc<Node>, stored: &store::Rollout) -> Option<String> {
+async fn is_unbound(
+    node: &Arc<Node>,
+    stored: &store::Rollout,
+) -> Result<Option<String>, Unreadable> {
     if now_ms().saturating_sub(stored.created_ms) < BOUND_MS {
-        return None;
+        return Ok(None);
     }
     let before = preview::kept(&node.control.read(), &stored.preview);
     let Some(before) = before else {
-        return Some(format!("its preview {} is gone", stored.preview));
+        return Ok(Some(format!("its preview {} is gone", stored.preview)));
     };
     let asked = api::PreviewRequest {
         family: stored.family.clone(),
@@ -354,7 +382,8 @@ async fn is_unbound(node: &Arc<Node>, stored: &store::Rollout) -> Option<String>
     let plan = stored.plan.clone().unwrap_or_default();
     let made =
         tokio::task::spawn_blocking(move || preview::make_with(&shared, &asked, plan_spec(&plan)));
-    match made.await {
+    Ok(match made.await {
+        Ok(Err(preview::Error::Unreadable(unreadable))) => return Err(unreadable),
         Ok(Ok(now)) if !now.against.is_empty() && !stored.back => Some(format!(
             "revision {} is against the rules for agents that it has now: {}",
             stored.to,
@@ -373,7 +402,7 @@ async fn is_unbound(node: &Arc<Node>, stored: &store::Rollout) -> Option<String>
         Ok(Err(error)) => Some(crate::partition::chain(&error)),
         // The task was stopped with the node: whoever comes next looks again.
         Err(_) => None,
-    }
+    })
 }
 
 /// Gives each role its waves and its number of members.
@@ -425,28 +454,39 @@ fn validated(
 
 /// Versions of those members whose build was held against the config.
 fn versions(node: &Node, candidates: &[Vec<Candidate>]) -> BTreeSet<String> {
-    let of_partition = |(client, candidates): (_, &Vec<Candidate>)| {
-        let known = candidates
-            .iter()
-            .filter(|c| c.role.is_some() && c.build.is_some());
-        PartitionClient::query(client, &Versions(&known.map(|c| c.uid).collect::<Vec<_>>()))
+    let query = |candidates: &Vec<Candidate>| {
+        Versions(
+            candidates
+                .iter()
+                .filter(|c| c.role.is_some())
+                .map(|c| c.uid)
+                .collect(),
+        )
     };
-    node.clients()
-        .zip(candidates)
-        .flat_map(of_partition)
+    let queries: Vec<_> = candidates.iter().map(query).enumerate().collect();
+    node.scatter(&queries)
+        .into_iter()
+        .flatten()
+        .flatten()
         .collect()
 }
 
-/// The distinct versions that these agents report.
-struct Versions<'a>(&'a [Uid]);
+/// The distinct versions of those of these agents that name their build.
+#[derive(serde::Serialize, serde::Deserialize)]
+struct Versions(Vec<Uid>);
 
-impl Query for Versions<'_> {
+crate::client::register!(Versions, "versions");
+
+impl Query for Versions {
     type Reply = BTreeSet<String>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
         let columns = partition.index().read();
         let rows = self.0.iter().filter_map(|uid| columns.rows.get(uid));
-        let versions: BTreeSet<&str> = rows.filter_map(|row| row.get("service.version")).collect();
+        let versions: BTreeSet<&str> = rows
+            .filter(|row| row.build.is_some())
+            .filter_map(|row| row.get("service.version"))
+            .collect();
         versions.into_iter().map(str::to_owned).collect()
     }
 }
@@ -459,12 +499,14 @@ async fn drop_old_lists(node: &Node, stored: &store::Rollout) -> Result<(), Prop
         let old = all.filter(|r| r.family == stored.family && r.id != stored.id);
         old.map(|r| r.id.clone()).collect()
     };
+    let mut dropping = Vec::new();
     for client in node.clients() {
-        for id in &old {
-            client.drop_members(id).await?;
-        }
+        dropping.push(client.drop_members(old.clone()));
     }
-    Ok(())
+    futures::future::join_all(dropping)
+        .await
+        .into_iter()
+        .collect()
 }
 
 /// Members that do not change count with the last wave: they are nobody's canary.

@@ -12,7 +12,7 @@ use state::partition::quotas::{Given, Rules, loads, quotas};
 use state::partition::room::Lane;
 
 use super::board::Rooms;
-use crate::client::{Info, PartitionClient, Query};
+use crate::client::{Info, Query};
 use crate::control::rollout_state;
 use crate::local::{Node, Uncounted};
 use crate::partition::{Counted, Partition};
@@ -21,6 +21,14 @@ use crate::partition::{Counted, Partition};
 pub struct Divider {
     began: Instant,
     given: Given,
+    /// By partition, what its leader counted last. It stands in for a partition of which no replica responds.
+    last: BTreeMap<usize, LastCount>,
+}
+
+#[derive(Clone, Default)]
+struct LastCount {
+    domains: BTreeMap<String, fleet::budget::Domain>,
+    bounds: BTreeMap<Lane, u64>,
 }
 
 impl Divider {
@@ -29,6 +37,7 @@ impl Divider {
         Divider {
             began: Instant::now(),
             given: Given::nothing(0),
+            last: BTreeMap::new(),
         }
     }
 
@@ -45,7 +54,8 @@ impl Divider {
 
 /// Counts, divides, and lets go. `unread`: partitions, by name, whose stored offers are not known here up to `read`.
 pub async fn divide(node: &Arc<Node>, divider: &mut Divider, unread: &[String], read: Instant) {
-    let limited = node.gather(&Info).any(|info| info.has_quotas);
+    let infos: Vec<_> = node.gather(&Info).collect();
+    let limited = infos.iter().any(|info| info.has_quotas);
     if !limited {
         *node.waiting.rooms() = Rooms::default();
         return;
@@ -61,35 +71,43 @@ pub async fn divide(node: &Arc<Node>, divider: &mut Divider, unread: &[String], 
         tracing::info!(term, "another controller divides");
         return;
     }
-    let mut seen = Vec::with_capacity(counted.len());
-    for ((at, counted), client) in counted.into_iter().enumerate().zip(node.clients()) {
-        // Of a partition that does not answer: what is stored here, and at most what it was given. It asks for nothing.
-        seen.push(match counted {
-            Ok(counted) => counted,
-            Err(_) => {
-                // What it has offered is stored here too, if it could be read a moment ago: it is busy, not cut off.
-                let is_unread = unread.iter().any(|name| name == client.group().name());
-                // Where another node has begun to lead it meanwhile, open offers had their time anew.
-                let offers_live_ms = if is_unread {
-                    2 * client.query(&Info).offer_open_ms
-                } else {
-                    0
-                };
-                let read_ms = divider.ms(read);
-                let Some(quotas) = divider.given.to(at, offers_live_ms, read_ms) else {
-                    // Nothing that is limited is offered until that is known.
-                    *node.waiting.rooms() = Rooms::default();
-                    return;
-                };
-                let node = node.clone();
-                let stored = move || Some(node.clients().nth(at)?.query(&StoredOffers(&quotas)));
-                let Ok(Some(seen)) = tokio::task::spawn_blocking(stored).await else {
-                    return;
-                };
-                seen
-            }
-        });
+    let offer_open_ms = infos
+        .iter()
+        .map(|info| info.offer_open_ms)
+        .max()
+        .unwrap_or(0);
+    let mut silent = Vec::new();
+    for (at, counted) in counted.iter().enumerate() {
+        if let Ok(counted) = counted {
+            let (domains, bounds) = (counted.occupancy.domains.clone(), counted.bounds.clone());
+            divider.last.insert(at, LastCount { domains, bounds });
+            continue;
+        }
+        // If it could be read a moment ago, it is busy and not cut off, and what it has offered is stored. Otherwise
+        // another node may have begun to lead it, and open offers had their time again.
+        let offers_live_ms = if unread.contains(&node.client(at).name()) {
+            2 * offer_open_ms
+        } else {
+            0
+        };
+        let Some(quotas) = divider.given.to(at, offers_live_ms, divider.ms(read)) else {
+            // Nothing that is limited is offered until that is known.
+            *node.waiting.rooms() = Rooms::default();
+            return;
+        };
+        silent.push((at, StoredOffers(quotas)));
     }
+    let Some(unanswered) = estimate(node, divider, silent).await else {
+        return;
+    };
+    let mut unanswered = unanswered.into_iter();
+    let seen = counted.into_iter().map(|counted| {
+        counted
+            .ok()
+            .or_else(|| unanswered.next())
+            .unwrap_or_default()
+    });
+    let seen: Vec<Counted> = seen.collect();
     let answered: Vec<Option<u64>> = seen.iter().map(|counted| counted.number).collect();
     let (occupied, bounds): (Vec<_>, Vec<_>) =
         seen.into_iter().map(|c| (c.occupancy, c.bounds)).unzip();
@@ -108,14 +126,45 @@ pub async fn divide(node: &Arc<Node>, divider: &mut Divider, unread: &[String], 
     futures::future::join_all(opening).await;
 }
 
-/// The offers that are stored for a partition whose leader does not answer, bounded by the quotas it was given.
-struct StoredOffers<'a>(&'a BTreeMap<Lane, u64>);
+/// What partitions whose leaders do not answer may have in flight, by any replica or else by their last count. They ask
+/// for nothing. None: the node stops.
+async fn estimate(
+    node: &Arc<Node>,
+    divider: &Divider,
+    silent: Vec<(usize, StoredOffers)>,
+) -> Option<Vec<Counted>> {
+    if silent.is_empty() {
+        return Some(vec![]);
+    }
+    let node = node.clone();
+    let (stored, silent) = super::aside(move || (node.scatter(&silent), silent)).await?;
+    let estimate = |(stored, (at, quotas)): (Option<Counted>, (usize, StoredOffers))| {
+        stored.unwrap_or_else(|| {
+            let LastCount { domains, bounds } = divider.last.get(&at).cloned().unwrap_or_default();
+            Counted::unanswered(
+                Occupancy {
+                    domains,
+                    ..Occupancy::default()
+                },
+                bounds,
+                &quotas.0,
+            )
+        })
+    };
+    Some(stored.into_iter().zip(silent).map(estimate).collect())
+}
 
-impl Query for StoredOffers<'_> {
+/// The offers that are stored for a partition whose leader does not answer, bounded by the quotas it was given.
+#[derive(serde::Serialize, serde::Deserialize)]
+struct StoredOffers(BTreeMap<Lane, u64>);
+
+crate::client::register!(StoredOffers, "stored_offers");
+
+impl Query for StoredOffers {
     type Reply = Counted;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
-        partition.seen_here(self.0)
+        partition.seen_here(&self.0)
     }
 }
 

@@ -26,7 +26,7 @@ pub fn apply(
     let mut acts = Vec::new();
     let object = format!("rollout/{}", stored.id);
     if steps.iter().any(|step| matches!(step, Step::Stop { .. })) {
-        let members: Vec<_> = node.gather(&Failed(&stored)).flatten().collect();
+        let members: Vec<_> = node.gather(&Failed(stored.clone())).flatten().collect();
         stored.stopped_errors = crate::folding::error_groups(&members);
     }
     for step in steps {

@@ -47,7 +47,7 @@ fn points(mut elapsed_ms: Vec<u64>) -> Vec<api::ConvergencePoint> {
 fn converged(node: &Node, stored: &store::Rollout) -> (Vec<(u64, Uid)>, u64) {
     let mut converged = Vec::new();
     let mut open = 0;
-    for (done, rest) in node.gather(&Converged(stored)) {
+    for (done, rest) in node.gather(&Converged(stored.clone())) {
         converged.extend(done);
         open += rest;
     }

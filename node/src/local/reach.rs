@@ -9,6 +9,7 @@ use raft::NodeId;
 use tonic::Code;
 
 use super::{AGAIN, Node};
+use crate::client::PartitionClient;
 use crate::cluster::{Cluster, rooms};
 use crate::partition::room::Lane;
 use crate::partition::{self, Count, Counted, Partition, chain};
@@ -22,15 +23,22 @@ pub(crate) enum Uncounted {
     Older,
 }
 
+/// Where a partition is led.
+enum Leader {
+    Here(Arc<Partition>),
+    Elsewhere(Arc<Cluster>, NodeId),
+    Unknown,
+}
+
 impl Node {
     /// Publishes the control group's newest program to every partition and answers when nothing older can be sent.
     pub async fn fence(&self) -> Result<(), crate::ledger::ProposeError> {
         let epoch = self.control.read().epoch().0;
         let since = Instant::now();
-        let raised = self
-            .partitions
-            .iter()
-            .map(|partition| self.raise_floor(partition, epoch, since));
+        let mut raised = Vec::new();
+        for client in self.clients() {
+            raised.push(self.raise_floor(client, epoch, since));
+        }
         futures::future::try_join_all(raised).await.map(|_| ())
     }
 
@@ -39,17 +47,20 @@ impl Node {
     /// whose leases run out: it raises the floor or says why not.
     async fn raise_floor(
         &self,
-        partition: &Partition,
+        client: PartitionClient<'_>,
         epoch: u64,
         since: Instant,
     ) -> Result<(), crate::ledger::ProposeError> {
-        if self.cluster.is_none() {
+        if self.cluster.is_none()
+            && let Some(partition) = client.local()
+        {
             return partition.raise_floor(epoch).await;
         }
         let over = partition::LEASE_OVER + partition::GRANT_LIFE;
         loop {
             let left = over.saturating_sub(since.elapsed());
-            let raised = tokio::time::timeout(left, self.ask_for_floor(partition, epoch)).await;
+            let raised =
+                tokio::time::timeout(left, Box::pin(self.ask_for_floor(client, epoch))).await;
             let failed = match raised {
                 Ok(Ok(())) => return Ok(()),
                 Ok(Err(failed)) => failed,
@@ -57,7 +68,7 @@ impl Node {
             };
             if since.elapsed() >= over {
                 tracing::warn!(
-                    partition = partition.ledger.name(),
+                    partition = client.name(),
                     failed,
                     "no floor was raised: what it may have granted has run out"
                 );
@@ -68,45 +79,62 @@ impl Node {
     }
 
     /// Asks whoever leads the partition now; in words, why it was not raised.
-    async fn ask_for_floor(&self, partition: &Partition, epoch: u64) -> Result<(), String> {
-        match self.elsewhere(partition) {
+    async fn ask_for_floor(&self, client: PartitionClient<'_>, epoch: u64) -> Result<(), String> {
+        match self.leader_of(client).await {
             // What an earlier leader has granted it waits for once it leads.
-            None if !partition.leads() => Err("its leader has just been elected".to_owned()),
-            None => {
-                let raised = partition.raise_floor(epoch).await;
-                raised.map_err(|error| chain(&error))
+            Leader::Here(partition) if !partition.leads() => {
+                Err("its leader has just been elected".to_owned())
             }
-            Some((_, None)) => Err("it has no leader".to_owned()),
-            Some((cluster, Some(leader))) => {
-                let group = partition.ledger.group().id();
-                let raised = cluster.raise_floor(leader, group, epoch).await;
-                raised.map_err(|status| status.message().to_owned())
+            Leader::Here(partition) => partition
+                .raise_floor(epoch)
+                .await
+                .map_err(|error| chain(&error)),
+            Leader::Unknown => Err("it has no leader".to_owned()),
+            Leader::Elsewhere(cluster, leader) => {
+                let raised = cluster.raise_floor(leader, client.group_id(), epoch).await;
+                raised.map_err(|status| {
+                    self.routes.moved(leader, client.index);
+                    status.message().to_owned()
+                })
             }
         }
     }
 
-    /// Where the partition is led, if that is not here, as far as is known.
-    fn elsewhere(&self, partition: &Partition) -> Option<(&Arc<Cluster>, Option<NodeId>)> {
-        let cluster = self.cluster.as_ref()?;
-        let leadership = *partition.ledger.group().leadership().borrow();
-        let here = leadership.role == raft::Role::Leader;
-        let leader = leadership.leader.filter(|id| *id != cluster.config.node);
-        (!here).then_some((cluster, leader))
+    async fn leader_of(&self, client: PartitionClient<'_>) -> Leader {
+        let replica = client.local();
+        let Some(cluster) = &self.cluster else {
+            return replica.map_or(Leader::Unknown, Leader::Here);
+        };
+        let leader = match replica {
+            Some(replica) if replica.ledger.leads() => return Leader::Here(replica),
+            Some(replica) => {
+                let leadership = *replica.ledger.group().leadership().borrow();
+                leadership.leader.filter(|id| *id != cluster.config.node)
+            }
+            None => {
+                let target = self.routes.find(cluster, client.index).await;
+                target
+                    .filter(|target| target.leads)
+                    .map(|target| target.node)
+            }
+        };
+        leader.map_or(Leader::Unknown, |leader| {
+            Leader::Elsewhere(cluster.clone(), leader)
+        })
     }
 
     /// Has the partition's leader count and hold its rooms.
     pub(crate) async fn hold_rooms(&self, at: usize, count: Count) -> Result<Counted, Uncounted> {
-        let partition = &self.partitions[at];
-        match self.elsewhere(partition) {
-            None => {
-                let partition = partition.clone();
+        let client = self.client(at);
+        match self.leader_of(client).await {
+            Leader::Unknown => Err(Uncounted::Silent),
+            Leader::Here(partition) => {
                 let counted = tokio::task::spawn_blocking(move || partition.hold_rooms(count));
                 let counted = counted.await.map_err(|_| Uncounted::Silent)?;
                 counted.map_err(|_| Uncounted::Older)
             }
-            Some((cluster, leader)) => {
-                let leader = leader.ok_or(Uncounted::Silent)?;
-                let held = cluster.hold_rooms(leader, partition.ledger.group().id(), count);
+            Leader::Elsewhere(cluster, leader) => {
+                let held = cluster.hold_rooms(leader, client.group_id(), count);
                 match held.await {
                     Ok(held) => Ok(rooms::from_wire(held)),
                     Err(status) if status.code() == Code::Aborted => Err(Uncounted::Older),
@@ -119,19 +147,19 @@ impl Node {
     /// Gives the partition's leader its quotas, by the number of the count that they answer. If they do not arrive, it
     /// grants nothing.
     pub(crate) async fn open_rooms(&self, at: usize, count: u64, quotas: &BTreeMap<Lane, u64>) {
-        let partition = &self.partitions[at];
-        match self.elsewhere(partition) {
-            None => partition.open_rooms(count, quotas),
-            Some((_, None)) => {}
-            Some((cluster, Some(leader))) => {
+        let client = self.client(at);
+        match self.leader_of(client).await {
+            Leader::Here(partition) => partition.open_rooms(count, quotas),
+            Leader::Unknown => {}
+            Leader::Elsewhere(cluster, leader) => {
                 let request = OpenRoomsRequest {
-                    group: partition.ledger.group().id().0,
+                    group: client.group_id().0,
                     quotas: rooms::numbers(quotas),
                     count,
                     ..OpenRoomsRequest::default()
                 };
                 if let Err(status) = cluster.open_rooms(leader, request).await {
-                    tracing::debug!(partition = partition.ledger.name(), %status, "quotas were not taken");
+                    tracing::debug!(partition = client.name(), %status, "quotas were not taken");
                 }
             }
         }
@@ -139,34 +167,46 @@ impl Node {
 
     /// As [`Node::look`], after every partition has taken the newest desired state.
     pub(crate) async fn catch_up(&self) -> Vec<String> {
-        for partition in self.partitions.iter() {
+        for partition in self.clients().iter().filter_map(PartitionClient::local) {
             partition.take_program();
         }
         self.look().await
     }
 
-    /// Brings the replicas of partitions that are led elsewhere up to date, so that what is counted here is evidence.
-    /// Answers which cannot be, and of which this node only believes that it leads them: what is known of them grows old.
+    /// Syncs this node's replicas and checks the other partitions' leaders, so that what is counted next is evidence.
+    /// Returns the names of the partitions for which that failed.
     pub(crate) async fn look(&self) -> Vec<String> {
-        // Asked once: one that changes hands meanwhile is in either list, and not in none.
-        let (here, elsewhere): (Vec<_>, Vec<_>) = self.partitions.iter().partition(|p| p.leads());
-        let look = elsewhere.into_iter().map(|partition| async move {
-            let sent = Instant::now();
-            match partition.ledger.sync().await {
-                Ok(mark) => {
-                    partition.has_looked(sent, mark.looked_ms);
-                    None
-                }
-                Err(error) => {
-                    tracing::debug!(partition = partition.ledger.name(), %error, "it cannot be read");
-                    Some(partition.ledger.name().to_owned())
-                }
+        let clients = self.clients();
+        let mut syncing = Vec::new();
+        for client in &clients {
+            syncing.push(self.is_readable(*client));
+        }
+        let readable = futures::future::join_all(syncing).await;
+        let unreadable = clients
+            .iter()
+            .zip(readable)
+            .filter(|(_, readable)| !readable);
+        unreadable.map(|(client, _)| client.name()).collect()
+    }
+
+    async fn is_readable(&self, client: PartitionClient<'_>) -> bool {
+        let Some(partition) = client.local() else {
+            return client.is_led_elsewhere().await;
+        };
+        if partition.leads() {
+            return self.cluster.is_none() || partition.has_lease();
+        }
+        let sent = Instant::now();
+        match partition.ledger.sync().await {
+            Ok(mark) => {
+                partition.has_looked(sent, mark.looked_ms);
+                true
             }
-        });
-        let unreadable = futures::future::join_all(look).await;
-        let here = here.into_iter();
-        let unsure = here.filter(|partition| self.cluster.is_some() && !partition.has_lease());
-        let unsure = unsure.map(|partition| partition.ledger.name().to_owned());
-        unreadable.into_iter().flatten().chain(unsure).collect()
+            Err(error) => {
+                tracing::debug!(partition = client.name(), %error, "it cannot be read");
+                client.check_membership();
+                false
+            }
+        }
     }
 }

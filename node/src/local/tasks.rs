@@ -60,10 +60,11 @@ impl Node {
         }
         tasks.spawn(every(LOOK, stop.clone(), self.clone(), |node| async move {
             let (partitions, leads) = (node.partitions.clone(), node.leads());
+            let is_queried = node.routes.is_queried();
             let maintain = move || {
-                partitions
-                    .iter()
-                    .for_each(|partition| partition.maintain_catalog(leads))
+                partitions.iter().for_each(|partition| {
+                    partition.maintain_catalog(leads || is_queried && partition.leads())
+                })
             };
             if let Err(error) = tokio::task::spawn_blocking(maintain).await {
                 tracing::warn!(%error, "the agent catalog was not updated");

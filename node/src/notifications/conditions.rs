@@ -100,7 +100,12 @@ impl Watcher {
             return Ok(());
         }
         let (find, scanned) = (self.find, node.clone());
-        let mut conditions = tokio::task::spawn_blocking(move || find(&scanned)).await??;
+        let Ok(conditions) =
+            tokio::task::spawn_blocking(move || scanned.current(|| find(&scanned))).await?
+        else {
+            return Ok(()); // the agents of an unreadable partition would look missing
+        };
+        let mut conditions = conditions?;
         let source = type_name(self.kind);
         let (version, before) = outbox::progress(&node.control_ledger.view()?, source)?;
         let mut progress = before.clone();

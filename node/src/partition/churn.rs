@@ -27,6 +27,7 @@ pub struct Target<'a> {
 }
 
 /// A member or newcomer, with the parts of a list entry that churn does not change.
+#[derive(serde::Serialize, serde::Deserialize)]
 pub struct Found {
     /// What churn decides by.
     pub agent: Agent,

@@ -29,7 +29,7 @@ use crate::ledger::{ProposeError, delete_any, entry, now_ms, put_any, table};
 pub(super) const CHUNK: usize = 10_000;
 
 /// An agent as a rollout's preview and preparation see it.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct Candidate {
     /// Identity.
     pub uid: Uid,
@@ -62,8 +62,10 @@ pub struct Candidate {
     /// What it reports to run contradicts that.
     pub drifted: bool,
     /// As in [`Row::effective`].
+    #[serde(with = "state::wire")]
     pub effective: Arc<str>,
     /// Its component list; none: it names none.
+    #[serde(skip)]
     pub build: Option<Arc<Build>>,
     /// Owned by this family now.
     pub owned: bool,
@@ -76,6 +78,7 @@ pub struct Candidate {
 }
 
 /// A partition's part of a rollout's counts.
+#[derive(serde::Serialize, serde::Deserialize)]
 pub struct Counted {
     /// By role index and wave.
     pub waves: BTreeMap<(u32, u32), (Counts, Signs)>,
@@ -86,6 +89,7 @@ pub struct Counted {
 }
 
 /// A member and its bucket.
+#[derive(serde::Serialize, serde::Deserialize)]
 pub struct MemberView {
     /// Who.
     pub uid: Uid,

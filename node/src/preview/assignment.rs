@@ -201,7 +201,12 @@ fn passed(node: &Node, replaced: &str) -> BTreeSet<(u32, u32)> {
 /// Who has passed in the replaced rollout comes first, so that the same agents are judged first.
 pub fn put_ahead(node: &Node, replaced: &str, candidates: &mut [Vec<Candidate>]) {
     let passed = passed(node, replaced);
-    for (ahead, candidates) in node.gather(&InWaves(replaced, &passed)).zip(candidates) {
+    let replies = node.gather_each(&InWaves(replaced.to_owned(), passed));
+    for (ahead, candidates) in replies
+        .into_iter()
+        .map(Option::unwrap_or_default)
+        .zip(candidates)
+    {
         for candidate in candidates {
             // Who is away has nothing to be judged by at once.
             candidate.ahead = candidate.reachable && ahead.binary_search(&candidate.uid).is_ok();
@@ -210,14 +215,17 @@ pub fn put_ahead(node: &Node, replaced: &str, candidates: &mut [Vec<Candidate>])
 }
 
 /// A rollout's members in these waves, by role index and wave. In uid order.
-struct InWaves<'a>(&'a str, &'a BTreeSet<(u32, u32)>);
+#[derive(serde::Serialize, serde::Deserialize)]
+struct InWaves(String, BTreeSet<(u32, u32)>);
 
-impl Query for InWaves<'_> {
+crate::client::register!(InWaves, "in_waves");
+
+impl Query for InWaves {
     type Reply = Vec<Uid>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
         let columns = partition.index().read();
-        let members = columns.lists.get(self.0).into_iter().flat_map(List::iter);
+        let members = columns.lists.get(&self.0).into_iter().flat_map(List::iter);
         let members = members.filter(|(_, member)| self.1.contains(&(member.role, member.wave)));
         members.map(|(uid, _)| *uid).collect()
     }

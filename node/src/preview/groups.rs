@@ -1,8 +1,8 @@
 //! What changes for whom: each member's new config against what it runs now, identical changes grouped.
 
 use std::cell::OnceCell;
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use fleet::consistency::{Consistency, compare};
@@ -16,12 +16,12 @@ use proto::api;
 use proto::store;
 use proto::uid::Uid;
 
-use super::{EXAMPLES, Error, members};
-use crate::client::PartitionClient;
+use super::{EXAMPLES, Error, located};
 use crate::client::agents::{GetBody, GetRecord};
+use crate::client::{Located, Query, StoreError};
 use crate::control::{self, config_map, role};
 use crate::local::Node;
-use crate::partition::{Candidate, body, merged_config};
+use crate::partition::{Candidate, Partition, body, merged_config};
 
 /// Family, role, revision and rollout of a delivery. A rollout is needed for a baseline only, whose revision is 0.
 type Delivered = (String, String, u64, String);
@@ -105,6 +105,37 @@ pub(super) struct Comparer<'a> {
     unapplied: BTreeMap<(Reported, [Option<Delivered>; 2]), Option<Delivered>>,
     /// Every delivery that there is a revision of, once somebody asks.
     deliveries: OnceCell<BTreeMap<Digest, Delivered>>,
+    /// What members with an unapplied offer had applied before it.
+    earlier: BTreeMap<Located, Digest>,
+    /// Bodies from other nodes, by partition and address.
+    fetched: BTreeMap<(usize, Vec<u8>), Option<Vec<u8>>>,
+}
+
+/// The hash that an agent had applied before its last offer.
+#[derive(serde::Serialize, serde::Deserialize)]
+struct AppliedBefore(Uid);
+
+crate::client::register!(AppliedBefore, "applied_before");
+
+impl Query for AppliedBefore {
+    type Reply = Result<Option<Digest>, StoreError>;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        let delivery = GetRecord(self.0)
+            .run(partition)?
+            .and_then(|(_, agent)| agent.delivery);
+        Ok(delivery.and_then(|d| Digest::from_slice(d.earlier.first()?)))
+    }
+}
+
+fn addresses(effective: &str) -> impl Iterator<Item = Vec<u8>> {
+    effective
+        .split(',')
+        .map(|address| hex::decode(address).unwrap_or_default())
+}
+
+fn unread(error: StoreError) -> Error {
+    Error::Read(error.into())
 }
 
 impl<'a> Comparer<'a> {
@@ -113,7 +144,42 @@ impl<'a> Comparer<'a> {
             node,
             unapplied: BTreeMap::new(),
             deliveries: OnceCell::new(),
+            earlier: BTreeMap::new(),
+            fetched: BTreeMap::new(),
         }
+    }
+
+    /// Reads what the comparison needs in two round trips, instead of one for each agent.
+    fn prefetch(&mut self, candidates: &[Vec<Candidate>]) -> Result<(), Error> {
+        let (mut unapplied, mut bodies) = (Vec::new(), Vec::new());
+        for (at, candidates) in candidates.iter().enumerate() {
+            let mut reported = BTreeSet::new();
+            for member in candidates
+                .iter()
+                .filter(|c| c.role.is_some() && c.joining.is_none())
+            {
+                if member.delivery.is_some() && !member.applied {
+                    unapplied.push((at, AppliedBefore(member.uid)));
+                }
+                if !member.applied || member.drifted {
+                    reported.insert(&*member.effective);
+                }
+            }
+            if !self.node.client(at).is_local() {
+                let distinct: BTreeSet<Vec<u8>> =
+                    reported.into_iter().flat_map(addresses).collect();
+                bodies.extend(distinct.into_iter().map(|address| (at, GetBody(address))));
+            }
+        }
+        for (reply, (at, query)) in self.node.scatter(&unapplied).into_iter().zip(unapplied) {
+            let hash = reply.transpose().map_err(unread)?.flatten();
+            self.earlier.extend(hash.map(|hash| ((at, query.0), hash)));
+        }
+        for (reply, (at, query)) in self.node.scatter(&bodies).into_iter().zip(bodies) {
+            self.fetched
+                .insert((at, query.0), reply.transpose().map_err(unread)?.flatten());
+        }
+        Ok(())
     }
 
     /// Identical diffs count as one.
@@ -122,13 +188,16 @@ impl<'a> Comparer<'a> {
         roles: &[Role],
         candidates: &[Vec<Candidate>],
     ) -> Result<Vec<api::DiffGroup>, Error> {
+        self.prefetch(candidates)?;
         let mut known: BTreeMap<(usize, Base), Compared> = BTreeMap::new();
         let mut groups: BTreeMap<(usize, Digest), api::DiffGroup> = BTreeMap::new();
         for (i, role) in roles.iter().enumerate() {
             let to = merged_config(&role.config).unwrap_or_else(nothing);
             // Whom a pin holds gets nothing.
-            for candidate in members(candidates, i).filter(|c| c.unchanged || !c.pinned) {
-                let base = self.base(candidate)?;
+            for (partition, candidate) in
+                located(candidates, i).filter(|(_, c)| c.unchanged || !c.pinned)
+            {
+                let base = self.base(partition, candidate)?;
                 let Compared {
                     digest,
                     text,
@@ -163,14 +232,11 @@ impl<'a> Comparer<'a> {
     }
 
     /// What an agent runs now: what it said it applied, unless it has drifted from that, else what it reports to run.
-    fn base(&mut self, candidate: &Candidate) -> Result<Base, Error> {
+    fn base(&mut self, partition: usize, candidate: &Candidate) -> Result<Base, Error> {
         if let Some((family, role, revision)) = candidate.joining.clone() {
             return Ok(Base::Delivered((family, role, revision, String::new())));
         }
-        let bodies = (
-            self.node.partition_index(candidate.uid),
-            candidate.effective.clone(),
-        );
+        let bodies = (partition, candidate.effective.clone());
         let Some(delivery) = &candidate.delivery else {
             return Ok(Base::Reported { bodies, why: None });
         };
@@ -209,7 +275,10 @@ impl<'a> Comparer<'a> {
         bodies: &Reported,
         last: Delivered,
     ) -> Result<Option<Delivered>, Error> {
-        let asked = (bodies.clone(), [self.before_offer(uid)?, Some(last)]);
+        let asked = (
+            bodies.clone(),
+            [self.before_offer((bodies.0, uid)), Some(last)],
+        );
         if let Some(known) = self.unapplied.get(&asked) {
             return Ok(known.clone());
         }
@@ -239,20 +308,14 @@ impl<'a> Comparer<'a> {
     }
 
     /// What an agent had applied before its last offer; none: nothing that there is a revision of.
-    fn before_offer(&self, uid: Uid) -> Result<Option<Delivered>, Error> {
-        let stored = self
-            .node
-            .client(uid)
-            .query(&GetRecord(uid))
-            .map_err(Error::Read)?;
-        let delivery = stored.and_then(|(_, agent)| agent.delivery);
-        let before = delivery.and_then(|d| Digest::from_slice(d.earlier.first()?));
+    fn before_offer(&self, agent: Located) -> Option<Delivered> {
+        let before = self.earlier.get(&agent)?;
         // Everybody waits for who holds the documents: they are hashed without.
         let all = || {
             let revisions = self.node.control.read().revisions.clone();
             delivered(&revisions)
         };
-        Ok(before.and_then(|hash| self.deliveries.get_or_init(all).get(&hash).cloned()))
+        self.deliveries.get_or_init(all).get(before).cloned()
     }
 
     fn compare(&mut self, role: &str, base: &Base, to: &Value) -> Result<Compared, Error> {
@@ -308,13 +371,16 @@ impl<'a> Comparer<'a> {
 
     /// The merged effective config of agents that report these bodies; none: it is not kept, or no YAML.
     fn running(&self, (partition, effective): &Reported) -> Result<Option<Value>, Error> {
-        let Some(client) = self.node.clients().nth(*partition) else {
-            return Ok(None);
-        };
         let mut files = BTreeMap::new();
-        for (i, address) in effective.split(',').enumerate() {
-            let address = hex::decode(address).unwrap_or_default();
-            let bytes = client.query(&GetBody(&address)).map_err(Error::Read)?;
+        for (i, address) in addresses(effective).enumerate() {
+            let bytes = match self.fetched.get(&(*partition, address.clone())) {
+                Some(bytes) => bytes.clone(),
+                None => self
+                    .node
+                    .client(*partition)
+                    .query(&GetBody(address))?
+                    .map_err(unread)?,
+            };
             let text = bytes.and_then(|bytes| String::from_utf8(bytes).ok());
             let Some(Ok(parsed)) = text.map(|t| proto::yaml::parse(&body::anonymous(t))) else {
                 return Ok(None);

@@ -6,10 +6,9 @@ use std::sync::Arc;
 use fleet::components::{self, Used};
 use fleet::family::delivery_hash;
 use proto::store;
-use proto::uid::Uid;
 
 use crate::client::agents::GetRow;
-use crate::client::{PartitionClient, Query};
+use crate::client::{Located, Query, StoreError};
 use crate::control::{config_map, needs};
 use crate::inventory::Build;
 use crate::local::Node;
@@ -26,76 +25,92 @@ pub fn candidates(
     precedence: i64,
     revision: &store::Revision,
 ) -> Result<(Vec<Vec<Candidate>>, u64), raft::Fatal> {
+    let query = Candidates {
+        family: family.to_owned(),
+        precedence,
+        revision: revision.clone(),
+    };
+    let (mut all, mut unknown) = (Vec::new(), 0);
+    for reply in node.gather_each(&query) {
+        let (candidates, unreported) = reply.transpose()?.unwrap_or_default();
+        all.push(candidates);
+        unknown += unreported;
+    }
+    Ok((all, unknown))
+}
+
+/// Leaves out the candidates that are absent or lack components. Returns how many do not report their components.
+fn leave_out(candidates: &mut [Candidate], revision: &store::Revision) -> u64 {
     let used = |stored: &store::Role| {
         let config = config_map(&stored.config);
         needs(delivery_hash(&config), &config)
     };
     let used: Vec<Arc<Used>> = revision.roles.iter().map(used).collect();
     let mut unknown = 0;
-    let mut all = Vec::new();
-    for candidates in node.gather(&Candidates {
-        family,
-        precedence,
-        revision,
-    }) {
-        let mut candidates = candidates?;
-        // By build and role: agents share few of both.
-        let mut known: BTreeMap<(*const Build, u32), Option<String>> = BTreeMap::new();
-        for candidate in &mut candidates {
-            if !candidate.reachable {
-                candidate.absent_from = candidate.role.take();
-                candidate.conflict = None;
-                candidate.left_out.get_or_insert_with(|| ABSENT.to_owned());
-            }
-            let Some(role) = candidate.role else {
-                continue;
-            };
-            let Some(used) = used.get(role as usize) else {
-                continue;
-            };
-            let build = candidate.build.as_ref();
-            let Some((build, available)) = build.and_then(|b| Some((b, b.available()?))) else {
-                unknown += 1;
-                continue;
-            };
-            let lacks = known.entry((Arc::as_ptr(build), role));
-            let lacks = lacks.or_insert_with(|| components::lacking(used, available));
-            if let Some(names) = lacks {
-                candidate.left_out = Some(format!("its build lacks {names}"));
-                candidate.lacks = Some(names.clone());
-                candidate.role = None;
-            }
+
+    // By build and role: agents share few of both.
+    let mut known: BTreeMap<(*const Build, u32), Option<String>> = BTreeMap::new();
+    for candidate in candidates {
+        if !candidate.reachable {
+            candidate.absent_from = candidate.role.take();
+            candidate.conflict = None;
+            candidate.left_out.get_or_insert_with(|| ABSENT.to_owned());
         }
-        all.push(candidates);
+        let Some(role) = candidate.role else {
+            continue;
+        };
+        let Some(used) = used.get(role as usize) else {
+            continue;
+        };
+        let build = candidate.build.as_ref();
+        let Some((build, available)) = build.and_then(|b| Some((b, b.available()?))) else {
+            unknown += 1;
+            continue;
+        };
+        let lacks = known.entry((Arc::as_ptr(build), role));
+        let lacks = lacks.or_insert_with(|| components::lacking(used, available));
+        if let Some(names) = lacks {
+            candidate.left_out = Some(format!("its build lacks {names}"));
+            candidate.lacks = Some(names.clone());
+            candidate.role = None;
+        }
     }
-    Ok((all, unknown))
+    unknown
 }
 
-struct Candidates<'a> {
-    family: &'a str,
+#[derive(serde::Serialize, serde::Deserialize)]
+struct Candidates {
+    family: String,
     precedence: i64,
-    revision: &'a store::Revision,
+    revision: store::Revision,
 }
 
-impl Query for Candidates<'_> {
-    type Reply = Result<Vec<Candidate>, raft::Fatal>;
+crate::client::register!(Candidates, "candidates");
+
+impl Query for Candidates {
+    type Reply = Result<(Vec<Candidate>, u64), StoreError>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
         partition.read_components()?;
-        Ok(partition.candidates(self.family, self.precedence, self.revision, |_, _| true))
+        let mut candidates =
+            partition.candidates(&self.family, self.precedence, &self.revision, |_, _| true);
+        let unknown = leave_out(&mut candidates, &self.revision);
+        Ok((candidates, unknown))
     }
 }
 
 /// Who lacks what, as a reason not to start; none: nobody lacks anything.
 pub fn lacking(node: &Node, candidates: &[Vec<Candidate>]) -> Option<String> {
-    let mut groups: BTreeMap<&str, Vec<Uid>> = BTreeMap::new();
-    for candidate in candidates.iter().flatten() {
-        if let Some(lacks) = &candidate.lacks {
-            groups.entry(lacks).or_default().push(candidate.uid);
+    let mut groups: BTreeMap<&str, Vec<Located>> = BTreeMap::new();
+    for (at, candidates) in candidates.iter().enumerate() {
+        for candidate in candidates {
+            if let Some(lacks) = &candidate.lacks {
+                groups.entry(lacks).or_default().push((at, candidate.uid));
+            }
         }
     }
-    let name = |uid: Uid| {
-        let row = node.client(uid).query(&GetRow(uid));
+    let name = |(at, uid): Located| {
+        let row = node.client(at).query(&GetRow(uid)).ok().flatten();
         row.map_or_else(|| uid.to_string(), |row| row.name())
     };
     let groups = groups.into_iter().map(|(lacks, uids)| match uids[..] {

@@ -15,9 +15,12 @@ use crate::local::Node;
 use crate::partition::Partition;
 
 /// Counts the members that send no metrics now, and do not report that they have the reader's variables.
-struct Unprepared<'a>(&'a BTreeSet<Uid>);
+#[derive(serde::Serialize, serde::Deserialize)]
+struct Unprepared(BTreeSet<Uid>);
 
-impl Query for Unprepared<'_> {
+crate::client::register!(Unprepared, "unprepared");
+
+impl Query for Unprepared {
     type Reply = u64;
 
     fn run(&self, partition: &Partition) -> u64 {
@@ -42,7 +45,7 @@ pub(super) fn warning_for(
     node: &Node,
     telemetry: Option<&Telemetry>,
     plan: &PlanSpec,
-    members: &BTreeSet<Uid>,
+    members: &[BTreeSet<Uid>],
 ) -> Option<Finding> {
     let message = match telemetry {
         None => {
@@ -57,8 +60,14 @@ pub(super) fn warning_for(
             endpoint: Some(_), ..
         }) => return None,
         Some(_) => {
-            let agents =
-                Some(node.gather(&Unprepared(members)).sum()).filter(|agents| *agents > 0)?;
+            let queries: Vec<_> = members
+                .iter()
+                .cloned()
+                .map(Unprepared)
+                .enumerate()
+                .collect();
+            let agents = Some(node.scatter(&queries).into_iter().flatten().sum::<u64>())
+                .filter(|agents| *agents > 0)?;
             format!(
                 "{} will run this revision but may send no own metrics, as the attribute {READY_ATTRIBUTE} is missing: \
                  generate the Supervisor config again with `muster supervisor-config`, or set `telemetry.endpoint`",

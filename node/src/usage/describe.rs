@@ -10,10 +10,11 @@ use fleet::value::Value;
 use proto::api::{self, NoUsageReason};
 use proto::store::Link;
 use proto::uid::Uid;
+use proto::wire::Encoded;
 
 use super::queries::live_series;
 use crate::client::Query;
-use crate::client::agents::GetMergedConfig;
+use crate::client::agents::merged_effective;
 use crate::inventory::Row;
 use crate::ledger::now_ms;
 use crate::partition::{Partition, Usages};
@@ -22,14 +23,17 @@ use crate::partition::{Partition, Usages};
 const START_MS: u64 = 10_000;
 
 /// The usage of those of these agents that the partition has.
-pub struct Describe<'a> {
-    pub uids: &'a [Uid],
+#[derive(serde::Serialize, serde::Deserialize)]
+pub struct Describe {
+    pub uids: Vec<Uid>,
     /// With the whole history and the components.
     pub in_full: bool,
 }
 
-impl Query for Describe<'_> {
-    type Reply = Vec<(Uid, api::AgentUsageDetail)>;
+crate::client::register!(Describe, "describe_usage");
+
+impl Query for Describe {
+    type Reply = Vec<(Uid, Encoded<api::AgentUsageDetail>)>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
         let now_ms = now_ms();
@@ -58,11 +62,15 @@ impl Query for Describe<'_> {
             (usage.reason, usage.reason_text) = (reason.into(), text);
             (uid, detail)
         };
-        described.into_iter().map(explain).collect()
+        described
+            .into_iter()
+            .map(explain)
+            .map(|(uid, detail)| (uid, Encoded(detail)))
+            .collect()
     }
 }
 
-impl Describe<'_> {
+impl Describe {
     fn describe(
         &self,
         row: &Row,
@@ -178,7 +186,7 @@ fn reader(partition: &Partition, uid: Uid) -> Reader {
 fn effective_config(partition: &Partition, uid: Uid) -> Option<Value> {
     let (_, agent) = partition.agent(uid).ok()??;
     let effective = agent.effective.filter(|config| !config.files.is_empty())?;
-    GetMergedConfig(&effective).run(partition)
+    merged_effective(partition, &effective)
 }
 
 fn interval(usage: Usage) -> api::UsageInterval {

@@ -8,7 +8,7 @@ use fleet::usage::outliers::{Finding, GROUP_MIN, Profile, find};
 use proto::uid::Uid;
 
 use super::queries::{Scope, live_series};
-use crate::client::{PartitionClient, Query};
+use crate::client::Query;
 use crate::inventory::Row;
 use crate::ledger::now_ms;
 use crate::local::Node;
@@ -42,16 +42,22 @@ pub fn outliers(node: &Node) -> Vec<Outlier> {
 
 /// The outliers among the agents in `scope`. Their peers come from the whole fleet.
 pub(crate) fn compare(node: &Node, scope: &Scope) -> Comparison {
-    compare_members(node, &Members { scope, only: None })
+    compare_members(
+        node,
+        &Members {
+            scope: scope.clone(),
+            only: None,
+        },
+    )
 }
 
 /// In what one agent is an outlier.
 pub(crate) fn outliers_of(node: &Node, uid: Uid) -> Vec<Outlier> {
-    let Some((group, _)) = node.client(uid).query(&Identify(uid)) else {
+    let Ok(Some((group, _))) = node.client_of(uid).query(&Identify(uid)) else {
         return Vec::new();
     };
     let members = Members {
-        scope: &Scope::default(),
+        scope: Scope::default(),
         only: Some(group),
     };
     let mut outliers = compare_members(node, &members).outliers;
@@ -59,37 +65,44 @@ pub(crate) fn outliers_of(node: &Node, uid: Uid) -> Vec<Outlier> {
     outliers
 }
 
-fn compare_members(node: &Node, members: &Members<'_>) -> Comparison {
+fn compare_members(node: &Node, members: &Members) -> Comparison {
     let mut comparison = Comparison::default();
-    let mut groups: BTreeMap<Group, Vec<Member>> = BTreeMap::new();
-    for (reply, too_new) in node.gather(members) {
+    let mut groups: BTreeMap<Group, Vec<(usize, Member)>> = BTreeMap::new();
+    for (partition, reply) in node.gather_each(members).into_iter().enumerate() {
+        let (reply, too_new) = reply.unwrap_or_default();
         comparison.not_compared += too_new;
         for (group, members) in reply {
-            groups.entry(group).or_default().extend(members);
+            groups
+                .entry(group)
+                .or_default()
+                .extend(members.into_iter().map(|member| (partition, member)));
         }
     }
+    let (mut queries, mut findings) = (Vec::new(), Vec::new());
     for (group, members) in groups {
-        let in_scope = members.iter().filter(|member| member.in_scope).count() as u64;
+        let in_scope = members.iter().filter(|(_, member)| member.in_scope).count() as u64;
         if members.len() < GROUP_MIN {
             comparison.not_compared += in_scope;
         } else if in_scope > 0 {
             comparison.compared += in_scope;
-            let profiles: Vec<Profile> = members.iter().map(|member| member.profile).collect();
+            let profiles: Vec<Profile> = members.iter().map(|(_, member)| member.profile).collect();
             let found = find(&profiles).into_iter();
-            let found = found.filter(|(at, _)| members[*at].in_scope);
-            comparison
-                .outliers
-                .extend(found.filter_map(|(at, finding)| {
-                    let uid = members[at].uid;
-                    let (_, name) = node.client(uid).query(&Identify(uid))?;
-                    Some(Outlier {
-                        uid,
-                        name,
-                        peer_group: group.to_string(),
-                        finding,
-                    })
-                }));
+            for (at, finding) in found.filter(|(at, _)| members[*at].1.in_scope) {
+                let (partition, member) = &members[at];
+                queries.push((*partition, Identify(member.uid)));
+                findings.push((member.uid, group.to_string(), finding));
+            }
         }
+    }
+    for ((uid, peer_group, finding), reply) in findings.into_iter().zip(node.scatter(&queries)) {
+        comparison
+            .outliers
+            .extend(reply.flatten().map(|(_, name)| Outlier {
+                uid,
+                name,
+                peer_group,
+                finding,
+            }));
     }
     let ratio = |outlier: &Outlier| outlier.finding.ratio();
     (comparison.outliers).sort_by(|a, b| ratio(b).total_cmp(&ratio(a)));
@@ -97,12 +110,18 @@ fn compare_members(node: &Node, members: &Members<'_>) -> Comparison {
 }
 
 /// Agents that should behave alike. A small role is not pooled with others: their configs do different work.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 enum Group {
     /// Family and role.
-    Role(Arc<str>, Arc<str>),
+    Role(
+        #[serde(with = "state::wire")] Arc<str>,
+        #[serde(with = "state::wire")] Arc<str>,
+    ),
     /// `service.name` and `service.version` of unassigned agents.
-    Build(Option<Arc<str>>, Option<Arc<str>>),
+    Build(
+        #[serde(with = "state::wire")] Option<Arc<str>>,
+        #[serde(with = "state::wire")] Option<Arc<str>>,
+    ),
 }
 
 impl Group {
@@ -130,6 +149,7 @@ impl fmt::Display for Group {
     }
 }
 
+#[derive(serde::Serialize, serde::Deserialize)]
 struct Member {
     uid: Uid,
     profile: Profile,
@@ -137,12 +157,15 @@ struct Member {
 }
 
 /// The agents that can be compared, by group, and the number in scope that have too little history.
-struct Members<'a> {
-    scope: &'a Scope,
+#[derive(serde::Serialize, serde::Deserialize)]
+struct Members {
+    scope: Scope,
     only: Option<Group>,
 }
 
-impl Query for Members<'_> {
+crate::client::register!(Members, "usage_profiles");
+
+impl Query for Members {
     type Reply = (BTreeMap<Group, Vec<Member>>, u64);
 
     fn run(&self, partition: &Partition) -> Self::Reply {
@@ -172,7 +195,10 @@ impl Query for Members<'_> {
 }
 
 /// An agent's group and name.
+#[derive(serde::Serialize, serde::Deserialize)]
 struct Identify(Uid);
+
+crate::client::register!(Identify, "identify");
 
 impl Query for Identify {
     type Reply = Option<(Group, String)>;

@@ -15,7 +15,7 @@ use crate::ledger::now_ms;
 use crate::partition::{Partition, Usages};
 
 /// The agents that a request is about.
-#[derive(Default)]
+#[derive(Default, Clone, serde::Serialize, serde::Deserialize)]
 pub struct Scope {
     pub selector: Option<Selector>,
     /// Empty: any.
@@ -52,21 +52,25 @@ pub fn rank_of(value: f64, ascending: bool) -> u64 {
 }
 
 /// The first `limit` agents by one metric, after a position.
+#[derive(serde::Serialize, serde::Deserialize)]
 pub struct Top {
     pub scope: Scope,
-    pub by: UsageMetric,
+    /// A [`UsageMetric`].
+    pub by: i32,
     pub ascending: bool,
     pub after: Option<Rank>,
     pub limit: usize,
 }
 
-#[derive(Default)]
+#[derive(Default, serde::Serialize, serde::Deserialize)]
 pub struct Ranked {
     /// In no order.
     pub ranks: Vec<Rank>,
     pub with_usage: u64,
     pub without_usage: u64,
 }
+
+crate::client::register!(Top, "top_usage");
 
 impl Query for Top {
     type Reply = Ranked;
@@ -81,7 +85,7 @@ impl Query for Top {
                 continue;
             };
             ranked.with_usage += 1;
-            let value = match self.by {
+            let value = match UsageMetric::try_from(self.by).unwrap_or_default() {
                 UsageMetric::Unspecified | UsageMetric::Cpu => usage.cpu_cores,
                 UsageMetric::Memory => usage.rss_bytes as f64,
                 UsageMetric::Throughput => usage.accepted,

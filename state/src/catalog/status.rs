@@ -12,30 +12,39 @@ use crate::drift::{Norms, Seen};
 use crate::inventory::{Columns, Row};
 use crate::partition::{Beside, claimed_beside, desired_of, is_quiet, place_of, state_of};
 
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub struct Status {
     pub link: Link,
     /// By its last report.
     pub healthy: bool,
     /// Its delivery state if it was heard lately, and if it was not.
+    #[serde(with = "crate::wire")]
     pub(super) states: [&'static str; 2],
     /// It sends no heartbeats, so an open connection counts as being heard.
     pub(super) quiet: bool,
     /// Names of its conditions, each once.
+    #[serde(with = "crate::wire")]
     pub conditions: Vec<&'static str>,
     /// Kinds of drift apart from `version`, which depends on the rest of its family.
+    #[serde(with = "crate::wire")]
     drift: Vec<&'static str>,
+    #[serde(with = "crate::wire")]
     pub version: Arc<str>,
     pub owner: Option<Owner>,
+    #[serde(with = "crate::wire")]
     pub error: Arc<str>,
+    #[serde(with = "crate::wire")]
     pub(super) config_error: Arc<str>,
+    #[serde(with = "crate::wire")]
     pub(super) health_error: Arc<str>,
 }
 
 /// The source of an agent's last authorised offer.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub struct Owner {
+    #[serde(with = "crate::wire")]
     pub family: Arc<str>,
+    #[serde(with = "crate::wire")]
     pub role: Arc<str>,
     /// 0: a baseline, or the order to stop.
     pub revision: u64,

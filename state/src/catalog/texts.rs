@@ -2,7 +2,7 @@
 
 use memchr::memmem::Finder;
 
-#[derive(Default)]
+#[derive(Default, serde::Serialize, serde::Deserialize)]
 pub struct Texts {
     joined: String,
     ends: Vec<usize>,

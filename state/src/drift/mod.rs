@@ -43,10 +43,10 @@ pub struct Seen<'a> {
 }
 
 /// What families say about versions and drift, and what their agents run. Taken once, for many agents.
-#[derive(Default)]
+#[derive(Default, Clone, serde::Serialize, serde::Deserialize)]
 pub struct Norms(BTreeMap<String, Norm>);
 
-#[derive(Default)]
+#[derive(Default, Clone, serde::Serialize, serde::Deserialize)]
 struct Norm {
     versions: versions::Policy,
     drift: Policy,

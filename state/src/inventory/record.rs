@@ -13,7 +13,7 @@ use proto::store::{self, ConfigState, DeliveryState};
 pub struct RecordFacts<'a>(pub &'a store::Agent);
 
 /// What a person has said last about whose an agent is, as its record keeps it. By default: nothing.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Said {
     /// Whom it is to stay with, or to go to.
     pub granted: Option<store::Owner>,

@@ -60,19 +60,22 @@ impl Interner {
 }
 
 /// An agent's last authorised offer.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct Delivery {
     /// Delivery hash.
     pub hash: Digest,
     /// Where it stands.
     pub state: State,
     /// Owner's family.
+    #[serde(with = "crate::wire")]
     pub family: Arc<str>,
     /// Owner's role.
+    #[serde(with = "crate::wire")]
     pub role: Arc<str>,
     /// Revision; 0 = baseline.
     pub revision: u64,
     /// Rollout; empty: joined at stable.
+    #[serde(with = "crate::wire")]
     pub rollout: Arc<str>,
     /// Times it was granted.
     pub offers: u32,
@@ -93,26 +96,31 @@ pub struct Delivery {
     /// It was offered once more, since the agent had drifted from it.
     pub reoffered: bool,
     /// Why it failed.
+    #[serde(with = "crate::wire")]
     pub error: Arc<str>,
 }
 
 /// One agent.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct Row {
     /// Identity.
     pub uid: Uid,
     /// Version of the record.
     pub version: u64,
     /// Sorted by key; labels and attributes in one, labels winning.
+    #[serde(with = "crate::wire")]
     facts: Box<[(Arc<str>, Arc<str>)]>,
     /// Which of them are labels.
     labels: Box<[u16]>,
     /// What selectors have said of the facts.
+    #[serde(skip)]
     pub(super) matched: Answer,
     /// What a count has found of it: see [`crate::partition::occupancy::kept`].
+    #[serde(skip)]
     pub(crate) counted: Answer,
     many_collectors: bool,
     /// Enrolment token.
+    #[serde(with = "crate::wire")]
     pub token: Arc<str>,
     /// Capability mask.
     pub capabilities: u64,
@@ -131,14 +139,17 @@ pub struct Row {
     /// Since when, wall clock.
     pub health_since_ms: u64,
     /// Agent-defined word.
+    #[serde(with = "crate::wire")]
     pub health_status: Arc<str>,
     /// Why not.
+    #[serde(with = "crate::wire")]
     pub health_error: Arc<str>,
     /// Start of the collector process, wall clock; 0 = not known.
     pub started_ms: u64,
     /// Last reported hash and status.
     pub reported: Option<(Digest, Reported)>,
     /// Error of the last status.
+    #[serde(with = "crate::wire")]
     pub config_error: Arc<str>,
     /// Last authorised offer.
     pub delivery: Option<Delivery>,
@@ -153,6 +164,7 @@ pub struct Row {
     /// It runs what it had applied before its last delivery again: see [`fleet::drift::reverted`].
     pub reverted: bool,
     /// Whom a person has resolved its owner to.
+    #[serde(with = "crate::wire")]
     pub granted: Option<super::Owner>,
     /// Program when a person last said whose it is; 0: nobody has.
     pub resolved: u64,
@@ -167,10 +179,12 @@ pub struct Row {
     /// Last message that changed the record, wall clock.
     pub last_seen_ms: u64,
     /// Its component list; none: it names none.
+    #[serde(skip)]
     pub build: Option<Arc<Build>>,
     /// This uid was replaced: a stub.
     pub alias: bool,
     /// Addresses of the bodies of its effective config, in hex and in order; agents that run the same share it.
+    #[serde(with = "crate::wire")]
     pub effective: Arc<str>,
 }
 

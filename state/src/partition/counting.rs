@@ -9,7 +9,7 @@ use super::occupancy::kept::Counter;
 use super::room::Lane;
 
 /// A count, and the upper bound of what is in flight since it was made.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, serde::Serialize, serde::Deserialize)]
 pub struct Counted {
     /// What was seen.
     pub occupancy: Occupancy,

@@ -20,7 +20,7 @@ use crate::inventory::{Columns, Delivery, Row};
 const NAMED: usize = 1_000;
 
 /// What a look at all agents has found.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Occupancy {
     /// By value of the budget's label. What is in flight is known by lane.
     pub domains: BTreeMap<String, Domain>,

@@ -20,7 +20,7 @@ use crate::control::Documents;
 pub const QUOTA_LIFE: Duration = Duration::from_secs(10);
 
 /// What is limited together: the agents of one failure domain that one role of one rollout is about.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 pub struct Lane {
     /// Rollout; empty: agents that get their family's stable revision, since they join or were away before their wave.
     pub rollout: String,

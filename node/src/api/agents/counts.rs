@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use proto::api;
 use proto::api::list_errors_response::Group;
+use proto::wire::Encoded;
 use tonic::Status;
 
 use super::filter::Filter;
@@ -19,10 +20,13 @@ const KEYS_MAX: usize = 1000;
 const VALUES_MAX: usize = 1000;
 
 /// The matching agents by folded error.
-struct Errors<'a>(&'a Filter);
+#[derive(serde::Serialize, serde::Deserialize)]
+struct Errors(Filter);
 
-impl Query for Errors<'_> {
-    type Reply = Vec<Group>;
+crate::client::register!(Errors, "errors");
+
+impl Query for Errors {
+    type Reply = Vec<Encoded<Group>>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
         let catalog = partition.catalog();
@@ -54,14 +58,17 @@ impl Query for Errors<'_> {
             }
         }
         groups.retain(|group| group.agents > 0);
-        groups
+        groups.into_iter().map(Encoded).collect()
     }
 }
 
 /// For each key with this prefix, how many matching agents have it, and some of its distinct values.
-struct Keys<'a>(&'a Filter, &'a str);
+#[derive(serde::Serialize, serde::Deserialize)]
+struct Keys(Filter, String);
 
-impl Query for Keys<'_> {
+crate::client::register!(Keys, "keys");
+
+impl Query for Keys {
     type Reply = BTreeMap<String, (u64, BTreeSet<String>)>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
@@ -71,7 +78,7 @@ impl Query for Keys<'_> {
             for column in table
                 .columns()
                 .iter()
-                .filter(|column| column.key().starts_with(self.1))
+                .filter(|column| column.key().starts_with(&self.1))
             {
                 let (agents, values) = keys.entry(column.key().to_owned()).or_default();
                 *agents += slots.len() as u64;
@@ -110,7 +117,7 @@ impl Api {
     ) -> Result<api::ListErrorsResponse, Status> {
         let filter = Filter::new(&request.selector, "", "")?;
         let mut groups: BTreeMap<String, Group> = BTreeMap::new();
-        for part in self.node.gather(&Errors(&filter)).flatten() {
+        for Encoded(part) in self.node.gather(&Errors(filter)).flatten() {
             if let Some(group) = groups.get_mut(&part.error) {
                 group.agents += part.agents;
                 group.examples.extend(part.examples);
@@ -122,7 +129,10 @@ impl Api {
         let groups = largest(groups.into_values(), request.limit as usize, |group| {
             group.agents
         });
-        Ok(api::ListErrorsResponse { groups })
+        Ok(api::ListErrorsResponse {
+            groups,
+            unreadable: vec![],
+        })
     }
 
     /// The keys that the matching agents have.
@@ -132,7 +142,11 @@ impl Api {
     ) -> Result<api::ListAttributeKeysResponse, Status> {
         let filter = Filter::new(&request.selector, "", "")?;
         let mut keys: BTreeMap<String, (u64, BTreeSet<String>)> = BTreeMap::new();
-        for (key, (agents, values)) in self.node.gather(&Keys(&filter, &request.prefix)).flatten() {
+        for (key, (agents, values)) in self
+            .node
+            .gather(&Keys(filter, request.prefix.clone()))
+            .flatten()
+        {
             let merged = keys.entry(key).or_default();
             merged.0 += agents;
             if merged.1.len() < VALUES_MAX {
@@ -148,6 +162,7 @@ impl Api {
         });
         Ok(api::ListAttributeKeysResponse {
             keys: largest(keys, KEYS_MAX, |key| key.agents),
+            unreadable: vec![],
         })
     }
 }

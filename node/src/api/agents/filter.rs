@@ -44,15 +44,21 @@ const STATES: [&str; 27] = [
 /// Behind a kind of drift: `content drift`.
 pub(super) const DRIFT: &str = " drift";
 
+/// Behind an alias, serde does not try to borrow it from the input.
+type Name = &'static str;
+
 /// What a listing asks for.
+#[derive(Clone, serde::Serialize, serde::Deserialize)]
 pub(super) struct Filter {
     selector: Option<Selector>,
     text: String,
     state: String,
     /// Only agents with this kind of drift.
-    drift: Option<&'static str>,
+    #[serde(with = "state::wire")]
+    drift: Option<Name>,
     /// Only agents under this condition.
-    condition: Option<&'static str>,
+    #[serde(with = "state::wire")]
+    condition: Option<Name>,
     /// Only agents with this folded error; empty: any.
     error: String,
     /// Only agents that this family owns; empty: any.

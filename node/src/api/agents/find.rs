@@ -6,12 +6,12 @@ use tonic::Status;
 
 use super::filter::Filter;
 use crate::api::Api;
-use crate::client::Query;
+use crate::client::{Located, Query, Unreadable, track};
 use crate::drift::Norms;
 use crate::partition::Partition;
 
 /// How well an agent fits a name. The fields are in order of importance.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 struct Fit {
     by_name: bool,
     connected: bool,
@@ -20,9 +20,12 @@ struct Fit {
 }
 
 /// Agents with this name or uid prefix.
-struct Named<'a>(&'a str);
+#[derive(serde::Serialize, serde::Deserialize)]
+struct Named(String);
 
-impl Query for Named<'_> {
+crate::client::register!(Named, "named");
+
+impl Query for Named {
     type Reply = Vec<(Fit, Uid)>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
@@ -63,14 +66,17 @@ impl Query for Named<'_> {
 }
 
 /// The matching agents with the versions of their records, in uid order.
-struct Matching<'a>(&'a Filter, &'a Norms);
+#[derive(serde::Serialize, serde::Deserialize)]
+struct Matching(Filter, Norms);
 
-impl Query for Matching<'_> {
+crate::client::register!(Matching, "matching");
+
+impl Query for Matching {
     type Reply = Vec<(Uid, u64)>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
         let catalog = partition.catalog();
-        let selection = self.0.select(&catalog, self.1);
+        let selection = self.0.select(&catalog, &self.1);
         let tables = selection.tables();
         let found = tables.flat_map(|(table, slots)| {
             slots
@@ -85,26 +91,68 @@ impl Query for Matching<'_> {
 
 impl Api {
     /// A uid, or a prefix or name that names one agent only. A name shared with absent agents means the one present.
-    pub(in crate::api) fn find(&self, text: &str) -> Result<Uid, Status> {
-        if let Ok(uid) = text.parse::<Uid>() {
-            return Ok(uid);
-        }
-        if text.is_empty() {
-            return Err(Status::invalid_argument(
-                "no agent specified: provide a UID, UID prefix or host name",
-            ));
-        }
-        let ranked: Vec<_> = self.node.gather(&Named(text)).flatten().collect();
+    pub(in crate::api) fn find(&self, text: &str) -> Result<Located, Status> {
+        self.find_each(&[text.to_owned()]).remove(0)
+    }
+
+    /// As [`Api::find`] for each text, in one round trip for the names and one for the uids.
+    pub(super) fn find_each(&self, texts: &[String]) -> Vec<Result<Located, Status>> {
+        let uids: Vec<Uid> = texts.iter().filter_map(|text| text.parse().ok()).collect();
+        let mut located = self.node.locate(&uids).into_iter();
+        let partitions = self.node.layout().partitions();
+        let names = texts
+            .iter()
+            .filter(|text| !text.is_empty() && text.parse::<Uid>().is_err());
+        let queries: Vec<_> = names
+            .flat_map(|name| partitions.clone().map(|at| (at, Named(name.clone()))))
+            .collect();
+        let (replies, missed) = track(|| self.node.scatter(&queries));
+        let mut replies = replies.into_iter();
+        let find = |text: &String| {
+            if let Some(agent) = text.parse::<Uid>().ok().and_then(|_| located.next()) {
+                return Ok(agent);
+            }
+            if text.is_empty() {
+                return Err(Status::invalid_argument(
+                    "no agent specified: provide a UID, UID prefix or host name",
+                ));
+            }
+            let mut ranked = Vec::new();
+            for (at, reply) in partitions.clone().zip(replies.by_ref()) {
+                ranked.extend(
+                    reply
+                        .into_iter()
+                        .flatten()
+                        .map(|(fit, uid)| (fit, (at, uid))),
+                );
+            }
+            // A partition that does not respond may have a better match, unless this is a reporting agent of that name.
+            if !missed.missing.is_empty() && !ranked.iter().any(|(fit, _)| fit.reporting) {
+                return Err(Unreadable::of(&self.node, missed.missing.clone()).into());
+            }
+            self.best(text, ranked)
+        };
+        texts.iter().map(find).collect()
+    }
+
+    fn best(&self, text: &str, ranked: Vec<(Fit, Located)>) -> Result<Located, Status> {
         let best = ranked.iter().map(|(fit, _)| *fit).max();
         let best = ranked.into_iter().filter(|(fit, _)| Some(*fit) == best);
-        match best.map(|(_, uid)| uid).collect::<Vec<_>>().as_slice() {
+        match best.map(|(_, agent)| agent).collect::<Vec<_>>().as_slice() {
             [] => Err(Status::not_found(format!(
                 "there is no agent `{text}`: list them with `muster agents list`"
             ))),
-            [uid] => Ok(*uid),
+            [agent] => Ok(*agent),
+            // One agent that has reported to several regions.
+            [(_, uid), rest @ ..] if rest.iter().all(|(_, other)| other == uid) => {
+                Ok((self.node.client_of(*uid).index, *uid))
+            }
             several => {
-                let several: Vec<String> =
-                    several.iter().take(3).map(ToString::to_string).collect();
+                let several: Vec<String> = several
+                    .iter()
+                    .take(3)
+                    .map(|(_, uid)| uid.to_string())
+                    .collect();
                 Err(Status::failed_precondition(format!(
                     "`{text}` matches several agents, e.g. {}: use a UID",
                     several.join(", ")
@@ -114,12 +162,21 @@ impl Api {
     }
 
     /// The matching agents, with the versions of their records.
-    pub(super) fn versions(&self, filter: &Filter) -> Vec<(Uid, u64)> {
-        let norms = crate::drift::norms(&self.node);
-        self.node
-            .gather(&Matching(filter, &norms))
-            .flatten()
-            .collect()
+    pub(super) fn versions(&self, filter: Filter) -> Result<Vec<(Located, u64)>, Unreadable> {
+        let replies = self.node.complete(|| {
+            self.node
+                .gather_each(&Matching(filter, crate::drift::norms(&self.node)))
+        })?;
+        let mut found = Vec::new();
+        for (at, reply) in replies.into_iter().enumerate() {
+            found.extend(
+                reply
+                    .into_iter()
+                    .flatten()
+                    .map(|(uid, version)| ((at, uid), version)),
+            );
+        }
+        Ok(found)
     }
 
     /// The agents that an operator means: these uids, or those that match.
@@ -127,16 +184,16 @@ impl Api {
         &self,
         uids: &[String],
         selector_text: &str,
-    ) -> Result<Vec<Uid>, Status> {
+    ) -> Result<Vec<Located>, Status> {
         if uids.is_empty() && selector_text.trim().is_empty() {
             return Err(Status::invalid_argument(
                 "no agents specified: provide UIDs or a selector (`*` for all)",
             ));
         }
         if !uids.is_empty() {
-            return uids.iter().map(|uid| self.find(uid)).collect();
+            return self.find_each(uids).into_iter().collect();
         }
-        let matching = self.versions(&Filter::new(selector_text, "", "")?);
+        let matching = self.versions(Filter::new(selector_text, "", "")?)?;
         Ok(matching.into_iter().map(|(uid, _)| uid).collect())
     }
 }

@@ -8,12 +8,11 @@ use tonic::Status;
 
 use super::CHANGES;
 use super::filter::Filter;
-use crate::api::{Api, broken, not_stored};
-use crate::client::PartitionClient;
-use crate::client::agents::GetRecord;
+use crate::api::{Api, not_stored};
+use crate::client::Located;
+use crate::client::agents::{GetRecord, HasDone};
 use crate::control::Documents;
 use crate::ledger::{act, once};
-use crate::partition::chain;
 
 /// A connected agent would enrol again at once, perhaps in another family, which would bypass its family's approvals.
 fn check_forgotten(documents: &Documents, uid: Uid, agent: &store::Agent) -> Result<(), Status> {
@@ -32,23 +31,17 @@ impl Api {
     /// Forgets one agent. With `selected`, only if its record still has that version.
     pub(super) async fn forget(
         &self,
-        uid: Uid,
+        (partition, uid): Located,
         selected: Option<u64>,
         actor: &str,
         key: &str,
     ) -> Result<(), Status> {
-        let partition = self.node.client(uid);
+        let partition = self.node.client(partition);
         let key = once("agent.forget", &uid.to_string(), key);
-        if partition
-            .group()
-            .has_done(&key)
-            .map_err(|error| broken(&error))?
-        {
+        if !key.is_empty() && partition.fetch(&HasDone(key.clone())).await?? {
             return Ok(());
         }
-        let stored = partition
-            .query(&GetRecord(uid))
-            .map_err(|error| Status::internal(chain(&error)))?;
+        let stored = partition.fetch(&GetRecord(uid)).await??;
         let (version, agent) =
             stored.ok_or_else(|| Status::not_found(format!("there is no agent {uid}")))?;
         if selected.is_some_and(|selected| selected != version) {
@@ -74,11 +67,11 @@ impl Api {
                 "no agents selected: give a selector, a state such as `absent`, or both",
             ));
         }
-        let selected = self.versions(&Filter::new(&request.selector, "", &request.state)?);
-        let forget = |(uid, version)| async move {
+        let selected = self.versions(Filter::new(&request.selector, "", &request.state)?)?;
+        let forget = |(agent, version): (Located, u64)| async move {
             (
-                uid,
-                self.forget(uid, Some(version), actor, &request.idempotency_key)
+                agent.1,
+                self.forget(agent, Some(version), actor, &request.idempotency_key)
                     .await,
             )
         };

@@ -18,7 +18,7 @@ use crate::drift::Norms;
 use crate::partition::{Partition, is_failing};
 
 /// Agents, and of them the connected, healthy, failed and drifted ones.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Copy, Default, serde::Serialize, serde::Deserialize)]
 struct Counts([u32; 5]);
 
 impl Counts {
@@ -46,17 +46,18 @@ impl Counts {
 }
 
 /// One partition's groups. A value can repeat. A key such as `host.name` has a group per agent, hence the compact form.
-#[derive(Default)]
+#[derive(Default, serde::Serialize, serde::Deserialize)]
 struct Groups {
     values: Texts,
     counts: Vec<Counts>,
 }
 
-struct GroupBy<'a> {
-    filter: &'a Filter,
-    norms: &'a Norms,
-    by: &'a str,
-    prefix: &'a str,
+#[derive(serde::Serialize, serde::Deserialize)]
+struct GroupBy {
+    filter: Filter,
+    norms: Norms,
+    by: String,
+    prefix: String,
 }
 
 /// The value of a key that is not an attribute.
@@ -86,15 +87,17 @@ fn revision_name(owner: &Owner) -> String {
     }
 }
 
-impl Query for GroupBy<'_> {
+crate::client::register!(GroupBy, "group_by");
+
+impl Query for GroupBy {
     type Reply = Groups;
 
     fn run(&self, partition: &Partition) -> Groups {
         let catalog = partition.catalog();
-        let selection = self.filter.select(&catalog, self.norms);
+        let selection = self.filter.select(&catalog, &self.norms);
         let each = catalog.by_class(Counts::of);
         let mut groups = Groups::default();
-        if let Some(value) = built_in(self.by) {
+        if let Some(value) = built_in(&self.by) {
             let mut counts = vec![Counts::default(); each.len()];
             for (table, slots) in selection.tables() {
                 for class in slots.iter().map(|slot| table.class(*slot).index()) {
@@ -106,7 +109,7 @@ impl Query for GroupBy<'_> {
             return groups;
         }
         for (table, slots) in selection.tables() {
-            let column = table.column(self.by);
+            let column = table.column(&self.by);
             if let Some(column) = column.filter(|column| column.values().len() > slots.len() / 2) {
                 // Hardly any value repeats, so counting by code first would only add a pass.
                 let counts = slots.iter().map(|slot| each[table.class(*slot).index()]);
@@ -135,7 +138,7 @@ fn count_by_code(
     counts
 }
 
-impl GroupBy<'_> {
+impl GroupBy {
     fn collect<'v>(
         &self,
         groups: &mut Groups,
@@ -144,7 +147,7 @@ impl GroupBy<'_> {
     ) {
         for (index, counts) in counts.into_iter().enumerate() {
             if counts.agents() > 0
-                && (self.prefix.is_empty() || value(index).starts_with(self.prefix))
+                && (self.prefix.is_empty() || value(index).starts_with(&self.prefix))
             {
                 groups.values.push(value(index));
                 groups.counts.push(counts);
@@ -206,11 +209,11 @@ impl Api {
             ));
         }
         let query = GroupBy {
-            filter: &Filter::new(&request.selector, &request.text, &request.state)?
+            filter: Filter::new(&request.selector, &request.text, &request.state)?
                 .with_family(&request.family),
-            norms: &crate::drift::norms(&self.node),
-            by: &request.by,
-            prefix: &request.prefix,
+            norms: crate::drift::norms(&self.node),
+            by: request.by.clone(),
+            prefix: request.prefix.clone(),
         };
         let (values, mut counts): (Vec<_>, Vec<_>) = self
             .node

@@ -21,13 +21,13 @@ use proto::api::agent_service_server::AgentService;
 use proto::api::{self, ChangedAgents};
 use proto::opamp::AgentCapabilities;
 use proto::store;
-use proto::uid::Uid;
+
 use tonic::{Request, Response, Status};
 
 use super::watch::Watch;
 use super::{Api, heavy, secrets, short};
-use crate::client::PartitionClient;
-use crate::client::agents::GetRecord;
+use crate::client::agents::{GetRecord, HasDone};
+use crate::client::{Located, StoreError, Unreadable};
 use crate::ledger::{act, now_ms, once};
 use crate::partition::{Decided, chain, merge};
 
@@ -69,8 +69,14 @@ impl From<crate::partition::Error> for Left {
     }
 }
 
-impl From<raft::Fatal> for Left {
-    fn from(error: raft::Fatal) -> Self {
+impl From<Unreadable> for Left {
+    fn from(error: Unreadable) -> Self {
+        Left(error.to_string())
+    }
+}
+
+impl From<StoreError> for Left {
+    fn from(error: StoreError) -> Self {
         Left(chain(&error))
     }
 }
@@ -80,7 +86,7 @@ impl Api {
     /// closure names why one is left as it is.
     async fn change_each(
         &self,
-        uids: &[Uid],
+        uids: &[Located],
         order: Order<'_>,
         change: impl Fn(&mut store::Agent) -> Result<Option<store::Transition>, String> + Sync,
     ) -> ChangedAgents {
@@ -98,24 +104,24 @@ impl Api {
     /// As [`Api::change_each`], where each agent's own record decides what is said of it.
     async fn decide_each(
         &self,
-        uids: &[Uid],
+        uids: &[Located],
         order: Order<'_>,
-        decide: impl Fn(Uid, &mut store::Agent) -> Result<Option<Change>, String> + Sync,
+        decide: impl Fn(Located, &mut store::Agent) -> Result<Option<Change>, String> + Sync,
     ) -> ChangedAgents {
         let Order {
             actor, action, key, ..
         } = order;
         let mut answer = ChangedAgents::default();
-        let one = async |uid: Uid| -> Result<Option<String>, Left> {
-            let partition = self.node.client(uid);
+        let one = async |(at, uid): Located| -> Result<Option<String>, Left> {
+            let partition = self.node.client(at);
             let key = once(action, &uid.to_string(), key);
-            if partition.group().has_done(&key)? {
+            if !key.is_empty() && partition.fetch(&HasDone(key.clone())).await?? {
                 return Ok(Some(String::new()));
             }
-            let stored = partition.query(&GetRecord(uid))?;
+            let stored = partition.fetch(&GetRecord(uid)).await??;
             stored.ok_or_else(|| Left("there is no such agent".to_owned()))?;
             let decide = |agent: &mut store::Agent| {
-                let decided = decide(uid, agent).map_err(Left)?;
+                let decided = decide((at, uid), agent).map_err(Left)?;
                 Ok(decided.map(|change| Decided {
                     transition: change.transition,
                     acts: vec![act(actor, action, format!("agent/{uid}"), change.detail)],
@@ -130,7 +136,7 @@ impl Api {
             .buffered(CHANGES);
         let mut told = uids.iter();
         let mut words: BTreeMap<String, u64> = BTreeMap::new();
-        while let (Some(changed), Some(uid)) = (changes.next().await, told.next()) {
+        while let (Some(changed), Some((_, uid))) = (changes.next().await, told.next()) {
             match changed {
                 Ok(None) => {}
                 Ok(Some(said)) => {
@@ -144,9 +150,7 @@ impl Api {
         answer.decided = words
             .map(|(what, agents)| api::Decided { what, agents })
             .collect();
-        for uid in uids {
-            self.node.client(*uid).wake(*uid);
-        }
+        self.node.wake(uids).await;
         answer
     }
 }
@@ -158,7 +162,7 @@ impl AgentService for Api {
         request: Request<api::ListAgentsRequest>,
     ) -> Result<Response<api::ListAgentsResponse>, Status> {
         self.actor(&request, Act::Read)?;
-        let mut page = heavy::scan(|| self.page(request.get_ref())).await?;
+        let mut page = heavy::scan(|| self.partial(|| self.page(request.get_ref()))).await?;
         if Api::hides_secrets(&request) {
             page = secrets::redacted(page, secrets::hide_in_list).await?;
         }
@@ -170,7 +174,7 @@ impl AgentService for Api {
         request: Request<api::ListAttributeKeysRequest>,
     ) -> Result<Response<api::ListAttributeKeysResponse>, Status> {
         self.actor(&request, Act::Read)?;
-        heavy::scan(|| self.attribute_keys(request.get_ref()))
+        heavy::scan(|| self.partial(|| self.attribute_keys(request.get_ref())))
             .await
             .map(Response::new)
     }
@@ -180,7 +184,9 @@ impl AgentService for Api {
         request: Request<api::GetFleetSummaryRequest>,
     ) -> Result<Response<api::FleetSummary>, Status> {
         self.actor(&request, Act::Read)?;
-        Ok(Response::new(heavy::scan(|| self.fleet_summary()).await))
+        heavy::scan(|| self.partial(|| Ok(self.fleet_summary())))
+            .await
+            .map(Response::new)
     }
 
     type WatchFleetStream = Watch<api::FleetSummary>;
@@ -190,7 +196,8 @@ impl AgentService for Api {
         request: Request<api::WatchFleetRequest>,
     ) -> Result<Response<Self::WatchFleetStream>, Status> {
         self.actor(&request, Act::Read)?;
-        let read = |api: Api| async move { Ok(heavy::scan(|| api.fleet_summary()).await) };
+        let read =
+            |api: Api| async move { heavy::scan(|| api.partial(|| Ok(api.fleet_summary()))).await };
         self.changes(read).map(Response::new)
     }
 
@@ -199,7 +206,7 @@ impl AgentService for Api {
         request: Request<api::GroupAgentsRequest>,
     ) -> Result<Response<api::GroupAgentsResponse>, Status> {
         self.actor(&request, Act::Read)?;
-        let mut groups = heavy::scan(|| self.groups(request.get_ref())).await?;
+        let mut groups = heavy::scan(|| self.partial(|| self.groups(request.get_ref()))).await?;
         if Api::hides_secrets(&request) {
             groups = secrets::redacted(groups, secrets::hide_in_groups).await?;
         }
@@ -211,7 +218,7 @@ impl AgentService for Api {
         request: Request<api::ListErrorsRequest>,
     ) -> Result<Response<api::ListErrorsResponse>, Status> {
         self.actor(&request, Act::Read)?;
-        heavy::scan(|| self.errors(request.get_ref()))
+        heavy::scan(|| self.partial(|| self.errors(request.get_ref())))
             .await
             .map(Response::new)
     }
@@ -223,20 +230,16 @@ impl AgentService for Api {
         self.actor(&request, Act::Read)?;
         let hides_secrets = Api::hides_secrets(&request);
         let request = request.into_inner();
-        let uid = self.find(&request.uid)?;
-        let stored = self
-            .node
-            .client(uid)
-            .query(&GetRecord(uid))
-            .map_err(|error| Status::internal(chain(&error)))?;
+        let (partition, uid) = self.find(&request.uid)?;
+        let stored = self.node.client(partition).query(&GetRecord(uid))??;
         let (_, agent) = stored.ok_or_else(|| {
             Status::not_found(format!(
                 "there is no agent {uid}: list them with `muster agents list`"
             ))
         })?;
-        let mut detail = self.detail(uid, &agent)?;
+        let mut detail = self.detail((partition, uid), &agent)?;
         if !request.why.is_empty() {
-            detail.why = self.why(uid, &request.why)?;
+            detail.why = self.why((partition, uid), &request.why)?;
         }
         if hides_secrets {
             detail = secrets::redacted(detail, secrets::hide_in_agent).await?;
@@ -250,13 +253,14 @@ impl AgentService for Api {
     ) -> Result<Response<api::AgentHistoryResponse>, Status> {
         self.actor(&request, Act::Read)?;
         let request = request.into_inner();
-        let uid = self.find(&request.uid)?;
+        let (partition, uid) = self.find(&request.uid)?;
         let limit = if request.limit == 0 {
             HISTORY
         } else {
             request.limit as usize
         };
-        let (transitions, next_page_token) = self.history(uid, limit, &request.page_token)?;
+        let (transitions, next_page_token) =
+            self.history((partition, uid), limit, &request.page_token)?;
         Ok(Response::new(api::AgentHistoryResponse {
             uid: uid.to_string(),
             transitions,
@@ -484,8 +488,9 @@ impl AgentService for Api {
         let api = self.clone();
         let request = request.into_inner();
         // Reads the history of many agents: not on a thread that answers agents.
-        let found = tokio::task::spawn_blocking(move || api.moment(&request)).await;
+        let found =
+            tokio::task::spawn_blocking(move || api.node.complete(|| api.moment(&request))).await;
         let found = found.map_err(|error| Status::internal(chain(&error)))?;
-        Ok(Response::new(found?))
+        Ok(Response::new(found??))
     }
 }

@@ -6,7 +6,7 @@
 mod catalog;
 mod queries;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::family::stop_delivery;
 use proto::api::{self, AgentAt};
@@ -15,8 +15,8 @@ use proto::uid::Uid;
 use tonic::{Code, Status};
 
 use super::show::link_word;
-use crate::api::{Api, broken, selector};
-use crate::client::PartitionClient;
+use crate::api::{Api, selector};
+use crate::client::Located;
 use crate::inventory::state;
 use crate::ledger::now_ms;
 use crate::partition::state_word;
@@ -339,12 +339,8 @@ impl Api {
         check_number(uids.len())?;
         let named = !request.uids.is_empty();
         let mut agents = Vec::with_capacity(uids.len());
-        for uid in uids {
-            match self
-                .entries_at(uid, &[at_ms])?
-                .pop()
-                .and_then(|entry| entry.agent)
-            {
+        for ((_, uid), mut entries) in uids.iter().zip(self.entries_at(&uids, &[at_ms])?) {
+            match entries.pop().and_then(|entry| entry.agent) {
                 Some(agent) => agents.push(agent),
                 None if named => {
                     return Err(Status::not_found(format!(
@@ -361,46 +357,51 @@ impl Api {
 
     /// Agents by their labels of now, and those that were forgotten since `at_ms` by what they had last. An empty selector
     /// takes all.
-    fn selected(&self, text: &str, at_ms: u64) -> Result<Vec<Uid>, Status> {
+    fn selected(&self, text: &str, at_ms: u64) -> Result<Vec<Located>, Status> {
         let (first, total) = self.select(&Select {
-            selector: selector(text)?.as_ref(),
+            selector: selector(text)?,
             forgotten_after_ms: at_ms,
             after: None,
             limit: AGENTS_MAX,
         })?;
         check_number(total)?;
-        Ok(first.into_iter().map(|(_, uid)| uid).collect())
+        Ok(first.into_iter().map(|((_, uid), at)| (at, uid)).collect())
     }
 
     /// As [`Api::find`] finds them, and those of the same names that were forgotten: a host may have come back as another
     /// agent.
-    fn named(&self, names: &[String]) -> Result<Vec<Uid>, Status> {
-        let (mut known, mut uids) = (BTreeSet::new(), BTreeSet::new());
-        for reply in self
+    fn named(&self, names: &[String]) -> Result<Vec<Located>, Status> {
+        let (mut known, mut partitions) = (BTreeSet::new(), BTreeMap::<Uid, usize>::new());
+        let replies = self
             .node
-            .gather(&ForgottenNamed(names.iter().cloned().collect()))
-        {
-            for (name, uid) in reply.map_err(|e| broken(&e))? {
+            .gather_each(&ForgottenNamed(names.iter().cloned().collect()));
+        for (at, reply) in replies.into_iter().enumerate() {
+            for (name, uid) in reply.transpose()?.unwrap_or_default() {
                 known.insert(name);
-                uids.insert(uid);
+                partitions.insert(uid, at);
             }
         }
-        for name in names {
-            match self.find(name) {
-                Ok(uid) => _ = uids.insert(uid),
+        for (name, found) in names.iter().zip(self.find_each(names)) {
+            match found {
+                Ok((at, uid)) => _ = partitions.insert(uid, at),
                 Err(unknown) if unknown.code() == Code::NotFound && known.contains(name) => {}
                 Err(error) => return Err(error),
             }
         }
-        Ok(uids.into_iter().collect())
+        Ok(partitions.into_iter().map(|(uid, at)| (at, uid)).collect())
     }
 
-    /// The first agents of the whole fleet, and the number of all that match.
-    fn select(&self, query: &Select<'_>) -> Result<(Vec<Key>, usize), Status> {
+    /// The first agents of the whole fleet with their partitions, and the number of all that match.
+    fn select(&self, query: &Select) -> Result<(Vec<(Key, usize)>, usize), Status> {
         let (mut first, mut total) = (Vec::new(), 0);
-        for reply in self.node.gather(query) {
-            let (keys, matching) = reply.map_err(|e| broken(&e))?;
-            first.extend(keys);
+        for (at, reply) in self
+            .node
+            .complete(|| self.node.gather_each(query))?
+            .into_iter()
+            .enumerate()
+        {
+            let (keys, matching) = reply.transpose()?.unwrap_or_default();
+            first.extend(keys.into_iter().map(|key| (key, at)));
             total += matching;
         }
         first.sort_unstable();
@@ -408,10 +409,30 @@ impl Api {
         Ok((first, total))
     }
 
-    /// An agent at each of these times. Empty: neither a record nor a history of it is kept.
-    fn entries_at(&self, uid: Uid, times_ms: &[u64]) -> Result<Vec<api::CatalogEntry>, Status> {
-        let reply = self.node.client(uid).query(&Replay { uid, times_ms });
-        reply.map_err(|e| broken(&e))
+    /// Each agent at each of these times. Empty: neither a record nor a history of it is kept.
+    fn entries_at(
+        &self,
+        agents: &[Located],
+        times_ms: &[u64],
+    ) -> Result<Vec<Vec<api::CatalogEntry>>, Status> {
+        let query = |(at, uid): &Located| {
+            (
+                *at,
+                Replay {
+                    uid: *uid,
+                    times_ms: times_ms.to_vec(),
+                },
+            )
+        };
+        let queries: Vec<_> = agents.iter().map(query).collect();
+        let replies = self
+            .node
+            .complete(|| self.node.scatter(&queries))?
+            .into_iter()
+            .flatten();
+        replies
+            .map(|reply| Ok(reply?.into_iter().map(|entry| entry.0).collect()))
+            .collect()
     }
 }
 

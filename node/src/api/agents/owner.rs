@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use fleet::digest::Digest;
 use fleet::family::stop_delivery;
 use fleet::program::Program;
 use fleet::program::word::{self, Unsaid};
+use prost::Message;
 use proto::api::{self, ChangedAgents};
 use proto::store;
 use proto::uid::Uid;
@@ -12,19 +14,19 @@ use tonic::Status;
 
 use super::{Api, Change, Order};
 use crate::api::governance::check_handover;
-use crate::client::agents::GetRow;
-use crate::client::{Info, PartitionClient, Query};
+use crate::client::agents::{GetRecord, GetRow};
+use crate::client::{Located, Query};
 use crate::inventory::{Columns, Interner, Row, Said};
 use crate::ledger::now_ms;
 use crate::partition::{Partition, chain, merge, places_of};
 
 impl Api {
     /// Those among these whose family has no stable revision any more: an order to start gives them nothing.
-    pub(super) fn without_config(&self, uids: &[Uid]) -> Vec<api::Decided> {
+    pub(super) fn without_config(&self, uids: &[Located]) -> Vec<api::Decided> {
         let mut families: BTreeMap<String, u64> = BTreeMap::new();
-        for uid in uids {
-            let client = self.node.client(*uid);
-            let (program, row) = (client.query(&Info).program, client.query(&GetRow(*uid)));
+        let queries: Vec<_> = uids.iter().map(|(at, uid)| (*at, GetRow(*uid))).collect();
+        let program = self.node.program();
+        for row in self.node.scatter(&queries).into_iter().flatten() {
             let row = row.as_ref().filter(|row| {
                 row.delivery
                     .as_ref()
@@ -65,20 +67,44 @@ impl Api {
             detail: "",
             key: &request.idempotency_key,
         };
-        let decide = |uid: Uid, agent: &mut store::Agent| {
-            let client = self.node.client(uid);
-            let name = client.group().name();
-            if unread.iter().any(|unread| unread == name) {
+        // One round trip for the agents on other nodes. A record that changes meanwhile is asked about again.
+        let remote = uids
+            .iter()
+            .filter(|(at, _)| !self.node.client(*at).is_local());
+        let queries: Vec<_> = remote
+            .map(|(at, uid)| {
+                (
+                    *at,
+                    OverrideStored {
+                        uid: *uid,
+                        keep: request.keep,
+                    },
+                )
+            })
+            .collect();
+        let replies = queries.iter().zip(self.node.scatter(&queries));
+        let fetched: BTreeMap<Located, _> = replies
+            .filter_map(|((at, query), reply)| Some(((*at, query.uid), reply??)))
+            .collect();
+        let decide = |(at, uid): Located, agent: &mut store::Agent| {
+            let client = self.node.client(at);
+            let name = client.name();
+            if unread.contains(&name) {
                 return Err(format!(
                     "cannot read its state in {name}: try again in a moment"
                 ));
             }
-            let said = client.query(&Override {
-                uid,
-                agent,
-                keep: request.keep,
-            });
-            let (said, words) = said.map_err(|unsaid| unsaid.to_string())?;
+            let (said, words) = match fetched.get(&(at, uid)) {
+                Some((record, said)) if *record == fingerprint(agent) => said.clone()?,
+                _ => {
+                    let query = Override {
+                        uid,
+                        agent: agent.clone(),
+                        keep: request.keep,
+                    };
+                    client.query(&query).map_err(|error| error.to_string())??
+                }
+            };
             if let (Some(to), Some(owner)) = (&said.granted, &agent.delivery) {
                 let documents = self.node.control.read();
                 check_handover(&documents, &owner.family, &to.family)?;
@@ -112,24 +138,57 @@ impl Api {
     }
 }
 
-struct Override<'a> {
+/// An ownership override as it is stored and in words, or why there is none.
+type Resolution = Result<(Said, String), String>;
+
+#[derive(serde::Serialize, serde::Deserialize)]
+struct Override {
     uid: Uid,
-    agent: &'a store::Agent,
+    agent: store::Agent,
     keep: bool,
 }
 
-impl Query for Override<'_> {
-    type Reply = Result<(Said, String), Unsaid>;
+crate::client::register!(Override, "override");
+
+impl Query for Override {
+    type Reply = Resolution;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
-        said(
+        let said = said(
             self.uid,
-            self.agent,
+            &self.agent,
             self.keep,
             &partition.program(),
             &partition.index().read(),
-        )
+        );
+        said.map_err(|unsaid| unsaid.to_string())
     }
+}
+
+/// As [`Override`] for the stored record, with that record's fingerprint.
+#[derive(serde::Serialize, serde::Deserialize)]
+struct OverrideStored {
+    uid: Uid,
+    keep: bool,
+}
+
+crate::client::register!(OverrideStored, "override_stored");
+
+impl Query for OverrideStored {
+    type Reply = Option<(Digest, Resolution)>;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        let OverrideStored { uid, keep } = *self;
+        let (_, agent) = GetRecord(uid).run(partition).ok()??;
+        Some((
+            fingerprint(&agent),
+            Override { uid, agent, keep }.run(partition),
+        ))
+    }
+}
+
+fn fingerprint(agent: &store::Agent) -> Digest {
+    Digest::of("muster.record.v1", &[&agent.encode_to_vec()])
 }
 
 /// What a person's word of this agent comes to, to be stored and in words.
@@ -161,7 +220,7 @@ impl Api {
             return;
         };
         let row = Row::new(uid, 0, agent, &mut Interner::default());
-        let program = self.node.client(uid).query(&Info).program;
+        let program = self.node.program();
         let claims = program.claims(&row);
         if !is_there && claims.iter().all(|claim| *claim.family != *granted.family) {
             Said::default().write(agent);

@@ -17,8 +17,8 @@ use super::top::Top;
 use crate::api::Api;
 use crate::api::cursor::{self, Cursor, PAGE_MAX, Position};
 use crate::api::rollouts::ABSENT;
+use crate::client::Query;
 use crate::client::agents::GetRow;
-use crate::client::{PartitionClient, Query};
 use crate::drift::Norms;
 use crate::partition::Partition;
 use crate::typed;
@@ -56,18 +56,19 @@ fn class_key(by: &str) -> Option<fn(Cohort<'_>) -> (u64, String)> {
 }
 
 /// Asks for the first `size` matching agents after a position.
-struct Scan<'a> {
-    filter: &'a Filter,
-    norms: &'a Norms,
+#[derive(serde::Serialize, serde::Deserialize)]
+struct Scan {
+    filter: Filter,
+    norms: Norms,
     /// Only the members of a rollout in one bucket, or in any if that is empty.
-    members: Option<(&'a store::Rollout, &'a str)>,
-    by: &'a str,
+    members: Option<(store::Rollout, String)>,
+    by: String,
     descending: bool,
     after: Option<Rank<'static>>,
     size: usize,
 }
 
-#[derive(Default)]
+#[derive(Default, serde::Serialize, serde::Deserialize)]
 struct Scanned {
     first: Vec<Rank<'static>>,
     total: u64,
@@ -77,21 +78,27 @@ struct Scanned {
     has_key: bool,
 }
 
-impl Query for Scan<'_> {
+crate::client::register!(Scan, "scan");
+
+impl Query for Scan {
     type Reply = Scanned;
 
     fn run(&self, partition: &Partition) -> Scanned {
-        let members = self.members.map(|(rollout, bucket)| match bucket {
-            ABSENT => partition.absent(&rollout.id),
-            _ => partition.members_in(rollout, |other| bucket.is_empty() || other.name() == bucket),
-        });
+        let members = self
+            .members
+            .as_ref()
+            .map(|(rollout, bucket)| match bucket.as_str() {
+                ABSENT => partition.absent(&rollout.id),
+                _ => partition
+                    .members_in(rollout, |other| bucket.is_empty() || other.name() == bucket),
+            });
         let catalog = partition.catalog();
-        let selection = self.filter.select(&catalog, self.norms);
+        let selection = self.filter.select(&catalog, &self.norms);
         let (selection, unknown) = match members {
             Some(members) => selection.among(&members),
             None => (selection, vec![]),
         };
-        let class_keys = class_key(self.by).map(|key| catalog.by_class(key));
+        let class_keys = class_key(&self.by).map(|key| catalog.by_class(key));
         let (mut total, mut remaining) = (0, 0);
         let mut top = Top::new(self.size, |a: &Rank<'_>, b: &Rank<'_>| {
             compare(a, b, self.descending)
@@ -119,24 +126,24 @@ impl Query for Scan<'_> {
             remaining,
             has_key: selection
                 .tables()
-                .any(|(table, _)| table.column(self.by).is_some()),
+                .any(|(table, _)| table.column(&self.by).is_some()),
         }
     }
 }
 
-impl Scan<'_> {
+impl Scan {
     fn rank<'a>(
         &self,
         selection: &Selection<'a>,
         class_keys: Option<&'a [(u64, String)]>,
         mut offer: impl FnMut(Rank<'a>),
     ) {
-        let (by_name, by_seen) = (matches!(self.by, "" | "name"), self.by == "seen");
+        let (by_name, by_seen) = (matches!(self.by.as_str(), "" | "name"), self.by == "seen");
         for (table, slots) in selection.tables() {
             let column = if by_name {
                 table.names()
             } else {
-                table.column(self.by)
+                table.column(&self.by)
             };
             for &slot in slots {
                 let uid = table.uid(slot);
@@ -230,28 +237,40 @@ impl Api {
             0 => PAGE,
             size => size.min(PAGE_MAX),
         };
-        let norms = crate::drift::norms(&self.node);
         let scan = Scan {
-            filter: &filter,
-            norms: &norms,
-            members: listed.as_ref().map(|rollout| (rollout, in_bucket.as_str())),
-            by,
+            filter,
+            norms: crate::drift::norms(&self.node),
+            members: listed.map(|rollout| (rollout, in_bucket)),
+            by: by.to_owned(),
             descending: by != sort,
             after: after.transpose()?,
             size,
         };
-        let found = self.scan(&scan);
+        let (found, partitions) = self.scan(&scan);
         if !found.has_key && !COLUMNS.contains(&by) && found.total > 0 {
             return Err(Status::invalid_argument(format!(
                 "no agent has `{by}` to sort by: use name, version, state, link, family, health, seen, or an attribute or \
                  label that they have"
             )));
         }
-        let line = |(_, uid): &Rank<'_>| {
-            self.line(*uid, &norms, &request.attributes)
-                .or_else(|| listed.is_some().then(|| deleted(*uid)))
-        };
-        let mut agents: Vec<_> = found.first.iter().filter_map(line).collect();
+        let queries: Vec<_> = found
+            .first
+            .iter()
+            .zip(partitions)
+            .map(|((_, uid), at)| (at, Describe(*uid)))
+            .collect();
+        let line =
+            |(reply, (_, query)): (Option<Option<Described>>, &(usize, Describe))| match reply? {
+                Some(described) => Some(self.line(described, &scan.norms, &request.attributes)),
+                None => scan.members.is_some().then(|| deleted(query.0)),
+            };
+        let mut agents: Vec<_> = self
+            .node
+            .scatter(&queries)
+            .into_iter()
+            .zip(&queries)
+            .filter_map(line)
+            .collect();
         if by == "seen" {
             agents.sort_by_key(|agent| {
                 if scan.descending {
@@ -268,52 +287,52 @@ impl Api {
                 .map(|last| cursor.token(&position(last, by)))
                 .unwrap_or_default(),
             total: found.total,
-            unreadable_partitions: self.node.unreadable(),
+            ..api::ListAgentsResponse::default()
         })
     }
 
-    fn scan(&self, scan: &Scan<'_>) -> Scanned {
-        let mut all = Scanned::default();
-        for part in self.node.gather(scan) {
-            all.first.extend(part.first);
+    /// The merged replies, and the partition of each of the first agents.
+    fn scan(&self, scan: &Scan) -> (Scanned, Vec<usize>) {
+        let (mut all, mut first) = (Scanned::default(), Vec::new());
+        for (at, part) in self.node.gather_each(scan).into_iter().enumerate() {
+            let part = part.unwrap_or_default();
+            first.extend(part.first.into_iter().map(|rank| (rank, at)));
             all.total += part.total;
             all.remaining += part.remaining;
             all.has_key |= part.has_key;
         }
-        all.first.sort_by(|a, b| compare(a, b, scan.descending));
-        all.first.truncate(scan.size);
-        all
+        first.sort_by(|a, b| compare(&a.0, &b.0, scan.descending));
+        let (first, partitions) = first.into_iter().take(scan.size).unzip();
+        (Scanned { first, ..all }, partitions)
     }
 
     fn rank_at(&self, position: Position, by: &str) -> Option<Rank<'static>> {
         let uid = Uid::from_wire(&position.uid).ok()?;
         let text = position.text.or_else(|| {
-            let row = self.node.client(uid).query(&GetRow(uid))?;
+            let row = self.node.client_of(uid).query(&GetRow(uid)).ok()??;
             row.get(by).map(str::to_owned)
         })?;
         Some(((*position.numbers.first()?, text.into()), uid))
     }
 
-    /// One line of a list; none: forgotten meanwhile.
-    fn line(&self, uid: Uid, norms: &Norms, attributes: &[String]) -> Option<api::Agent> {
+    /// One line of a list.
+    fn line(&self, described: Described, norms: &Norms, attributes: &[String]) -> api::Agent {
         let Described {
             row, desired, line, ..
-        } = self.node.client(uid).query(&Describe(uid))?;
+        } = described;
         let drift = norms.drift(&row, &desired);
         let attributes = attributes
             .iter()
             .filter_map(|key| Some((key.clone(), row.get(key)?.to_owned())));
-        Some(
-            self.completed(api::Agent {
-                drift: drift.iter().map(|drift| drift.kind().to_owned()).collect(),
-                drift_kinds: drift
-                    .iter()
-                    .map(|drift| typed::drift_kind(drift.kind()).into())
-                    .collect(),
-                attributes: attributes.collect(),
-                ..line
-            }),
-        )
+        self.completed(api::Agent {
+            drift: drift.iter().map(|drift| drift.kind().to_owned()).collect(),
+            drift_kinds: drift
+                .iter()
+                .map(|drift| typed::drift_kind(drift.kind()).into())
+                .collect(),
+            attributes: attributes.collect(),
+            ..line
+        })
     }
 }
 

@@ -9,10 +9,10 @@ use proto::uid::Uid;
 use state::catalog::competing_claims;
 use tonic::Status;
 
+use crate::api::Api;
 use crate::api::cursor::Cursor;
-use crate::api::{Api, broken};
 use crate::client::agents::{GetBody, GetHistory, GetRow};
-use crate::client::{PartitionClient, Query};
+use crate::client::{Located, PartitionClient, Query, StoreError};
 use crate::inventory::Row;
 use crate::ledger::now_ms;
 use crate::partition::{
@@ -126,14 +126,19 @@ fn remarks(
 }
 
 /// One agent with what its partition knows beside the row.
+#[derive(serde::Serialize, serde::Deserialize)]
 pub(super) struct Described {
     pub row: Row,
     pub desired: Desired,
+    #[serde(with = "proto::wire")]
     pub line: api::Agent,
     claims: Vec<String>,
 }
 
+#[derive(serde::Serialize, serde::Deserialize)]
 pub(super) struct Describe(pub Uid);
+
+crate::client::register!(Describe, "describe_agent");
 
 impl Query for Describe {
     type Reply = Option<Described>;
@@ -175,11 +180,11 @@ impl Api {
 
     pub(super) fn detail(
         &self,
-        uid: Uid,
+        (partition, uid): Located,
         agent: &store::Agent,
     ) -> Result<api::AgentDetail, Status> {
-        let client = self.node.client(uid);
-        let described = client.query(&Describe(uid));
+        let client = self.node.client(partition);
+        let described = client.query(&Describe(uid))?;
         let Described {
             row,
             desired,
@@ -231,12 +236,16 @@ impl Api {
             .conditions
             .extend(self.report_conditions(&row, agent, &detail.effective));
         detail.agent = Some(self.completed(shown));
-        detail.history = self.history(uid, 20, "")?.0;
+        detail.history = self.history((partition, uid), 20, "")?.0;
         Ok(detail)
     }
 
     /// Why each role of a family's latest revision matches an agent or not.
-    pub(super) fn why(&self, uid: Uid, family: &str) -> Result<Vec<api::RoleMatch>, Status> {
+    pub(super) fn why(
+        &self,
+        (partition, uid): Located,
+        family: &str,
+    ) -> Result<Vec<api::RoleMatch>, Status> {
         let roles = {
             let documents = self.node.control.read();
             let revision = documents.revision(family, 0).ok_or_else(|| {
@@ -249,8 +258,8 @@ impl Api {
         };
         let row = self
             .node
-            .client(uid)
-            .query(&GetRow(uid))
+            .client(partition)
+            .query(&GetRow(uid))?
             .ok_or_else(|| Status::not_found(format!("there is no agent {uid}")))?;
         let matches = |role: &fleet::family::Role| {
             let found = role.selector.explain(&row);
@@ -265,11 +274,11 @@ impl Api {
 
     fn bodies(
         &self,
-        client: &impl PartitionClient,
+        client: PartitionClient<'_>,
         agent: &store::Agent,
         detail: &mut api::AgentDetail,
     ) -> Result<(), Status> {
-        let read = |address| client.query(&GetBody(address)).map_err(|e| broken(&e));
+        let read = |address: &[u8]| Ok::<_, Status>(client.query(&GetBody(address.to_vec()))??);
         if let Some(health) = &agent.health {
             let tree = read(&health.tree)?;
             let tree = tree.and_then(|bytes| {
@@ -312,7 +321,7 @@ impl Api {
                 .collect();
         }
         if let Some(list) = &agent.components {
-            let bytes = client.query(&Components(list)).map_err(|e| broken(&e))?;
+            let bytes = client.query(&Components(list.clone()))??;
             let list = bytes.and_then(|b| {
                 <proto::opamp::AvailableComponents as prost::Message>::decode(b.as_slice()).ok()
             });
@@ -333,12 +342,12 @@ impl Api {
     /// One page, newest first, and the token of the next.
     pub(super) fn history(
         &self,
-        uid: Uid,
+        (partition, uid): Located,
         limit: usize,
         token: &str,
     ) -> Result<(Vec<api::Transition>, String), Status> {
-        let rows = self.node.client(uid).query(&GetHistory(uid));
-        let rows = rows.map_err(|e| broken(&e))?.into_iter().rev();
+        let rows = self.node.client(partition).query(&GetHistory(uid))??;
+        let rows = rows.into_iter().rev();
         let (rows, next) = Cursor::new(&["history", &uid.to_string()]).take(
             rows,
             |(key, ..)| hex::encode(key),
@@ -357,10 +366,13 @@ impl Api {
 }
 
 /// An agent's component list, which another agent of the same build may have reported.
-struct Components<'a>(&'a store::ComponentList);
+#[derive(serde::Serialize, serde::Deserialize)]
+struct Components(store::ComponentList);
 
-impl Query for Components<'_> {
-    type Reply = Result<Option<Vec<u8>>, raft::Fatal>;
+crate::client::register!(Components, "components");
+
+impl Query for Components {
+    type Reply = Result<Option<Vec<u8>>, StoreError>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
         let address = partition
@@ -369,12 +381,7 @@ impl Query for Components<'_> {
             .components
             .get(self.0.hash.as_slice())
             .map(|told| told.address);
-        GetBody(
-            address
-                .as_ref()
-                .map_or(&self.0.body, |address| address.as_slice()),
-        )
-        .run(partition)
+        GetBody(address.map_or_else(|| self.0.body.clone(), Vec::from)).run(partition)
     }
 }
 

@@ -61,7 +61,7 @@ impl Api {
             drift: drift.into_iter().map(drifted).collect(),
             conditions: conditions.into_iter().map(condition).collect(),
             versions: commonest(versions),
-            unreadable_partitions: self.node.unreadable(),
+
             ..summary
         }
     }

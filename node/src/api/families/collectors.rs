@@ -11,7 +11,7 @@ use tonic::Status;
 
 use super::super::Api;
 use crate::checks;
-use crate::client::Query;
+use crate::client::{Query, Unreadable, track};
 use crate::local::Node;
 use crate::manifest::FamilySpec;
 use crate::otelcol::{Binary, Verdict};
@@ -115,6 +115,18 @@ impl Api {
 
 /// What is wrong with it by the agents that there are.
 fn agents(node: &Node, family: &FamilySpec) -> Vec<api::Finding> {
+    let (mut findings, missed) = track(|| check_against_agents(node, family));
+    if !missed.missing.is_empty() {
+        let unreadable = Unreadable::of(node, missed.missing);
+        findings.push(checks::warning(
+            "",
+            format!("it was not checked against all agents, because {unreadable}"),
+        ));
+    }
+    findings
+}
+
+fn check_against_agents(node: &Node, family: &FamilySpec) -> Vec<api::Finding> {
     let census = checks::census(node, &family.roles, &family.policies);
     let mut findings = checks::overlaps(&family.name, &census);
     findings.extend(checks::conditional(&family.roles, &census));
@@ -125,7 +137,7 @@ fn agents(node: &Node, family: &FamilySpec) -> Vec<api::Finding> {
 /// What agents that match say they are, by selector.
 fn distributions(node: &Node, selectors: &[Selector]) -> Vec<BTreeSet<String>> {
     let mut found = vec![BTreeSet::new(); selectors.len()];
-    for reply in node.gather(&Distributions(selectors)) {
+    for reply in node.gather(&Distributions(selectors.to_vec())) {
         for (found, names) in found.iter_mut().zip(reply) {
             found.extend(names);
         }
@@ -133,9 +145,12 @@ fn distributions(node: &Node, selectors: &[Selector]) -> Vec<BTreeSet<String>> {
     found
 }
 
-struct Distributions<'a>(&'a [Selector]);
+#[derive(serde::Serialize, serde::Deserialize)]
+struct Distributions(Vec<Selector>);
 
-impl Query for Distributions<'_> {
+crate::client::register!(Distributions, "distributions");
+
+impl Query for Distributions {
     type Reply = Vec<BTreeSet<String>>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {

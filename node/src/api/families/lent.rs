@@ -16,6 +16,7 @@ use crate::partition::Partition;
 use super::super::Api;
 
 /// A rollout of another family whose list counts.
+#[derive(Clone, serde::Serialize, serde::Deserialize)]
 struct Taker {
     id: String,
     family: String,
@@ -26,7 +27,7 @@ struct Taker {
 }
 
 /// Agents of one family that are lent.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, serde::Serialize, serde::Deserialize)]
 pub(super) struct Lent {
     /// How many.
     pub agents: u64,
@@ -46,7 +47,13 @@ impl Api {
 
     fn lent_to(&self, takers: &[Taker], family: &str) -> Lent {
         let mut lent = Lent::default();
-        for part in self.node.gather(&TakenOver(takers, family)) {
+        if takers.iter().all(|taker| taker.family == family) {
+            return lent;
+        }
+        for part in self
+            .node
+            .gather(&TakenOver(takers.to_vec(), family.to_owned()))
+        {
             lent.agents += part.agents;
             lent.named.extend(part.named);
         }
@@ -65,14 +72,17 @@ impl Api {
     }
 }
 
-struct TakenOver<'a>(&'a [Taker], &'a str);
+#[derive(serde::Serialize, serde::Deserialize)]
+struct TakenOver(Vec<Taker>, String);
 
-impl Query for TakenOver<'_> {
+crate::client::register!(TakenOver, "taken_over");
+
+impl Query for TakenOver {
     type Reply = Lent;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
         let mut lent = Lent::default();
-        lent_in(&partition.index().read(), self.0, self.1, &mut lent);
+        lent_in(&partition.index().read(), &self.0, &self.1, &mut lent);
         lent
     }
 }

@@ -24,6 +24,7 @@ use super::cursor::Cursor;
 use super::governance::as_it_counts;
 use super::start::{check_goes_back, how, requirement, take_way_back};
 use super::{Actor, Api, broken, heavy, long_errors, not_stored, secrets};
+use crate::client::{Unreadable, track};
 use crate::control::{BUDGET_KEY, Documents};
 use crate::ledger::{ProposeError, entry, once};
 use crate::manifest::{FamilySpec, Manifest, parse};
@@ -73,8 +74,17 @@ impl Api {
             ..Seen::default()
         };
         if let Some(source) = order.source.filter(|_| !order.keep_gone) {
-            seen.owned = self.owned();
-            seen.lent = self.lent_by(&documents, source);
+            let (counts, missed) = track(|| (self.owned(), self.lent_by(&documents, source)));
+            (seen.owned, seen.lent) = counts;
+            // Only pruning depends on these counts.
+            let is_sent = |name: &String| {
+                manifests.iter().any(
+                    |manifest| matches!(manifest, Manifest::Family(family) if family.name == *name),
+                )
+            };
+            if !missed.missing.is_empty() && !seen.lent.keys().all(is_sent) {
+                return Err(Unreadable::of(&self.node, missed.missing).into());
+            }
         }
         let change = apply::change(&documents, manifests, &order, &seen)?;
         check_size(&change)?;
@@ -211,8 +221,13 @@ impl Api {
             let end = || {
                 // Before the agents: whose lists are complete only afterwards has given the family a newer version.
                 let documents = self.node.control.read().clone();
-                let owned = self.owned().get(name).copied().unwrap_or(0);
-                let mut change = change(&documents, (owned, self.lent(name)))?;
+                let agents = self.node.complete(|| {
+                    (
+                        self.owned().get(name).copied().unwrap_or(0),
+                        self.lent(name),
+                    )
+                })?;
+                let mut change = change(&documents, agents)?;
                 let results = std::mem::take(&mut change.results);
                 Ok((change, results))
             };
@@ -257,6 +272,9 @@ fn preview_status(error: &preview::Error) -> Status {
         }
         preview::Error::Unassignable(_) => Status::invalid_argument(text),
         preview::Error::Read(_) => Status::internal(text),
+        preview::Error::Unreadable(_) => {
+            super::details::with_reason(Status::unavailable(text), "PARTITION_UNAVAILABLE", &[])
+        }
         preview::Error::Store(_) => Status::unavailable(text),
     }
 }
@@ -384,7 +402,8 @@ impl FamilyService for Api {
             false,
             (request.page_size, &request.page_token),
         )?;
-        let families = heavy::scan(|| stored.iter().map(|f| self.family_view(f)).collect()).await;
+        let stored: Vec<&store::Family> = stored.iter().map(|family| &**family).collect();
+        let families = heavy::scan(|| self.family_views(&stored)).await;
         Ok(Response::new(api::ListFamiliesResponse {
             families,
             next_page_token,
@@ -459,7 +478,7 @@ impl FamilyService for Api {
             (family, as_it_counts(&documents, &revision), revisions)
         };
         let mut detail = heavy::scan(|| api::FamilyDetail {
-            family: Some(self.family_view(&family)),
+            family: self.family_views(&[&family]).pop(),
             revision: Some(self.revision_view(&revision)),
             revisions,
         })

@@ -14,7 +14,7 @@ use tonic::Status;
 use super::super::Api;
 use crate::checks;
 use crate::client::Query;
-use crate::client::agents::CountMatching;
+use crate::client::agents::{CountMatching, Tally};
 use crate::control::{
     BUDGET_KEY, BUILT_IN_PLANS, Documents, built_in_plan, plan_spec, policy, rollout_state,
     settings, settings_in_force,
@@ -29,7 +29,19 @@ use crate::partition::{Partition, is_failing, merged_config};
 use crate::typed;
 
 impl Api {
-    pub(super) fn family_view(&self, stored: &store::Family) -> api::Family {
+    /// These families, with one round trip for all of them.
+    pub(super) fn family_views(&self, families: &[&store::Family]) -> Vec<api::Family> {
+        let (mut tallies, unreadable) = self
+            .node
+            .partial(|| crate::drift::tallies_by_family(&self.node));
+        let view = |stored: &&store::Family| api::Family {
+            unreadable: unreadable.clone(),
+            ..self.family_view(stored, &tallies.remove(&stored.name).unwrap_or_default())
+        };
+        families.iter().map(view).collect()
+    }
+
+    fn family_view(&self, stored: &store::Family, tallies: &[Tally]) -> api::Family {
         let settings = settings_in_force(stored);
         let mut view = api::Family {
             name: stored.name.clone(),
@@ -63,15 +75,14 @@ impl Api {
                 .map(|r| r.value.id.clone())
         };
         view.rollout = open.unwrap_or_default();
-        let tallies = crate::drift::tallies(&self.node, &stored.name);
-        for tally in &tallies {
+        for tally in tallies {
             view.owned += tally.agents;
             // An agent that an open rollout does not change is converged all the same.
             view.converged +=
                 tally.agents * u64::from(matches!(tally.state, "converged" | "unchanged"));
             view.failed += tally.agents * u64::from(is_failing(tally.state));
         }
-        let drift = crate::drift::of_family(&self.node, &stored.name, &tallies);
+        let drift = crate::drift::of_family(&self.node, &stored.name, tallies);
         view.versions = drift.versions.to_string();
         view.version_counts = typed::versions(&drift.versions);
         view.outside_versions = drift.outside;
@@ -84,7 +95,7 @@ impl Api {
             let config = crate::control::config_map(&r.config);
             let selector = fleet::selector::Selector::parse(&r.selector).ok();
             let matched = selector.map_or(0, |selector| {
-                self.node.gather(&CountMatching(&selector)).sum()
+                self.node.gather(&CountMatching(selector)).sum()
             });
             let file = |(name, f): (&String, &store::ConfigFile)| api::ConfigFile {
                 name: name.clone(),
@@ -136,7 +147,7 @@ impl Api {
             open.map(|r| r.value.id.clone()).collect()
         };
         let mut owned = BTreeMap::new();
-        for (family, agents) in self.node.gather(&Owned(&open)).flatten() {
+        for (family, agents) in self.node.gather(&Owned(open)).flatten() {
             *owned.entry(family).or_default() += agents;
         }
         owned
@@ -144,9 +155,12 @@ impl Api {
 }
 
 /// See [`Api::owned`]. Holds the open rollouts.
-struct Owned<'a>(&'a BTreeSet<String>);
+#[derive(serde::Serialize, serde::Deserialize)]
+struct Owned(BTreeSet<String>);
 
-impl Query for Owned<'_> {
+crate::client::register!(Owned, "owned");
+
+impl Query for Owned {
     type Reply = BTreeMap<String, u64>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {

@@ -14,8 +14,9 @@ use crate::ledger::now_ms;
 use crate::partition::Partition;
 
 /// Up to `limit` connected members of these waves, with their baselines. It walks the member list once.
-pub(super) struct Choose<'a> {
-    pub rollout: &'a str,
+#[derive(serde::Serialize, serde::Deserialize)]
+pub(super) struct Choose {
+    pub rollout: String,
     pub role: u32,
     pub waves: Range<u32>,
     pub limit: usize,
@@ -23,9 +24,10 @@ pub(super) struct Choose<'a> {
 }
 
 /// The progress and recent usage of those of these agents that a partition has.
-pub(super) struct Read<'a> {
-    pub rollout: &'a store::Rollout,
-    pub agents: &'a [store::SampledAgent],
+#[derive(serde::Serialize, serde::Deserialize)]
+pub(super) struct Read {
+    pub rollout: store::Rollout,
+    pub agents: Vec<store::SampledAgent>,
     /// The wave that they are members of. None for a control group.
     pub wave: Option<u32>,
 }
@@ -51,7 +53,7 @@ fn converged_ms(row: &Row) -> u64 {
         .map_or(0, |delivery| delivery.converged_ms)
 }
 
-impl Choose<'_> {
+impl Choose {
     /// Combines the partitions' replies, preferring agents that have a baseline.
     pub fn merge(
         &self,
@@ -64,7 +66,9 @@ impl Choose<'_> {
     }
 }
 
-impl Query for Choose<'_> {
+crate::client::register!(Choose, "choose_sample");
+
+impl Query for Choose {
     type Reply = Vec<store::SampledAgent>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
@@ -72,7 +76,7 @@ impl Query for Choose<'_> {
             let columns = partition.index().read();
             let members = columns
                 .lists
-                .get(self.rollout)
+                .get(&self.rollout)
                 .into_iter()
                 .flat_map(|list| list.iter());
             let mut ranked: Vec<(u64, Uid)> = members
@@ -109,12 +113,14 @@ impl Query for Choose<'_> {
     }
 }
 
-impl Query for Read<'_> {
+crate::client::register!(Read, "read_sample");
+
+impl Query for Read {
     type Reply = Vec<Agent>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
         let program = partition.program();
-        let mut stand = Stand::of(self.rollout, &program, now_ms());
+        let mut stand = Stand::of(&self.rollout, &program, now_ms());
         let found: Vec<_> = {
             let columns = partition.index().read();
             let list = columns.lists.get(&self.rollout.id);

@@ -41,7 +41,7 @@ pub struct Verdicts {
 
 /// Of how many members one look of the controller finds anew where they stand, over all partitions, once what all of them
 /// rest on has changed.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, serde::Serialize, serde::Deserialize)]
 pub struct Pace {
     each: usize,
     left: usize,

@@ -16,6 +16,9 @@ const PAGE_DEFAULT: usize = 100;
 /// Histories that one call reads.
 const EXAMINED_MAX: usize = 10_000;
 
+/// Histories that are read in one round trip.
+const REPLAY_BATCH: usize = 1_000;
+
 /// One page of a walk through the catalog.
 struct Walk<'a> {
     list: &'a str,
@@ -32,7 +35,10 @@ struct Page<T> {
     next_token: String,
 }
 
+#[derive(serde::Serialize, serde::Deserialize)]
 struct HistoryFrom;
+
+crate::client::register!(HistoryFrom, "history_from");
 
 impl Query for HistoryFrom {
     type Reply = u64;
@@ -141,17 +147,21 @@ impl Api {
         for limit in [size, EXAMINED_MAX - size] {
             let keys;
             (keys, remaining) = self.select(&Select {
-                selector: selector.as_ref(),
+                selector: selector.clone(),
                 forgotten_after_ms: times_ms[0],
-                after: after.as_ref(),
+                after: after.clone(),
                 limit,
             })?;
-            for key in keys {
-                items.extend(item(self.entries_at(key.1, &times_ms)?));
-                after = Some(key);
-                remaining -= 1;
-                if items.len() == size {
-                    break;
+
+            'batches: for batch in keys.chunks(REPLAY_BATCH) {
+                let agents: Vec<_> = batch.iter().map(|((_, uid), at)| (*at, *uid)).collect();
+                for ((key, _), entries) in batch.iter().zip(self.entries_at(&agents, &times_ms)?) {
+                    items.extend(item(entries));
+                    after = Some(key.clone());
+                    remaining -= 1;
+                    if items.len() == size {
+                        break 'batches;
+                    }
                 }
             }
             if items.len() == size || remaining == 0 {

@@ -6,10 +6,11 @@ use fleet::selector::{Facts, Selector};
 use proto::api::{AgentAt, CatalogEntry, Registration};
 use proto::store::{self, Transition};
 use proto::uid::Uid;
+use proto::wire::Encoded;
 use raft::Fatal;
 
 use super::{FORGOTTEN, NOT_REGISTERED, Present, TOO_OLD, replay};
-use crate::client::Query;
+use crate::client::{Query, StoreError};
 use crate::inventory::{Interner, Row};
 use crate::ledger::table;
 use crate::partition::Partition;
@@ -18,26 +19,35 @@ use crate::partition::Partition;
 pub(super) type Key = (String, Uid);
 
 /// The first agents after a key, including forgotten ones, and the number of all that match after it.
-pub(super) struct Select<'a> {
-    pub selector: Option<&'a Selector>,
+#[derive(serde::Serialize, serde::Deserialize)]
+pub(super) struct Select {
+    pub selector: Option<Selector>,
     pub forgotten_after_ms: u64,
-    pub after: Option<&'a Key>,
+    pub after: Option<Key>,
     pub limit: usize,
 }
 
-impl Query for Select<'_> {
-    type Reply = Result<(Vec<Key>, usize), Fatal>;
+crate::client::register!(Select, "select");
+
+impl Query for Select {
+    type Reply = Result<(Vec<Key>, usize), StoreError>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
         let (mut first, mut total) = (BinaryHeap::<Key>::new(), 0);
         let mut consider = |row: &Row| {
-            if row.alias || self.selector.is_some_and(|selector| !selector.matches(row)) {
+            if row.alias
+                || self
+                    .selector
+                    .as_ref()
+                    .is_some_and(|selector| !selector.matches(row))
+            {
                 return;
             }
             let name = row.name_text();
             let precedes = |key: &Key| (key.0.as_str(), key.1) <= (&*name, row.uid);
             if self
                 .after
+                .as_ref()
                 .is_some_and(|after| (&*name, row.uid) <= (after.0.as_str(), after.1))
             {
                 return;
@@ -62,10 +72,13 @@ impl Query for Select<'_> {
 }
 
 /// Forgotten agents that had one of these names.
+#[derive(serde::Serialize, serde::Deserialize)]
 pub(super) struct ForgottenNamed(pub BTreeSet<String>);
 
+crate::client::register!(ForgottenNamed, "forgotten_named");
+
 impl Query for ForgottenNamed {
-    type Reply = Result<Vec<Key>, Fatal>;
+    type Reply = Result<Vec<Key>, StoreError>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
         let mut found = Vec::new();
@@ -99,13 +112,16 @@ fn each_forgotten(
 }
 
 /// One agent at each of these times, or nothing if neither its record nor its history is kept.
-pub(super) struct Replay<'a> {
+#[derive(serde::Serialize, serde::Deserialize)]
+pub(super) struct Replay {
     pub uid: Uid,
-    pub times_ms: &'a [u64],
+    pub times_ms: Vec<u64>,
 }
 
-impl Query for Replay<'_> {
-    type Reply = Result<Vec<CatalogEntry>, Fatal>;
+crate::client::register!(Replay, "replay");
+
+impl Query for Replay {
+    type Reply = Result<Vec<Encoded<CatalogEntry>>, StoreError>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
         let (uid, view) = (self.uid, partition.ledger.view()?);
@@ -145,7 +161,7 @@ impl Query for Replay<'_> {
                 version: version.unwrap_or_default().to_owned(),
             }
         };
-        Ok(self.times_ms.iter().map(entry).collect())
+        Ok(self.times_ms.iter().map(entry).map(Encoded).collect())
     }
 }
 
