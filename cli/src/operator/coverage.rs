@@ -10,7 +10,7 @@ use proto::api::{self, GapKind};
 use crate::exit::{Code, Failure};
 use crate::operator::client::{Client, idempotency_key};
 use crate::operator::files;
-use crate::operator::output::{Output, talk};
+use crate::operator::output::{Output, talk, warn_unreadable};
 use crate::render::coverage as render;
 
 const PAGE: u32 = 1000;
@@ -228,6 +228,7 @@ async fn report(args: ReportArgs, client: &Client, out: Output) -> Result<(), Fa
         talk("there are more gaps; list them with --limit or -o json");
     }
     if report.unreadable_partitions > 0 {
+        warn_unreadable(&report.unreadable);
         return Err(Failure::new(
             Code::Unreachable,
             "some partitions cannot be read, so the report may be out of date",

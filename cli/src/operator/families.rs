@@ -6,7 +6,7 @@ use proto::api;
 use crate::exit::Failure;
 use crate::operator::client::{Client, idempotency_key};
 use crate::operator::moment::revision;
-use crate::operator::output::{Ending, Output, confirm, talk};
+use crate::operator::output::{Ending, Output, confirm, talk, warn_unreadable};
 use crate::render::text::{clean, plural};
 use crate::render::{applied, families as render, family};
 
@@ -147,6 +147,12 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
                         .await
                 })
                 .await?;
+            warn_unreadable(
+                answer
+                    .families
+                    .first()
+                    .map_or(&[], |family| &family.unreadable),
+            );
             out.show(&answer, render::list)
         }
         Command::Get {
@@ -164,6 +170,12 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
                     client.families().get_family(request.clone()).await
                 })
                 .await?;
+            warn_unreadable(
+                answer
+                    .family
+                    .as_ref()
+                    .map_or(&[], |family| &family.unreadable),
+            );
             out.show(&answer, |answer, look| family::detail(answer, config, look))
         }
         Command::Diff { family, from, to } => {

@@ -155,6 +155,13 @@ pub fn talk(what: impl Display) {
     let _ = writeln!(io::stderr().lock(), "{what}");
 }
 
+/// Names the partitions that a response leaves out or has old data of.
+pub fn warn_unreadable(partitions: &[proto::api::UnreadablePartition]) {
+    crate::render::unreadable::warnings(partitions)
+        .into_iter()
+        .for_each(talk);
+}
+
 /// Asks on the terminal, "no" being the default. Answers `None` where there is no terminal to ask on.
 pub fn ask(question: &str) -> Option<bool> {
     if !can_ask() {

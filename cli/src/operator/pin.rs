@@ -7,7 +7,7 @@ use crate::exit::Failure;
 use crate::operator::client::{Client, idempotency_key};
 use crate::operator::moment::{Ends, revision};
 use crate::operator::names;
-use crate::operator::output::{Output, now_ms};
+use crate::operator::output::{Output, now_ms, warn_unreadable};
 use crate::render::governance as render;
 use crate::render::names::Names;
 
@@ -108,6 +108,13 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
                     client.governance().list_pins(request.clone()).await
                 })
                 .await?;
+            warn_unreadable(
+                &answer
+                    .pins
+                    .iter()
+                    .flat_map(|pin| pin.unreadable.clone())
+                    .collect::<Vec<_>>(),
+            );
             let pins: Vec<&api::Pin> = answer.pins.iter().collect();
             let known = known(&pins, client, out).await;
             out.show_named(&answer, known, render::pins)

@@ -8,7 +8,7 @@ use proto::api;
 use crate::exit::Failure;
 use crate::operator::client::{Client, idempotency_key};
 use crate::operator::judge::{self, CheckArgs, ReviewArgs};
-use crate::operator::output::Output;
+use crate::operator::output::{Output, warn_unreadable};
 use crate::operator::{certificate, names, start, watch};
 use crate::render::names::Names;
 use crate::render::rollout as render;
@@ -158,6 +158,13 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
                     client.rollouts().list_rollouts(request.clone()).await
                 })
                 .await?;
+            warn_unreadable(
+                &answer
+                    .rollouts
+                    .iter()
+                    .flat_map(|rollout| rollout.unreadable.clone())
+                    .collect::<Vec<_>>(),
+            );
             out.show(&answer, |answer, look| match answer.rollouts.is_empty() {
                 true if unreviewed => "no rollouts have a pending review\n".to_owned(),
                 true if open => "no open rollouts; `muster rollout list` shows all\n".to_owned(),

@@ -57,7 +57,9 @@ pub fn list_note(answer: &api::ListAgentsResponse) -> Option<String> {
             plural(answer.total, "agent")
         ));
     }
-    if answer.unreadable_partitions > 0 {
+    notes.extend(super::unreadable::warnings(&answer.unreadable));
+    // An older server only counts them.
+    if answer.unreadable_partitions > 0 && answer.unreadable.is_empty() {
         let partitions = plural(answer.unreadable_partitions, "partition");
         notes.push(format!(
             "warning: {partitions} could not be queried; their agent data may be stale"

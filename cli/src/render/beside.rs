@@ -33,7 +33,7 @@ pub fn origin(rollout: &Rollout, look: &Look) -> Vec<String> {
 
 /// What is left to say after its figures.
 pub fn account(rollout: &Rollout, look: &Look) -> Vec<String> {
-    let mut lines = Vec::new();
+    let mut lines = crate::render::unreadable::warnings(&rollout.unreadable);
     if rollout.left_behind > 0 {
         let agents = plural(rollout.left_behind, "agent");
         let family = clean(&rollout.family);

@@ -29,6 +29,7 @@ pub mod rollout;
 pub mod sources;
 pub mod table;
 pub mod text;
+pub mod unreadable;
 
 use clap::builder::styling::{AnsiColor, Style};
 use comfy_table::{Attribute, Cell, Color};

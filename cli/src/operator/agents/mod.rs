@@ -12,7 +12,7 @@ use proto::api;
 use crate::exit::Failure;
 use crate::operator::client::Client;
 use crate::operator::names;
-use crate::operator::output::{Output, now_ms, talk};
+use crate::operator::output::{Output, now_ms, talk, warn_unreadable};
 use crate::render::agent::{Part, detail, history, whole, why};
 use crate::render::agents as render;
 use crate::render::at as render_at;
@@ -87,6 +87,7 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
                     client.agents().list_errors(request.clone()).await
                 })
                 .await?;
+            warn_unreadable(&answer.unreadable);
             let mut known = Names::default();
             if !out.for_programs() {
                 names::learn(&mut known, groups::examples(&answer), client).await;
@@ -111,6 +112,7 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
                     client.agents().group_agents(request.clone()).await
                 })
                 .await?;
+            warn_unreadable(&answer.unreadable);
             out.show(&answer, |answer, _| groups::counts(answer, &request.by))?;
             if answer.total == 0 {
                 hints::no_match(&request.selector);
@@ -169,6 +171,11 @@ async fn list(args: ListArgs, client: &Client, out: Output) -> Result<(), Failur
         all.total = page.total;
         all.unreadable_partitions = all.unreadable_partitions.max(page.unreadable_partitions);
         all.agents.extend(page.agents);
+        for partition in page.unreadable {
+            if !all.unreadable.contains(&partition) {
+                all.unreadable.push(partition);
+            }
+        }
         let read = u64::try_from(all.agents.len()).unwrap_or(u64::MAX);
         request.page_token = page.next_page_token;
         if request.page_token.is_empty() || read >= limit {

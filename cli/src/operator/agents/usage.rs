@@ -6,7 +6,7 @@ use proto::api::{self, UsageMetric};
 use super::{PAGE, hints};
 use crate::exit::Failure;
 use crate::operator::client::Client;
-use crate::operator::output::{Output, talk};
+use crate::operator::output::{Output, talk, warn_unreadable};
 use crate::render::agents::usage as render;
 use crate::render::text::plural;
 
@@ -76,6 +76,10 @@ pub async fn top(args: TopArgs, client: &Client, out: Output) -> Result<(), Fail
         let page = client.call("list the top agents", call).await?;
         (all.total, all.without_usage) = (page.total, page.without_usage);
         all.agents.extend(page.agents);
+        if page.unreadable != all.unreadable && !page.unreadable.is_empty() {
+            warn_unreadable(&page.unreadable);
+            all.unreadable = page.unreadable;
+        }
         left -= request.page_size;
         request.page_token = page.next_page_token;
         if request.page_token.is_empty() || left == 0 {
@@ -118,6 +122,10 @@ pub async fn outliers(scope: Scope, client: &Client, out: Output) -> Result<(), 
         (all.total, all.compared, all.not_compared) =
             (page.total, page.compared, page.not_compared);
         all.outliers.extend(page.outliers);
+        if page.unreadable != all.unreadable && !page.unreadable.is_empty() {
+            warn_unreadable(&page.unreadable);
+            all.unreadable = page.unreadable;
+        }
         request.page_token = page.next_page_token;
         if request.page_token.is_empty() {
             break;

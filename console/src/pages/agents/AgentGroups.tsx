@@ -2,6 +2,7 @@ import { rpc } from '../../api/client'
 import { fleetPoll, useApi } from '../../api/query'
 import { FleetMap, healthSegments } from '../../components/FleetMap'
 import { AgentCount } from '../../components/links'
+import { Unreadable } from '../../components/Unreadable'
 import type { GroupAgentsResponse_Group } from '../../gen/muster/v1/agents_pb'
 import { locationKey } from '../../model/fleetMap'
 import { count, plural } from '../../model/format'
@@ -74,6 +75,7 @@ export function AgentGroups({ filter, asMap }: { filter: AgentFilter; asMap: boo
           </span>
         )}
       </header>
+      <Unreadable partitions={query.data?.unreadable} />
       <Loaded query={query}>
         {(response) => {
           if (response.groups.length === 0) return <Empty title="No agents match" />

@@ -40,7 +40,7 @@ export function AgentList({ filter }: { filter: AgentFilter }) {
 
   return (
     <>
-      <Unreadable partitions={query.data?.unreadablePartitions ?? 0n} />
+      <Unreadable partitions={query.data?.unreadable} />
       {cannotRank && (
         <Notice tone="info" title="Sorted by name">
           Sorting by usage works with a selector and a family. Remove the other filters.

@@ -38,7 +38,7 @@ export function ExportCsv({ request, columns, total }: Props) {
       do {
         setExported(lines.length)
         const page = await fetchRows(request, { pageSize: PAGE_SIZE, pageToken }, signal)
-        if (page.unreadablePartitions > 0n)
+        if (page.unreadable.length > 0)
           throw new Error('Some partitions cannot be read, so the export would be incomplete.')
         lines.push(...page.agents.map((agent) => csvLine(fields.map(({ text }) => text(agent)))))
         pageToken = page.nextPageToken

@@ -1,6 +1,7 @@
 import { create } from '@bufbuild/protobuf'
 import { call, rpc } from '../../api/client'
 import { AgentSchema, type Agent } from '../../gen/muster/v1/agents_pb'
+import type { UnreadablePartition } from '../../gen/muster/v1/types_pb'
 import type { AgentUsage } from '../../gen/muster/v1/usage_pb'
 import { usageOrder } from '../../model/usage'
 import type { AgentFilter } from '../../paths'
@@ -13,7 +14,7 @@ interface Rows {
   agents: AgentRow[]
   nextPageToken: string
   total: bigint
-  unreadablePartitions: bigint
+  unreadable: UnreadablePartition[]
   /** Matching agents that an order by usage leaves out. */
   withoutUsage: bigint
 }
@@ -32,7 +33,7 @@ export async function fetchRows(
       ...create(AgentSchema, { uid: usage.uid, name: usage.name, family: usage.family, role: usage.role }),
       usage,
     }))
-    return { ...top, agents, unreadablePartitions: 0n }
+    return { ...top, agents }
   }
 
   const list = { ...(await call(rpc.listAgents, { ...request, ...page }, signal)), withoutUsage: 0n }

@@ -69,7 +69,7 @@ function Report({ expectations }: { expectations: Expectation[] }) {
     <Loaded query={whole}>
       {(report) => (
         <>
-          <Unreadable partitions={report.unreadablePartitions} />
+          <Unreadable partitions={report.unreadable} />
           <Totals report={report} />
           <Environments environments={report.environments} />
           <Gaps query={filtered} whole={report} />

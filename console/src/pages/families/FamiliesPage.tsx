@@ -4,6 +4,7 @@ import { call, rpc } from '../../api/client'
 import { useApi } from '../../api/query'
 import { Chips } from '../../components/Chips'
 import { AgentCount, FamilyLink, RevisionLink, RolloutLink } from '../../components/links'
+import { Unreadable } from '../../components/Unreadable'
 import type { Family } from '../../gen/muster/v1/families_pb'
 import { Permission } from '../../gen/muster/v1/types_pb'
 import { percent } from '../../model/format'
@@ -87,6 +88,7 @@ export default function FamiliesPage() {
         </>
       }
     >
+      <Unreadable partitions={query.data?.families[0]?.unreadable} />
       <div className="card">
         <Loaded query={query}>
           {({ families, nextPageToken }) => (

@@ -36,7 +36,7 @@ export default function OverviewPage() {
       <Loaded query={summary}>
         {(fleet) => (
           <>
-            <Unreadable partitions={fleet.unreadablePartitions} />
+            <Unreadable partitions={fleet.unreadable} />
             <div className="stats of-8">
               <Stat label="Agents" value={fleet.agents} note="in the inventory" to={paths.agents()} />
               <Stat

@@ -4,6 +4,7 @@ import { POLL, useApi } from '../../api/query'
 import { AgentLinks } from '../../components/AgentLinks'
 import { Approve, Reject } from '../../components/ReviewActions'
 import { usePreview } from '../../components/usePreview'
+import { Unreadable } from '../../components/Unreadable'
 import type { Rollout } from '../../gen/muster/v1/rollouts_pb'
 import { Permission, RolloutState } from '../../gen/muster/v1/types_pb'
 import { capitalize, plural } from '../../model/format'
@@ -26,6 +27,7 @@ export function RolloutNotices({ rollout }: { rollout: Rollout }) {
   const awaitsApproval = rolloutState === RolloutState.AWAITING_APPROVAL
   return (
     <>
+      <Unreadable partitions={rollout.unreadable} />
       {cause && status.tone !== 'info' && !awaitsApproval && (
         <Notice tone={status.tone} title={capitalize(status.label) + (rollingBack && `: ${rollingBack}`)}>
           {capitalize(cause)}

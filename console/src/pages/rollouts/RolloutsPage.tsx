@@ -2,6 +2,7 @@ import { Link } from 'react-router'
 import { rpc } from '../../api/client'
 import { useApi } from '../../api/query'
 import { RolloutTable } from '../../components/RolloutTable'
+import { Unreadable } from '../../components/Unreadable'
 import { useUrlState } from '../../ui/hooks'
 import { Loaded } from '../../ui/Loaded'
 import { Empty } from '../../ui/Notice'
@@ -25,6 +26,7 @@ export default function RolloutsPage() {
       description="A rollout delivers one revision of a family in gated waves."
       actions={<Tabs compact label="View" param="view" options={VIEWS} />}
     >
+      <Unreadable partitions={query.data?.rollouts.flatMap(({ unreadable }) => unreadable)} />
       <div className="card">
         <Loaded query={query}>
           {({ rollouts, nextPageToken }) => (

@@ -2,6 +2,7 @@ import { Link } from 'react-router'
 import { rpc } from '../../api/client'
 import { fleetPoll, useApi } from '../../api/query'
 import { TelemetryHint } from '../../components/TelemetryHint'
+import { Unreadable } from '../../components/Unreadable'
 import { UsageMetric, type UsageOutlier } from '../../gen/muster/v1/usage_pb'
 import { count, plural } from '../../model/format'
 import { CPU, MEMORY, rate } from '../../model/usage'
@@ -63,6 +64,7 @@ export function Outliers({ request }: { request: UsageRequest }) {
       }
       flush
     >
+      <Unreadable partitions={query.data?.unreadable} />
       <Loaded query={query}>
         {({ outliers, nextPageToken, compared, notCompared }) => (
           <>

@@ -4,6 +4,7 @@ import { fleetPoll, useApi } from '../../api/query'
 import { Owner } from '../../components/links'
 import { TelemetryHint } from '../../components/TelemetryHint'
 import { UsageCell } from '../../components/UsageCell'
+import { Unreadable } from '../../components/Unreadable'
 import type { AgentUsage } from '../../gen/muster/v1/usage_pb'
 import { count, plural } from '../../model/format'
 import { CPU, MEASURES, usageOrder, usageSortKey } from '../../model/usage'
@@ -50,6 +51,7 @@ export function TopAgents({ request }: { request: UsageRequest }) {
       aside={withoutUsage > 0n && `${count(withoutUsage)} without`}
       flush
     >
+      <Unreadable partitions={query.data?.unreadable} />
       <Loaded query={query}>
         {({ agents, nextPageToken }) => (
           <>
