@@ -2,8 +2,9 @@
 
 mod gateways;
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use opentelemetry::trace::FutureExt;
@@ -23,12 +24,12 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
-use gateways::Queues;
 pub use gateways::{Gateways, Streams};
+use gateways::{Queues, Signs};
 
 use crate::cluster::Door;
-use crate::local::Node;
-use crate::partition::{Error, Sign, chain};
+use crate::local::{Node, RegionReplicas};
+use crate::partition::{Error, Partition, Sign, chain};
 use crate::trace;
 
 /// A gateway that does not say who it is within this is none.
@@ -147,8 +148,6 @@ impl Edge for EdgeDoor {
         );
         let (down, stream) = mpsc::channel(WAITING);
         let (answers, answered) = mpsc::channel(REPORTS);
-        let queues = node.hosted().iter().map(|_| mpsc::channel(SIGNS));
-        let (signs, told) = queues.unzip();
         let conversation = Conversation {
             node: node.clone(),
             hello,
@@ -156,10 +155,10 @@ impl Edge for EdgeDoor {
             by,
             down,
             answers,
-            signs,
+            signs: Arc::new(Mutex::new(BTreeMap::new())),
             places: Arc::new(Semaphore::new(REPORTS)),
         };
-        tokio::spawn(conversation.run(said, answered, told));
+        tokio::spawn(conversation.run(said, answered));
         Ok(Response::new(ReceiverStream::new(stream)))
     }
 }
@@ -174,17 +173,12 @@ struct Conversation {
     down: mpsc::Sender<Result<Downward, Status>>,
     answers: mpsc::Sender<Answered>,
     /// One for each partition, so that one without a quorum keeps none of the others waiting.
-    signs: Vec<mpsc::Sender<(Uid, Sign)>>,
+    signs: Arc<Signs>,
     places: Arc<Semaphore>,
 }
 
 impl Conversation {
-    async fn run(
-        self,
-        said: Streaming<Upward>,
-        answered: mpsc::Receiver<Answered>,
-        told: Vec<mpsc::Receiver<(Uid, Sign)>>,
-    ) {
+    async fn run(self, said: Streaming<Upward>, answered: mpsc::Receiver<Answered>) {
         let gateway = self.hello.gateway.clone();
         let queues = Queues {
             address: self.address.clone(),
@@ -192,14 +186,14 @@ impl Conversation {
             places: self.places.clone(),
             answers: self.answers.downgrade(),
             down: self.down.downgrade(),
-            signs: self.signs.iter().map(mpsc::Sender::downgrade).collect(),
+            region: self.hello.region.clone(),
+            signs: Arc::downgrade(&self.signs),
         };
         self.node.gateways.began(&gateway, queues);
         self.node.gateway_is_here(&gateway, true);
         let ended = self.node.stopping();
         tokio::select! {
             () = self.listen(said) => {}
-            () = self.note(told) => {}
             () = self.answer(answered) => {}
             () = self.notices() => {}
             () = self.routes() => {}
@@ -228,6 +222,10 @@ impl Conversation {
         }
     }
 
+    fn replicas(&self) -> RegionReplicas {
+        self.node.region_replicas(&self.hello.region)
+    }
+
     async fn say(&self, what: downward::What) -> Result<(), ()> {
         let message = Downward { what: Some(what) };
         self.down.send(Ok(message)).await.map_err(|_| ())
@@ -245,7 +243,9 @@ impl Conversation {
                     }
                 }
                 Some(upward::What::Presences(presences)) => self.heard(&presences),
-                Some(upward::What::Samples(batch)) => self.node.record_samples(batch.samples),
+                Some(upward::What::Samples(batch)) => {
+                    self.node.record_samples(&self.hello.region, batch.samples);
+                }
                 Some(upward::What::Closed(closed)) => self.closed(&closed),
                 Some(upward::What::Denials(denials)) => {
                     self.node
@@ -292,10 +292,15 @@ impl Conversation {
             let _full_or_gone = self.answers.try_send(shed);
             return;
         };
-        let (node, answers) = (self.node.clone(), self.answers.clone());
+        let Some(partition) = self.replicas().of(uid).cloned() else {
+            let elsewhere = answer(refuse(refused::Kind::NotLeader, String::new()));
+            let _full_or_gone = self.answers.try_send(elsewhere);
+            return;
+        };
+        let answers = self.answers.clone();
         let parent = trace::parent(&traceparent);
         tokio::spawn(async move {
-            let handled = node.partition(uid).report(report).with_context(parent);
+            let handled = partition.report(report).with_context(parent);
             let result = match handled.await {
                 Ok(answer) => answered::Result::Answer(answer),
                 Err(error) => {
@@ -328,53 +333,49 @@ impl Conversation {
     }
 
     fn heard(&self, presences: &Presences) {
+        let replicas = self.replicas();
         if presences.turned_away {
-            for partition in self.node.hosted() {
-                partition.turned_away();
-            }
+            replicas
+                .iter()
+                .for_each(|partition| partition.turned_away());
         }
-        let mut by_partition = vec![Vec::new(); self.node.hosted().len()];
-        for presence in &presences.agents {
-            if let Ok(uid) = Uid::from_wire(&presence.instance_uid) {
-                by_partition[self.node.partition_index(uid)].push(presence.clone());
-            }
-        }
-        for (partition, batch) in self.node.hosted().iter().zip(by_partition) {
-            if !batch.is_empty() {
-                if presences.introduction {
-                    partition.introduced(&self.hello.gateway, &batch);
-                } else {
-                    self.to_note(partition.heard(&self.hello.gateway, &batch));
-                }
+        let agents = presences.agents.iter().filter_map(|presence| {
+            Some((
+                Uid::from_wire(&presence.instance_uid).ok()?,
+                presence.clone(),
+            ))
+        });
+        for (partition, batch) in replicas.split(agents) {
+            if presences.introduction {
+                partition.introduced(&self.hello.gateway, &batch);
+            } else {
+                self.to_note(partition, partition.heard(&self.hello.gateway, &batch));
             }
         }
     }
 
     fn closed(&self, closed: &Closed) {
-        if let Ok(uid) = Uid::from_wire(&closed.instance_uid) {
-            let partition = self.node.partition(uid);
-            self.to_note(partition.closed(uid, closed.connection, closed.clean));
+        if let Ok(uid) = Uid::from_wire(&closed.instance_uid)
+            && let Some(partition) = self.replicas().of(uid)
+        {
+            let sign = partition.closed(uid, closed.connection, closed.clean);
+            self.to_note(partition, sign);
         }
     }
 
-    fn to_note(&self, signs: impl IntoIterator<Item = (Uid, Sign)>) {
-        for (uid, sign) in signs {
-            let signs = &self.signs[self.node.partition_index(uid)];
-            if signs.try_send((uid, sign)).is_err() {
+    fn to_note(&self, partition: &Partition, signs: impl IntoIterator<Item = (Uid, Sign)>) {
+        for sign in signs {
+            let mut queues = self.signs.lock().unwrap_or_else(PoisonError::into_inner);
+            let queue = queues.entry(partition.number()).or_insert_with(|| {
+                let (queue, queued) = mpsc::channel(SIGNS);
+                let noting = note(self.node.clone(), partition.number(), queued);
+                tokio::spawn(self.node.stopping().run_until_cancelled_owned(noting));
+                queue
+            });
+            if queue.try_send(sign).is_err() {
                 self.node.gateways.unnoted.fetch_add(1, Ordering::Relaxed);
             }
         }
-    }
-
-    async fn note(&self, told: Vec<mpsc::Receiver<(Uid, Sign)>>) {
-        let noting = self.node.hosted().iter().zip(told);
-        let noting = noting.map(|(partition, mut told)| async move {
-            let mut signs = Vec::new();
-            while told.recv_many(&mut signs, TOGETHER).await > 0 {
-                partition.note(signs.drain(..)).await;
-            }
-        });
-        futures::future::join_all(noting).await;
     }
 
     // ---- what it is told ----
@@ -385,6 +386,8 @@ impl Conversation {
         self.node.name_again();
         loop {
             match notices.recv().await {
+                // They are about agents of another region, and would only load the WAN.
+                Ok(_) if self.replicas().iter().next().is_none() => {}
                 Ok(batch) => {
                     let notices: Vec<Notice> = batch
                         .iter()
@@ -417,7 +420,7 @@ impl Conversation {
         let (mut last, mut at) = (Routes::default(), tokio::time::Instant::now());
         loop {
             let now = ticks.tick().await;
-            let routes = self.node.routes();
+            let routes = self.node.routes(&self.hello.region);
             if routes == last && now.duration_since(at) < ROUTES {
                 continue;
             }
@@ -446,6 +449,17 @@ impl Conversation {
     }
 }
 
+/// Stores what one gateway tells of a partition's agents, until its stream has ended.
+async fn note(node: Arc<Node>, partition: usize, mut queued: mpsc::Receiver<(Uid, Sign)>) {
+    let mut signs = Vec::new();
+    while queued.recv_many(&mut signs, TOGETHER).await > 0 {
+        let signs = signs.drain(..);
+        if let Some(replica) = node.replica(partition) {
+            replica.note(signs).await;
+        }
+    }
+}
+
 fn kind(error: &Error) -> refused::Kind {
     match error {
         Error::Uid(_) | Error::Token { .. } => refused::Kind::Rejected,
@@ -467,13 +481,13 @@ impl Node {
         self.name_again();
     }
 
-    /// What this node knows of where everything is.
-    pub fn routes(&self) -> Routes {
+    /// What this node knows of the control group and of the partitions of a gateway's region.
+    pub fn routes(&self, region: &str) -> Routes {
         let is_alone = |status: &raft::GroupStatus| {
             let partition = self.of_group(status.group);
             partition.is_some_and(|partition| partition.is_alone())
         };
-        let route = |(_, status): (&str, raft::GroupStatus)| Route {
+        let route = |status: raft::GroupStatus| Route {
             alone: is_alone(&status),
             group: status.group.0,
             leader: status.leadership.leader.map_or(0, |leader| leader.0),
@@ -485,7 +499,21 @@ impl Node {
                 .map(|n| n.0)
                 .collect(),
         };
-        let groups = self.groups().map(route).collect();
+        let layout = self.layout();
+        let partitions = layout
+            .region(region)
+            .into_iter()
+            .flat_map(|r| r.partitions.clone());
+        // Also those that do not run here: the gateway maps slots by their number.
+        let groups = std::iter::once(0).chain(partitions.map(|partition| partition as u32 + 1));
+        let groups = groups.map(|group| match self.group(raft::GroupId(group)) {
+            Some(running) => route(running.status()),
+            None => Route {
+                group,
+                ..Route::default()
+            },
+        });
+        let groups = groups.collect();
         let Some(cluster) = &self.cluster else {
             return Routes {
                 groups,
@@ -507,6 +535,7 @@ impl Node {
             cluster: cluster.config.name.clone(),
             nodes: addresses.into_iter().map(place).collect(),
             groups,
+            region: region.to_owned(),
             gone: gone.map(|known| known.value.id).collect(),
             cluster_id: id.map(ClusterId::bytes).unwrap_or_default(),
             incarnation: id.map_or(0, ClusterId::incarnation),
@@ -531,7 +560,7 @@ mod tests {
             by: None,
             down,
             answers,
-            signs: vec![],
+            signs: Arc::default(),
             places: Arc::new(Semaphore::new(0)),
         };
         (conversation, answered)

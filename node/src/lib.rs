@@ -15,7 +15,7 @@ mod typed;
 pub mod control;
 
 pub use fleet::{selector, wording};
-pub use state::inventory;
+pub use state::{inventory, layout};
 
 pub mod partition;
 
@@ -47,4 +47,4 @@ mod local;
 #[cfg(test)]
 mod frozen;
 
-pub use local::{Config, Node, StartError, open};
+pub use local::{Config, Node, RegionReplicas, StartError, open};

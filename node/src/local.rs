@@ -1,6 +1,7 @@
-//! A node with every group on it: opens the store, starts the groups, runs the leaders and the controller.
+//! A node: opens the store, starts its groups, runs the leaders and the controller.
 
 mod reach;
+mod replicas;
 mod tasks;
 
 use std::collections::BTreeSet;
@@ -12,8 +13,10 @@ use std::time::{Duration, Instant};
 use proto::cluster::NodeDescription;
 use proto::edge::Notice;
 use proto::uid::Uid;
-use raft::{DiskUse, Group, GroupConfig, GroupId, GroupStatus, NodeId, Store, StoreConfig};
-use state::layout::Layout;
+use raft::{
+    DiskUse, Group, GroupConfig, GroupId, GroupStatus, Holding, NodeId, Store, StoreConfig,
+};
+use state::layout::group_name;
 use tokio::sync::broadcast;
 use tokio_util::sync::CancellationToken;
 
@@ -27,16 +30,13 @@ use crate::cluster::{Cluster, Wires, handover, members};
 use crate::control::{Control, ControlMirror};
 use crate::controller::ask;
 use crate::edge::Gateways;
-use crate::inventory::Index;
 use crate::ledger::{Leaders, Ledger, Machine};
 use crate::otelcol::{self, Otelcol};
 use crate::partition::{self, Partition};
 
 pub(crate) use reach::Uncounted;
-use tasks::take_lead;
-
-/// Inventory groups of a new cluster.
-pub const PARTITIONS: u32 = 8;
+pub use replicas::RegionReplicas;
+use replicas::Replicas;
 
 /// Notices that a slow gateway may be behind by. Beyond it asks anew at each agent's next message.
 const NOTICES: usize = 4096;
@@ -130,8 +130,7 @@ pub struct Node {
     pub control_ledger: Ledger<ControlMirror>,
     /// Its documents.
     pub control: Control,
-    /// Every inventory group.
-    partitions: Arc<[Arc<Partition>]>,
+    replicas: Replicas,
     /// The other nodes; none: this one is alone.
     pub cluster: Option<Arc<Cluster>>,
     /// The gateways that are connected.
@@ -201,7 +200,7 @@ impl Node {
 }
 
 impl Node {
-    /// Opens the store and starts every group. Alone it answers when each has a leader and its memory is rebuilt; among
+    /// Starts the control group and this node's replicas. Alone it answers when each has a leader and its memory is rebuilt; among
     /// others nobody waits for them.
     pub async fn start(config: Config) -> Result<Arc<Node>, StartError> {
         let store = config.store.clone();
@@ -212,23 +211,14 @@ impl Node {
             cluster.learn(&control.read());
         }
         let (notices, _) = broadcast::channel(NOTICES);
-        let mut partitions = Vec::new();
-        for i in 0..PARTITIONS {
-            let name = format!("inventory-{i}");
-            let index = Index::default();
-            let ledger = start_group(&store, i + 1, &name, index.mirror(), &place).await?;
-            let partition = Partition::new(
-                ledger,
-                index,
-                control.clone(),
-                config.partition.clone(),
-                notices.clone(),
-                config.cluster.is_some(),
-            );
-            partitions.push(Arc::new(partition));
-        }
+        let first = store.holding(GroupId(1));
+        let first = first.map_err(|source| StartError::Read {
+            name: group_name(1),
+            source,
+        })?;
+        let standalone = config.cluster.is_none() || first == Holding::Replica;
         let node = Arc::new(Node {
-            store: std::sync::Mutex::new(Some(store)),
+            store: std::sync::Mutex::new(Some(store.clone())),
             waiting: crate::controller::Board::default(),
             tally: crate::controller::tally::Tally::default(),
             asker: ask::Asker::new(config.ask),
@@ -238,7 +228,7 @@ impl Node {
             keep_absent: config.keep_absent,
             control_ledger,
             control,
-            partitions: partitions.into(),
+            replicas: Replicas::new(place, config.partition, standalone),
             cluster: config.cluster,
             gateways: Gateways::default(),
             compared: Compared::default(),
@@ -252,14 +242,9 @@ impl Node {
             stop: CancellationToken::new(),
             tasks: std::sync::Mutex::default(),
         });
-        for partition in node.partitions.iter() {
-            let leadership = *partition.ledger.group().leadership().borrow();
-            if leadership.role == raft::Role::Leader {
-                take_lead(partition, leadership.term).await;
-            }
-        }
+        node.start_replicas(&store).await?;
         node.confirm().await;
-        node.clone().run();
+        node.clone().run(store);
         Ok(node)
     }
 
@@ -294,29 +279,15 @@ impl Node {
             .chain(self.clients().map(PartitionClient::group))
     }
 
-    /// The replicas that this node runs, for the code that serves and maintains them. Fleet-wide code uses [`Node::clients`].
-    pub fn hosted(&self) -> &[Arc<Partition>] {
-        &self.partitions
-    }
-
-    /// The cluster's regions and partitions.
-    pub fn layout(&self) -> Arc<Layout> {
-        Arc::default()
-    }
-
-    /// This node's replica of a partition, if it runs one.
-    pub fn replica(&self, partition: usize) -> Option<Arc<Partition>> {
-        self.partitions.get(partition).cloned()
-    }
-
     /// The hosted replica that keeps this agent.
-    pub fn partition(&self, uid: Uid) -> &Arc<Partition> {
-        &self.partitions[self.partition_index(uid)]
+    #[cfg(test)]
+    pub(crate) fn partition(&self, uid: Uid) -> Arc<Partition> {
+        self.replica(self.partition_index(uid)).unwrap()
     }
 
-    /// Its index among [`Node::hosted`] and [`Node::clients`].
+    /// The partition of an agent of the first region.
     pub fn partition_index(&self, uid: Uid) -> usize {
-        (u32::from(uid.slot()) * PARTITIONS / 1024) as usize
+        self.layout().candidates(uid).next().unwrap_or(0)
     }
 
     /// Some gateway does not know for whom something is pending: all of it is named anew, soon, and once for all that say
@@ -356,13 +327,12 @@ impl Node {
         self.gather(&Info).filter(stale).count() as u64
     }
 
-    /// The partition of an inventory group.
-    pub fn of_group(&self, group: GroupId) -> Option<&Arc<Partition>> {
-        let at = (group.0 as usize).checked_sub(1)?;
-        self.partitions.get(at)
+    /// This node's replica of an inventory group.
+    pub fn of_group(&self, group: GroupId) -> Option<Arc<Partition>> {
+        self.replica((group.0 as usize).checked_sub(1)?)
     }
 
-    /// A group of this node. None: there is no such group.
+    /// A group of this node. None: it runs no replica of it.
     pub(crate) fn group(&self, group: GroupId) -> Option<Arc<dyn AnyGroup>> {
         Some(match group.0 {
             0 => any(self.control_ledger.group()),
@@ -370,31 +340,42 @@ impl Node {
         })
     }
 
-    /// Every group of this node, control first, with its name.
-    pub fn groups(&self) -> impl Iterator<Item = (&str, GroupStatus)> {
-        let control = &self.control_ledger;
-        let control = std::iter::once((control.name(), control.group().status()));
-        let partitions = self.partitions.iter().map(|p| &p.ledger);
-        control.chain(partitions.map(|ledger| (ledger.name(), ledger.group().status())))
+    /// As [`Node::group`], for a Raft message: a replica that is missing is started for the next one.
+    pub(crate) fn group_or_start(&self, group: GroupId) -> Option<Arc<dyn AnyGroup>> {
+        let found = self.group(group);
+        if found.is_none() {
+            self.request_replica(group.0 as usize - 1);
+        }
+        found
     }
 
-    /// As [`Node::groups`], without those of which other nodes have all replicas: that is so in clusters of more than three.
-    pub fn kept(&self) -> impl Iterator<Item = (&str, GroupStatus)> {
-        let few = self
-            .control
-            .read()
-            .nodes
-            .values()
-            .filter(|node| !node.value.removed)
-            .count()
-            <= crate::cluster::plan::VOTERS;
-        self.groups().filter(move |(_, status)| {
-            let described = self.group(status.group).map(|group| group.describe());
-            let is_blank = |group: proto::cluster::GroupDescription| {
-                group.voters.is_empty() && group.learners.is_empty()
-            };
-            few || !described.is_some_and(is_blank)
-        })
+    /// The IDs of all groups of the cluster, the control group first.
+    pub(crate) fn group_ids(&self) -> impl Iterator<Item = u32> + use<> {
+        (0..).take(self.layout().partitions().len() + 1)
+    }
+
+    /// The groups that run on this node, control first, with their names.
+    pub fn groups(&self) -> Vec<(String, GroupStatus)> {
+        let running = |id| Some((group_name(id), self.group(GroupId(id))?.status()));
+        self.group_ids().filter_map(running).collect()
+    }
+
+    /// Why this node should not be counted on yet.
+    pub fn readiness(&self) -> Result<(), String> {
+        for (name, status) in self.groups() {
+            match status.stopped {
+                Some(why) => return Err(format!("group {name} has stopped: {why}")),
+                None if status.leadership.leader.is_none() => {
+                    return Err(format!("group {name} has no leader"));
+                }
+                None => {}
+            }
+        }
+        let stores = |cluster: &Arc<Cluster>| !cluster.config.placement.control_only;
+        match self.layout().regions().is_empty() && self.cluster.as_ref().is_some_and(stores) {
+            true => Err("the cluster has no partitions yet".to_owned()),
+            false => Ok(()),
+        }
     }
 
     /// What waits for the disk; nothing once the store is closed.
@@ -416,9 +397,14 @@ impl Node {
         since_ms != 0 && now_ms.saturating_sub(since_ms) > partition::millis(DEAF)
     }
 
+    /// Whether the cluster has several regions and this node has lost the control leader.
+    pub fn is_cut_off(&self) -> bool {
+        self.is_deaf() && self.layout().regions().len() > 1
+    }
+
     /// Where this node and its groups stand.
     pub fn describe(&self) -> NodeDescription {
-        let groups = (0..=PARTITIONS).filter_map(|id| self.group(GroupId(id)));
+        let groups = self.group_ids().filter_map(|id| self.group(GroupId(id)));
         NodeDescription {
             node: self.id().0,
             version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -468,23 +454,28 @@ impl Node {
             );
         }
         self.stop.cancel();
-        let mut tasks = std::mem::take(
+        let own = std::mem::take(
             &mut *self
                 .tasks
                 .lock()
                 .unwrap_or_else(std::sync::PoisonError::into_inner),
         );
-        let ending = async { while tasks.join_next().await.is_some() {} };
+        let mut tasks: Vec<_> = self.replicas.take_tasks().chain([own]).collect();
+        let ending = async {
+            for tasks in &mut tasks {
+                while tasks.join_next().await.is_some() {}
+            }
+        };
         if tokio::time::timeout(TASKS, ending).await.is_err() {
             // They wait for nodes that do not answer any more. What was proposed is decided without them.
-            tasks.shutdown().await;
+            futures::future::join_all(tasks.iter_mut().map(|tasks| tasks.shutdown())).await;
         }
+        let partitions = self.hosted();
         // Among others whoever leads next was told by the gateways.
         if self.cluster.is_none() {
-            let partitions = self.partitions.iter();
-            futures::future::join_all(partitions.map(|p| p.write_numbers())).await;
+            futures::future::join_all(partitions.iter().map(|p| p.write_numbers())).await;
         }
-        for partition in self.partitions.iter() {
+        for partition in partitions {
             partition.ledger.group().shutdown().await;
         }
         self.control_ledger.group().shutdown().await;
@@ -500,6 +491,7 @@ impl Node {
 }
 
 /// What the groups of this node have in common.
+#[derive(Clone)]
 pub(crate) struct Place {
     pub(crate) node: NodeId,
     pub(crate) group: GroupConfig,

@@ -22,7 +22,7 @@ use raft::{DiskUse, GroupCounts, GroupId, GroupStatus, Progress, Role, quorum_si
 use crate::cluster::compare::{found_differing, found_disputed};
 use crate::controller::tally::{Counts, STEPS};
 use crate::edge::Streams;
-use crate::local::{Node, PARTITIONS};
+use crate::local::Node;
 use crate::partition::{Partition, Recorded, Room};
 
 /// A member that was heard within this answers: a leader speaks to each of them four times a second.
@@ -153,7 +153,8 @@ impl Metrics {
                 true => node.waiting.kinds(),
                 false => BTreeMap::new(),
             },
-            groups: (0..=PARTITIONS)
+            groups: node
+                .group_ids()
                 .filter_map(|id| OneGroup::of(&node, GroupId(id)))
                 .collect(),
             partitions: node.hosted().iter().map(|p| OnePartition::of(p)).collect(),
@@ -193,15 +194,11 @@ impl Collector for Metrics {
 
 impl OneGroup {
     fn of(node: &Node, id: GroupId) -> Option<Self> {
-        let name = match id.0 {
-            0 => node.control_ledger.name(),
-            _ => node.of_group(id)?.ledger.name(),
-        };
         let group = node.group(id)?;
         let differing = found_differing(&node.control.read(), id.0).len();
         let disputed = found_disputed(&node.control.read(), id.0).len();
         Some(OneGroup {
-            name: name.to_owned(),
+            name: state::layout::group_name(id.0),
             status: group.status(),
             progress: group.progress(),
             counts: group.counts(),

@@ -18,9 +18,9 @@ use crate::local::Node;
 
 impl Node {
     /// Records a gateway's samples. It touches only memory, and needs no leader.
-    pub fn record_samples(&self, samples: Vec<Sample>) {
+    pub fn record_samples(&self, region: &str, samples: Vec<Sample>) {
         let mut valid_tokens: HashMap<String, bool> = HashMap::new();
-        let mut by_partition = vec![Vec::new(); self.hosted().len()];
+        let mut checked = Vec::with_capacity(samples.len());
         for sample in samples {
             let Ok(uid) = Uid::from_wire(&sample.instance_uid) else {
                 continue;
@@ -34,12 +34,10 @@ impl Node {
                 };
                 self.admit_report(&report).is_ok()
             });
-            by_partition[self.partition_index(uid)].push((uid, sample, valid));
+            checked.push((uid, (uid, sample, valid)));
         }
-        for (partition, samples) in self.hosted().iter().zip(by_partition) {
-            if !samples.is_empty() {
-                partition.record_samples(samples);
-            }
+        for (partition, samples) in self.region_replicas(region).split(checked) {
+            partition.record_samples(samples);
         }
     }
 }

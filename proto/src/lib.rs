@@ -52,6 +52,23 @@ pub mod edge {
     pub const BY_NODE_HEADER: &str = "muster-by-node";
     /// The one call that every node answers, since it is asked when nobody leads: what the cluster waits for.
     pub const ANSWERED_BY_ALL: &str = "/muster.v1.ClusterService/GetCluster";
+
+    /// Whether a node answers this call while its region is cut off from the control leader. These only read agents.
+    pub fn is_regional_read(path: &str) -> bool {
+        const READS: [&str; 9] = [
+            "AdminService/GetCaller",
+            "AdminService/ServerInfo",
+            "AgentService/AgentHistory",
+            "AgentService/GetAgent",
+            "AgentService/GetFleetSummary",
+            "AgentService/GroupAgents",
+            "AgentService/ListAgents",
+            "AgentService/ListAttributeKeys",
+            "AgentService/ListErrors",
+        ];
+        let method = path.strip_prefix("/muster.v1.");
+        method.is_some_and(|method| READS.contains(&method))
+    }
 }
 /// Stored forms.
 pub use generated::muster::store::v1 as store;

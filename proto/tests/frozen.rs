@@ -993,6 +993,7 @@ fn what_a_cluster_is_is_frozen() {
         restored_from: vec![2; 16],
         backup_ms: 92,
         restored_ms: 93,
+        explicit_layout: false,
     };
     frozen("identity", &identity);
 }
@@ -1010,6 +1011,7 @@ fn nodes_of_a_cluster_are_frozen() {
         differs: vec![],
         disputed: vec![],
         requires_tokens: false,
+        placement: None,
     };
     frozen("cluster-node", &node);
     let gone = store::ClusterNode { gone: true, ..node };
@@ -1024,6 +1026,37 @@ fn nodes_of_a_cluster_are_frozen() {
         ..store::ClusterNode::default()
     };
     frozen("cluster-node-disputed", &disputed);
+}
+
+#[test]
+fn regions_and_placement_are_frozen() {
+    let identity = store::Identity {
+        explicit_layout: true,
+        ..store::Identity::default()
+    };
+    frozen("identity-explicit-layout", &identity);
+    let placement = store::Placement {
+        region: text("eu"),
+        zone: text("a"),
+        control_only: true,
+        partitions: 16,
+        replication_factor: 5,
+    };
+    let node = store::ClusterNode {
+        placement: Some(placement),
+        ..store::ClusterNode::default()
+    };
+    frozen("cluster-node-placement", &node);
+    let region = store::Region {
+        name: text("eu"),
+        first_partition: 8,
+        partitions: 1,
+        replication_factor: 3,
+        initial_voters: vec![store::InitialVoters {
+            nodes: vec![4, 5, 6],
+        }],
+    };
+    frozen("region", &region);
 }
 
 /// Each word of this enum behind its number.

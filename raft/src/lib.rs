@@ -46,7 +46,7 @@ pub use ids::{GroupId, NodeId, StoreId};
 pub use machine::StateMachine;
 pub use peers::{Incoming, NoPeers, PeerError, Peers, SnapshotFile};
 pub use snapshot::{Exported, check_export};
-pub use store::{DiskUse, ScratchFile, Store};
+pub use store::{DiskUse, Holding, ScratchFile, Store};
 pub use view::{Row, Rows, View};
 
 /// The longest entry that can be proposed, in bytes. A longer one is [`ProposeError::TooLarge`].

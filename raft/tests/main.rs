@@ -3,6 +3,7 @@
 
 mod common;
 mod durability;
+mod erase;
 mod group;
 mod members;
 mod replicas;

@@ -654,6 +654,7 @@ impl Process {
                 place: place.as_ref().map(OwnedPlace::borrow),
                 lease: may_offer && self.holds(self.lease()),
                 replies: may_offer,
+                isolated: None,
                 token_labels: &BTreeMap::new(),
                 heard: known.heard.filter(|_| stored.is_some()),
                 skipped: known.skipped,

@@ -2,13 +2,28 @@
 
 use std::ops::Range;
 
+use proto::store;
 use proto::uid::Uid;
+
+use crate::control::{Documents, IDENTITY_KEY};
 
 /// The last ten bits of a uid select one of these. It is also the most partitions that a region could have.
 const SLOTS: usize = 1024;
 
 /// The region of a cluster that was bootstrapped without naming one.
 pub const DEFAULT_REGION: &str = "default";
+
+/// The label that names an agent's region, unless that is [`DEFAULT_REGION`].
+pub const REGION_LABEL: &str = "muster.region";
+
+pub const DEFAULT_PARTITIONS: u32 = 8;
+pub const DEFAULT_REPLICATION_FACTOR: u32 = 3;
+
+/// Partitions of one region. Each then has four slots.
+pub const PARTITIONS_MAX: u32 = 256;
+
+/// Regions of one cluster. Looking up an agent by uid asks each of them.
+pub const REGIONS_MAX: usize = 32;
 
 /// The partitions that store the agents of one region.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,6 +42,17 @@ impl Region {
     }
 }
 
+impl From<&store::Region> for Region {
+    fn from(stored: &store::Region) -> Self {
+        let first = stored.first_partition as usize;
+        Region {
+            name: stored.name.clone(),
+            partitions: first..first + stored.partitions as usize,
+            replication_factor: stored.replication_factor as usize,
+        }
+    }
+}
+
 /// A cluster's regions, in the order of their creation. Regions are only ever added, so an index keeps its meaning.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Layout {
@@ -39,14 +65,47 @@ impl Default for Layout {
         Layout {
             regions: vec![Region {
                 name: DEFAULT_REGION.to_owned(),
-                partitions: 0..8,
-                replication_factor: 3,
+                partitions: 0..DEFAULT_PARTITIONS as usize,
+                replication_factor: DEFAULT_REPLICATION_FACTOR as usize,
             }],
         }
     }
 }
 
 impl Layout {
+    pub const EMPTY: Layout = Layout { regions: vec![] };
+
+    /// The layout that the documents describe. It is empty until a new cluster has created its first region.
+    ///
+    /// `standalone`: the data was written by a single process, which may have left the cluster without an identity.
+    pub fn of(documents: &Documents, standalone: bool) -> Layout {
+        let identity = documents.identity.get(IDENTITY_KEY);
+        let implied = identity.map_or(standalone, |identity| !identity.value.explicit_layout);
+        let mut layout = match implied && !documents.regions.contains_key(&region_key(0)) {
+            true => Layout::default(),
+            false => Layout::EMPTY,
+        };
+        for stored in documents.regions.values() {
+            layout.regions.push(Region::from(&*stored.value));
+        }
+        layout
+    }
+
+    /// A region by name. A process that names none belongs to the first.
+    pub fn region(&self, name: &str) -> Option<&Region> {
+        let mut regions = self.regions.iter();
+        regions.find(|region| name.is_empty() || region.name == name)
+    }
+
+    /// The name of the region that a process with this `--region` belongs to, whether or not it exists yet.
+    pub fn resolve<'a>(&'a self, name: &'a str) -> &'a str {
+        match (self.region(name), name) {
+            (Some(region), _) => &region.name,
+            (None, "") => DEFAULT_REGION,
+            (None, name) => name,
+        }
+    }
+
     pub fn regions(&self) -> &[Region] {
         &self.regions
     }
@@ -71,4 +130,98 @@ impl Layout {
 /// The name of a partition's Raft group.
 pub fn partition_name(partition: usize) -> String {
     format!("inventory-{partition}")
+}
+
+/// The name of a Raft group.
+pub fn group_name(group: u32) -> String {
+    match group {
+        0 => "control".to_owned(),
+        group => partition_name(group as usize - 1),
+    }
+}
+
+/// The key of a region's document. Keys sort like partitions.
+pub fn region_key(first_partition: u32) -> String {
+    format!("{first_partition:05}")
+}
+
+/// The document of the region that has this partition; none for the implied first region.
+pub fn stored_region(documents: &Documents, partition: usize) -> Option<&store::Region> {
+    let mut regions = documents.regions.values().map(|stored| &*stored.value);
+    regions.rfind(|region| region.first_partition as usize <= partition)
+}
+
+/// Checks the name of a region or zone. Names appear in selectors and labels.
+pub fn check_name(name: &str) -> Result<String, String> {
+    let allowed = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+    match (1..=63).contains(&name.len()) && name.chars().all(allowed) {
+        true => Ok(name.to_owned()),
+        false => Err("use 1 to 63 letters, digits, `-`, `_` or `.`, e.g. eu-west-1".to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use prost::Message;
+
+    use super::*;
+    use crate::ledger::table;
+
+    fn documents(explicit_layout: Option<bool>, regions: &[(&str, u32, u32)]) -> Documents {
+        let mut documents = Documents::default();
+        if let Some(explicit_layout) = explicit_layout {
+            let identity = store::Identity {
+                explicit_layout,
+                ..store::Identity::default()
+            };
+            let stored = Some((1, identity.encode_to_vec()));
+            documents.take(table::IDENTITY, IDENTITY_KEY.as_bytes(), stored);
+        }
+        for (name, first_partition, partitions) in regions {
+            let region = store::Region {
+                name: (*name).to_owned(),
+                first_partition: *first_partition,
+                partitions: *partitions,
+                ..store::Region::default()
+            };
+            let (key, value) = (region_key(*first_partition), region.encode_to_vec());
+            documents.take(table::REGION, key.as_bytes(), Some((1, value)));
+        }
+        documents
+    }
+
+    fn uid(slot: u16) -> Uid {
+        let mut bytes = [1; 16];
+        bytes[14..].copy_from_slice(&slot.to_be_bytes());
+        Uid::from_wire(&bytes).unwrap()
+    }
+
+    #[test]
+    fn data_from_before_regions_has_eight_partitions_and_a_new_cluster_has_none_yet() {
+        let count = |identity, standalone| {
+            let layout = Layout::of(&documents(identity, &[]), standalone);
+            layout.partitions().len()
+        };
+        assert_eq!((count(Some(false), false), count(None, true)), (8, 8));
+        assert_eq!((count(None, false), count(Some(true), true)), (0, 0));
+    }
+
+    #[test]
+    fn an_added_region_leaves_the_agents_of_the_first_where_they_are() {
+        let documents = documents(Some(false), &[("eu", 8, 3), ("us", 11, 16)]);
+        let layout = Layout::of(&documents, false);
+        let candidates = |slot| layout.candidates(uid(slot)).collect::<Vec<_>>();
+        assert_eq!(candidates(0), [0, 8, 11]);
+        assert_eq!(candidates(128), [1, 8, 13]);
+        assert_eq!(candidates(1023), [7, 10, 26]);
+        assert_eq!(
+            [layout.resolve(""), layout.resolve("ap")],
+            ["default", "ap"]
+        );
+        let name = |partition| stored_region(&documents, partition).map(|r| r.name.as_str());
+        assert_eq!(
+            [name(7), name(10), name(11)],
+            [None, Some("eu"), Some("us")]
+        );
+    }
 }

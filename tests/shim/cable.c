@@ -1,11 +1,14 @@
 /* A cable between two network interfaces that loses, repeats and delays packets, each by itself, so that later ones
  * overtake it.
  *
- *   cable LEFT RIGHT SEED LOST REPEATED LATE
+ *   cable LEFT RIGHT HOST LOST REPEATED LATE WAN
  *
  * Makes both interfaces (TAP devices), says so in a line, and passes packets from one to the other: LOST and REPEATED of a
  * hundred are, and each waits up to LATE milliseconds. A line "LOST REPEATED LATE" on its standard input says how it
- * goes on. It ends with that input, and the interfaces with it. */
+ * goes on. It ends with that input, and the interfaces with it.
+ *
+ * HOST is the number of the host at the right end, and the random seed. Each ten hosts are a region: a packet from this
+ * host to a host of another region waits WAN milliseconds more. */
 
 #include <fcntl.h>
 #include <linux/if.h>
@@ -49,35 +52,42 @@ static long now_us(void) {
 }
 
 /* A full cable loses what comes, as a real one does. */
-static void send_later(const struct packet *packet, int late_ms) {
+static void send_later(const struct packet *packet, int late_ms, int fixed_ms) {
     if (count == WAITING) return;
     struct packet *copy = malloc(sizeof *copy);
     *copy = *packet;
-    copy->due_us = now_us() + (late_ms > 0 ? random() % (late_ms * 1000L) : 0);
+    copy->due_us = now_us() + fixed_ms * 1000L + (late_ms > 0 ? random() % (late_ms * 1000L) : 0);
     waiting[count++] = copy;
 }
 
 /* Sends what is due, and says how many milliseconds there are to the next. */
 static int send_due(void) {
     long now = now_us(), next = now + 1000000;
-    for (int at = 0; at < count;) {
+    int kept = 0;
+    for (int at = 0; at < count; at++) {
         struct packet *packet = waiting[at];
         if (packet->due_us > now) {
             if (packet->due_us < next) next = packet->due_us;
-            at++;
+            waiting[kept++] = packet;
             continue;
         }
         if (write(packet->to, packet->bytes, packet->size) < 0) { /* the interface is down: lost */ }
         free(packet);
-        waiting[at] = waiting[--count];
     }
+    count = kept;
     return (int)((next - now + 999) / 1000);
 }
 
+/* A host's hardware address is 02:00:00:00:00:HOST. */
+static int leaves_region(const struct packet *packet, int host) {
+    return memcmp(packet->bytes, "\2\0\0\0\0", 5) == 0 && (unsigned char)packet->bytes[5] / 10 != host / 10;
+}
+
 int main(int argc, char **argv) {
-    if (argc != 7) return 2;
+    if (argc != 8) return 2;
     int ends[2] = {interface(argv[1]), interface(argv[2])};
-    srandom((unsigned)atoi(argv[3]));
+    int host = atoi(argv[3]), wan_ms = atoi(argv[7]);
+    srandom((unsigned)host);
     int lost = atoi(argv[4]), repeated = atoi(argv[5]), late_ms = atoi(argv[6]);
     puts("both are there");
     fflush(stdout);
@@ -93,8 +103,9 @@ int main(int argc, char **argv) {
             while ((size = read(ends[end], packet.bytes, FRAME)) > 0) {
                 packet.size = (size_t)size;
                 if (random() % 100 < lost) continue;
-                send_later(&packet, late_ms);
-                if (random() % 100 < repeated) send_later(&packet, late_ms);
+                int fixed_ms = end == 1 && leaves_region(&packet, host) ? wan_ms : 0;
+                send_later(&packet, late_ms, fixed_ms);
+                if (random() % 100 < repeated) send_later(&packet, late_ms, fixed_ms);
             }
         }
     }

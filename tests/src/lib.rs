@@ -21,6 +21,7 @@ pub mod otlp;
 pub mod process;
 pub mod proxy;
 pub mod raw;
+pub mod regions;
 pub mod scene;
 pub mod server;
 mod shim;

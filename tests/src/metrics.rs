@@ -24,6 +24,11 @@ impl Exposed {
         of_name.map(|(_, _, value)| value).sum()
     }
 
+    /// The number of series of this name.
+    pub fn series(&self, name: &str) -> usize {
+        self.samples().filter(|(found, ..)| *found == name).count()
+    }
+
     /// Samples that docs/reference/metrics.md does not have under this name with these labels.
     pub fn unlisted(&self) -> BTreeSet<String> {
         let listed = listed();

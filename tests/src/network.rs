@@ -89,6 +89,8 @@ pub struct Cable {
 
 struct BadCables {
     cable: Cable,
+    /// One-way delay between regions.
+    wan_ms: u8,
     /// Has the program that passes packets on: see `shim/cable.c`.
     directory: tempfile::TempDir,
     /// It runs for each host, and ends with its standard input.
@@ -116,6 +118,15 @@ impl Network {
 
     /// As [`Network::start`], with such a cable to each host.
     pub fn with_cables(cable: Cable) -> Self {
+        Network::cabled(cable, 0)
+    }
+
+    /// As [`Network::start`], where hosts 10 to 19 are a region, hosts 20 to 29 another one, and so on.
+    pub fn with_regions(round_trip_ms: u8) -> Self {
+        Network::cabled(Cable::default(), round_trip_ms / 2)
+    }
+
+    fn cabled(cable: Cable, wan_ms: u8) -> Self {
         assert!(
             Path::new("/dev/net/tun").exists(),
             "this machine has no /dev/net/tun: `make test MUSTER_TEST_WITHOUT_NETWORK=1` skips these tests"
@@ -124,6 +135,7 @@ impl Network {
         shim::program("cable", directory.path());
         Network::over(Some(BadCables {
             cable,
+            wan_ms,
             directory,
             laid: Mutex::new(BTreeMap::new()),
         }))
@@ -257,7 +269,7 @@ impl BadCables {
             repeated,
             late_ms,
         } = self.cable;
-        let how = [host, lost, repeated, late_ms].map(|number| number.to_string());
+        let how = [host, lost, repeated, late_ms, self.wan_ms].map(|number| number.to_string());
         let mut cable = Command::new(self.directory.path().join("cable"))
             .args([outer, inner])
             .args(how)

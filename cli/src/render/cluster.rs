@@ -60,6 +60,7 @@ pub fn status(cluster: &api::Cluster, look: &Look) -> String {
         }),
     ));
     text.push('\n');
+    text.push_str(&regions(cluster));
     text.push_str(&gateways(&cluster.gateways));
     let mut headers = vec!["GROUP", "LEADER", ">TERM", ">ENTRIES", "REPLICAS"];
     if look.wide {
@@ -86,6 +87,61 @@ pub fn status(cluster: &api::Cluster, look: &Look) -> String {
         }),
     ));
     text
+}
+
+/// Nothing unless regions or zones are in use.
+fn regions(cluster: &api::Cluster) -> String {
+    let is_plain = |node: &api::ClusterNode| {
+        ["", node::layout::DEFAULT_REGION].contains(&node.region.as_str())
+            && node.zone.is_empty()
+            && !node.control_only
+    };
+    if cluster.regions.len() < 2 && cluster.nodes.iter().all(is_plain) {
+        return String::new();
+    }
+    let describe = |node: &api::ClusterNode| {
+        let role = if node.control_only {
+            "no partitions"
+        } else {
+            ""
+        };
+        let notes: Vec<&str> = [node.zone.as_str(), role]
+            .into_iter()
+            .filter(|note| !note.is_empty())
+            .collect();
+        match notes.as_slice() {
+            [] => node.id.to_string(),
+            notes => format!("{} ({})", node.id, clean(&notes.join(", "))),
+        }
+    };
+    let row = |region: &api::ClusterRegion| {
+        let nodes = cluster
+            .nodes
+            .iter()
+            .filter(|node| node.region == region.name);
+        let gateways = cluster
+            .gateways
+            .iter()
+            .filter(|gateway| gateway.region == region.name);
+        vec![
+            clean(&region.name),
+            format!(
+                "{} of {} available",
+                region.available_partitions, region.partitions
+            ),
+            region.replication_factor.to_string(),
+            gateways.count().to_string(),
+            or_dash(&nodes.map(describe).collect::<Vec<_>>().join(", ")),
+        ]
+    };
+    let headers = [
+        "REGION",
+        "PARTITIONS",
+        ">REPLICATION",
+        ">GATEWAYS",
+        "NODES (ZONE)",
+    ];
+    table(&headers, cluster.regions.iter().map(row)) + "\n"
 }
 
 /// Nothing for one process, which is its own gateway.
@@ -227,8 +283,7 @@ mod tests {
                     leads: 1,
                     replicas: 1,
                     running_ms: 61_000,
-                    leaves: false,
-                    slow: false,
+                    ..Default::default()
                 },
                 api::ClusterNode {
                     id: 2,
@@ -250,7 +305,9 @@ mod tests {
                 name: "gateway-7".into(),
                 address: "10.0.0.7".into(),
                 nodes: vec![1],
+                ..Default::default()
             }],
+            regions: vec![],
             answered_by: 1,
             remarks: vec!["2 nodes left".into()],
         };

@@ -28,6 +28,10 @@ pub struct GatewayArgs {
     #[arg(long, env = "MUSTER_NODES", value_delimiter = ',', required = true, value_name = "ADDRESS", value_parser = super::options::node_address)]
     nodes: Vec<String>,
 
+    /// Region whose nodes store this gateway's agents [default: the cluster's first region]
+    #[arg(long, env = "MUSTER_REGION", value_name = "NAME", value_parser = node::layout::check_name)]
+    region: Option<String>,
+
     #[command(flatten)]
     certificates: Certificates,
     #[command(flatten)]
@@ -52,6 +56,7 @@ async fn serve(args: GatewayArgs, stop: CancellationToken) -> anyhow::Result<()>
         name: name.clone(),
         timing: args.timers.timing,
         cluster: args.cluster.clone(),
+        region: args.region.clone().unwrap_or_default(),
         nodes: args.nodes.clone(),
         certificates: args.certificates.load(&args.cluster, tls::Name::Gateway)?,
     };

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use futures::Stream;
 use gateway::{Link, LinkError};
-use node::Node;
 use node::partition::{Error, chain};
+use node::{Node, RegionReplicas};
 use proto::edge;
 use proto::uid::Uid;
 use tokio::sync::broadcast::error::RecvError;
@@ -21,12 +21,15 @@ const RETRY: Duration = Duration::from_secs(2);
 /// Over the partitions of this process.
 pub struct Embedded {
     node: Arc<Node>,
+    /// Those of the first region. One process runs all of them for as long as it lives.
+    replicas: RegionReplicas,
 }
 
 impl Embedded {
     /// Over this node.
     pub fn new(node: Arc<Node>) -> Self {
-        Embedded { node }
+        let replicas = node.region_replicas("");
+        Embedded { node, replicas }
     }
 }
 
@@ -37,10 +40,12 @@ impl Link for Embedded {
         self.node
             .admit_report(&report)
             .map_err(LinkError::Rejected)?;
+        let unavailable = LinkError::Unavailable { retry_after: RETRY };
+        let partition = self.replicas.of(uid).ok_or(unavailable)?;
         let begun = Instant::now();
         loop {
             let attempt = Instant::now();
-            match self.node.partition(uid).report(report.clone()).await {
+            match partition.report(report.clone()).await {
                 Ok(mut answer) => {
                     // The gateway counts a grant from its call; what was held back here is added.
                     if answer.grant_ms > 0 {
@@ -58,36 +63,31 @@ impl Link for Embedded {
     }
 
     async fn presence(&self, batch: Vec<edge::Presence>) {
-        let mut by_partition: Vec<Vec<edge::Presence>> = vec![Vec::new(); self.node.hosted().len()];
-        for presence in batch {
-            if let Ok(uid) = Uid::from_wire(&presence.instance_uid) {
-                by_partition[self.node.partition_index(uid)].push(presence);
-            }
-        }
-        for (partition, batch) in self.node.hosted().iter().zip(by_partition) {
-            if !batch.is_empty() {
-                let back = partition.heard(super::serve::NAME, &batch);
-                partition.note(back).await;
-            }
+        let agents = batch
+            .into_iter()
+            .filter_map(|presence| Some((Uid::from_wire(&presence.instance_uid).ok()?, presence)));
+        for (partition, batch) in self.replicas.split(agents) {
+            let back = partition.heard(super::serve::NAME, &batch);
+            partition.note(back).await;
         }
     }
 
     fn samples(&self, batch: Vec<edge::Sample>) -> usize {
-        self.node.record_samples(batch);
+        self.node.record_samples("", batch);
         0
     }
 
     async fn turned_away(&self) {
-        for partition in self.node.hosted() {
+        for partition in self.replicas.iter() {
             partition.turned_away();
         }
     }
 
     async fn closed(&self, uid: Uid, connection: u64, clean: bool) {
-        let partition = self.node.partition(uid);
-        partition
-            .note(partition.closed(uid, connection, clean))
-            .await;
+        if let Some(partition) = self.replicas.of(uid) {
+            let sign = partition.closed(uid, connection, clean);
+            partition.note(sign).await;
+        }
     }
 
     fn notices(&self) -> impl Stream<Item = Vec<edge::Notice>> + Send {

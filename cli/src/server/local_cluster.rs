@@ -64,6 +64,9 @@ pub struct LocalClusterArgs {
     #[arg(long)]
     certificates: bool,
 
+    #[command(flatten)]
+    size: super::placement::RegionSize,
+
     /// Extra option to pass to every node (repeatable)
     #[arg(long, value_name = "OPTION", allow_hyphen_values = true)]
     node_arg: Vec<String>,
@@ -275,6 +278,7 @@ impl Addresses {
             if let Some(authority) = &authority {
                 words.extend(authority.issue(Name::Node(id))?);
             }
+            words.extend(args.size.arguments());
             words.extend(args.node_arg.iter().cloned());
             programs.push(Program::start(name, words, dir, ready)?);
         }

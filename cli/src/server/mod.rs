@@ -12,6 +12,7 @@ mod middleware;
 pub mod node;
 mod options;
 mod passing;
+mod placement;
 mod places;
 pub mod restore;
 pub mod serve;
@@ -82,18 +83,8 @@ async fn finish_error(mut response: axum::response::Response) -> axum::response:
     response
 }
 
-/// Has every group a leader of which this node has a replica, as far as it knows?
 fn ready(node: Arc<Node>) -> Ready {
-    Arc::new(move || {
-        node.kept()
-            .try_for_each(|(name, status)| match status.stopped {
-                Some(why) => Err(format!("group {name} has stopped: {why}")),
-                None if status.leadership.leader.is_none() => {
-                    Err(format!("group {name} has no leader"))
-                }
-                None => Ok(()),
-            })
-    })
+    Arc::new(move || node.readiness())
 }
 
 /// Cancels `stop` on SIGTERM or SIGINT.

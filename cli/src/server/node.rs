@@ -15,7 +15,9 @@ use node::api::{Actor, Role};
 use node::cluster::{Cluster, Config, Door, Identity, RESUME_ABOVE, join, may_found};
 use node::edge::{AGE, EdgeDoor};
 use prometheus_client::registry::Registry;
-use proto::edge::{ACTOR_HEADER, ANSWERED_BY_ALL, NOT_LEADER_HEADER, ROLE_HEADER};
+use proto::edge::{
+    ACTOR_HEADER, ANSWERED_BY_ALL, NOT_LEADER_HEADER, ROLE_HEADER, is_regional_read,
+};
 use raft::NodeId;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
@@ -99,6 +101,8 @@ pub struct NodeArgs {
     #[arg(long)]
     insecure_public: bool,
 
+    #[command(flatten)]
+    placement: super::placement::PlacementArgs,
     #[command(flatten)]
     certificates: Certificates,
     #[command(flatten)]
@@ -280,6 +284,7 @@ impl NodeArgs {
             .advertise
             .clone()
             .unwrap_or_else(|| self.listen.to_string());
+        let placement = self.placement.placement();
         let identity = match (self.id, Identity::read(dir)?) {
             (Some(node), _) => {
                 let nodes = founders.iter().map(|(id, at)| (id.0, at.clone())).collect();
@@ -299,7 +304,8 @@ impl NodeArgs {
                     }
                     .check(dir)?;
                 }
-                let joined = join(&self.cluster, disk, &own, &self.join, certificates).await;
+                let this = (own.as_str(), &placement);
+                let joined = join(&self.cluster, disk, this, &self.join, certificates).await;
                 let joined = joined.map_err(|why| {
                     anyhow::anyhow!("cannot join cluster `{}`: {why}", self.cluster)
                 })?;
@@ -327,6 +333,7 @@ impl NodeArgs {
             compare_every: self.compare_every,
             resume_above: RESUME_ABOVE,
             requires_tokens: self.require_tokens,
+            placement,
         };
         Ok((config, identity))
     }
@@ -442,7 +449,9 @@ impl Operators {
             return Status::permission_denied("operators connect to a gateway").into_http::<Body>();
         }
         // Where everything stands is told also where nobody leads, and nothing can be confirmed.
-        let by_all = request.uri().path() == ANSWERED_BY_ALL;
+        let path = request.uri().path();
+        let is_cut_off = self.door.node().is_some_and(|node| node.is_cut_off());
+        let by_all = path == ANSWERED_BY_ALL || is_cut_off && is_regional_read(path);
         let node = self.door.node().filter(|node| by_all || node.leads());
         let Some(node) = node else {
             return elsewhere();

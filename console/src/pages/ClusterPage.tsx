@@ -1,6 +1,6 @@
 import { rpc } from '../api/client'
 import { useApi } from '../api/query'
-import type { ClusterGateway, ClusterGroup, ClusterNode } from '../gen/muster/v1/cluster_pb'
+import type { ClusterGateway, ClusterGroup, ClusterNode, ClusterRegion } from '../gen/muster/v1/cluster_pb'
 import { capitalize, count, duration } from '../model/format'
 import type { Status } from '../model/status'
 import { Badge, Dot } from '../ui/Badge'
@@ -25,9 +25,27 @@ function groupStatus({ leader, differs, disputed, votersAfter, replicas }: Clust
     : { label: 'degraded', tone: 'warn' }
 }
 
+function regionStatus({ partitions, availablePartitions }: ClusterRegion): Status {
+  if (availablePartitions === partitions) return { label: 'available', tone: 'ok' }
+  if (availablePartitions === 0) return { label: 'unavailable', tone: 'bad' }
+  return { label: `${availablePartitions} of ${partitions} partitions available`, tone: 'warn' }
+}
+
+const REGION_COLUMNS: Column<ClusterRegion>[] = [
+  { header: 'Region', cell: ({ name }) => <strong>{name}</strong> },
+  { header: 'Status', cell: (region) => <Badge {...regionStatus(region)} /> },
+  { header: 'Partitions', layout: 'number', cell: ({ partitions }) => partitions },
+  { header: 'Replication factor', layout: 'number', cell: ({ replicationFactor }) => replicationFactor },
+]
+
 const NODE_COLUMNS: Column<ClusterNode>[] = [
   { header: 'Node', cell: ({ id }) => <strong>{String(id)}</strong> },
   { header: 'Status', cell: (node) => <Badge {...nodeStatus(node)} /> },
+  {
+    header: 'Location',
+    cell: ({ region, zone, controlOnly }) =>
+      [region, zone].filter(Boolean).join(' / ') + (controlOnly ? ' (no partitions)' : ''),
+  },
   { header: 'Address', cell: ({ address }) => address || '–' },
   { header: 'Version', cell: ({ version }) => version },
   { header: 'Uptime', cell: ({ answers, runningMs }) => answers && duration(runningMs) },
@@ -37,6 +55,7 @@ const NODE_COLUMNS: Column<ClusterNode>[] = [
 
 const GROUP_COLUMNS: Column<ClusterGroup>[] = [
   { header: 'Group', cell: ({ name }) => name },
+  { header: 'Region', cell: ({ region }) => region || 'all' },
   { header: 'Status', cell: (group) => <Badge {...groupStatus(group)} /> },
   {
     header: 'Replicas',
@@ -67,6 +86,7 @@ const GROUP_COLUMNS: Column<ClusterGroup>[] = [
 
 const GATEWAY_COLUMNS: Column<ClusterGateway>[] = [
   { header: 'Gateway', cell: ({ name }) => name },
+  { header: 'Region', cell: ({ region }) => region },
   { header: 'Address', cell: ({ address }) => address },
   { header: 'Reaches nodes', cell: ({ nodes }) => nodes.join(', ') },
 ]
@@ -76,7 +96,7 @@ export default function ClusterPage() {
   return (
     <Page title="Cluster" description={query.data && (query.data.name || 'One process runs the whole control plane.')}>
       <Loaded query={query}>
-        {({ waitsFor, remarks, nodes, groups, gateways }) => (
+        {({ waitsFor, remarks, regions, nodes, groups, gateways }) => (
           <>
             {waitsFor.length > 0 ? (
               <Notice tone="bad" title="The cluster is waiting for">
@@ -86,6 +106,9 @@ export default function ClusterPage() {
               <Notice tone="ok" title="The cluster is healthy" />
             )}
             {remarks.length > 0 && <Notice tone="warn">{remarks.map(capitalize).join('\n')}</Notice>}
+            <Card title="Regions" flush>
+              <DataTable label="Regions" rows={regions} columns={REGION_COLUMNS} rowId={({ name }) => name} />
+            </Card>
             <Card title="Nodes" flush>
               <DataTable stack label="Nodes" rows={nodes} columns={NODE_COLUMNS} rowId={({ id }) => String(id)} />
             </Card>

@@ -68,6 +68,8 @@ struct State {
     asked: HashMap<u64, oneshot::Sender<answered::Result>>,
     /// The groups whose replica at the other end knows where this gateway's conversations stand.
     introduced: BTreeSet<u32>,
+    /// The groups for which the node says that it runs no replica.
+    not_hosted: BTreeSet<u32>,
 }
 
 #[derive(Clone)]
@@ -206,6 +208,8 @@ impl Line {
         if state.up.is_none() {
             return BTreeSet::new();
         }
+        // A leader names a new member before that has started its replica, which would miss the introduction.
+        let groups = &groups - &state.not_hosted;
         let unheard = &groups - &state.introduced;
         state.introduced = groups;
         unheard
@@ -287,6 +291,7 @@ impl Line {
             protocol_highest: proto::protocol::HIGHEST,
             cluster_id: id.map(ClusterId::bytes).unwrap_or_default(),
             incarnation: id.map_or(0, ClusterId::incarnation),
+            region: cluster.config.region.clone(),
         };
         if up.try_send(message(upward::What::Hello(hello))).is_err() {
             return "cannot write to the stream".to_owned();
@@ -412,9 +417,18 @@ impl Line {
                     return Err("this gateway fell behind on notices".to_owned());
                 }
             }
-            downward::What::Routes(routes) => {
+            downward::What::Routes(mut routes) => {
+                if routes.region != cluster.config.region {
+                    // The node predates regions, and has named the partitions of another one.
+                    routes.groups.retain(|route| route.group == 0);
+                }
                 let first = {
                     let mut state = self.state();
+                    let blank = routes
+                        .groups
+                        .iter()
+                        .filter(|route| route.members.is_empty());
+                    state.not_hosted = blank.map(|route| route.group).collect();
                     state.node = routes.node;
                     let first = state.up.is_none();
                     state.up.get_or_insert_with(|| to.clone());

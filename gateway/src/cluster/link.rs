@@ -163,7 +163,9 @@ impl Link for Cluster {
 
     async fn closed(&self, uid: Uid, connection: u64, clean: bool) {
         // A line that takes nothing at the moment keeps none of the others waiting.
-        let lines = self.standing();
+        let (table, mut lines) = (self.table.load_full(), self.standing());
+        let group = table.group(&uid);
+        lines.retain(|line| line.node().is_some_and(|node| table.has(node, group)));
         let telling = lines.iter().map(|line| {
             line.close(Closed {
                 instance_uid: uid.as_bytes().to_vec().into(),

@@ -44,6 +44,8 @@ pub struct Config {
     pub name: String,
     /// Name of the cluster; nodes of another one are refused. Empty: not checked.
     pub cluster: String,
+    /// The region that stores this gateway's agents. Empty: the cluster's first.
+    pub region: String,
     /// Some of the nodes, as `host:port`; they name the others.
     pub nodes: Vec<String>,
     /// Failure-detection timers of the cluster.
@@ -115,12 +117,23 @@ impl Cluster {
     /// some agents have no leader, the others have to be let in all the same.
     pub fn ready(&self) -> Result<(), String> {
         let table = self.table.load();
+        let region = &self.config.region;
         if table.partitions() == 0 {
             let nodes = self.config.nodes.join(", ");
-            return Err(format!("no node has responded yet; trying {nodes}"));
+            return Err(match (self.standing().is_empty(), region.as_str()) {
+                (true, _) => format!("no node has responded yet; trying {nodes}"),
+                (false, "") => {
+                    "the cluster has no partitions yet: see `muster cluster status`".to_owned()
+                }
+                (false, _) => format!(
+                    "the cluster has no region `{region}` yet: check --region, or start the region's nodes and run `muster cluster apply`"
+                ),
+            });
         }
-        let reached = (0..=table.partitions()).map(|group| self.line_to_leader(group).is_some());
-        let reached: Vec<bool> = reached.collect();
+        // A gateway has to be able to start while its region is cut off from the control leader.
+        let is_reached =
+            |group| self.line_to_leader(group).is_some() || group == 0 && !region.is_empty();
+        let reached: Vec<bool> = table.groups().map(is_reached).collect();
         let was_ready = self.was_ready.load(Ordering::Relaxed);
         let ready = can_serve(&reached, was_ready);
         self.was_ready
@@ -130,9 +143,10 @@ impl Cluster {
 
     /// Groups whose leader is not reached; 1 until a node has said which there are.
     fn unreached(&self) -> u32 {
-        let partitions = self.table.load().partitions();
-        let groups = 0..=partitions;
-        let unreached = groups.filter(|group| self.line_to_leader(*group).is_none());
+        let table = self.table.load();
+        let unreached = table
+            .groups()
+            .filter(|group| self.line_to_leader(*group).is_none());
         u32::try_from(unreached.count()).unwrap_or(u32::MAX)
     }
 
@@ -172,6 +186,14 @@ impl Cluster {
             .values()
             .find(|line| line.reaches(leader))
             .cloned()
+    }
+
+    /// The streams to nodes that store this gateway's agents.
+    fn in_region(&self) -> Vec<Arc<Line>> {
+        let (table, mut lines) = (self.table.load(), self.standing());
+        let stores = |node| table.groups().skip(1).any(|group| table.has(node, group));
+        lines.retain(|line| line.node().is_some_and(stores));
+        lines
     }
 
     /// To the node at this address, through one that is reached directly. None: nobody has said which node that is, or
@@ -277,6 +299,7 @@ mod tests {
         Config {
             name: "gateway".to_owned(),
             cluster: "prod".to_owned(),
+            region: String::new(),
             nodes: Vec::new(),
             timing: proto::timing::Timing::DEFAULT,
             certificates: None,

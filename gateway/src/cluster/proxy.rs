@@ -13,6 +13,7 @@ use http_body_util::BodyExt;
 use hyper::body::Frame;
 use proto::edge::{
     ACTOR_HEADER, ANSWERED_BY_ALL, BY_NODE_HEADER, FOR_NODE_HEADER, NOT_LEADER_HEADER, ROLE_HEADER,
+    is_regional_read,
 };
 use tonic::Status;
 use tonic::transport::Channel;
@@ -69,8 +70,14 @@ async fn forward(cluster: &Cluster, request: Request<Body>) -> Result<Response<B
     let begun = Instant::now();
     loop {
         let leader = cluster.line_to_leader(0);
-        let others = by_all.then(|| cluster.standing()).into_iter().flatten();
-        let others = others.filter(|line| !leader.iter().any(|leader| Arc::ptr_eq(leader, line)));
+        let others = match by_all {
+            true => cluster.standing(),
+            false if is_regional_read(parts.uri.path()) => cluster.in_region(),
+            false => vec![],
+        };
+        let others = others
+            .into_iter()
+            .filter(|line| !leader.iter().any(|leader| Arc::ptr_eq(leader, line)));
         for line in leader.iter().cloned().chain(others) {
             let asked = ask(&line, &parts, &body);
             let answer = match by_all {

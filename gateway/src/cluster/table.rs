@@ -41,14 +41,25 @@ impl Table {
         *self != before
     }
 
-    /// How many partitions there are; 0 while nothing is known.
+    /// How many partitions the gateway's region has; 0 while nothing is known.
     pub fn partitions(&self) -> u32 {
-        self.groups.keys().next_back().copied().unwrap_or(0)
+        let last = self.groups.keys().next_back().copied().unwrap_or(0);
+        last + 1 - self.first_partition()
+    }
+
+    /// A region's groups are consecutive, and a node names all of them at once.
+    fn first_partition(&self) -> u32 {
+        self.groups.range(1..).next().map_or(1, |(group, _)| *group)
+    }
+
+    /// The control group, then the partitions of the gateway's region.
+    pub fn groups(&self) -> impl Iterator<Item = u32> {
+        std::iter::once(0).chain(self.groups.range(1..).map(|(group, _)| *group))
     }
 
     /// The inventory group that keeps this agent.
     pub fn group(&self, uid: &Uid) -> u32 {
-        u32::from(uid.slot()) * self.partitions() / 1024 + 1
+        u32::from(uid.slot()) * self.partitions() / 1024 + self.first_partition()
     }
 
     /// Node id of who leads the group.
@@ -209,5 +220,13 @@ mod tests {
         assert_eq!(table.group(&uid(1)), 1);
         assert_eq!(table.group(&uid(128)), 2);
         assert_eq!(table.group(&uid(1023)), 8);
+
+        let mut routes = says(1, 1);
+        routes.groups.drain(1..6);
+        let mut later_region = Table::default();
+        later_region.take(&routes);
+        assert_eq!(later_region.groups().collect::<Vec<_>>(), [0, 6, 7, 8]);
+        let groups = [0, 342, 1023].map(|slot| later_region.group(&uid(slot)));
+        assert_eq!(groups, [6, 7, 8]);
     }
 }

@@ -22,7 +22,7 @@ pub use key::Key;
 pub(crate) use restore::UNFINISHED;
 pub use restore::{Restored, restore};
 
-use crate::local::{PARTITIONS, StartError};
+use crate::local::StartError;
 use crate::partition::chain;
 
 /// Why a backup is not made, read or restored.
@@ -88,9 +88,7 @@ pub enum Error {
         source: raft::Fatal,
     },
     /// Other groups than this version has.
-    #[error(
-        "the backup holds {found}; this version restores one control group and {PARTITIONS} inventory groups"
-    )]
+    #[error("the backup holds {found}; expected each partition in order, then the control group")]
     Groups {
         /// In words.
         found: String,
@@ -235,7 +233,7 @@ impl<R: Read> Read for State<'_, R> {
 
 /// The control group last, and every inventory group once, in order.
 fn check_groups(groups: &[(BackupGroup, Exported)]) -> Result<(), Error> {
-    let expected = (1..=PARTITIONS).chain([0]);
+    let expected = (1..).take(groups.len().saturating_sub(1)).chain([0]);
     let found = groups.iter().map(|(_, exported)| exported.group.0);
     if expected.eq(found) {
         return Ok(());

@@ -12,12 +12,14 @@ use proto::api::BackupHeader;
 use proto::store::{self, Entry};
 use raft::{GroupConfig, GroupId, NodeId, Store};
 
+use state::layout::{Layout, partition_name};
+
 use super::{Error, Key, Summary, each_group, verify};
 use crate::control::{Control, Documents, IDENTITY_KEY};
 use crate::controller::set_state;
 use crate::inventory::Index;
 use crate::ledger::{Ledger, Mirror, act, delete, entry, now_ms, put, table};
-use crate::local::{PARTITIONS, Place, open_any, start_group};
+use crate::local::{Place, open_any, start_group};
 
 /// Stands in the directory until the restore is finished.
 pub(crate) const UNFINISHED: &str = "restore.unfinished";
@@ -131,22 +133,20 @@ async fn begin(
         group: GroupConfig::default(),
         leaders: None,
     };
-    let mut agents = 0;
-    for i in 0..PARTITIONS {
-        let (name, index) = (format!("inventory-{i}"), Index::default());
-        let started = start_group(store, i + 1, &name, index.mirror(), &place).await;
-        let ledger = started.map_err(Error::Start)?;
-        let checked = check_audit(&ledger).await;
-        agents += index.read().rows.len() as u64;
-        ledger.group().shutdown().await;
-        checked?;
-    }
     let control = Control::default();
     let started = start_group(store, 0, "control", control.mirror(), &place).await;
     let ledger = started.map_err(Error::Start)?;
     let begun = async {
         check_audit(&ledger).await?;
+        let layout = Layout::of(&control.read(), true);
+        let mut ends = layout.regions().iter().map(|region| region.partitions.end);
+        if !layout.regions().is_empty() && ends.all(|end| end + 1 != of.groups as usize) {
+            let found = format!("{} groups, which is part of a region", of.groups);
+            return Err(Error::Groups { found });
+        }
+        let agents = check_partitions(store, &layout, &place).await?;
         let identity = store::Identity {
+            explicit_layout: layout.regions().is_empty(),
             id: uuid::Uuid::new_v4().as_bytes().to_vec(),
             incarnation,
             restored_from: of.cluster.clone(),
@@ -163,6 +163,23 @@ async fn begin(
     let begun = begun.await;
     ledger.group().shutdown().await;
     begun
+}
+
+/// Starts each partition alone and verifies its audit log. Returns the number of agents.
+///
+/// A region that was created while the backup ran is not in it, and starts empty.
+async fn check_partitions(store: &Store, layout: &Layout, place: &Place) -> Result<u64, Error> {
+    let mut agents = 0;
+    for (id, partition) in (1..).zip(layout.partitions()) {
+        let (name, index) = (partition_name(partition), Index::default());
+        let started = start_group(store, id, &name, index.mirror(), place).await;
+        let ledger = started.map_err(Error::Start)?;
+        let checked = check_audit(&ledger).await;
+        agents += index.read().rows.len() as u64;
+        ledger.group().shutdown().await;
+        checked?;
+    }
+    Ok(agents)
 }
 
 async fn check_audit<M: Mirror>(ledger: &Ledger<M>) -> Result<(), Error> {
@@ -194,6 +211,14 @@ fn first_entry(documents: &Documents, identity: &store::Identity) -> (Entry, Vec
     // Its nodes are not those of the new cluster, whose numbers begin anew.
     for (id, known) in &documents.nodes {
         writes.push(delete(table::NODE, id.to_be_bytes(), known.version));
+    }
+    // A new node with an old ID must not bootstrap a partition a second time.
+    for (key, known) in &documents.regions {
+        let region = store::Region {
+            initial_voters: vec![],
+            ..store::Region::clone(&known.value)
+        };
+        writes.push(put(table::REGION, key.as_str(), known.version, &region));
     }
     let mut halted = Vec::new();
     for (id, doc) in &documents.rollouts {

@@ -15,7 +15,7 @@ use super::Cluster;
 use super::group::AnyGroup;
 use crate::control::Documents;
 use crate::ledger::{ProposeError, act, entry, put, table};
-use crate::local::{Node, PARTITIONS};
+use crate::local::Node;
 use crate::partition::chain;
 
 /// How far ahead the index lies: a busy group passes a near one before everybody has been asked, and a quiet one comes to a
@@ -73,7 +73,7 @@ fn found(documents: &Documents, is: impl Fn(&ClusterNode) -> bool) -> Vec<u64> {
 /// Compares the replicas of every group that is led here, one group after the other.
 pub async fn compare(node: Arc<Node>) {
     let Some(cluster) = &node.cluster else { return };
-    for id in 0..=PARTITIONS {
+    for id in node.group_ids() {
         let Some(group) = node.group(GroupId(id)) else {
             continue;
         };
@@ -116,7 +116,7 @@ async fn write_down(node: &Node, group: u32, shown: &Shown) -> Result<(), Propos
         }
         match node.control_ledger.propose(news).await {
             // The leader of another group has found the same node.
-            Err(ProposeError::Conflict(_)) if tries <= PARTITIONS => {}
+            Err(ProposeError::Conflict(_)) if tries <= node.layout().partitions().len() => {}
             stored => return stored.map(drop),
         }
     }

@@ -179,7 +179,7 @@ impl Door {
         from: &Shown,
         caller: Option<&Caller>,
         group: u32,
-    ) -> Result<&Arc<Partition>, Status> {
+    ) -> Result<Arc<Partition>, Status> {
         let node = self.running(from, caller)?;
         let partition = node.of_group(GroupId(group));
         let partition = partition.filter(|partition| partition.leads());
@@ -288,7 +288,8 @@ impl Peer for Door {
     async fn raft(&self, request: Request<RaftMessage>) -> Result<Response<RaftAnswer>, Status> {
         let (from, request) = (Shown::of(&request), request.into_inner());
         let node = self.running(&from, request.caller.as_ref())?;
-        let group = node.group(GroupId(request.group)).ok_or_else(no_group)?;
+        let group = node.group_or_start(GroupId(request.group));
+        let group = group.ok_or_else(no_group)?;
         let answer = group.receive(request.message).await.map_err(refused)?;
         Ok(Response::new(RaftAnswer { message: answer }))
     }
@@ -395,7 +396,7 @@ impl Peer for Door {
     ) -> Result<Response<RaiseFloorReply>, Status> {
         let (from, request) = (Shown::of(&request), request.into_inner());
         let caller = request.caller.as_ref();
-        let partition = self.led(&from, caller, request.group)?.clone();
+        let partition = self.led(&from, caller, request.group)?;
         let node = self.running(&from, caller)?;
         let mut changes = node.control.changes();
         let arrived = async {
@@ -418,9 +419,7 @@ impl Peer for Door {
         request: Request<HoldRoomsRequest>,
     ) -> Result<Response<Held>, Status> {
         let (from, request) = (Shown::of(&request), request.into_inner());
-        let partition = self
-            .led(&from, request.caller.as_ref(), request.group)?
-            .clone();
+        let partition = self.led(&from, request.caller.as_ref(), request.group)?;
         let count = Count(request.count);
         let counted = tokio::task::spawn_blocking(move || partition.hold_rooms(count)).await;
         let counted = counted.map_err(|error| Status::internal(error.to_string()))?;
@@ -482,6 +481,7 @@ mod tests {
             compare_every: Duration::ZERO,
             resume_above: u64::MAX,
             requires_tokens: false,
+            placement: Default::default(),
         };
         let cluster = Cluster::new(config, &BTreeMap::new(), None);
         let control = Control::default();

@@ -45,10 +45,10 @@ pub async fn spare_others(node: Arc<Node>, stop: CancellationToken) {
         let Some(why) = why_unfit(&node.describe()) else {
             continue;
         };
-        if !node.groups().any(leads) {
+        if !node.groups().into_iter().any(leads) {
             continue;
         }
-        let cluster = state(&find(&node).await);
+        let cluster = state(&node, &find(&node).await);
         if !cluster.nodes.keys().any(|to| cluster.may_lead(*to)) {
             continue;
         }
@@ -72,6 +72,7 @@ pub async fn hand_over(node: &Node, may_lead: impl Fn(u64) -> bool) -> usize {
     let (here, may_lead) = (cluster.config.node, &may_lead);
     let hand = node
         .groups()
+        .into_iter()
         .filter(|(_, status)| status.leadership.role == raft::Role::Leader);
     let hand = hand.map(|(name, status)| async move {
         let group = node.group(status.group)?;

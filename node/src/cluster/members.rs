@@ -4,12 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use prost::Message;
 use proto::cluster::change_request::Change;
 use proto::cluster::{
     ChangeRequest, NodeDescription, RegisterReply, RegisterRequest, RegisteredNode, Voters,
 };
-use proto::store::{Act, ClusterNode, Entry, Identity, Write};
+use proto::store::{Act, ClusterNode, Entry, Identity, Placement, Write};
 use raft::{GroupId, NodeId};
+use state::layout::Layout;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
@@ -51,6 +53,14 @@ pub async fn register(
     shows: impl Fn(u64) -> bool + Send + Sync,
 ) -> Result<RegisterReply, Status> {
     let caller = request.caller.unwrap_or_default();
+    let placement = request.placement.map(Placement::decode).transpose();
+    let placement = placement.map_err(|error| Status::invalid_argument(error.to_string()))?;
+    let layout = node.layout();
+    if placement.is_none() && !layout.regions().is_empty() && *layout != Layout::default() {
+        return Err(Status::failed_precondition(
+            "this cluster uses regions or its own partition settings, which the joining node's version lacks: upgrade it",
+        ));
+    }
     for _ in 0..TRIES {
         let (id, version, before, has_id) = {
             let documents = node.control.read();
@@ -88,6 +98,7 @@ pub async fn register(
             joined_ms: before.as_ref().map_or_else(now_ms, |known| known.joined_ms),
             version: request.version.clone(),
             requires_tokens: request.requires_tokens,
+            placement: placement.clone(),
             removed: false,
             gone: false,
             disputed: before
@@ -112,7 +123,7 @@ pub async fn register(
             writes.push(put(table::NODE, id.to_be_bytes(), version, &next));
         }
         if !has_id {
-            let (write, named) = name_cluster(&actor);
+            let (write, named) = name_cluster(&actor, layout.regions().is_empty());
             acts.push(named);
             writes.push(write);
         }
@@ -131,9 +142,10 @@ pub async fn register(
 }
 
 /// An id for a cluster that has none.
-fn name_cluster(actor: &str) -> (Write, Act) {
+fn name_cluster(actor: &str, explicit_layout: bool) -> (Write, Act) {
     let identity = Identity {
         id: uuid::Uuid::new_v4().as_bytes().to_vec(),
+        explicit_layout,
         ..Identity::default()
     };
     let object = format!("cluster/{}", hex::encode(&identity.id));
@@ -209,6 +221,7 @@ pub async fn register_self(node: &Arc<Node>, stop: &CancellationToken) -> Result
             caller: cluster.caller(NodeId(0)),
             address: cluster.config.address.clone(),
             requires_tokens: cluster.config.requires_tokens,
+            placement: Some(cluster.config.placement.encode_to_vec().into()),
             version: env!("CARGO_PKG_VERSION").to_owned(),
         };
         // Through this node's own replica: what it proposes goes to the leader, wherever that is.
@@ -304,24 +317,16 @@ pub async fn find(node: &Node) -> Vec<Found> {
             leaves: false,
         }];
     };
+    let mut addresses = cluster.channels.addresses();
     let leaving: BTreeSet<u64> = {
         let documents = node.control.read();
-        let leaving = documents
-            .nodes
-            .iter()
-            .filter(|(_, known)| known.value.removed);
-        leaving.map(|(id, _)| *id).collect()
+        let known = |id: &NodeId| documents.nodes.get(&id.0).map(|known| &known.value);
+        addresses.retain(|id, _| known(id).is_none_or(|known| !known.gone));
+        let leaving = addresses
+            .keys()
+            .filter(|id| known(id).is_some_and(|known| known.removed));
+        leaving.map(|id| id.0).collect()
     };
-    let mut addresses = cluster.channels.addresses();
-    // Who leaves is still asked while a group has a replica there.
-    for id in &leaving {
-        let in_use = node.groups().any(|(_, status)| {
-            status.voters.contains(&NodeId(*id)) || status.learners.contains(&NodeId(*id))
-        });
-        if !in_use {
-            addresses.remove(&NodeId(*id));
-        }
-    }
     let ask = |(id, address): (NodeId, String)| {
         let leaves = leaving.contains(&id.0);
         async move {
@@ -337,11 +342,32 @@ pub async fn find(node: &Node) -> Vec<Found> {
             }
         }
     };
-    futures::future::join_all(addresses.into_iter().map(ask)).await
+    let mut found = futures::future::join_all(addresses.into_iter().map(ask)).await;
+    let members = members(&found);
+    found.retain(|node| !node.leaves || members.contains(&node.id));
+    found
+}
+
+/// The nodes that have a replica of some group, by the most recent description of each group.
+fn members(found: &[Found]) -> BTreeSet<u64> {
+    let mut newest = BTreeMap::new();
+    for says in found.iter().filter_map(|found| found.says.as_ref()) {
+        for group in &says.groups {
+            let age = (group.term, group.leader == says.node, group.last_log);
+            let known = newest.entry(group.group).or_insert((age, group));
+            if age > known.0 {
+                *known = (age, group);
+            }
+        }
+    }
+    let groups = newest.into_values().map(|(_, group)| group);
+    groups
+        .flat_map(|group| group.voters.iter().chain(&group.learners).copied())
+        .collect()
 }
 
 /// As the planner takes it: of each group what its leader says.
-pub fn state(found: &[Found]) -> plan::Cluster {
+pub fn state(here: &Node, found: &[Found]) -> plan::Cluster {
     let node = |found: &Found| {
         let state = NodeState {
             answers: found.says.is_some(),
@@ -353,7 +379,12 @@ pub fn state(found: &[Found]) -> plan::Cluster {
         };
         (found.id, state)
     };
-    let mut groups: BTreeMap<u32, (u64, GroupState)> = BTreeMap::new();
+    let documents = here.control.read();
+    let layout = here.layout();
+    // A group whose nodes are all unreachable is described by none of them.
+    let all = (0..).take(layout.partitions().len() + 1);
+    let mut groups: BTreeMap<u32, (u64, GroupState)> =
+        all.map(|group| (group, Default::default())).collect();
     for (from, group) in found
         .iter()
         .flat_map(|f| f.says.iter().flat_map(|s| &s.groups).map(|g| (f.id, g)))
@@ -371,7 +402,13 @@ pub fn state(found: &[Found]) -> plan::Cluster {
             };
         }
     }
+    let known = || documents.nodes.values().map(|known| &known.value);
     plan::Cluster {
+        placements: known()
+            .filter_map(|known| Some((known.id, known.placement.clone()?)))
+            .collect(),
+        replicate_all: known().any(|known| !known.removed && known.placement.is_none()),
+        layout: Layout::clone(&layout),
         nodes: found.iter().map(node).collect(),
         groups: groups
             .into_iter()
@@ -391,7 +428,10 @@ pub async fn take(node: &Node, step: &Step) -> Result<(), String> {
     {
         return catch_up(node, *group, *learner).await;
     }
-    let leader = state(&find(node).await)
+    if let Step::CreateRegion(region) = step {
+        return super::regions::create(node, std::slice::from_ref(region)).await;
+    }
+    let leader = state(node, &find(node).await)
         .groups
         .get(&step.group())
         .and_then(|g| g.leader);
@@ -403,7 +443,7 @@ pub async fn take(node: &Node, step: &Step) -> Result<(), String> {
             nodes: voters.iter().copied().collect(),
         }),
         Step::MoveLeader { to, .. } => Change::MoveLeader(*to),
-        Step::CatchUp { .. } => return Ok(()),
+        Step::CatchUp { .. } | Step::CreateRegion(_) => return Ok(()),
     };
     let group = GroupId(step.group());
     match (&node.cluster, leader == node.id().0) {
@@ -428,7 +468,7 @@ pub async fn take(node: &Node, step: &Step) -> Result<(), String> {
 async fn catch_up(node: &Node, group: u32, learner: u64) -> Result<(), String> {
     let until = tokio::time::Instant::now() + CATCH_UP;
     while tokio::time::Instant::now() < until {
-        let now = state(&find(node).await);
+        let now = state(node, &find(node).await);
         if now
             .groups
             .get(&group)
@@ -492,8 +532,9 @@ pub async fn keep(node: Arc<Node>, stop: CancellationToken) {
     if node.cluster.is_none() {
         return;
     }
+    let mut pause = BY_ITSELF;
     while stop
-        .run_until_cancelled(tokio::time::sleep(BY_ITSELF))
+        .run_until_cancelled(tokio::time::sleep(std::mem::replace(&mut pause, BY_ITSELF)))
         .await
         .is_some()
     {
@@ -501,7 +542,7 @@ pub async fn keep(node: Arc<Node>, stop: CancellationToken) {
             continue;
         }
         let found = find(&node).await;
-        let state = state(&found);
+        let state = state(&node, &found);
         shut_out(&node, &state).await;
         if found.iter().any(Found::is_arranging) {
             continue;
@@ -510,7 +551,13 @@ pub async fn keep(node: Arc<Node>, stop: CancellationToken) {
             continue;
         };
         match take(&node, &step).await {
-            Ok(()) => tracing::info!(%step, "done"),
+            Ok(()) => {
+                tracing::info!(%step, "done");
+                // A region's nodes join together, and none of them runs until it has the control group.
+                if matches!(step, Step::AddLearner { .. }) {
+                    pause = LOOK;
+                }
+            }
             Err(why) => tracing::debug!(%step, why, "it is tried again"),
         }
     }
@@ -632,8 +679,8 @@ mod tests {
             ..GroupState::default()
         };
         let cluster = |groups: Vec<GroupState>| plan::Cluster {
-            nodes: BTreeMap::new(),
             groups: (0..).zip(groups).collect(),
+            ..plan::Cluster::default()
         };
         let removed = ClusterNode {
             removed: true,

@@ -12,9 +12,12 @@ mod founding;
 pub(crate) mod group;
 pub(crate) mod handover;
 mod identity;
+mod join;
 pub(crate) mod members;
 mod peers;
+mod placement;
 pub(crate) mod plan;
+pub(crate) mod regions;
 mod remote;
 pub(crate) mod rooms;
 
@@ -33,8 +36,8 @@ pub use channels::Channels;
 pub use door::{Door, MESSAGE_BYTES_MAX};
 pub use founding::may_found;
 pub use identity::{Identity, IdentityError};
+pub use join::join;
 pub use peers::Wires;
-pub use remote::join;
 
 /// Of a snapshot above 1 GiB, 16 s of sending, only the rest is sent when its stream broke: below it is sent anew.
 pub const RESUME_ABOVE: u64 = 1 << 30;
@@ -58,6 +61,8 @@ pub struct Config {
     pub resume_above: u64,
     /// This node was started with `--require-tokens`.
     pub requires_tokens: bool,
+    /// Its region and zone, and whether it stores partitions.
+    pub placement: proto::store::Placement,
 }
 
 /// This node, and the way to the others.

@@ -1,17 +1,16 @@
 //! Which node should have which replica, and the steps that lead there. Pure: what is, in; what to do next, out.
 //!
-//! The control group has a replica on every node: that is how programs and tokens reach them all. Its voters are three
-//! nodes, or five where there are as many. An inventory group has three voters, and a replica without a vote on each node
-//! that votes in the control group: whoever answers operators counts and lists from memory.
+//! The control group has a replica on every node, which is how desired state and tokens reach them all. A partition has
+//! replicas only on its voters. `placement` chooses the voters.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-/// Voters of an inventory group, where there are as many nodes.
-pub const VOTERS: usize = 3;
+use fleet::wording::plural;
+use proto::store::Placement;
+use state::layout::{Layout, group_name};
 
-/// Voters of the control group, where there are as many nodes.
-const CONTROL_VOTERS: usize = 5;
+use super::placement::{self, NewRegion, Voters};
 
 /// A node as the planner sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,9 +47,33 @@ pub struct Cluster {
     pub nodes: BTreeMap<u64, NodeState>,
     /// By number; 0 is the control group.
     pub groups: BTreeMap<u32, GroupState>,
+    /// By node ID. A node that is missing here has the defaults.
+    pub placements: BTreeMap<u64, Placement>,
+    pub layout: Layout,
+    /// Some node runs a version that cannot query remote partitions, so each control voter needs a replica of all of them.
+    pub replicate_all: bool,
 }
 
 impl Cluster {
+    /// The nodes that have not been removed.
+    pub fn staying(&self) -> impl Iterator<Item = u64> {
+        let staying = self.nodes.iter().filter(|(_, state)| !state.leaves);
+        staying.map(|(node, _)| *node)
+    }
+
+    pub fn responds(&self, node: u64) -> bool {
+        self.nodes.get(&node).is_some_and(|state| state.answers)
+    }
+
+    pub fn region_of(&self, node: u64) -> &str {
+        let named = self.placements.get(&node).map_or("", |p| &p.region);
+        self.layout.resolve(named)
+    }
+
+    pub fn stores_partitions(&self, node: u64) -> bool {
+        self.placements.get(&node).is_none_or(|p| !p.control_only)
+    }
+
     /// Is this node given leads, and does it keep them?
     pub fn may_lead(&self, node: u64) -> bool {
         let state = self.nodes.get(&node);
@@ -89,6 +112,8 @@ pub enum Step {
         /// Where.
         node: u64,
     },
+    /// Creates a region's partitions.
+    CreateRegion(NewRegion),
     /// Somebody else leads.
     MoveLeader {
         /// Of which group.
@@ -106,16 +131,13 @@ pub enum Step {
 pub fn plan(cluster: &Cluster) -> Vec<Step> {
     let mut now = cluster.clone();
     let mut steps = Vec::new();
-    let wanted = wanted(cluster);
-    for (group, voters) in &wanted.voters {
-        place(
-            &mut now,
-            *group,
-            voters,
-            &wanted.learners(*group),
-            &mut steps,
-        );
+    let wanted = placement::voters(cluster);
+    for (group, voters) in &wanted {
+        let learners = &replicas(cluster, &wanted, *group) - voters;
+        place(&mut now, *group, voters, &learners, &mut steps);
     }
+    let regions = placement::new_regions(cluster).into_iter();
+    steps.extend(regions.map(Step::CreateRegion));
     spread(&mut now, &mut steps);
     steps
 }
@@ -150,120 +172,13 @@ pub fn by_itself(cluster: &Cluster) -> Option<Step> {
     steps.into_iter().next()
 }
 
-struct Wanted {
-    voters: BTreeMap<u32, BTreeSet<u64>>,
-    nodes: BTreeSet<u64>,
-}
-
-impl Wanted {
-    fn learners(&self, group: u32) -> BTreeSet<u64> {
-        let voters = self.voters.get(&group);
-        let with = match group {
-            0 => Some(&self.nodes),
-            _ => self.voters.get(&0),
-        };
-        let with = with.into_iter().flatten();
-        with.filter(|node| voters.is_none_or(|voters| !voters.contains(node)))
-            .copied()
-            .collect()
+/// The nodes that need a replica of a group whether or not they vote in it.
+fn replicas(cluster: &Cluster, wanted: &Voters, group: u32) -> BTreeSet<u64> {
+    match group {
+        0 => cluster.staying().collect(),
+        _ if cluster.replicate_all => wanted.get(&0).cloned().unwrap_or_default(),
+        _ => BTreeSet::new(),
     }
-}
-
-fn wanted(cluster: &Cluster) -> Wanted {
-    let staying = cluster.nodes.iter().filter(|(_, state)| !state.leaves);
-    let nodes: BTreeSet<u64> = staying.clone().map(|(node, _)| *node).collect();
-    // A node that does not answer gets nothing new, and keeps what it has: it may be back in a minute.
-    let fit: BTreeSet<u64> = staying
-        .filter(|(_, state)| state.answers)
-        .map(|(node, _)| *node)
-        .collect();
-    let control = match nodes.len() {
-        n if n >= CONTROL_VOTERS => CONTROL_VOTERS,
-        n if n >= VOTERS => VOTERS,
-        _ => 1,
-    };
-    let mut voters: BTreeMap<u32, BTreeSet<u64>> = BTreeMap::new();
-    for (group, state) in cluster
-        .groups
-        .iter()
-        .filter(|(_, state)| state.leader.is_some())
-    {
-        // Who votes now stays, if it may.
-        let mut staying: Vec<u64> = state.voters.intersection(&nodes).copied().collect();
-        let size = if *group == 0 {
-            control
-        } else {
-            VOTERS.min(nodes.len())
-        };
-        // Of more than that those stay that have less to do.
-        let load = load(&voters, &nodes);
-        staying.sort_by_key(|node| (!fit.contains(node), load[node], *node));
-        staying.truncate(size);
-        voters.insert(*group, staying.into_iter().collect());
-    }
-    for group in voters.keys().copied().collect::<Vec<_>>() {
-        let size = if group == 0 {
-            control
-        } else {
-            VOTERS.min(nodes.len())
-        };
-        while voters[&group].len() < size {
-            let load = load(&voters, &nodes);
-            let open = fit.iter().filter(|node| !voters[&group].contains(node));
-            let Some(best) = open.min_by_key(|node| (load[node], **node)).copied() else {
-                break;
-            };
-            voters.entry(group).or_default().insert(best);
-        }
-    }
-    // Where those that answer would be no majority of the new voters, who leaves keeps its vote until others have joined.
-    for (group, voters) in &mut voters {
-        let answer = voters.intersection(&fit).count();
-        if answer <= voters.len() / 2 {
-            voters.clone_from(&cluster.groups[group].voters);
-        }
-    }
-    // While a node is silent nothing moves for balance: it may be back in a minute.
-    while fit.len() == nodes.len() {
-        let load = load(&voters, &nodes);
-        let most = nodes
-            .iter()
-            .max_by_key(|node| (load[node], std::cmp::Reverse(**node)));
-        let least = nodes.iter().min_by_key(|node| (load[node], **node));
-        let (Some(most), Some(least)) = (most, least) else {
-            break;
-        };
-        if load[most] < load[least] + 2 {
-            break;
-        }
-        // Rather a group that another node leads.
-        let moves = voters.iter().filter(|(group, voters)| {
-            **group > 0 && voters.contains(most) && !voters.contains(least)
-        });
-        let led = |group: &u32| cluster.groups.get(group).and_then(|g| g.leader) == Some(*most);
-        let Some(group) = moves
-            .map(|(group, _)| *group)
-            .min_by_key(|group| (led(group), *group))
-        else {
-            break;
-        };
-        if let Some(voters) = voters.get_mut(&group) {
-            voters.remove(most);
-            voters.insert(*least);
-        }
-    }
-    Wanted { voters, nodes }
-}
-
-/// Inventory groups that each node votes in.
-fn load(voters: &BTreeMap<u32, BTreeSet<u64>>, nodes: &BTreeSet<u64>) -> BTreeMap<u64, usize> {
-    let inventory = || voters.iter().filter(|(group, _)| **group > 0);
-    let votes = |node: &u64| {
-        inventory()
-            .filter(|(_, voters)| voters.contains(node))
-            .count()
-    };
-    nodes.iter().map(|node| (*node, votes(node))).collect()
 }
 
 /// Brings one group there: learners first, then votes, then who is not needed any more goes.
@@ -331,25 +246,28 @@ fn spread(now: &mut Cluster, steps: &mut Vec<Step>) {
     }
     let fit = now.nodes.keys().copied().filter(|node| now.may_lead(*node));
     let fit: BTreeSet<u64> = fit.collect();
-    // Whoever leads the control group counts and lists from memory, and would miss what it has no replica of.
-    let has_all = now.nodes.keys().copied().filter(|node| {
+    let suits_control = now.nodes.keys().copied().filter(|node| {
         let has = |group: &GroupState| group.voters.contains(node) || group.learners.contains(node);
-        now.groups.values().all(has)
+        match now.replicate_all {
+            // It would miss the agents of partitions that it has no replica of.
+            true => now.groups.values().all(has),
+            false => !now.stores_partitions(*node),
+        }
     });
-    let has_all: BTreeSet<u64> = has_all.collect();
+    let suits_control: BTreeSet<u64> = suits_control.collect();
     // Each move makes the differences smaller, so it ends.
     loop {
         let of = |node: &u64| leads.get(node).copied().unwrap_or(0);
         let moves = now.groups.iter().filter_map(|(group, state)| {
             let from = state.leader?;
-            let lacks = |node: &u64| *group == 0 && !has_all.contains(node);
+            let lacks = |node: &u64| *group == 0 && !suits_control.contains(node);
             let to = state
                 .voters
                 .iter()
                 .filter(|node| **node != from && fit.contains(node))
                 .min_by_key(|node| (lacks(node), of(node)))?;
             let forced = !fit.contains(&from) || lacks(&from) && !lacks(to);
-            let fairer = of(&from) >= of(to) + 2 && !lacks(to);
+            let fairer = of(&from) >= of(to) + 2 && (!lacks(to) || lacks(&from));
             (forced || fairer).then_some((of(&from), *group, from, *to))
         });
         let Some((_, group, from, to)) =
@@ -375,16 +293,14 @@ impl Step {
             | Step::SetVoters { group, .. }
             | Step::RemoveLearner { group, .. }
             | Step::MoveLeader { group, .. } => *group,
+            Step::CreateRegion(_) => 0,
         }
     }
 }
 
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let name = match self.group() {
-            0 => "control".to_owned(),
-            n => format!("inventory-{}", n - 1),
-        };
+        let name = group_name(self.group());
         match self {
             Step::AddLearner { node, .. } => write!(f, "{name}: copy it to node {node}"),
             Step::CatchUp { node, .. } => write!(f, "{name}: wait until node {node} has caught up"),
@@ -394,6 +310,18 @@ impl fmt::Display for Step {
             }
             Step::RemoveLearner { node, .. } => {
                 write!(f, "{name}: no copy on node {node} any more")
+            }
+            Step::CreateRegion(region) => {
+                let nodes: BTreeSet<&u64> = region.voters.iter().flatten().collect();
+                let nodes: Vec<String> = nodes.into_iter().map(u64::to_string).collect();
+                write!(
+                    f,
+                    "region {}: create {} with replication factor {} on nodes {}; this cannot be undone",
+                    region.name,
+                    plural(region.voters.len() as u64, "partition"),
+                    region.replication_factor,
+                    nodes.join(", ")
+                )
             }
             Step::MoveLeader { from, to, .. } => {
                 write!(f, "{name}: led by node {to} instead of {from}")
@@ -426,6 +354,7 @@ mod tests {
         Cluster {
             nodes: (1..=3).map(|node| (node, HERE)).collect(),
             groups: (0..=8).map(|n| (n, group.clone())).collect(),
+            ..Cluster::default()
         }
     }
 
@@ -453,6 +382,7 @@ mod tests {
                     .filter(|n| !voters.contains(n))
                     .collect();
             }
+            Step::CreateRegion(_) => panic!("{step}"),
             Step::RemoveLearner { node, .. } => assert!(state.learners.remove(node), "{step}"),
             Step::MoveLeader { from, to, .. } => {
                 assert_eq!(state.leader, Some(*from), "{step}");
@@ -525,11 +455,7 @@ mod tests {
         assert_eq!(all, [6, 6, 6, 6]);
         for (number, group) in cluster.groups.iter().filter(|(n, _)| **n > 0) {
             assert_eq!(group.voters.len(), 3);
-            let missing = set(&[1, 2, 3]).difference(&group.voters).copied().collect();
-            assert_eq!(
-                group.learners, missing,
-                "group {number}: who answers operators has a copy"
-            );
+            assert_eq!(group.learners, set(&[]), "group {number}");
         }
         assert!((1..=4).all(|node| leads(&cluster, node) <= 3));
     }
@@ -658,6 +584,7 @@ mod tests {
     fn who_lacks_a_group_does_not_lead_the_documents_for_long() {
         // Node 4 has replaced node 3 but for one group, which had no leader at the time.
         let mut cluster = founded();
+        cluster.replicate_all = true;
         cluster.nodes.remove(&3);
         cluster.nodes.insert(4, HERE);
         for (number, group) in &mut cluster.groups {
@@ -682,10 +609,32 @@ mod tests {
         let mut cluster = carried_out(founded());
         cluster.nodes.insert(4, HERE);
         cluster.nodes.insert(5, HERE);
-        let cluster = carried_out(cluster);
+        cluster.replicate_all = true;
+        let mut cluster = carried_out(cluster);
         assert_eq!(cluster.groups[&0].voters.len(), 5);
         for (_, group) in cluster.groups.iter().filter(|(n, _)| **n > 0) {
             assert_eq!((group.voters.len(), group.learners.len()), (3, 2));
         }
+        // The last node has been upgraded.
+        cluster.replicate_all = false;
+        for (_, group) in carried_out(cluster).groups.range(1..) {
+            assert_eq!((group.voters.len(), group.learners.len()), (3, 0));
+        }
+    }
+
+    #[test]
+    fn a_node_without_partitions_leads_the_control_group() {
+        let mut cluster = founded();
+        cluster.nodes.insert(4, HERE);
+        let control_only = Placement {
+            control_only: true,
+            ..Placement::default()
+        };
+        cluster.placements.insert(4, control_only);
+        let cluster = carried_out(cluster);
+        assert_eq!(
+            (cluster.groups[&0].leader, votes(&cluster, 4)),
+            (Some(4), 0)
+        );
     }
 }

@@ -7,12 +7,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use proto::cluster::peer_client::PeerClient;
 use proto::cluster::{
-    Caller, ChangeRequest, DescribeRequest, DigestRequest, Held, HelloReply, HelloRequest,
+    ChangeRequest, DescribeRequest, DigestRequest, Held, HelloReply, HelloRequest,
     HoldRoomsRequest, NodeDescription, OpenRoomsRequest, ProposeRequest, RaiseFloorRequest,
-    ReadIndexRequest, RegisterReply, RegisterRequest,
+    ReadIndexRequest,
 };
 use raft::{GroupId, NodeId, ReadError};
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 use super::Cluster;
@@ -31,12 +31,7 @@ const FLOOR: Duration = Duration::from_secs(8);
 const DIGEST: Duration = Duration::from_secs(60);
 const ROOMS: Duration = Duration::from_secs(1);
 const CHANGE: Duration = Duration::from_secs(30);
-const REGISTER: Duration = Duration::from_secs(10);
 const DESCRIBE: Duration = Duration::from_secs(1);
-
-/// Who joins asks for so long, again and again.
-const JOIN: Duration = Duration::from_secs(60);
-const AGAIN: Duration = Duration::from_secs(1);
 
 impl Cluster {
     fn client(&self, to: NodeId) -> Option<PeerClient<Channel>> {
@@ -128,81 +123,6 @@ impl Cluster {
         };
         client.open_rooms(within(ROOMS, request)).await.map(|_| ())
     }
-}
-
-/// Asks these addresses, one after the other, for a number in the cluster; answers it with where the others are.
-///
-/// While the cluster elects a leader, or is not reached, it is asked again: the same disk gets the same number.
-pub async fn join(
-    cluster: &str,
-    disk: [u8; 16],
-    own_address: &str,
-    addresses: &[String],
-    certificates: Option<&tls::Mutual>,
-) -> Result<RegisterReply, String> {
-    let began = tokio::time::Instant::now();
-    loop {
-        let refused = match ask_to_join(cluster, disk, own_address, addresses, certificates).await {
-            Ok(reply) => return Ok(reply),
-            Err(refused) => refused,
-        };
-        let (is_final, why) = refused;
-        if is_final || began.elapsed() > JOIN {
-            return Err(why);
-        }
-        tracing::warn!(why, "the cluster has not taken this node yet");
-        tokio::time::sleep(AGAIN).await;
-    }
-}
-
-/// Asks each of them. Err: whether asking again is of no use, and why not.
-async fn ask_to_join(
-    cluster: &str,
-    disk: [u8; 16],
-    own_address: &str,
-    addresses: &[String],
-    certificates: Option<&tls::Mutual>,
-) -> Result<RegisterReply, (bool, String)> {
-    let (mut is_final, mut refusals) = (false, Vec::new());
-    for address in addresses {
-        let endpoint = Endpoint::from_shared(format!("http://{address}"));
-        let endpoint = endpoint
-            .map_err(|error| (true, format!("{address}: {error}")))?
-            .connect_timeout(READ);
-        let channel = match certificates {
-            None => endpoint.connect_lazy(),
-            Some(certificates) => {
-                let connector = certificates.connector(tls::Name::AnyNode);
-                endpoint.connect_with_connector_lazy(
-                    connector.map_err(|error| (true, error.to_string()))?,
-                )
-            }
-        };
-        let request = RegisterRequest {
-            // The node registers again, with its flags, once it runs.
-            requires_tokens: false,
-            caller: Some(Caller {
-                cluster: cluster.to_owned(),
-                from_disk: disk.to_vec().into(),
-                protocol: proto::protocol::LOWEST,
-                protocol_highest: proto::protocol::HIGHEST,
-                ..Caller::default()
-            }),
-            address: own_address.to_owned(),
-            version: env!("CARGO_PKG_VERSION").to_owned(),
-        };
-        match client(channel).register(within(REGISTER, request)).await {
-            Ok(reply) => return Ok(reply.into_inner()),
-            Err(status) => {
-                is_final |= !matches!(
-                    status.code(),
-                    Code::Unavailable | Code::Aborted | Code::DeadlineExceeded | Code::Cancelled
-                );
-                refusals.push(format!("{address}: {}", status.message()));
-            }
-        }
-    }
-    Err((is_final, refusals.join("; ")))
 }
 
 impl Leaders for Cluster {

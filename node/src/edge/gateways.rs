@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use proto::cluster::GatewayDescription;
 use proto::edge::{Answered, Downward};
@@ -30,8 +30,12 @@ pub(super) struct Queues {
     pub(super) places: Arc<Semaphore>,
     pub(super) answers: mpsc::WeakSender<Answered>,
     pub(super) down: mpsc::WeakSender<Result<Downward, Status>>,
-    pub(super) signs: Vec<mpsc::WeakSender<(Uid, Sign)>>,
+    pub(super) region: String,
+    pub(super) signs: Weak<Signs>,
 }
+
+/// One stream's queues of link changes, by partition.
+pub(super) type Signs = Mutex<BTreeMap<usize, mpsc::Sender<(Uid, Sign)>>>;
 
 /// The streams of all gateways together.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -79,6 +83,11 @@ impl Gateways {
         self.state().contains_key(gateway)
     }
 
+    /// Visits the connected gateways. None of them can disconnect meanwhile.
+    pub(crate) fn each_name(&self, visit: impl Fn(&str)) {
+        self.state().keys().for_each(|name| visit(name));
+    }
+
     /// Who is connected.
     pub fn describe(&self) -> Vec<GatewayDescription> {
         let state = self.state();
@@ -89,6 +98,7 @@ impl Gateways {
             name: name.clone(),
             address: newest.address.clone(),
             by: newest.by.map_or(0, |node| node.0),
+            region: newest.region.clone(),
         })
         .collect()
     }
@@ -106,7 +116,13 @@ impl Gateways {
             all.reports += REPORTS.saturating_sub(queues.places.available_permits());
             all.answers += waiting(&queues.answers);
             all.messages += waiting(&queues.down);
-            all.signs += queues.signs.iter().map(waiting).sum::<usize>();
+            if let Some(signs) = queues.signs.upgrade() {
+                let signs = signs.lock().unwrap_or_else(PoisonError::into_inner);
+                all.signs += signs
+                    .values()
+                    .map(|queue| waiting(&queue.downgrade()))
+                    .sum::<usize>();
+            }
         }
         all
     }
@@ -131,13 +147,15 @@ mod tests {
         let (answers, _answered) = mpsc::channel::<Answered>(REPORTS);
         let (signs, _told) = mpsc::channel(SIGNS);
         let places = Arc::new(Semaphore::new(REPORTS));
+        let by_partition = Arc::new(Mutex::new(BTreeMap::from([(0, signs.clone())])));
         let queues = Queues {
+            region: String::new(),
             address: "10.0.0.7".to_owned(),
             by: Some(NodeId(2)),
             places: places.clone(),
             answers: answers.downgrade(),
             down: down.downgrade(),
-            signs: vec![signs.downgrade()],
+            signs: Arc::downgrade(&by_partition),
         };
         gateways.began("gateway-1", queues);
         let place = places.try_acquire_owned().unwrap();

@@ -4,11 +4,12 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use super::{AGAIN, Node};
+use super::{AGAIN, Node, replicas};
 use crate::api::idempotency;
-use crate::cluster::{compare, handover, members};
+use crate::cluster::{compare, handover, members, regions};
 use crate::controller::{Controller, inheritance};
 use crate::denials;
 use crate::partition::{Partition, chain, millis};
@@ -20,7 +21,7 @@ const RENEW: Duration = Duration::from_millis(800);
 const LOOK: Duration = Duration::from_secs(1);
 
 impl Node {
-    pub(super) fn run(self: Arc<Self>) {
+    pub(super) fn run(self: Arc<Self>, store: raft::Store) {
         let mut tasks = self
             .tasks
             .lock()
@@ -35,31 +36,12 @@ impl Node {
         tasks.spawn(every(crate::clock::FOLLOW, stop.clone(), (), |()| async {
             crate::clock::follow()
         }));
-        // Each by itself: one that has much to store must not look as if the others had stood still.
-        for partition in self.partitions.iter() {
-            // Beside what is stored, which hangs when nobody votes.
-            tasks.spawn(every(
-                LOOK,
-                stop.clone(),
-                partition.clone(),
-                |partition| async move { partition.look_around() },
-            ));
-            tasks.spawn(every(
-                LOOK,
-                stop.clone(),
-                partition.clone(),
-                |partition| async move {
-                    if partition.leads() {
-                        partition.tick().await;
-                    }
-                },
-            ));
-            let learn = |partition: Arc<Partition>| async move { partition.learn_outcomes().await };
-            tasks.spawn(every(LOOK, stop.clone(), partition.clone(), learn));
-            tasks.spawn(follow_lead(partition.clone(), stop.clone()));
+        if self.cluster.is_some() {
+            tasks.spawn(replicas::supervise(self.clone(), store, stop.clone()));
+            tasks.spawn(regions::bootstrap(self.clone(), stop.clone()));
         }
         tasks.spawn(every(LOOK, stop.clone(), self.clone(), |node| async move {
-            let (partitions, leads) = (node.partitions.clone(), node.leads());
+            let (partitions, leads) = (node.hosted(), node.leads());
             let maintain = move || {
                 partitions
                     .iter()
@@ -71,7 +53,7 @@ impl Node {
         }));
         tasks.spawn(name_anew(self.clone(), stop.clone()));
         tasks.spawn(every(Duration::from_secs(600), stop.clone(), self.clone(), |node| async move {
-            for partition in node.partitions.iter() {
+            for partition in node.hosted().iter() {
                 partition.forget_gone();
                 if partition.leads() && let Err(error) = partition.prune().await {
                     tracing::warn!(partition = partition.ledger.name(), error = %chain(&error), "what is past its time was not removed; it is tried again");
@@ -97,7 +79,7 @@ impl Node {
                 stop.clone(),
                 self.clone(),
                 move |node| async move {
-                    for partition in node.partitions.iter().filter(|partition| partition.leads()) {
+                    for partition in node.hosted().iter().filter(|partition| partition.leads()) {
                         partition.expire(keep).await;
                     }
                 },
@@ -137,7 +119,7 @@ impl Node {
         if self.unconfirmed_ms.swap(0, Ordering::Relaxed) != 0 {
             tracing::info!("the program is confirmed again");
         }
-        let confirm = self.partitions.iter().map(|partition| async move {
+        let confirm = self.hosted().into_iter().map(|partition| async move {
             partition.try_read_components();
             partition.take_program();
             if partition.leads() {
@@ -151,6 +133,24 @@ impl Node {
         });
         futures::future::join_all(confirm).await;
     }
+}
+
+/// The tasks of one replica. Each replica has its own, so that one with much to store does not delay the others.
+pub(super) fn of_replica(partition: &Arc<Partition>, stop: &CancellationToken) -> JoinSet<()> {
+    let mut tasks = JoinSet::new();
+    // Separate from the tick, which hangs in a proposal while there is no quorum.
+    let check_quorum = |partition: Arc<Partition>| async move { partition.look_around() };
+    tasks.spawn(every(LOOK, stop.clone(), partition.clone(), check_quorum));
+    let tick = |partition: Arc<Partition>| async move {
+        if partition.leads() {
+            partition.tick().await;
+        }
+    };
+    tasks.spawn(every(LOOK, stop.clone(), partition.clone(), tick));
+    let learn = |partition: Arc<Partition>| async move { partition.learn_outcomes().await };
+    tasks.spawn(every(LOOK, stop.clone(), partition.clone(), learn));
+    tasks.spawn(follow_lead(partition.clone(), stop.clone()));
+    tasks
 }
 
 /// Takes the lead of a partition whenever its group elects this node.
@@ -193,7 +193,7 @@ pub(super) async fn take_lead(partition: &Partition, term: u64) -> bool {
 async fn follow_program(node: Arc<Node>, stop: CancellationToken) {
     let mut changes = node.control.changes();
     while let Some(Ok(())) = stop.run_until_cancelled(changes.changed()).await {
-        for partition in node.partitions.iter() {
+        for partition in node.hosted().iter() {
             partition.take_program();
         }
     }
@@ -207,7 +207,7 @@ async fn name_anew(node: Arc<Node>, stop: CancellationToken) {
         .await
         .is_some()
     {
-        for partition in node.partitions.iter().filter(|p| p.leads()) {
+        for partition in node.hosted().iter().filter(|p| p.leads()) {
             let partition = partition.clone();
             let named =
                 tokio::task::spawn_blocking(move || partition.name_pending(&partition.program()));

@@ -11,6 +11,7 @@ mod lead;
 mod liveness;
 mod members;
 mod occupancy;
+mod region;
 mod reports;
 mod upkeep;
 mod usage;
@@ -147,6 +148,8 @@ pub struct Partition {
     core: Mutex<Core>,
     started: Instant,
     program: ArcSwap<Program>,
+    /// Cache of [`Partition::isolated`].
+    paused_program: ArcSwap<Program>,
     /// Agents that have something to pass on, of all partitions that this node has replicas of.
     pub(crate) predecessors: ArcSwap<Predecessors>,
     /// Families that send once more what an agent has drifted from; as new as the program.
@@ -225,6 +228,7 @@ impl Partition {
             core: Mutex::new(Core::new(timing, 0)),
             started: Instant::now(),
             program: ArcSwap::from_pointee(Program::default()),
+            paused_program: ArcSwap::default(),
             re_offering: ArcSwap::default(),
             predecessors: ArcSwap::default(),
             taking: Mutex::default(),

@@ -117,10 +117,14 @@ impl Partition {
             // Before the program: one that comes with a younger lease may have halted what this one offers.
             let lease = self.lease();
             let program = self.program();
+            let isolated = self.isolated(&program);
+            let isolated = isolated.filter(|_| may_offer && !self.holds(lease));
             let re_offering = self.re_offering.load_full();
             let stored = self.stored(uid)?;
             let token_labels = if stored.is_none() {
-                self.token_labels(uid, &report.token)?
+                let mut labels = self.token_labels(uid, &report.token)?;
+                self.label_region(&mut labels);
+                labels
             } else {
                 BTreeMap::new()
             };
@@ -148,6 +152,10 @@ impl Partition {
                     if self.awaits_inheritance(record, &report.token, facts, desired.delivery) {
                         return false;
                     }
+                    // Quotas come from the control leader, and an agent without a config has no traffic to disrupt.
+                    if isolated.is_some() {
+                        return true;
+                    }
                     match self.rooms.take(desired, facts, sick) {
                         room::Taken::Full => return false,
                         room::Taken::Unlimited => {}
@@ -173,6 +181,7 @@ impl Partition {
                     program: &program,
                     place: place.as_ref().map(OwnedPlace::borrow),
                     lease: may_offer && self.holds(lease),
+                    isolated: isolated.as_deref(),
                     replies: may_offer,
                     token_labels: &token_labels,
                     // Of an agent that was forgotten, what it said before counts no more.
@@ -243,7 +252,7 @@ impl Partition {
             }
             match stored {
                 // Checked before proposing and again after commit: a lease that ran out in between authorises nothing.
-                Ok(_) if evaluation.offers && !self.holds(lease) => {
+                Ok(_) if evaluation.offers && isolated.is_none() && !self.holds(lease) => {
                     Box::pin(self.withdraw(uid, report.connection)).await?;
                     return Ok(without_offer(evaluation));
                 }

@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use openraft::errors::RaftError;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest};
 use openraft::storage::Snapshot;
 
 use super::Group;
@@ -42,11 +42,11 @@ impl<M: StateMachine> Group<M> {
         let tell = match self.parse(message)? {
             Ask::Append(append) => Tell::Append((&self.append(append).await?).into()),
             Ask::Vote(ballot) => {
-                let request = ballot.try_into().map_err(malformed)?;
+                let request = self.not_behind(ballot.try_into().map_err(malformed)?)?;
                 Tell::Vote((&raft.vote(request).await.map_err(stopped)?).into())
             }
             Ask::PreVote(ballot) => {
-                let request = ballot.try_into().map_err(malformed)?;
+                let request = self.not_behind(ballot.try_into().map_err(malformed)?)?;
                 Tell::Vote((&raft.pre_vote(request).await.map_err(stopped)?).into())
             }
             Ask::Transfer(transfer) => {
@@ -61,13 +61,29 @@ impl<M: StateMachine> Group<M> {
         Ok(Reply::encode(tell))
     }
 
+    /// Refuses a candidate that the erased log would have refused.
+    fn not_behind(
+        &self,
+        request: VoteRequest<TypeConfig>,
+    ) -> Result<VoteRequest<TypeConfig>, ReceiveError> {
+        match request.last_log_id < self.shared.erased_at {
+            true => Err(malformed(Fatal::new(
+                "the candidate is behind a replica that this node has erased",
+            ))),
+            false => Ok(request),
+        }
+    }
+
     async fn append(
         &self,
         append: Append,
     ) -> Result<AppendEntriesResponse<TypeConfig>, ReceiveError> {
         let acknowledged = append.acknowledged;
         let request = AppendEntriesRequest::try_from(append).map_err(malformed)?;
-        let promised = request.prev_log_id.filter(|_| acknowledged);
+        // A leader remembers what an erased replica acknowledged.
+        let promised = request
+            .prev_log_id
+            .filter(|id| acknowledged && Some(*id) > self.shared.erased_at);
         let response = self.shared.raft.append_entries(request).await;
         match (response.map_err(stopped)?, promised) {
             (AppendEntriesResponse::Conflict, Some(lost)) => {

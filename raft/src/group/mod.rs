@@ -12,8 +12,8 @@ mod start;
 mod status;
 mod transfer;
 
-use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -32,8 +32,9 @@ pub use members::{Progress, quorum_silence};
 pub use status::{GroupStatus, Leadership, Role};
 
 use crate::log::Log;
+use crate::snapshot::Shelf;
 use crate::store::Shared;
-use crate::types::TypeConfig;
+use crate::types::{LogId, TypeConfig};
 use crate::worker::{Milestone, Worker};
 use crate::{
     ENTRY_BYTES_MAX, Fatal, GroupConfig, GroupId, NodeId, ProposeError, ReadError, SnapshotError,
@@ -77,6 +78,12 @@ struct Running<M: StateMachine> {
     proposals: mpsc::UnboundedSender<Gathered>,
     /// Tasks that follow the core; they end with it, or with the last handle.
     tasks: Vec<tokio::task::AbortHandle>,
+    /// See [`Worker::shelf`].
+    shelf: Weak<Shelf>,
+    /// The last position of an earlier replica on this node that was erased.
+    erased_at: Option<LogId>,
+    /// A handle of a stopped group must not unregister the group that was started after it.
+    stopped: std::sync::Once,
 }
 
 impl<M: StateMachine> Group<M> {
@@ -254,12 +261,20 @@ impl<M: StateMachine> Group<M> {
         let _late = tokio::time::timeout(Duration::from_secs(1), told).await;
         self.shared.stop();
     }
+
+    /// Shuts down and waits until the group writes no more state. It can then be erased, or started again.
+    pub async fn release(&self) {
+        self.shutdown().await;
+        while self.shared.shelf.strong_count() > 0 {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    }
 }
 
 impl<M: StateMachine> Running<M> {
     fn stop(&self) {
         self.tasks.iter().for_each(tokio::task::AbortHandle::abort);
-        self.store.leave(self.group);
+        self.stopped.call_once(|| self.store.leave(self.group));
     }
 }
 
@@ -308,4 +323,5 @@ struct Parts {
     log: Arc<Log>,
     backlog: Arc<AtomicU64>,
     milestone: Arc<Milestone>,
+    erased_at: Option<LogId>,
 }

@@ -50,7 +50,8 @@ async fn run<M: StateMachine>(
         tokio::task::spawn_blocking(move || open(shared, group, node, machine, &limits)).await;
     let (parts, worker) =
         opened.map_err(|error| failed(Fatal::because("open the group", error)))??;
-    let pristine = parts.log.is_pristine();
+    let pristine = parts.log.is_pristine() && parts.erased_at.is_none();
+    let shelf = worker.shelf();
 
     let counters = Arc::new(Counters::default());
     let network = Network {
@@ -104,6 +105,9 @@ async fn run<M: StateMachine>(
         counters,
         proposals,
         tasks,
+        shelf,
+        erased_at: parts.erased_at,
+        stopped: std::sync::Once::new(),
     };
     let started = Group {
         shared: Arc::new(running),
@@ -136,6 +140,7 @@ fn open<M: StateMachine>(
             known: M::FORMAT,
         });
     }
+    let erased_at = store::erased_at(&store.db, group).map_err(failed)?;
     let limits = log::Limits {
         tail_bytes: config.tail_bytes,
         read_bytes: config.replicate_bytes_max,
@@ -165,6 +170,7 @@ fn open<M: StateMachine>(
         log,
         backlog,
         milestone,
+        erased_at,
     };
     Ok((parts, worker))
 }

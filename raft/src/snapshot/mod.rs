@@ -16,7 +16,7 @@ mod write;
 
 pub use export::{Exported, check_export};
 pub(crate) use read::{Bytes, Reader, verify};
-pub(crate) use shelf::Shelf;
+pub(crate) use shelf::{Shelf, remove_files};
 pub(crate) use write::write;
 
 use crate::stored::{self, SnapshotHeader};

@@ -169,12 +169,31 @@ impl Shelf {
     }
 
     fn prefix(&self) -> String {
-        format!("g{:08x}-", self.group.0)
+        prefix(self.group)
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<(SnapshotMeta, SnapshotFile)>> {
         self.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+fn prefix(group: GroupId) -> String {
+    format!("g{:08x}-", group.0)
+}
+
+/// Removes every snapshot file of a group that is not running.
+pub(crate) fn remove_files(dir: &Path, group: GroupId) -> std::io::Result<()> {
+    for entry in std::fs::read_dir(dir)? {
+        let entry = entry?;
+        if entry
+            .file_name()
+            .to_string_lossy()
+            .starts_with(&prefix(group))
+        {
+            std::fs::remove_file(entry.path())?;
+        }
+    }
+    Ok(())
 }
 
 /// End of the name of a file under construction.

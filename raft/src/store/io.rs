@@ -49,6 +49,8 @@ pub(crate) enum Work {
         group: GroupId,
         id: LogId,
     },
+    /// Writes nothing; it is answered after all earlier work.
+    Barrier(oneshot::Sender<Result<(), Fatal>>),
 }
 
 /// Unit of back-pressure, in bytes.
@@ -239,6 +241,7 @@ impl Io {
                     stored::encode_position(id),
                 );
             }
+            Work::Barrier(_) => {}
         }
     }
 
@@ -254,7 +257,7 @@ impl Io {
                 }
                 done.io_completed(result().map_err(Into::into));
             }
-            Work::Vote { done, .. } => {
+            Work::Vote { done, .. } | Work::Barrier(done) => {
                 // A group that stopped meanwhile does not wait any more.
                 let _ = done.send(result());
             }

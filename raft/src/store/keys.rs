@@ -24,6 +24,8 @@ pub(crate) enum Kind {
     Purged = 2,
     Committed = 3,
     Snapshot = 4,
+    /// The last position of a replica that was erased.
+    Erased = 5,
 }
 
 /// Key of a log entry.
@@ -109,6 +111,7 @@ mod tests {
             (Kind::Purged, 2),
             (Kind::Committed, 3),
             (Kind::Snapshot, 4),
+            (Kind::Erased, 5),
         ] {
             assert_eq!(meta(group, kind), [1, 2, 3, 4, number]);
         }

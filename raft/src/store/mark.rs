@@ -180,6 +180,14 @@ impl Marks {
         self.write()
     }
 
+    /// Withdraws the promise of a group's log before that is erased. Its vote stays.
+    pub(crate) fn forget_log(&self, group: GroupId) -> std::io::Result<()> {
+        if let Some(durable) = self.lock().groups.get_mut(&group) {
+            *durable = Durable::new(None, durable.vote);
+        }
+        self.write()
+    }
+
     fn write(&self) -> std::io::Result<()> {
         let path = self.path.lock().unwrap_or_else(PoisonError::into_inner);
         let bytes = encode(&self.lock().groups);

@@ -5,6 +5,7 @@
 //! it belongs to one node id for good.
 
 mod db;
+mod erase;
 mod io;
 pub(crate) mod keys;
 pub(crate) mod mark;
@@ -21,6 +22,8 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 pub(crate) use db::Db;
+pub use erase::Holding;
+pub(crate) use erase::erased_at;
 pub(crate) use io::{Queue, Work};
 pub(crate) use recover::{owner, records};
 pub use scratch::ScratchFile;

@@ -11,7 +11,7 @@ mod milestone;
 
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use futures::{Stream, StreamExt};
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine, Snapshot};
@@ -84,6 +84,11 @@ impl<M: StateMachine> Worker<M> {
             backlog,
             milestone,
         })
+    }
+
+    /// Lives as long as anything can still apply entries or build a snapshot.
+    pub(crate) fn shelf(&self) -> Weak<Shelf> {
+        Arc::downgrade(&lock(&self.core).shelf)
     }
 
     /// Runs where blocking is allowed. A panic there stops the node: the machine may be half way.

@@ -66,6 +66,8 @@ pub struct Documents {
     /// What this cluster is, under [`IDENTITY_KEY`]; none before its first node has registered, nor, in a process alone,
     /// before its first backup.
     pub identity: BTreeMap<String, Doc<store::Identity>>,
+    /// In the order of their partitions.
+    pub regions: BTreeMap<String, Doc<store::Region>>,
     /// Version of the newest change of families, rollouts, pins or sources: the counter of the program's epoch. A family
     /// that goes leaves no version behind, and the document that it is gone does.
     program_version: u64,
@@ -95,6 +97,7 @@ pub const TABLES: &[u8] = &[
     table::GONE,
     table::NODE,
     table::IDENTITY,
+    table::REGION,
 ];
 
 // === impl Documents ===
@@ -131,6 +134,7 @@ impl Documents {
             table::BUDGET => set(&mut self.budgets, name, document),
             table::SOURCE => set(&mut self.sources, name, document),
             table::GONE => set(&mut self.gone, name, document),
+            table::REGION => set(&mut self.regions, name, document),
             table::IDENTITY => set(&mut self.identity, name, document),
             _ => {}
         }

@@ -73,6 +73,8 @@ pub mod table {
     pub const WEBHOOK_DELIVERY: u8 = 40;
     /// `store::NotifierProgress` by event source.
     pub const NOTIFIER: u8 = 41;
+    /// `store::Region` by [`crate::layout::region_key`].
+    pub const REGION: u8 = 50;
 }
 
 /// A table and key.

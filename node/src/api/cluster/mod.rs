@@ -1,5 +1,6 @@
 //! The cluster itself: its status, plans, nodes that leave, backups.
 
+mod regions;
 mod status;
 
 use std::collections::BTreeMap;
@@ -14,6 +15,7 @@ use proto::api::{
 };
 use proto::store;
 use raft::NodeId;
+use state::layout::group_name;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
@@ -33,11 +35,14 @@ impl ClusterService for Api {
         self.actor(&request, Act::Read)?;
         let node = &self.node;
         let described = members::find(node).await;
-        let names: BTreeMap<u32, &str> = (0..).zip(node.groups().map(|(name, _)| name)).collect();
+        let state = members::state(node, &described);
+        let names: Vec<String> = state.groups.keys().copied().map(group_name).collect();
+        let names: BTreeMap<u32, &str> = (0..).zip(names.iter().map(String::as_str)).collect();
         let name = node.cluster.as_ref().map(|c| c.config.name.clone());
         let mut cluster = status::view(name.unwrap_or_default(), &described, &names);
         cluster.answered_by = node.id().0;
         cluster.remarks = self.too_few(&described);
+        regions::describe(&mut cluster, &state);
         Ok(Response::new(cluster))
     }
 
@@ -47,7 +52,7 @@ impl ClusterService for Api {
     ) -> Result<Response<ClusterPlan>, Status> {
         self.actor(&request, Act::Read)?;
         let found = members::find(&self.node).await;
-        let state = members::state(&found);
+        let state = members::state(&self.node, &found);
         let steps = plan::plan(&state);
         let leaderless = state
             .groups
@@ -58,18 +63,13 @@ impl ClusterService for Api {
             .iter()
             .filter(|(_, node)| !node.answers && !node.leaves);
         let remarks = leaderless
-            .map(|(group, _)| {
-                let name = match group {
-                    0 => "control".to_owned(),
-                    n => format!("inventory-{}", n - 1),
-                };
-                format!("{name} has no leader and is skipped")
-            })
+            .map(|(group, _)| format!("{} has no leader and is skipped", group_name(*group)))
             .chain(silent.map(|(node, _)| {
                 format!("node {node} is unreachable and keeps its replicas: if it is permanently lost, run `muster cluster remove {node}`")
             }))
             .chain(kept_votes(&state, &steps))
-            .chain(self.too_few(&found));
+            .chain(self.too_few(&found))
+            .chain(regions::remarks(&state));
         Ok(Response::new(ClusterPlan {
             id: plan_id(&steps),
             steps: steps.iter().map(ToString::to_string).collect(),
@@ -94,7 +94,7 @@ impl ClusterService for Api {
                 "another plan is being applied: wait for it to finish, then run `muster cluster plan`",
             ));
         };
-        let steps = plan::plan(&members::state(&found));
+        let steps = plan::plan(&members::state(&self.node, &found));
         if !asked.is_empty() && asked != plan_id(&steps) {
             return Err(Status::failed_precondition(
                 "the plan has changed: review it with `muster cluster plan`, then apply it",

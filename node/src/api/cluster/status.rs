@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use fleet::wording::plural;
 use proto::api::{Cluster, ClusterGateway, ClusterGroup, ClusterNode, ClusterReplica};
 use proto::cluster::{GatewayDescription, GroupDescription, Voters};
 
@@ -33,6 +32,7 @@ pub(super) fn view(name: String, found: &[Found], names: &BTreeMap<u32, &str>) -
         replicas: count(&groups, |group| {
             group.replicas.iter().any(|r| r.node == node.id)
         }),
+        ..ClusterNode::default()
     };
     let nodes: Vec<_> = found.iter().map(node).collect();
     let mut waits_for: Vec<String> = nodes.iter().filter(|n| !n.answers).map(silent).collect();
@@ -52,7 +52,6 @@ pub(super) fn view(name: String, found: &[Found], names: &BTreeMap<u32, &str>) -
     }));
     waits_for.extend(groups.iter().filter_map(lacks));
     waits_for.extend(unreached(found));
-    waits_for.extend(alone(&nodes, &groups));
     let stopped = found.iter().flat_map(|node| {
         node.says
             .iter()
@@ -80,8 +79,7 @@ pub(super) fn view(name: String, found: &[Found], names: &BTreeMap<u32, &str>) -
         groups,
         gateways,
         waits_for,
-        answered_by: 0,
-        remarks: vec![],
+        ..Cluster::default()
     }
 }
 
@@ -104,9 +102,16 @@ fn unreached(found: &[Found]) -> Vec<String> {
 fn gateways(found: &[Found]) -> Vec<ClusterGateway> {
     let mut gateways: BTreeMap<&str, ClusterGateway> = BTreeMap::new();
     for says in found.iter().filter_map(|node| node.says.as_ref()) {
-        for GatewayDescription { name, address, by } in &says.gateways {
+        for GatewayDescription {
+            name,
+            address,
+            by,
+            region,
+        } in &says.gateways
+        {
             let gateway = gateways.entry(name).or_default();
             gateway.name.clone_from(name);
+            gateway.region.clone_from(region);
             gateway.nodes.push(says.node);
             // Otherwise it is the address of who passes it on.
             if *by == 0 {
@@ -225,6 +230,7 @@ fn group(id: u32, name: &str, found: &[Found]) -> ClusterGroup {
             .unwrap_or_default(),
         voters_before: half(newest.joint.first()),
         voters_after: half(newest.joint.last()),
+        region: String::new(),
     }
 }
 
@@ -237,20 +243,6 @@ fn silent(node: &ClusterNode) -> String {
         "node {} at {}, which does not answer",
         node.id, node.address
     )
-}
-
-/// Groups that would not outlive a node though there are enough for that: others have joined, and have no vote yet.
-fn alone(nodes: &[ClusterNode], groups: &[ClusterGroup]) -> Option<String> {
-    let staying = nodes.iter().filter(|node| !node.leaves).count();
-    let votes = |group: &&ClusterGroup| group.replicas.iter().filter(|r| r.votes).count();
-    let few = groups.iter().filter(|group| (1..3).contains(&votes(group)));
-    let few = few.count() as u64;
-    (staying >= 3 && few > 0).then(|| {
-        format!(
-            "{} to have three voters, so that it survives the loss of a disk: `muster cluster apply`",
-            plural(few, "group")
-        )
-    })
 }
 
 /// What a group waits for.
@@ -355,6 +347,7 @@ mod tests {
             name: "gateway-7".to_owned(),
             address: address.to_owned(),
             by,
+            region: String::new(),
         };
         let seen = [
             gateway("10.0.0.7", 0),
@@ -375,7 +368,7 @@ mod tests {
         found[0].says.as_mut().unwrap().gateways = vec![GatewayDescription {
             name: name.clone(),
             address: address.clone(),
-            by: 0,
+            ..GatewayDescription::default()
         }];
         // The third is of an older version.
         found[1].says.as_mut().unwrap().names_gateways = true;
@@ -386,31 +379,12 @@ mod tests {
             [ClusterGateway {
                 name,
                 address,
-                nodes
+                nodes,
+                region: String::new(),
             }]
         );
         let waits = "gateway-7 at 10.0.0.7 to reach node 2, which it needs for the groups that node leads: check the network between them";
         assert_eq!(cluster.waits_for, [waits]);
-    }
-
-    #[test]
-    fn groups_with_fewer_voters_than_there_could_be_are_no_healthy_cluster() {
-        let alone = |nodes| {
-            let mut found = [says(1, 1, 7, 50), says(2, 1, 7, 50), says(3, 1, 7, 50)];
-            for node in &mut found {
-                for group in node.says.iter_mut().flat_map(|says| &mut says.groups) {
-                    (group.voters, group.learners) = (vec![1], vec![2, 3]);
-                }
-            }
-            of(&found[..nodes]).waits_for
-        };
-        assert_eq!(
-            alone(3),
-            [
-                "1 group to have three voters, so that it survives the loss of a disk: `muster cluster apply`"
-            ]
-        );
-        assert_eq!(alone(2), Vec::<String>::new(), "there are no others");
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use fleet::digest::Digest;
 use fleet::family::ConfigMap;
 use fleet::offer::{self, Decision, Reported, Situation, State, Why};
-use fleet::program::{Desired, Epoch, Reason, RevisionNumber, Subject, desired};
+use fleet::program::{Desired, Epoch, Program, Reason, RevisionNumber, Subject, desired};
 use proto::edge::Transport;
 use proto::opamp::AgentCapabilities;
 use proto::store::{self, Link};
@@ -42,7 +42,16 @@ impl Turn<'_> {
             delivered_in: delivery.map_or("", |d| d.rollout.as_str()),
             place: self.ctx.place,
         };
-        desired(&subject, self.ctx.program)
+        desired(&subject, self.fallback().unwrap_or(self.ctx.program))
+    }
+
+    /// The program for an agent that would otherwise have no config until the region is reconnected.
+    fn fallback(&self) -> Option<&Program> {
+        self.ctx.isolated.filter(|_| self.reported_hash().is_none())
+    }
+
+    pub(super) fn may_offer(&self, desired: &Desired) -> bool {
+        self.ctx.lease || self.fallback().is_some() && desired.reason == Reason::Stable
     }
 
     /// Offers, adopts, or leaves it. True: something is due that may not be sent yet.
@@ -87,7 +96,9 @@ impl Turn<'_> {
                 false
             }
             // A command travels alone over HTTP; what is offered now would not be sent.
-            Decision::Offer(_) if !self.ctx.lease || self.restarts_first() || self.is_silent() => {
+            Decision::Offer(_)
+                if !self.may_offer(&desired) || self.restarts_first() || self.is_silent() =>
+            {
                 true
             }
             // Its build may lack what the config needs: that is known with its next message.

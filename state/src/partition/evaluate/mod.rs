@@ -55,6 +55,9 @@ pub struct Context<'a> {
     pub place: Option<Place<'a>>,
     /// May offers be authorised now: is the program lease valid?
     pub lease: bool,
+    /// Set while the region is cut off from the control group: the last known program with every rollout paused. An
+    /// agent that has no config gets its first one from it, without a lease.
+    pub isolated: Option<&'a Program>,
     /// Can what is answered reach the agent? Not when only time has passed.
     pub replies: bool,
     /// Labels that the token binds to an agent that enrols now.
@@ -264,7 +267,7 @@ impl<'a> Turn<'a> {
             // What the leader before has granted must not get lost in the first moments of this one, which has no lease yet:
             // the same is to be asked again. Later the agent's liveness counts more.
             let waits = self.ctx.led_ms < millis(HOLD);
-            if wanted && desired.offerable && self.ctx.lease {
+            if wanted && desired.offerable && self.may_offer(&desired) {
                 self.offer = (self.ctx.desired_config)(&desired)
                     .map(|config| (digest(&delivery.hash), config));
                 // Stored like the first time, so that the group decides between this and a withdrawal that is under way.

@@ -1,5 +1,6 @@
 //! One agent's reports, one after the other: when it converges, and what follows when it drifts.
 
+mod isolation;
 mod losses;
 mod restarts;
 mod restored;
@@ -60,6 +61,7 @@ fn program(incarnation: u16, needs: &Arc<Used>) -> Program {
 struct World {
     re_offers: bool,
     lease: bool,
+    isolated: bool,
     has_room: bool,
     led_ms: u64,
     now_ms: u64,
@@ -99,6 +101,7 @@ impl World {
         World {
             re_offers: false,
             lease: true,
+            isolated: false,
             has_room: true,
             led_ms: u64::MAX,
             now_ms: 1000,
@@ -153,6 +156,7 @@ impl World {
             program: &program,
             place: None,
             lease: self.lease,
+            isolated: self.isolated.then_some(&program),
             replies: true,
             token_labels: &BTreeMap::new(),
             heard: number.checked_sub(1).map(said).filter(|_| number > 1),

@@ -1,0 +1,341 @@
+//! Chooses the voters of each group. Pure.
+//!
+//! In order of priority: a partition stays in its region, voters are spread over regions and zones, nodes that store no
+//! partitions vote in the control group, and nodes have equally many partitions. Voters move only to improve one of these.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use proto::store::Placement;
+use state::layout::{DEFAULT_PARTITIONS, DEFAULT_REPLICATION_FACTOR, REGIONS_MAX};
+
+use super::plan::Cluster;
+
+/// Voters by group.
+pub type Voters = BTreeMap<u32, BTreeSet<u64>>;
+
+/// A region that nodes name and that does not exist yet.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct NewRegion {
+    pub name: String,
+    pub replication_factor: u32,
+    /// The initial voters of each partition.
+    pub voters: Vec<BTreeSet<u64>>,
+}
+
+/// The nodes that may vote in some groups.
+struct Pool<'a> {
+    cluster: &'a Cluster,
+    nodes: BTreeSet<u64>,
+    /// Voters of each group.
+    size: usize,
+}
+
+/// The voters that each group with a leader should have.
+pub fn voters(cluster: &Cluster) -> Voters {
+    let nodes = cluster.staying().collect::<BTreeSet<_>>();
+    let size = [5, 3].into_iter().find(|size| nodes.len() >= *size);
+    let control = Pool {
+        cluster,
+        size: size.unwrap_or(1),
+        nodes,
+    };
+    let mut wanted = control.assign(current(cluster, 0..1));
+    for region in cluster.layout.regions() {
+        let pool = Pool::of_region(cluster, &region.name, region.replication_factor);
+        let groups = region.partitions.start + 1..region.partitions.end + 1;
+        wanted.extend(pool.assign(current(cluster, groups)));
+    }
+    // A node that leaves keeps its vote until the new voters that respond are a majority.
+    for (group, voters) in &mut wanted {
+        if voters
+            .iter()
+            .filter(|node| cluster.responds(**node))
+            .count()
+            <= voters.len() / 2
+        {
+            voters.clone_from(&cluster.groups[group].voters);
+        }
+    }
+    wanted
+}
+
+/// The regions to create. There are none while a node runs a version that would route their agents wrongly.
+pub fn new_regions(cluster: &Cluster) -> Vec<NewRegion> {
+    let layout = &cluster.layout;
+    if cluster.replicate_all && !layout.regions().is_empty() {
+        return vec![];
+    }
+    let mut names: Vec<&str> = Vec::new();
+    for node in cluster.staying().filter(|node| cluster.responds(*node)) {
+        let name = cluster.region_of(node);
+        if cluster.stores_partitions(node)
+            && layout.region(name).is_none()
+            && !names.contains(&name)
+        {
+            names.push(name);
+        }
+    }
+    names.truncate(REGIONS_MAX.saturating_sub(layout.regions().len()));
+    let create = |name: &str| {
+        let setting = |read: fn(&Placement) -> u32| {
+            let nodes = cluster.staying().filter(|n| cluster.region_of(*n) == name);
+            let mut given = nodes.filter_map(|node| cluster.placements.get(&node).map(read));
+            given.find(|value| *value != 0)
+        };
+        let partitions = setting(|node| node.partitions).unwrap_or(DEFAULT_PARTITIONS);
+        let replication_factor =
+            setting(|node| node.replication_factor).unwrap_or(DEFAULT_REPLICATION_FACTOR);
+        let empty = (1..=partitions).map(|group| (group, BTreeSet::new()));
+        let pool = Pool::of_region(cluster, name, replication_factor as usize);
+        NewRegion {
+            name: name.to_owned(),
+            replication_factor,
+            voters: pool.assign(empty.collect()).into_values().collect(),
+        }
+    };
+    names.into_iter().map(create).collect()
+}
+
+fn current(cluster: &Cluster, groups: std::ops::Range<usize>) -> Voters {
+    let all = cluster.groups.iter();
+    all.filter(|(group, state)| groups.contains(&(**group as usize)) && state.leader.is_some())
+        .map(|(group, state)| (*group, state.voters.clone()))
+        .collect()
+}
+
+impl<'a> Pool<'a> {
+    fn of_region(cluster: &'a Cluster, name: &str, replication_factor: usize) -> Self {
+        let stores =
+            |node: &u64| cluster.region_of(*node) == name && cluster.stores_partitions(*node);
+        let nodes: BTreeSet<u64> = cluster.staying().filter(stores).collect();
+        Pool {
+            cluster,
+            size: replication_factor.min(nodes.len()),
+            nodes,
+        }
+    }
+
+    fn assign(&self, current: Voters) -> Voters {
+        let mut wanted = Voters::new();
+        let mut load: BTreeMap<u64, usize> = self.nodes.iter().map(|node| (*node, 0)).collect();
+        for (group, voters) in current {
+            let voters = self.grow(group, BTreeSet::new(), &(&voters & &self.nodes), &mut load);
+            wanted.insert(group, voters);
+        }
+        // A node that does not respond gets nothing new and keeps what it has: it may be back in a minute.
+        let mut responding = self.nodes.clone();
+        responding.retain(|node| self.cluster.responds(*node));
+        for (group, voters) in &mut wanted {
+            *voters = self.grow(*group, std::mem::take(voters), &responding, &mut load);
+        }
+        if responding == self.nodes {
+            for (group, voters) in &mut wanted {
+                self.diversify(*group, voters, &mut load);
+            }
+            while self.balance(&mut wanted, &mut load) {}
+        }
+        wanted
+    }
+
+    /// Adds the best of `from` until the group has its size.
+    fn grow(
+        &self,
+        group: u32,
+        mut voters: BTreeSet<u64>,
+        from: &BTreeSet<u64>,
+        load: &mut BTreeMap<u64, usize>,
+    ) -> BTreeSet<u64> {
+        while voters.len() < self.size {
+            let rank = |node: &u64| {
+                let cost = self.cost(group, voters.iter().chain([node]));
+                (!self.cluster.responds(*node), cost, load[node], *node)
+            };
+            let Some(best) = from.difference(&voters).copied().min_by_key(rank) else {
+                break;
+            };
+            voters.insert(best);
+            *load.entry(best).or_default() += 1;
+        }
+        voters
+    }
+
+    /// Replaces voters while that lowers the group's cost.
+    fn diversify(&self, group: u32, voters: &mut BTreeSet<u64>, load: &mut BTreeMap<u64, usize>) {
+        loop {
+            let swaps = voters.iter().flat_map(|from| {
+                let others = self.nodes.difference(voters);
+                others.map(move |to| (*from, *to))
+            });
+            let ranked = swaps.map(|(from, to)| {
+                let cost = self.cost_after(group, voters, from, to);
+                (cost, load[&to], std::cmp::Reverse(load[&from]), from, to)
+            });
+            match ranked.min() {
+                Some((cost, .., from, to)) if cost < self.cost(group, voters.iter()) => {
+                    swap(voters, load, from, to);
+                }
+                _ => return,
+            }
+        }
+    }
+
+    /// Moves one vote from a node to one with at least two fewer, if that leaves the group as well spread.
+    fn balance(&self, wanted: &mut Voters, load: &mut BTreeMap<u64, usize>) -> bool {
+        let mut pairs: Vec<(u64, u64)> = Vec::new();
+        for from in &self.nodes {
+            let lighter = self.nodes.iter().filter(|to| load[from] >= load[to] + 2);
+            pairs.extend(lighter.map(|to| (*from, *to)));
+        }
+        pairs.sort_by_key(|(from, to)| std::cmp::Reverse(load[from] - load[to]));
+        for (from, to) in pairs {
+            let movable = wanted.iter_mut().filter(|(group, voters)| {
+                voters.contains(&from)
+                    && !voters.contains(&to)
+                    && self.cost_after(**group, voters, from, to)
+                        <= self.cost(**group, voters.iter())
+            });
+            let is_led = |group: u32| {
+                let state = self.cluster.groups.get(&group);
+                state.is_some_and(|state| state.leader == Some(from))
+            };
+            if let Some((_, voters)) = movable.min_by_key(|(group, _)| is_led(**group)) {
+                swap(voters, load, from, to);
+                return true;
+            }
+        }
+        false
+    }
+
+    fn cost_after(&self, group: u32, voters: &BTreeSet<u64>, from: u64, to: u64) -> Cost {
+        let others = voters.iter().filter(|node| **node != from);
+        self.cost(group, others.chain([&to]))
+    }
+
+    fn cost<'n>(&self, group: u32, voters: impl Iterator<Item = &'n u64> + Clone) -> Cost {
+        let mut cost = Cost::default();
+        let zone = |node| self.cluster.placements.get(node).map_or("", |p| &p.zone);
+        for (at, one) in voters.clone().enumerate() {
+            cost.busy_voters += usize::from(group == 0 && self.cluster.stores_partitions(*one));
+            for other in voters.clone().take(at) {
+                if self.cluster.region_of(*one) == self.cluster.region_of(*other) {
+                    cost.pairs_in_a_region += 1;
+                    cost.pairs_in_a_zone += usize::from(zone(one) == zone(other));
+                }
+            }
+        }
+        cost
+    }
+}
+
+/// How badly a set of voters is placed, most important first.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Cost {
+    pairs_in_a_region: usize,
+    pairs_in_a_zone: usize,
+    /// Control voters that also store partitions.
+    busy_voters: usize,
+}
+
+fn swap(voters: &mut BTreeSet<u64>, load: &mut BTreeMap<u64, usize>, from: u64, to: u64) {
+    voters.remove(&from);
+    voters.insert(to);
+    *load.entry(from).or_default() -= 1;
+    *load.entry(to).or_default() += 1;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::plan::{GroupState, NodeState};
+    use super::*;
+
+    /// Nodes from 1 on, as `region/zone`. Nodes 1 to 3 vote in the control group and in eight partitions.
+    fn cluster(nodes: &[&str]) -> Cluster {
+        let mut cluster = Cluster::default();
+        for (id, at) in (1..).zip(nodes) {
+            let (region, zone) = at.split_once('/').unwrap();
+            let state = NodeState {
+                answers: true,
+                leaves: false,
+                hands_over: false,
+            };
+            let placement = Placement {
+                region: region.to_owned(),
+                zone: zone.to_owned(),
+                ..Placement::default()
+            };
+            cluster.nodes.insert(id, state);
+            cluster.placements.insert(id, placement);
+        }
+        let group = GroupState {
+            leader: Some(1),
+            voters: BTreeSet::from([1, 2, 3]),
+            ..GroupState::default()
+        };
+        cluster.groups = (0..=8).map(|id| (id, group.clone())).collect();
+        cluster
+    }
+
+    fn votes<'a>(groups: impl Iterator<Item = &'a BTreeSet<u64>> + Clone, node: u64) -> usize {
+        groups.filter(|voters| voters.contains(&node)).count()
+    }
+
+    #[test]
+    fn every_partition_has_one_voter_in_each_zone_and_nodes_of_a_zone_share_the_load() {
+        let cluster = cluster(&["/a", "/a", "/a", "/b", "/b", "/c"]);
+        let wanted = voters(&cluster);
+        let partitions = wanted.range(1..).map(|(_, voters)| voters);
+        for voters in partitions.clone() {
+            let zones = voters.iter().map(|node| &cluster.placements[node].zone);
+            assert_eq!(zones.collect::<BTreeSet<_>>().len(), 3, "{voters:?}");
+        }
+        let mut loads = [1, 2, 3, 4, 5, 6].map(|node| votes(partitions.clone(), node));
+        loads[..3].sort_unstable();
+        assert_eq!(loads, [2, 3, 3, 4, 4, 8]);
+    }
+
+    #[test]
+    fn partitions_stay_in_their_region_and_no_region_has_a_control_majority() {
+        let nodes = ["/", "/", "/", "eu/", "eu/", "eu/", "us/", "us/", "us/"];
+        let cluster = cluster(&nodes);
+        let wanted = voters(&cluster);
+        assert!((1..=8).all(|group| wanted[&group] == BTreeSet::from([1, 2, 3])));
+        assert_eq!(wanted[&0].len(), 5);
+        for region in [1..=3, 4..=6, 7..=9] {
+            assert!((1..=2).contains(&wanted[&0].range(region).count()));
+        }
+    }
+
+    #[test]
+    fn a_new_region_takes_its_settings_from_its_nodes_and_waits_for_upgrades() {
+        let mut cluster = cluster(&["/", "/", "/", "eu/", "eu/", "eu/", "eu/", "eu/", "eu/"]);
+        let settings = cluster.placements.get_mut(&5).unwrap();
+        (settings.partitions, settings.replication_factor) = (12, 5);
+        let [region] = &new_regions(&cluster)[..] else {
+            panic!("one region is new");
+        };
+        assert_eq!((region.name.as_str(), region.voters.len()), ("eu", 12));
+        assert!((4..=9).all(|node| votes(region.voters.iter(), node) == 10));
+        cluster.replicate_all = true;
+        assert_eq!(new_regions(&cluster), []);
+    }
+
+    #[test]
+    fn nodes_without_partitions_get_none_and_vote_in_the_control_group() {
+        let mut cluster = cluster(&["/"; 7]);
+        for node in [6, 7] {
+            cluster.placements.get_mut(&node).unwrap().control_only = true;
+        }
+        let wanted = voters(&cluster);
+        assert!(
+            [6, 7]
+                .iter()
+                .all(|node| wanted[&0].contains(node) && votes(wanted.values(), *node) == 1)
+        );
+    }
+
+    #[test]
+    fn a_region_without_nodes_keeps_its_voters() {
+        let wanted = voters(&cluster(&["eu/"; 3]));
+        assert_eq!(wanted[&1], BTreeSet::from([1, 2, 3]));
+    }
+}
