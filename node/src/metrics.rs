@@ -157,8 +157,8 @@ impl Metrics {
                 true => node.waiting.kinds(),
                 false => BTreeMap::new(),
             },
-            groups: (0..)
-                .take(node.layout().partitions().len() + 1)
+            groups: node
+                .group_ids()
                 .filter_map(|id| OneGroup::of(&node, GroupId(id)))
                 .collect(),
             partitions: replicas(&node)
@@ -208,15 +208,11 @@ impl Collector for Metrics {
 
 impl OneGroup {
     fn of(node: &Node, id: GroupId) -> Option<Self> {
-        let name = match id.0 {
-            0 => node.control_ledger.name().to_owned(),
-            group => state::layout::partition_name(group as usize - 1),
-        };
         let group = node.group(id)?;
         let differing = found_differing(&node.control.read(), id.0).len();
         let disputed = found_disputed(&node.control.read(), id.0).len();
         Some(OneGroup {
-            name,
+            name: state::layout::group_name(id.0),
             status: group.status(),
             progress: group.progress(),
             counts: group.counts(),

@@ -305,7 +305,8 @@ impl Peer for Door {
     async fn raft(&self, request: Request<RaftMessage>) -> Result<Response<RaftAnswer>, Status> {
         let (from, request) = (Shown::of(&request), request.into_inner());
         let node = self.running(&from, request.caller.as_ref())?;
-        let group = node.group(GroupId(request.group)).ok_or_else(no_group)?;
+        let group = node.group_or_start(GroupId(request.group));
+        let group = group.ok_or_else(no_group)?;
         let answer = group.receive(request.message).await.map_err(refused)?;
         Ok(Response::new(RaftAnswer { message: answer }))
     }
@@ -497,6 +498,7 @@ mod tests {
             compare_every: Duration::ZERO,
             resume_above: u64::MAX,
             requires_tokens: false,
+            placement: Default::default(),
         };
         let cluster = Cluster::new(config, &BTreeMap::new(), None);
         let control = Control::default();
