@@ -148,6 +148,14 @@ impl Node {
     /// none knows is placed in a partition that did not respond, if there is one, so that reading it fails.
     pub fn locate(&self, uids: &[Uid]) -> Vec<Located> {
         let layout = self.layout();
+        let regions = layout.regions().len();
+        if regions <= 1 {
+            // Before the first region is created, reading any partition fails.
+            return uids
+                .iter()
+                .map(|uid| (layout.candidates(*uid).next().unwrap_or(0), *uid))
+                .collect();
+        }
         let candidates = |uid: &Uid| {
             layout
                 .candidates(*uid)
@@ -155,10 +163,6 @@ impl Node {
                 .collect::<Vec<_>>()
         };
         let asked: Vec<_> = uids.iter().flat_map(candidates).collect();
-        let regions = layout.regions().len();
-        if regions == 1 {
-            return asked.into_iter().map(|(at, query)| (at, query.0)).collect();
-        }
         let replies = missed::untracked(|| self.scatter(&asked));
         let best = |(asked, replies): (&[(usize, LastSeen)], &[Option<Option<(bool, u64)>>])| {
             let ranked = asked.iter().zip(replies);

@@ -107,7 +107,7 @@ macro_rules! sequences {
                 self.iter().map(T::to_wire).collect()
             }
 
-            #[allow(clippy::useless_conversion)]
+            #[allow(clippy::useless_conversion, clippy::unnecessary_fallible_conversions)]
             fn from_wire(owned: Self::Owned) -> Option<Self> {
                 let items: Vec<T> = owned.into_iter().map(T::from_wire).collect::<Option<_>>()?;
                 items.try_into().ok()

@@ -26,6 +26,7 @@ mod proof;
 mod quorum;
 mod refusals;
 mod regions;
+mod remote_partitions;
 mod revisions;
 mod rollouts;
 mod server;

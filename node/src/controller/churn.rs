@@ -287,7 +287,10 @@ async fn amend(node: &Node, rollout: &str, changes: &mut Changes) -> Result<(), 
                 .as_ref()
                 .is_some_and(|s| s.vacated == vacated)
             {
-                lists[*partition].push(member.clone());
+                // A partition that was created during the pass has no list.
+                if let Some(list) = lists.get_mut(*partition) {
+                    list.push(member.clone());
+                }
             }
         }
         let mut storing = Vec::new();
