@@ -12,7 +12,7 @@ const DOMAIN: &str = "muster";
 const MESSAGE_BYTES_MAX: usize = 700;
 
 /// The same status with an `ErrorInfo` of this reason.
-pub(super) fn with_reason(status: Status, reason: &str, metadata: &[(&str, String)]) -> Status {
+pub(crate) fn with_reason(status: Status, reason: &str, metadata: &[(&str, String)]) -> Status {
     let metadata = metadata.iter();
     let metadata: HashMap<_, _> = metadata
         .map(|(key, value)| ((*key).to_owned(), value.clone()))

@@ -41,12 +41,13 @@ async fn prepare(
         .filter(|replica| request.allow_stale || replica.ledger.leads());
     let replica = replica
         .ok_or_else(|| Status::failed_precondition(format!("{} is not led here", client.name())))?;
+    let group = replica.ledger.group().clone();
     let confirmed = async {
         let mut changes = node.control.changes();
         while node.control.read().epoch().0 < request.epoch {
             changes.changed().await.ok()?;
         }
-        replica.ledger.group().linearize().await.ok()
+        group.linearize().await.ok()
     };
     let patience = if replica.has_lease() {
         CONFIRM
@@ -60,7 +61,7 @@ async fn prepare(
             .flatten(),
         false => None,
     };
-    let status = replica.ledger.group().status();
+    let status = group.status();
     let header = PartitionReply {
         stale: applied.is_none(),
         applied: applied.unwrap_or(0),
