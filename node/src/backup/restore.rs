@@ -275,6 +275,7 @@ mod tests {
 
     fn identity() -> store::Identity {
         store::Identity {
+            explicit_layout: false,
             id: vec![2; 16],
             incarnation: 1,
             restored_from: vec![1; 16],

@@ -171,6 +171,7 @@ mod tests {
             name: "gateway-1".to_owned(),
             address: "10.0.0.7".to_owned(),
             by: 2,
+            region: String::new(),
         };
         assert_eq!(gateways.describe(), [described]);
         gateways.ended();

@@ -371,6 +371,7 @@ impl Scene {
         let line = Arc::new(Line::default());
         let address = Arc::clone(&line).lead(address).await;
         let config = Config {
+            placement: Default::default(),
             name: "test".to_owned(),
             node: NodeId(1),
             address: "127.0.0.1:1".to_owned(),
