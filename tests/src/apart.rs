@@ -23,6 +23,8 @@ const API: u16 = 4321;
 pub struct Apart {
     pub network: Network,
     nodes: Vec<u8>,
+    /// The nodes that store no partitions.
+    control_only: &'static [u8],
     directory: tempfile::TempDir,
     disks: Vec<Disk>,
     crowd: Option<Crowd>,
@@ -40,10 +42,36 @@ impl Apart {
 
     /// As [`Apart::with`], on this network.
     pub async fn on(network: Network, nodes: &[u8], agents: usize) -> Self {
+        Apart::start_all(network, nodes, &[], agents).await
+    }
+
+    /// Five nodes, of which 1 and 2 store no partitions. One of those two leads the control group.
+    pub async fn with_dedicated_control(agents: usize) -> Self {
+        let scene = Apart::start_all(Network::start(), &FIVE_NODES, &[1, 2], agents).await;
+        scene.dedicated_leader().await;
+        scene
+    }
+
+    /// Waits until a node without partitions leads the control group.
+    pub async fn dedicated_leader(&self) -> u8 {
+        eventually(PATIENCE, "a dedicated control leader", async || {
+            let leader = self.leader("control").await;
+            holds(self.control_only.contains(&leader), leader).map(|()| leader)
+        })
+        .await
+    }
+
+    async fn start_all(
+        network: Network,
+        nodes: &[u8],
+        control_only: &'static [u8],
+        agents: usize,
+    ) -> Self {
         let mut directory = tempfile::Builder::new();
         let mut scene = Apart {
             network,
             nodes: nodes.to_vec(),
+            control_only,
             disks: vec![],
             directory: directory.prefix("muster-network-").tempdir().unwrap(),
             crowd: None,
@@ -82,7 +110,10 @@ impl Apart {
             format!("--founders={}", founders.join(",")),
             format!("--data-dir={}", self.file(&format!("node-{node}"))),
         ];
-        let args = [&own[..], &NODE.map(str::to_owned)].concat();
+        let mut args = [&own[..], &NODE.map(str::to_owned)].concat();
+        if self.control_only.contains(&node) {
+            args.push("--no-partitions".to_owned());
+        }
         self.start(node, args, &self.disk(node).variables());
     }
 

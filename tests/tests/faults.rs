@@ -26,6 +26,25 @@ fn a_rollout_goes_on_without_the_node_that_moved_it_while_that_is_cut_off_and_af
 }
 
 #[test]
+fn a_control_leader_without_partitions_loses_a_partition_leader_and_is_then_cut_off_itself() {
+    in_own_network(async {
+        let scene = Apart::with_dedicated_control(24).await;
+        let hash = scene.store("one").await;
+        let id = scene.api.start("edge", "pausing").await.unwrap().id;
+        scene.converge(&id, 2).await;
+        let control = scene.dedicated_leader().await;
+        let partition = scene.leader("inventory-0").await;
+        scene.network.plug(partition, "down");
+        scene.is_led_without(&[partition.into()], |_| true).await;
+        scene.network.plug(control, "down");
+        scene.completes(&id).await;
+        scene.network.plug(control, "up");
+        scene.network.plug(partition, "up");
+        scene.ends_well(&hash).await;
+    });
+}
+
+#[test]
 fn a_leader_that_hears_everybody_and_is_heard_by_nobody_leads_no_more() {
     in_own_network(async {
         let scene = Apart::of(24).await;

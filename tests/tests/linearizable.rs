@@ -291,34 +291,45 @@ async fn clients_at_all_gateways_see_one_history_while_leaders_are_killed_and_fr
 fn clients_see_one_history_while_leaders_are_cut_off_from_the_others_and_not_from_gateways() {
     let checker = checker();
     in_own_network(async move {
-        let scene = Apart::of(2).await;
-        let history = History::default();
-        scene.store("one").await;
-        let clients = clients(&scene, &GATEWAYS.map(Apart::api), &history).await;
-        tokio::time::sleep(RUN / 6).await; // as above
-        // Who asks it reads what was true before, unless it knows that it may not answer. First nobody hears it, then it
-        // hears nobody, then both.
-        for (heard, hears) in [(false, true), (true, false), (false, false)] {
-            let alone = scene.leader("control").await;
-            for other in scene.others(alone) {
-                if !heard {
-                    scene.network.cut(alone, other);
-                }
-                if !hears {
-                    scene.network.cut(other, alone);
-                }
+        cut_off_leaders(Apart::of(2).await, &checker).await;
+    });
+}
+
+#[test]
+fn clients_see_one_history_while_control_leaders_without_partitions_are_cut_off() {
+    let checker = checker();
+    in_own_network(async move {
+        cut_off_leaders(Apart::with_dedicated_control(2).await, &checker).await;
+    });
+}
+
+async fn cut_off_leaders(scene: Apart, checker: &Path) {
+    let history = History::default();
+    scene.store("one").await;
+    let clients = clients(&scene, &GATEWAYS.map(Apart::api), &history).await;
+    tokio::time::sleep(RUN / 6).await; // as above
+    // Who asks it reads what was true before, unless it knows that it may not answer. First nobody hears it, then it
+    // hears nobody, then both.
+    for (heard, hears) in [(false, true), (true, false), (false, false)] {
+        let alone = scene.leader("control").await;
+        for other in scene.others(alone) {
+            if !heard {
+                scene.network.cut(alone, other);
             }
-            tokio::time::sleep(RUN / 6).await;
-            for other in scene.others(alone) {
-                if !heard {
-                    scene.network.heal(alone, other);
-                }
-                if !hears {
-                    scene.network.heal(other, alone);
-                }
+            if !hears {
+                scene.network.cut(other, alone);
             }
         }
-        is_one_history(clients, &history, &checker).await;
-        scene.stop().await;
-    });
+        tokio::time::sleep(RUN / 6).await;
+        for other in scene.others(alone) {
+            if !heard {
+                scene.network.heal(alone, other);
+            }
+            if !hears {
+                scene.network.heal(other, alone);
+            }
+        }
+    }
+    is_one_history(clients, &history, checker).await;
+    scene.stop().await;
 }

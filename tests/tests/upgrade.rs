@@ -3,7 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
-use system_tests::by_hand::{ByHand, node};
+use system_tests::by_hand::{ByHand, arrange, node};
 use system_tests::crowd::{Crowd, NODE, PATIENCE};
 use system_tests::manifest::plan;
 use system_tests::server::{Server, binary};
@@ -106,6 +106,47 @@ async fn a_cluster_of_an_older_version_is_upgraded_process_by_process_while_a_ro
 async fn every_process_is_restarted_while_a_rollout_runs_and_no_agent_has_to_know() {
     let (not_retried, _cluster) = walk("restarted", &binary()).await;
     assert_eq!(not_retried, 0, "messages that are not said again");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn five_older_nodes_keep_their_extra_replicas_until_the_last_one_is_upgraded() {
+    let (mut cluster, older) = (ByHand::new("five"), older());
+    cluster.found(&older, 5);
+    cluster.start_gateways(&older, 1);
+    cluster.is_ready_as_a_whole();
+    let crowd = Crowd::of(16, cluster.urls(), cluster.api()).await;
+    arrange(&crowd.cli);
+    let replicas = async || {
+        let view = crowd.api.cluster().await.unwrap();
+        let partitions = view.groups.into_iter().skip(1);
+        partitions
+            .map(|group| group.replicas.len())
+            .collect::<Vec<_>>()
+    };
+    for id in 1..=5 {
+        if id == 5 {
+            arrange(&crowd.cli);
+            assert_eq!(replicas().await, [5; 8]);
+        }
+        cluster.stop(&node(id));
+        cluster.again(&node(id), &binary());
+        cluster.is_ready(&node(id));
+        crowd.cluster_is_whole().await;
+    }
+    eventually(PATIENCE, "the extra replicas to be removed", async || {
+        arrange(&crowd.cli);
+        let replicas = replicas().await;
+        holds(replicas == [3; 8], replicas)
+    })
+    .await;
+    cluster.has_logged(&node(1), PATIENCE, &["erased a replica"]);
+    // The gateway is still the older one.
+    let hash = crowd.store(&cluster.path("edge.yaml"), "one").await;
+    let id = crowd.api.start("edge", "quick").await.unwrap().id;
+    crowd.completes(&id).await;
+    crowd.assert_offered_once_to_everybody(&hash);
+    crowd.assert_nobody_was_lost().await;
+    crowd.fleet.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
