@@ -164,16 +164,13 @@ impl Node {
         };
         let asked: Vec<_> = uids.iter().flat_map(candidates).collect();
         let replies = missed::untracked(|| self.scatter(&asked));
-        let best = |(asked, replies): (&[(usize, LastSeen)], &[Option<Option<(bool, u64)>>])| {
-            let ranked = asked.iter().zip(replies);
+        let mut replies = replies.into_iter();
+        let best = |asked: &[(usize, LastSeen)]| {
+            let ranked = asked.iter().zip(replies.by_ref());
             let best = ranked.max_by_key(|(_, reply)| (reply.flatten(), reply.is_none()));
             best.map(|((at, query), _)| (*at, query.0))
         };
-        asked
-            .chunks(regions)
-            .zip(replies.chunks(regions))
-            .filter_map(best)
-            .collect()
+        asked.chunks(regions).filter_map(best).collect()
     }
 
     /// The replies of the partitions that respond.

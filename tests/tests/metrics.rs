@@ -20,6 +20,7 @@ fn exposed() -> String {
         name: "gateway-test".to_owned(),
         cluster: String::new(),
         nodes: vec![],
+        region: String::new(),
         certificates: None,
     };
     Cluster::start(config, CancellationToken::new()).register(&mut registry);

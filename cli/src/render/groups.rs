@@ -117,6 +117,7 @@ total     1,203       1,203         2
         let text = errors(
             &api::ListErrorsResponse {
                 groups: vec![group],
+                unreadable: vec![],
             },
             &Look::default(),
         );
@@ -136,6 +137,7 @@ total     1,203       1,203         2
         };
         let answer = api::ListErrorsResponse {
             groups: vec![group],
+            unreadable: vec![],
         };
         assert_eq!(errors(&answer, &Look::default()), "1 agent: bad  key\n");
     }

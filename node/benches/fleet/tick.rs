@@ -82,7 +82,7 @@ async fn measure(agents: usize, rounds: usize, stage: Stage) -> serde_json::Valu
     let (anew, anew_looks) = found_anew(&node, stored, rounds);
     limit(&node).await;
     let count = || {
-        let seen = node.hosted().iter().map(|p| p.occupancy());
+        let seen = node.hosted().into_iter().map(|p| p.occupancy());
         let domains = seen.flat_map(|seen| seen.domains.into_values());
         let counted: u64 = domains.map(|domain| domain.agents).sum();
         assert_eq!(counted, agents as u64, "every agent is in a domain");
