@@ -72,7 +72,7 @@ async fn a_control_leader_without_partitions_serves_every_call() {
         cli.json(&["agents", "count", "--by", "link"])["total"],
         AGENTS
     );
-    assert!(cli.ok(&["agents", "at", "0s", name]).contains(name));
+    assert!(cli.ok(&["agents", "at", "1s", name]).contains(name));
     let audited = crowd.api.audit(&format!("agent/{uid}")).await;
     assert!(
         audited.iter().any(|entry| entry.action == "agent.label"),
