@@ -1,11 +1,11 @@
 //! gzip in both directions, with bounds on what comes out.
 
-use std::io::{Read, Write};
+use std::io::Write;
 
 use bytes::Bytes;
 use flate2::Compression;
-use flate2::bufread::GzDecoder;
 use flate2::write::GzEncoder;
+use zlib_rs::{Inflate, InflateFlush, Status};
 
 use crate::budget::Share;
 use crate::limits::Limits;
@@ -13,6 +13,10 @@ use crate::limits::Limits;
 /// Below this size the ratio is not looked at.
 const RATIO_FROM_BYTES: usize = 1024 * 1024;
 const CHUNK: usize = 64 * 1024;
+/// Spare output that the decoder needs to stay in its fast loop.
+const SLACK: usize = 512;
+/// zlib's notation for a gzip header and the largest window.
+const GZIP_WINDOW_BITS: u8 = 16 + 15;
 
 /// Why a body was not inflated.
 #[derive(Clone, Copy, Debug, thiserror::Error, PartialEq, Eq)]
@@ -34,30 +38,36 @@ pub fn inflate(
     limits: &Limits,
     share: &mut Share,
 ) -> Result<Bytes, InflateError> {
-    let mut decoder = GzDecoder::new(compressed);
+    let mut decoder = Inflate::new(true, GZIP_WINDOW_BITS);
     let mut inflated = Vec::new();
-    let mut chunk = vec![0; CHUNK.min(compressed.len().saturating_mul(8).max(512))];
+    // The trailer states the size. Until the decoder has verified it, it only sizes the first step.
+    let stated = compressed
+        .last_chunk()
+        .map_or(0, |size| u32::from_le_bytes(*size));
+    let mut step = (stated as usize).saturating_add(SLACK).min(CHUNK);
     loop {
-        let read = decoder
-            .read(&mut chunk)
+        let before = inflated.len();
+        inflated.resize(before + step, 0);
+        let rest = &compressed[decoder.total_in() as usize..];
+        let status = decoder
+            .decompress(rest, &mut inflated[before..], InflateFlush::NoFlush)
             .map_err(|_| InflateError::Malformed)?;
-        if read == 0 {
-            break;
-        }
-        let size = inflated.len() + read;
+        let size = decoder.total_out() as usize;
+        inflated.truncate(size);
         let bomb = size > RATIO_FROM_BYTES && size / limits.inflate_ratio.max(1) > compressed.len();
         if size > limits.receive_bytes || bomb {
             return Err(InflateError::TooLarge);
         }
-        if !share.grow(read) {
+        if !share.grow(size - before) {
             return Err(InflateError::Budget);
         }
-        inflated.extend_from_slice(&chunk[..read]);
-    }
-    if decoder.into_inner().is_empty() {
-        Ok(inflated.into())
-    } else {
-        Err(InflateError::Malformed)
+        match status {
+            Status::StreamEnd if decoder.total_in() == compressed.len() as u64 => {
+                return Ok(inflated.into());
+            }
+            Status::Ok | Status::BufError if size == before + step => step = CHUNK,
+            _ => return Err(InflateError::Malformed),
+        }
     }
 }
 
@@ -96,6 +106,26 @@ mod tests {
         let tail = [&one[..], b"x"].concat();
         for bytes in [&two[..], &tail[..], &one[..one.len() - 1], b"plain", b""] {
             assert_eq!(inflated(bytes), Err(InflateError::Malformed));
+        }
+    }
+
+    #[test]
+    fn sizes_around_a_chunk_come_back() {
+        for size in [CHUNK - SLACK, CHUNK - 1, CHUNK, CHUNK + 1, 5 * CHUNK + 7] {
+            let text: Vec<u8> = (0..size).map(|at| (at % 251 + at / 9973) as u8).collect();
+            assert_eq!(inflated(&deflate(&text).unwrap()).unwrap(), text);
+        }
+    }
+
+    #[test]
+    fn a_wrong_checksum_or_size_in_the_trailer_is_refused() {
+        let whole = deflate(&b"receivers".repeat(1000)).unwrap();
+        for at in whole.len() - 8..whole.len() {
+            for bits in [0x20, 0xff] {
+                let mut bytes = whole.to_vec();
+                bytes[at] ^= bits;
+                assert_eq!(inflated(&bytes), Err(InflateError::Malformed));
+            }
         }
     }
 
