@@ -7,8 +7,11 @@ use prometheus_client::metrics::gauge::Gauge;
 
 /// The budget. Cloning shares it.
 #[derive(Clone, Debug)]
-pub struct Budget {
-    used: Arc<AtomicUsize>,
+pub struct Budget(Arc<Counted>);
+
+#[derive(Debug)]
+struct Counted {
+    used: AtomicUsize,
     max: usize,
     gauge: Gauge,
 }
@@ -16,7 +19,7 @@ pub struct Budget {
 /// A part of the budget, given back when dropped.
 #[derive(Debug)]
 pub struct Share {
-    budget: Budget,
+    budget: Arc<Counted>,
     bytes: usize,
 }
 
@@ -25,11 +28,11 @@ pub struct Share {
 impl Budget {
     /// Of `max` bytes, shown in `gauge`.
     pub fn new(max: usize, gauge: Gauge) -> Self {
-        Budget {
-            used: Arc::default(),
+        Budget(Arc::new(Counted {
+            used: AtomicUsize::new(0),
             max,
             gauge,
-        }
+        }))
     }
 
     /// A share of `bytes`, or none if the budget is spent.
@@ -41,15 +44,15 @@ impl Budget {
     /// A share of nothing, to grow with what arrives.
     pub fn empty(&self) -> Share {
         Share {
-            budget: self.clone(),
+            budget: self.0.clone(),
             bytes: 0,
         }
     }
 
     /// Would `bytes` more fit at the moment? Nothing is taken, so others may be faster.
     pub fn has(&self, bytes: usize) -> bool {
-        let used = self.used.load(Ordering::Relaxed);
-        used.saturating_add(bytes) <= self.max
+        let used = self.0.used.load(Ordering::Relaxed);
+        used.saturating_add(bytes) <= self.0.max
     }
 }
 

@@ -21,6 +21,7 @@ mod revocation;
 mod session;
 mod stream;
 mod tls;
+mod woken;
 
 #[doc(hidden)]
 pub mod fuzzing;

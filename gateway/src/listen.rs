@@ -9,6 +9,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::FutureExt;
 use http::{Request, Response};
 use hyper::body::{Body, Incoming};
 use hyper::service::service_fn;
@@ -25,6 +26,7 @@ use crate::limits::Limits;
 use crate::metrics::Metrics;
 use crate::stream::{Transport, Watch, Watched};
 use crate::tls::Tls;
+use crate::woken::when_woken;
 
 /// Connections that the kernel keeps for us while we are busy.
 const BACKLOG: u32 = 4096;
@@ -68,7 +70,7 @@ pub struct Connection {
     /// Accepted while draining: it has its answer before it is ended.
     pub late: bool,
     websocket: AtomicBool,
-    shared: Shared,
+    shared: Arc<Shared>,
     _place: OwnedSemaphorePermit,
     kept: OnceLock<OwnedSemaphorePermit>,
 }
@@ -95,6 +97,8 @@ impl Socket {
         };
         let socket = socket.map_err(failed)?;
         socket.set_reuseaddr(true).map_err(failed)?;
+        // Accepted sockets inherit it.
+        socket.set_nodelay(true).map_err(failed)?;
         socket.bind(listener.address).map_err(failed)?;
         let listener = socket.listen(BACKLOG).map_err(failed)?;
         let address = listener.local_addr().map_err(failed)?;
@@ -114,6 +118,7 @@ impl Socket {
         B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
     {
         let Socket { listener, tls, .. } = self;
+        let shared = Arc::new(shared);
         if let Some(tls) = tls.clone() {
             let (kill, every) = (shared.kill.clone(), shared.limits.certificate_poll);
             tokio::spawn(async move { kill.run_until_cancelled(tls.watch(every)).await });
@@ -198,7 +203,7 @@ impl Shared {
 
 impl Connection {
     /// Counts a connection in: served, or refused by answer.
-    fn admit(shared: &Shared, peer: SocketAddr, place: OwnedSemaphorePermit) -> Arc<Self> {
+    fn admit(shared: &Arc<Shared>, peer: SocketAddr, place: OwnedSemaphorePermit) -> Arc<Self> {
         let too_many = shared.open() > shared.limits.connections;
         if too_many {
             shared.metrics.refused.connections.inc();
@@ -272,12 +277,11 @@ async fn run<H, F, B>(
     B: Body<Data = Bytes> + Send + 'static,
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
 {
-    let _ignored = stream.set_nodelay(true);
-    let limits = connection.shared.limits.clone();
-    let kill = connection.shared.kill.clone();
+    let shared = connection.shared.clone();
+    let (limits, kill) = (&shared.limits, &shared.kill);
     let end = match connection.late {
-        true => connection.shared.shut.clone(),
-        false => connection.shared.drain.clone(),
+        true => &shared.shut,
+        false => &shared.drain,
     };
     let transport = match tls {
         None => Transport::Plain(stream),
@@ -297,46 +301,44 @@ async fn run<H, F, B>(
         limits.header_timeout,
         limits.write_timeout,
     );
-    let metrics = connection.shared.metrics.clone();
-    let service = service_fn(move |request| {
-        let answer = handle(connection.clone(), request);
-        async move { Ok::<_, Infallible>(answer.await) }
-    });
-    let builder = http_builder(&limits);
+    let service =
+        service_fn(move |request| handle(connection.clone(), request).map(Ok::<_, Infallible>));
+    let builder = http_builder(limits);
     let mut served = pin!(builder.serve_connection_with_upgrades(TokioIo::new(watched), service));
-    let mut check = pin!(tokio::time::sleep(limits.keep_alive));
-    let mut ending = false;
-    loop {
+    let ending = pin!(async {
         tokio::select! {
-            biased;
-            ended = served.as_mut() => {
-                if let Err(error) = ended {
-                    if is_header_too_large(error.as_ref()) {
-                        metrics.refused.header.inc();
-                    }
-                    tracing::debug!(error, "connection ended");
-                }
-                return;
-            }
-            () = kill.cancelled() => return,
-            () = end.cancelled(), if !ending => {
-                ending = true;
-                served.as_mut().graceful_shutdown();
-            }
-            () = watch.closing(), if !ending => {
-                ending = true;
-                served.as_mut().graceful_shutdown();
-            }
-            () = check.as_mut(), if !ending => {
-                let left = limits.keep_alive.saturating_sub(watch.idle());
-                if left.is_zero() {
-                    ending = true;
-                    served.as_mut().graceful_shutdown();
-                } else {
-                    check.as_mut().reset(Instant::now() + left);
-                }
-            }
+            () = kill.cancelled() => {}
+            () = end.cancelled() => {}
+            () = watch.closing() => {}
+            () = idle(&watch, limits.keep_alive) => {}
         }
+    });
+    let ended = tokio::select! {
+        biased;
+        ended = when_woken(served.as_mut()) => Some(ended),
+        () = when_woken(ending) => None,
+    };
+    let ended = match ended {
+        Some(ended) => Some(ended),
+        None => {
+            served.as_mut().graceful_shutdown();
+            kill.run_until_cancelled(served).await
+        }
+    };
+    if let Some(Err(error)) = ended {
+        if is_header_too_large(error.as_ref()) {
+            shared.metrics.refused.header.inc();
+        }
+        tracing::debug!(error, "connection ended");
+    }
+}
+
+/// Completes once the connection has been without a request for `limit`.
+async fn idle(watch: &Watch, limit: Duration) {
+    let mut left = limit;
+    while !left.is_zero() {
+        tokio::time::sleep(left).await;
+        left = limit.saturating_sub(watch.idle());
     }
 }
 

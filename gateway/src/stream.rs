@@ -26,7 +26,7 @@ pub struct Watch {
     opened: Instant,
     /// Requests being handled.
     active: AtomicU32,
-    /// When the last request began or ended, in ms since the connection opened.
+    /// When the last request ended, in ms since the connection opened.
     last: AtomicU64,
     /// A request header is arriving.
     header: AtomicBool,
@@ -69,7 +69,6 @@ impl Watch {
     pub fn begin(self: &Arc<Self>) -> Active {
         self.header.store(false, Ordering::Relaxed);
         self.active.fetch_add(1, Ordering::Relaxed);
-        self.touch();
         Active(self.clone())
     }
 

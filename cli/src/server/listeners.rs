@@ -4,9 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
+use futures::FutureExt;
 use gateway::{Access, Gateway, Link};
 use prometheus_client::registry::Registry;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
 
 use super::options::Edge;
 use crate::observe;
@@ -86,8 +88,12 @@ pub async fn listen<L: Link, A: Access + Clone>(
             "no tokens are required by this process: unless a cluster node requires them, anyone who can connect has full access; use --require-tokens to enable authentication"
         );
     }
-    tokio::join!(bound.run(stop.clone()), api.run(stop.clone()));
+    // On the main thread, each accepted connection would cost two wake-ups between it and the workers.
+    let agents = AbortOnDropHandle::new(tokio::spawn(bound.run(stop.clone())));
+    let operators = api.run(stop.clone()).map(Ok);
+    let served = tokio::try_join!(agents, operators);
     stop.cancel();
+    served.context("the OpAMP listener failed")?;
     let (_ended, _too) = tokio::join!(exporting, reporting);
     Ok(())
 }

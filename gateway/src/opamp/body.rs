@@ -1,5 +1,6 @@
 //! Reads a request's body within size, pace and the global budget.
 
+use std::task::Poll;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -95,18 +96,33 @@ async fn collect(
     share: &mut Share,
     limits: &Limits,
 ) -> Result<Bytes, BodyError> {
-    let mut pace = Pace::new(limits);
+    let mut pace: Option<Pace> = None;
     let mut first = Bytes::new();
     let mut all = BytesMut::new();
-    while let Some(frame) = timeout_at(pace.due(), body.frame())
-        .await
-        .map_err(|_| BodyError::Late)?
-    {
+    while !body.is_end_stream() {
+        let before = first.len().max(all.len());
+        // Most bodies arrive with their header, and need neither a clock nor a timer.
+        let frame = match futures::poll!(body.frame()) {
+            Poll::Ready(frame) => frame,
+            Poll::Pending => {
+                let pace = pace.get_or_insert_with(|| {
+                    let mut pace = Pace::new(limits);
+                    pace.arrived(before);
+                    pace
+                });
+                let frame = timeout_at(pace.due(), body.frame()).await;
+                frame.map_err(|_| BodyError::Late)?
+            }
+        };
+        let Some(frame) = frame else {
+            break;
+        };
         let Ok(data) = frame.map_err(|_| BodyError::Broken)?.into_data() else {
             continue;
         };
-        pace.arrived(data.len());
-        let before = first.len().max(all.len());
+        if let Some(pace) = &mut pace {
+            pace.arrived(data.len());
+        }
         if before + data.len() > limits.receive_bytes {
             return Err(BodyError::TooLarge);
         }

@@ -38,7 +38,7 @@ pub async fn respond<L: Link, A: Access>(
         // Boxed, so that an idle OpAMP connection does not pay for the size of this future.
         return Box::pin(otlp::respond(&edge, &connection, &mut request)).await;
     }
-    let mut answer = route(edge, connection.clone(), &mut request).await;
+    let mut answer = route(&edge, &connection, &mut request).await;
     // hyper closes an HTTP/1 connection with an unread body, which breaks the client's next request unless it is told.
     let status = answer.status();
     if (status.is_client_error() || status.is_server_error())
@@ -61,8 +61,8 @@ pub async fn respond<L: Link, A: Access>(
 }
 
 async fn route<L: Link, A: Access>(
-    edge: Arc<Edge<L, A>>,
-    connection: Arc<Connection>,
+    edge: &Arc<Edge<L, A>>,
+    connection: &Arc<Connection>,
     request: &mut Request<Incoming>,
 ) -> Answer {
     if connection.refused {
@@ -102,7 +102,7 @@ async fn route<L: Link, A: Access>(
         return unauthorised();
     };
     if !negotiate::is_protobuf(request.headers()) {
-        return ws::upgrade(&edge, connection, token, request, busy);
+        return ws::upgrade(edge, connection.clone(), token, request, busy);
     }
     if request.method() != Method::POST {
         let mut answer = text(StatusCode::METHOD_NOT_ALLOWED, "use POST\n");
@@ -111,7 +111,7 @@ async fn route<L: Link, A: Access>(
             .insert(header::ALLOW, HeaderValue::from_static("POST"));
         return answer;
     }
-    post(&edge, &connection, token, request).await
+    post(edge, connection, token, request).await
 }
 
 async fn post<L: Link, A: Access>(
@@ -143,7 +143,8 @@ async fn post<L: Link, A: Access>(
         First::Queue { .. } => return overloaded(),
         First::Later(later) => {
             let uid = later.uid();
-            match exchange.finish(&source, later).await {
+            // Boxed, like `give_back`: an idle poll would otherwise copy these large futures with its own.
+            match Box::pin(exchange.finish(&source, later)).await {
                 Ok(outcome) => outcome,
                 Err(Refusal::Rejected(why)) => {
                     return protobuf(
@@ -158,7 +159,7 @@ async fn post<L: Link, A: Access>(
     };
     compare_header(edge, request.headers(), outcome.uid);
     if let Some(unwritten) = exchange.at_write(&mut outcome) {
-        exchange.give_back(&source, unwritten).await;
+        Box::pin(exchange.give_back(&source, unwritten)).await;
     }
     let (Some(uid), first) = (outcome.uid, outcome.replies.into_iter().next()) else {
         return text(StatusCode::INTERNAL_SERVER_ERROR, "");

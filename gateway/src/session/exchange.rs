@@ -1,6 +1,7 @@
 //! One message in, its replies out: from memory if the session allows it, through the partition leader if not.
 
 use std::future::Future;
+use std::hash::BuildHasher;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -519,10 +520,8 @@ fn speaker(token: &str) -> u64 {
     if token.is_empty() {
         return 0;
     }
-    let hash = blake3::hash(token.as_bytes());
-    let mut number = [0; 8];
-    number.copy_from_slice(&hash.as_bytes()[..8]);
-    u64::from_le_bytes(number)
+    // Only admins choose token names, so this needs no cryptographic hash.
+    foldhash::quality::FixedState::default().hash_one(token)
 }
 
 async fn timeout(
