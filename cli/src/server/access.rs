@@ -1,17 +1,15 @@
 //! Who may speak, by the tokens that the control group keeps.
 
-use std::collections::HashMap;
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use anyhow::Context;
 use gateway::{Access, Denied, Operator, Role};
 use node::Node;
 use node::api::admin::new_secret;
 use node::api::{Actor, Role as Allowed};
-use node::control::tokens::accepts;
 use node::ledger::{act, entry, now_ms, put, table};
 use proto::store;
 use proto::token::secret_hash;
@@ -23,33 +21,20 @@ const FIRST: &str = "first-admin";
 #[derive(Clone)]
 pub struct Tokens {
     node: Arc<Node>,
-    /// Token names by the hashes of secrets that were accepted, which saves a scan of all tokens.
-    names: Arc<Mutex<HashMap<[u8; 32], String>>>,
     required: bool,
 }
 
 impl Tokens {
     /// `required`: nobody speaks without one.
     pub fn new(node: Arc<Node>, required: bool) -> Self {
-        Tokens {
-            node,
-            names: Arc::default(),
-            required,
-        }
+        Tokens { node, required }
     }
 
     fn find(&self, kind: &str, bearer: &str) -> Option<Arc<store::Token>> {
         let hash = secret_hash(bearer);
         let documents = self.node.control.read();
         // The hash of a secret is no secret to the one who knows the secret; comparing it leaks nothing of another.
-        let mut names = self.names.lock().unwrap_or_else(PoisonError::into_inner);
-        let (known, now_ms) = (names.remove(&hash), now_ms());
-        let likely = known.as_ref().and_then(|name| documents.tokens.get(name));
-        let mut candidates = likely.into_iter().chain(documents.tokens.values());
-        let token = &candidates
-            .find(|token| accepts(&token.value, &hash, now_ms))?
-            .value;
-        names.insert(hash, known.unwrap_or_else(|| token.name.clone()));
+        let token = documents.secrets.find(&hash, now_ms())?;
         (token.kind == kind).then(|| token.clone())
     }
 }

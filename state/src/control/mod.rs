@@ -51,6 +51,8 @@ pub struct Documents {
     pub previews: BTreeMap<String, Doc<store::Preview>>,
     /// By name.
     pub tokens: BTreeMap<String, Doc<store::Token>>,
+    /// The same tokens, by secret.
+    pub secrets: tokens::Index,
     /// By name.
     pub freezes: BTreeMap<String, Doc<store::Freeze>>,
     /// By name.
@@ -125,7 +127,12 @@ impl Documents {
             table::PLAN => set(&mut self.plans, name, document),
             table::ROLLOUT => set(&mut self.rollouts, name, document),
             table::PREVIEW => set(&mut self.previews, name, document),
-            table::TOKEN => set(&mut self.tokens, name, document),
+            table::TOKEN => {
+                let old = self.tokens.get(&name).map(|token| token.value.clone());
+                set(&mut self.tokens, name.clone(), document);
+                let new = self.tokens.get(&name).map(|token| &token.value);
+                self.secrets.replace(old.as_deref(), new);
+            }
             table::FREEZE => set(&mut self.freezes, name, document),
             table::PIN => set(&mut self.pins, name, document),
             table::BUDGET => set(&mut self.budgets, name, document),

@@ -1,9 +1,36 @@
 //! The lifetime of token secrets: expiry, revocation and rotation.
 
+use std::sync::Arc;
+
+use foldhash::HashMap;
 use proto::store::{RetiredSecret, Token};
 
 /// Replaced secrets of one token that can be valid at once.
 pub const RETIRED_MAX: usize = 4;
+
+/// Tokens by the hashes of their secrets.
+#[derive(Clone, Default)]
+pub struct Index(HashMap<Box<[u8]>, Arc<Token>>);
+
+impl Index {
+    /// Follows a token that is added, replaced or removed.
+    pub(super) fn replace(&mut self, old: Option<&Token>, new: Option<&Arc<Token>>) {
+        for (hash, _) in old.into_iter().flat_map(secrets) {
+            self.0.remove(hash);
+        }
+        if let Some(token) = new {
+            self.0
+                .extend(secrets(token).map(|(hash, _)| (hash.into(), token.clone())));
+        }
+    }
+
+    /// The token that accepts the secret with this hash now.
+    pub fn find(&self, hash: &[u8], now_ms: u64) -> Option<&Arc<Token>> {
+        self.0
+            .get(hash)
+            .filter(|token| accepts(token, hash, now_ms))
+    }
+}
 
 /// The hash and expiry (0: never) of each secret. A revoked token has none.
 pub fn secrets(token: &Token) -> impl Iterator<Item = (&[u8], u64)> {
@@ -93,6 +120,26 @@ mod tests {
             },
             520
         ));
+    }
+
+    #[test]
+    fn the_index_follows_rotation_expiry_and_revocation() {
+        let mut documents = crate::control::Documents::default();
+        let mut store = |token: &Token, now_ms| {
+            let bytes = prost::Message::encode_to_vec(token);
+            documents.take(crate::ledger::table::TOKEN, b"name", Some((1, bytes)));
+            [1, 2].map(|hash| documents.secrets.find(&[hash], now_ms).is_some())
+        };
+        assert_eq!(store(&token(), 500), [true, false]);
+        let rotated = rotate(&token(), &[2], 50, None, 500).unwrap();
+        assert_eq!(store(&rotated, 549), [true, true]);
+        assert_eq!(store(&rotated, 550), [false, true]);
+        let revoked = Token {
+            revoked_ms: 510,
+            ..rotated
+        };
+        assert_eq!(store(&revoked, 520), [false, false]);
+        assert!(documents.secrets.0.is_empty());
     }
 
     #[test]
