@@ -31,7 +31,7 @@ pub use texts::Texts;
 
 use self::positions::{Position, Positions};
 use crate::Rising;
-use crate::inventory::{Index, Row};
+use crate::inventory::{Index, Row, Shape};
 
 /// Rows that are read under one lock, so that a rebuild does not hold up writes.
 const BATCH: usize = 1024;
@@ -72,7 +72,7 @@ struct Basis {
 #[derive(Default)]
 pub struct Catalog {
     tables: Vec<Table>,
-    shapes: HashMap<table::Shape, u32>,
+    shapes: HashMap<Shape, u32>,
     positions: Positions,
     vacant: usize,
     known: Vec<Known>,
@@ -224,7 +224,7 @@ impl Catalog {
     fn append(&mut self, row: &Row) -> Position {
         let table = *self
             .shapes
-            .entry(table::shape(row))
+            .entry(row.shape().clone())
             .or_insert_with_key(|shape| {
                 self.tables.push(Table::new(shape));
                 self.tables.len() as u32 - 1

@@ -7,20 +7,10 @@ use memchr::memmem::Finder;
 use proto::uid::Uid;
 
 use super::{Class, Texts};
-use crate::inventory::Row;
+use crate::inventory::{Row, Shape};
 
 /// Distinct values of a column that are stored only once. Keys with more, such as host names, rarely repeat a value.
 const SHARED_MAX: usize = 4096;
-
-/// The keys of a table, each with whether it is a label.
-pub(super) type Shape = Vec<(Arc<str>, bool)>;
-
-pub(super) fn shape(row: &Row) -> Shape {
-    let facts = row.facts_with_origin();
-    facts
-        .map(|(key, _, is_label)| (key.clone(), is_label))
-        .collect()
-}
 
 /// Slots are only appended. A removed agent's slot stays, with [`Class::VACANT`], until the catalog is rebuilt.
 pub struct Table {

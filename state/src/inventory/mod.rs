@@ -11,6 +11,7 @@ mod watched;
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, HashMap, HashSet};
+use std::iter::Peekable;
 use std::sync::{Arc, RwLock, RwLockReadGuard};
 
 use fleet::components::Available;
@@ -26,10 +27,14 @@ pub use record::{
     BRIDGE, RecordFacts, Said, is_healthy, owner, reported, resolved, reverted, state, state_word,
     state_word_stored, stored_state, whose, word,
 };
-pub use row::{Delivery, Interner, NAME_KEYS, Row};
+pub use row::{Delivery, Interner, NAME_KEYS, Row, Shape};
 pub use watched::Watched;
 
 use crate::ledger::{Mirror, table};
+
+/// Unused texts are freed once this many rows, and half of all, have been replaced or removed. A sweep reads every row, so a
+/// fixed count would make each change cost more as the fleet grows.
+const SWEEP_AFTER: usize = 10_000;
 
 /// A member of a rollout's list.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -87,7 +92,8 @@ pub struct IndexMirror {
     index: Index,
     interner: Interner,
     staged: Vec<Staged>,
-    published: u64,
+    /// Rows that were replaced or removed since the last sweep.
+    dropped: usize,
 }
 
 enum Staged {
@@ -139,7 +145,7 @@ impl Index {
             index: self.clone(),
             interner: Interner::default(),
             staged: Vec::new(),
-            published: 0,
+            dropped: 0,
         }
     }
 }
@@ -211,11 +217,17 @@ impl Mirror for IndexMirror {
             .write()
             .unwrap_or_else(std::sync::PoisonError::into_inner);
         columns.moment += 1;
-        for staged in self.staged.drain(..) {
+        let (before, changes) = (columns.rows.len(), self.staged.len());
+        let mut staged = std::mem::take(&mut self.staged).into_iter().peekable();
+        if before == 0 {
+            columns.load(&mut staged);
+        }
+        for staged in staged {
             columns.take(staged);
         }
-        self.published += 1;
-        if self.published.is_multiple_of(10_000) {
+        self.dropped += before + changes - columns.rows.len();
+        if self.dropped >= SWEEP_AFTER.max(columns.rows.len() / 2) {
+            self.dropped = 0;
             columns.forget_components();
             drop(columns);
             self.interner.sweep();
@@ -250,17 +262,41 @@ impl Columns {
         }
     }
 
+    fn learn(&mut self, told: Option<Told>) {
+        if let Some(told) = told {
+            let hash: Box<[u8]> = told.build.hash().into();
+            if !told.build.is_read() {
+                self.unread.insert(hash.clone(), told.address);
+            }
+            self.components.insert(hash, told);
+        }
+    }
+
+    /// Fills an empty index with the leading agents that come in rising order, as in a restore. Inserting them one by one
+    /// would leave the map's nodes half empty.
+    fn load(&mut self, staged: &mut Peekable<impl ExactSizeIterator<Item = Staged>>) {
+        let mut rows: Vec<(Uid, Row)> = Vec::with_capacity(staged.len());
+        loop {
+            let last = rows.last().map(|(uid, _)| *uid);
+            let rises =
+                |next: &Staged| matches!(next, Staged::Agent(uid, Some(_)) if last < Some(*uid));
+            let Some(Staged::Agent(uid, Some(agent))) = staged.next_if(rises) else {
+                break;
+            };
+            let (row, told) = *agent;
+            self.learn(told);
+            self.watched.replace(uid, None, Some(&row));
+            self.touch(&uid);
+            rows.push((uid, row));
+        }
+        self.rows = rows.into_iter().collect();
+    }
+
     fn take(&mut self, staged: Staged) {
         match staged {
             Staged::Agent(uid, Some(agent)) => {
                 let (row, told) = *agent;
-                if let Some(told) = told {
-                    let hash: Box<[u8]> = told.build.hash().into();
-                    if !told.build.is_read() {
-                        self.unread.insert(hash.clone(), told.address);
-                    }
-                    self.components.insert(hash, told);
-                }
+                self.learn(told);
                 match self.rows.entry(uid) {
                     Entry::Occupied(mut entry) => {
                         let old = entry.insert(row);

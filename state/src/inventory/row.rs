@@ -1,7 +1,6 @@
 //! An agent in the column index: what decisions, filters and counts need, with every text interned.
 
 use std::borrow::Cow;
-use std::collections::HashMap;
 use std::sync::Arc;
 
 use fleet::digest::Digest;
@@ -10,6 +9,7 @@ use fleet::program::{Epoch, Whose};
 use fleet::restored::Word;
 use fleet::rollout::loops_until;
 use fleet::selector::Facts;
+use foldhash::{HashMap, HashSet};
 use proto::opamp::AgentCapabilities;
 use proto::store::{self, Link};
 use proto::uid::Uid;
@@ -21,21 +21,47 @@ use super::record::{BRIDGE, is_healthy, reported, resolved, reverted, state, wor
 /// The first of these attributes that an agent has is its name.
 pub const NAME_KEYS: [&str; 3] = ["host.name", "k8s.pod.name", "service.instance.id"];
 
-/// Texts and component lists that many agents share, kept once.
+/// The keys of an agent's facts in order, each with whether it is a label. Most agents share a few of these.
+pub type Shape = Arc<[(Arc<str>, bool)]>;
+
+/// Key, value and whether it is a label.
+type Fact<'a> = (&'a str, &'a str, bool);
+
+/// Texts, shapes and component lists that many agents share, kept once.
 #[derive(Default)]
 pub struct Interner {
-    texts: HashMap<Arc<str>, ()>,
+    texts: HashSet<Arc<str>>,
+    /// By their length-prefixed keys and label flags, which takes one lookup instead of one per key.
+    shapes: HashMap<Box<[u8]>, Shape>,
     builds: HashMap<Box<[u8]>, Arc<Build>>,
 }
 
 impl Interner {
     /// The shared copy of this text.
     pub fn get(&mut self, text: &str) -> Arc<str> {
-        if let Some((shared, ())) = self.texts.get_key_value(text) {
+        if let Some(shared) = self.texts.get(text) {
             return Arc::clone(shared);
         }
         let shared: Arc<str> = text.into();
-        self.texts.insert(Arc::clone(&shared), ());
+        self.texts.insert(Arc::clone(&shared));
+        shared
+    }
+
+    fn shape(&mut self, facts: &[Fact<'_>]) -> Shape {
+        let mut id = Vec::with_capacity(512);
+        for (key, _, is_label) in facts {
+            id.extend_from_slice(&key.len().to_le_bytes());
+            id.extend_from_slice(key.as_bytes());
+            id.push(u8::from(*is_label));
+        }
+        if let Some(shared) = self.shapes.get(id.as_slice()) {
+            return Arc::clone(shared);
+        }
+        let keys = facts.iter();
+        let shared: Shape = keys
+            .map(|(key, _, is_label)| (self.get(key), *is_label))
+            .collect();
+        self.shapes.insert(id.into(), Arc::clone(&shared));
         shared
     }
 
@@ -54,7 +80,8 @@ impl Interner {
 
     /// Forgets what no agent uses any more.
     pub fn sweep(&mut self) {
-        self.texts.retain(|text, ()| Arc::strong_count(text) > 1);
+        self.shapes.retain(|_, shape| Arc::strong_count(shape) > 1);
+        self.texts.retain(|text| Arc::strong_count(text) > 1);
         self.builds.retain(|_, build| Arc::strong_count(build) > 1);
     }
 }
@@ -103,10 +130,10 @@ pub struct Row {
     pub uid: Uid,
     /// Version of the record.
     pub version: u64,
-    /// Sorted by key; labels and attributes in one, labels winning.
-    facts: Box<[(Arc<str>, Arc<str>)]>,
-    /// Which of them are labels.
-    labels: Box<[u16]>,
+    /// Labels and attributes in one, labels winning.
+    shape: Shape,
+    /// One for each key of the shape.
+    values: Box<[Arc<str>]>,
     /// What selectors have said of the facts.
     pub(super) matched: Answer,
     /// What a count has found of it: see [`crate::partition::occupancy::kept`].
@@ -184,46 +211,20 @@ impl Row {
 
     /// From a stored record.
     pub fn new(uid: Uid, version: u64, agent: &store::Agent, interner: &mut Interner) -> Self {
-        let mut facts: std::collections::BTreeMap<&str, &str> = std::collections::BTreeMap::new();
-        facts.extend(
-            agent
-                .attributes
-                .iter()
-                .map(|a| (a.key.as_str(), a.value.as_str())),
-        );
-        facts.extend(
-            agent
-                .token_labels
-                .iter()
-                .map(|(k, v)| (k.as_str(), v.as_str())),
-        );
-        facts.extend(
-            agent
-                .operator_labels
-                .iter()
-                .map(|(k, v)| (k.as_str(), v.as_str())),
-        );
-        let is_label = |key: &str| {
-            agent.operator_labels.contains_key(key) || agent.token_labels.contains_key(key)
-        };
-        let labels = facts.keys().enumerate().filter(|(_, key)| is_label(key));
-        let labels = labels
-            .filter_map(|(at, _)| u16::try_from(at).ok())
-            .collect();
+        let facts = facts(agent);
         let many_collectors = facts
-            .get("service.name")
-            .is_some_and(|name| *name == BRIDGE);
-        let facts = facts
-            .into_iter()
-            .map(|(k, v)| (interner.get(k), interner.get(v)))
-            .collect();
+            .iter()
+            .any(|(key, value, _)| (*key, *value) == ("service.name", BRIDGE));
         let health = agent.health.as_ref();
         let status = agent.status.as_ref();
         Row {
             uid,
             version,
-            facts,
-            labels,
+            shape: interner.shape(&facts),
+            values: facts
+                .iter()
+                .map(|(_, value, _)| interner.get(value))
+                .collect(),
             matched: Answer::default(),
             counted: Answer::default(),
             many_collectors,
@@ -266,14 +267,14 @@ impl Row {
 
     /// Every fact, by key.
     pub fn facts(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.facts.iter().map(|(k, v)| (&**k, &**v))
+        self.facts_with_origin()
+            .map(|(key, value, _)| (&**key, value))
     }
 
     /// Every fact by key, with whether it is a label.
     pub fn facts_with_origin(&self) -> impl ExactSizeIterator<Item = (&Arc<str>, &str, bool)> {
-        let is_label = |at: usize| self.labels.iter().any(|label| usize::from(*label) == at);
-        let facts = self.facts.iter().enumerate();
-        facts.map(move |(at, (key, value))| (key, &**value, is_label(at)))
+        let facts = self.shape.iter().zip(&self.values);
+        facts.map(|((key, is_label), value)| (key, &**value, *is_label))
     }
 
     /// The agent's own error that explains its state; empty: none.
@@ -296,14 +297,21 @@ impl Row {
 
     /// What the control plane set, by key.
     pub fn labels(&self) -> impl Iterator<Item = (String, String)> + '_ {
-        let labels = self.labels.iter().map(|at| &self.facts[usize::from(*at)]);
-        labels.map(|(k, v)| (k.to_string(), v.to_string()))
+        let labels = self.facts_with_origin().filter(|(.., is_label)| *is_label);
+        labels.map(|(key, value, _)| (key.to_string(), value.to_owned()))
     }
 
     /// A fact's text as it is shared.
     pub fn shared(&self, key: &str) -> Option<Arc<str>> {
-        let at = self.facts.binary_search_by(|(k, _)| (**k).cmp(key)).ok()?;
-        Some(Arc::clone(&self.facts[at].1))
+        Some(Arc::clone(&self.values[self.position(key)?]))
+    }
+
+    pub(crate) fn shape(&self) -> &Shape {
+        &self.shape
+    }
+
+    fn position(&self, key: &str) -> Option<usize> {
+        self.shape.binary_search_by(|(k, _)| (**k).cmp(key)).ok()
     }
 
     /// Owner: family and role of the last authorised offer.
@@ -390,14 +398,30 @@ fn short(text: &str) -> &str {
 
 impl Facts for Row {
     fn get(&self, key: &str) -> Option<&str> {
-        let at = self.facts.binary_search_by(|(k, _)| (**k).cmp(key)).ok()?;
-        Some(&self.facts[at].1)
+        Some(&self.values[self.position(key)?])
     }
 
     fn label(&self, key: &str) -> Option<&str> {
-        let mut labels = self.labels.iter().map(|at| &self.facts[usize::from(*at)]);
-        labels.find(|(k, _)| **k == *key).map(|(_, value)| &**value)
+        let at = self.position(key)?;
+        self.shape[at].1.then(|| &*self.values[at])
     }
+}
+
+/// Sorted by key. An operator's label overrides a token's, which overrides an attribute.
+fn facts(agent: &store::Agent) -> Vec<Fact<'_>> {
+    let attributes = agent.attributes.iter().map(|a| (&*a.key, &*a.value, false));
+    let labels = agent.token_labels.iter().chain(&agent.operator_labels);
+    let labels = labels.map(|(key, value)| (&**key, &**value, true));
+    let mut facts: Vec<Fact<'_>> = attributes.chain(labels).collect();
+    facts.sort_by_key(|(key, ..)| *key);
+    facts.dedup_by(|later, kept| {
+        let is_same_key = later.0 == kept.0;
+        if is_same_key {
+            *kept = *later;
+        }
+        is_same_key
+    });
+    facts
 }
 
 /// Each hash that it refuses, with the program by which it was offered and how it failed.
@@ -449,4 +473,68 @@ fn delivery(d: &store::Delivery, interner: &mut Interner) -> Option<Delivery> {
         reoffered: d.reoffered,
         error: interner.get(short(&d.error)),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn row(attributes: &[&str], token: &[&str], operator: &[&str], interner: &mut Interner) -> Row {
+        let labels = |keys: &[&str], value: &str| {
+            keys.iter()
+                .map(|key| ((*key).to_owned(), value.to_owned()))
+                .collect()
+        };
+        let attribute = |key: &&str| store::Attribute {
+            key: (*key).to_owned(),
+            value: "agent".to_owned(),
+            identifying: false,
+        };
+        let agent = store::Agent {
+            attributes: attributes.iter().map(attribute).collect(),
+            token_labels: labels(token, "token"),
+            operator_labels: labels(operator, "operator"),
+            ..store::Agent::default()
+        };
+        Row::new(Uid::from_wire(&[1; 16]).unwrap(), 1, &agent, interner)
+    }
+
+    #[test]
+    fn operator_labels_override_token_labels_which_override_attributes() {
+        let row = row(
+            &["d", "c", "b"],
+            &["b", "c"],
+            &["a", "b"],
+            &mut Interner::default(),
+        );
+        let expected = [
+            ("a", "operator"),
+            ("b", "operator"),
+            ("c", "token"),
+            ("d", "agent"),
+        ];
+        assert_eq!(row.facts().collect::<Vec<_>>(), expected);
+        assert_eq!(
+            ["c", "d", "e"].map(|key| row.label(key)),
+            [Some("token"), None, None]
+        );
+        assert_eq!(row.labels().count(), 3);
+    }
+
+    #[test]
+    fn a_shape_is_shared_only_with_the_same_keys_and_origins_and_is_freed_with_its_rows() {
+        let interner = &mut Interner::default();
+        let first = row(&["a", "bc"], &[], &[], interner);
+        assert!(Arc::ptr_eq(
+            &first.shape,
+            &row(&["bc", "a"], &[], &[], interner).shape
+        ));
+        assert_ne!(first.shape, row(&["ab", "c"], &[], &[], interner).shape);
+        assert_ne!(first.shape, row(&["a"], &["bc"], &[], interner).shape);
+        interner.sweep();
+        assert_eq!(interner.shapes.len(), 1);
+        drop(first);
+        interner.sweep();
+        assert_eq!((interner.shapes.len(), interner.texts.len()), (0, 0));
+    }
 }

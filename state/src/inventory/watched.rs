@@ -1,4 +1,4 @@
-//! The agents that a leader checks every second, kept apart so that the check does not read every row.
+//! The agents that periodic checks look at, kept apart so that those do not read every row.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,6 +15,8 @@ pub struct Watched {
     pub connected: BTreeMap<Uid, bool>,
     /// Agents with an offer that can time out.
     pub offered: BTreeSet<Uid>,
+    /// Agents with [`Row::inheritable`].
+    pub inheritable: BTreeSet<Uid>,
     pub lost: u64,
     pub left: u64,
 }
@@ -45,10 +47,16 @@ impl Watched {
             delivery
                 .is_some_and(|delivery| matches!(delivery.state, State::Offered | State::Applying))
         };
-        match (is_open(old), is_open(new)) {
-            (false, true) => _ = self.offered.insert(uid),
-            (true, false) => _ = self.offered.remove(&uid),
-            _ => {}
-        }
+        follow(&mut self.offered, uid, [old, new].map(is_open));
+        let is_inheritable = |row: Option<&Row>| row.is_some_and(|row| row.inheritable);
+        follow(&mut self.inheritable, uid, [old, new].map(is_inheritable));
+    }
+}
+
+fn follow(set: &mut BTreeSet<Uid>, uid: Uid, was_and_is: [bool; 2]) {
+    match was_and_is {
+        [false, true] => _ = set.insert(uid),
+        [true, false] => _ = set.remove(&uid),
+        _ => {}
     }
 }
