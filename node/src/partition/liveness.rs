@@ -142,14 +142,21 @@ impl Partition {
         let now = self.monotonic_ms();
         let before = self.late_from_ms.swap(now, Ordering::SeqCst);
         let since_ms = now.saturating_sub(before) + TWICE_MS;
-        let (connected, late) = {
+        let suspects = self.core().suspects(now);
+        let (mut connected, late) = {
             let columns = self.index.read();
             (
-                liveness::connected(&columns),
+                match &suspects {
+                    Some(suspects) => liveness::connected_among(&columns, suspects),
+                    None => liveness::connected(&columns),
+                },
                 liveness::late(&columns, now_ms(), self.led_ms(), since_ms, timeout_ms),
             )
         };
         let now = self.monotonic_ms();
+        if suspects.is_none() {
+            self.core().find_suspects(&mut connected, now);
+        }
         (liveness::lost(&self.core(), connected, now), late)
     }
 

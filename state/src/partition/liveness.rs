@@ -33,6 +33,13 @@ pub fn connected(columns: &Columns) -> Vec<(Uid, bool)> {
     connected.map(|(uid, quiet)| (*uid, *quiet)).collect()
 }
 
+/// As [`connected`], among these agents, which come in rising order.
+pub fn connected_among(columns: &Columns, uids: &[Uid]) -> Vec<(Uid, bool)> {
+    let mut connected = crate::Rising::of(&columns.watched.connected);
+    let found = |uid: &Uid| Some((*uid, *connected.find(uid)?));
+    uids.iter().filter_map(found).collect()
+}
+
 /// Those of them that have been silent for too long.
 pub fn lost(core: &Core, connected: Vec<(Uid, bool)>, now_ms: u64) -> Vec<Uid> {
     core.lost_among(connected, now_ms)

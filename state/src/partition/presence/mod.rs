@@ -4,6 +4,7 @@
 mod budget;
 mod full_state;
 mod grace;
+mod suspects;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,6 +16,7 @@ use proto::uid::Uid;
 use self::budget::Budgets;
 use self::full_state::FullAsks;
 use self::grace::Grace;
+use self::suspects::Suspects;
 use crate::rising::Rising;
 
 pub use self::full_state::FULL_ASKS_PER_S;
@@ -101,6 +103,7 @@ pub struct Core {
     grace: Grace,
     /// When agents were told last to come back later.
     turned_away_ms: u64,
+    suspects: Suspects,
 }
 
 // === impl Core ===
@@ -116,6 +119,7 @@ impl Core {
             led_from_ms: now_ms,
             grace: Grace::from(now_ms),
             turned_away_ms: 0,
+            suspects: Suspects::default(),
         }
     }
 
@@ -124,6 +128,7 @@ impl Core {
     pub fn begin(&mut self, now_ms: u64) {
         self.led_from_ms = now_ms;
         self.grace.begin(now_ms);
+        self.suspects = Suspects::default();
     }
 
     /// Until then agents may speak without this node hearing of it: it leads without a majority and answers nobody, or the
