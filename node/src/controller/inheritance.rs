@@ -133,25 +133,18 @@ impl Query for Bequests {
     type Reply = Vec<(Row, u64)>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
-        let pinned: BTreeSet<[u8; 16]> = partition
-            .program()
-            .pins
-            .iter()
-            .filter_map(|pin| match pin.target {
-                PinTarget::Agent(uid) => Some(uid),
-                PinTarget::Selected(_) => None,
-            })
-            .collect();
-        let has_something =
-            |row: &&Row| !row.alias && (row.inheritable || pinned.contains(row.uid.as_bytes()));
-        let rows: Vec<Row> = partition
-            .index()
-            .read()
-            .rows
-            .values()
-            .filter(has_something)
-            .cloned()
-            .collect();
+        let program = partition.program();
+        let pinned = program.pins.iter().filter_map(|pin| match pin.target {
+            PinTarget::Agent(uid) => Uid::from_wire(&uid).ok(),
+            PinTarget::Selected(_) => None,
+        });
+        let rows: Vec<Row> = {
+            let columns = partition.index().read();
+            let inheritable = columns.watched.inheritable.iter().copied();
+            let uids: BTreeSet<Uid> = inheritable.chain(pinned).collect();
+            let rows = uids.iter().filter_map(|uid| columns.rows.get(uid));
+            rows.filter(|row| !row.alias).cloned().collect()
+        };
         let uids: Vec<Uid> = rows.iter().map(|row| row.uid).collect();
         rows.into_iter().zip(partition.seen_ms(&uids)).collect()
     }
