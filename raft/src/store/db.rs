@@ -195,7 +195,8 @@ fn log_family(cache: &Cache) -> Options {
     options
 }
 
-/// State is read by whole key, and scanned: a bloom filter on keys.
+/// State is read by whole key, and scanned: a bloom filter on keys. Keys are random, so every compaction rewrites most of
+/// the last level, which makes zstd too costly even there.
 fn state_family(cache: &Cache) -> Options {
     let mut options = Options::default();
     let mut table = BlockBasedOptions::default();
@@ -203,6 +204,8 @@ fn state_family(cache: &Cache) -> Options {
     table.set_bloom_filter(10.0, false);
     options.set_block_based_table_factory(&table);
     options.set_compression_type(DBCompressionType::Lz4);
-    options.set_bottommost_compression_type(DBCompressionType::Zstd);
+    // Most reads of a registration are for keys that do not exist.
+    options.set_memtable_prefix_bloom_ratio(0.02);
+    options.set_memtable_whole_key_filtering(true);
     options
 }
