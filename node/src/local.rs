@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use futures::{StreamExt, TryStreamExt};
 use proto::cluster::NodeDescription;
 use proto::edge::Notice;
 use proto::uid::Uid;
@@ -212,11 +213,20 @@ impl Node {
             cluster.learn(&control.read());
         }
         let (notices, _) = broadcast::channel(NOTICES);
+        let start = |i: u32| {
+            let (store, place) = (&store, &place);
+            async move {
+                let (name, index) = (format!("inventory-{i}"), Index::default());
+                let ledger = start_group(store, i + 1, &name, index.mirror(), place).await?;
+                Ok::<_, StartError>((ledger, index))
+            }
+        };
+        // Rebuilding a group's index keeps one core busy.
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        let started = futures::stream::iter(0..PARTITIONS).map(start);
+        let started: Vec<_> = started.buffered(cores).try_collect().await?;
         let mut partitions = Vec::new();
-        for i in 0..PARTITIONS {
-            let name = format!("inventory-{i}");
-            let index = Index::default();
-            let ledger = start_group(&store, i + 1, &name, index.mirror(), &place).await?;
+        for (ledger, index) in started {
             let partition = Partition::new(
                 ledger,
                 index,
