@@ -1,14 +1,9 @@
 """The `telemetry` step of scripts/bench: what the collectors' own metrics cost a server that requires tokens."""
 
 import os
-import re
-import subprocess
-import sys
 import time
-import urllib.request
-from contextlib import AbstractContextManager
-from pathlib import Path
-from typing import Any, Protocol
+
+from bench_server import Bench, enrolment_token, metric
 
 AGENTS = int(os.environ.get("BENCH_TELEMETRY_AGENTS", "100000"))
 INTERVAL_S = int(os.environ.get("BENCH_TELEMETRY_INTERVAL", "60"))
@@ -16,39 +11,6 @@ INTERVAL_S = int(os.environ.get("BENCH_TELEMETRY_INTERVAL", "60"))
 INTERVALS = 2
 CORES_AIM = 0.25
 MEMORY_AIM_KIB = 2.0
-
-
-class Server(Protocol):
-    api_url: str
-
-    def settled_kib(self) -> int: ...
-
-
-class Bench(Protocol):
-    work: Path
-    muster: Path
-
-    def serve(self, name: str, *options: str) -> AbstractContextManager[Server]: ...
-
-    def load(self, kind: str, server: Any, *options: object, token: str | None = None) -> dict[str, Any]: ...
-
-
-def admin_token_file(bench: Bench) -> Path:
-    return bench.work / "telemetry-data/admin.token"
-
-
-def metric(bench: Bench, server: Server, series: str) -> int:
-    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    headers = {"Authorization": f"Bearer {admin_token_file(bench).read_text().strip()}"}
-    with opener.open(urllib.request.Request(f"{server.api_url}/metrics", headers=headers), timeout=10) as response:
-        found = re.search(rf"^{re.escape(series)} (\d+)$", response.read().decode(), re.MULTILINE)
-    return int(found[1]) if found else sys.exit(f"the server does not expose {series}")
-
-
-def enrolment_token(bench: Bench, server: Server) -> str:
-    admin = admin_token_file(bench)
-    command = [str(bench.muster), "--server", server.api_url, "--token-file", str(admin), "tokens", "create", "bench"]
-    return subprocess.run(command, check=True, capture_output=True, text=True).stdout.strip()
 
 
 def telemetry(bench: Bench) -> dict[str, float]:
@@ -63,8 +25,8 @@ def telemetry(bench: Bench) -> dict[str, float]:
         timing = ("--interval", f"{INTERVAL_S}s", "--duration", f"{INTERVALS * INTERVAL_S}s")
         outcome = bench.load("bench-metrics", server, *fleet, *timing, "--plain", token=token)
         time.sleep(1)
-        recorded = metric(bench, server, 'muster_usage_samples_total{outcome="accepted"}')
-        with_usage = metric(bench, server, "muster_usage_agents")
+        recorded = metric(server, 'muster_usage_samples_total{outcome="accepted"}')
+        with_usage = metric(server, "muster_usage_agents")
         after_kib = server.settled_kib()
     result = {
         "agents": AGENTS,
