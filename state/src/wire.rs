@@ -86,6 +86,18 @@ impl<T: Wire> Wire for (T, T) {
     }
 }
 
+impl<T: Wire> Wire for (T, bool) {
+    type Owned = (T::Owned, bool);
+
+    fn to_wire(&self) -> Self::Owned {
+        (self.0.to_wire(), self.1)
+    }
+
+    fn from_wire(owned: Self::Owned) -> Option<Self> {
+        Some((T::from_wire(owned.0)?, owned.1))
+    }
+}
+
 impl<T: Wire> Wire for Box<T> {
     type Owned = T::Owned;
 
@@ -116,4 +128,4 @@ macro_rules! sequences {
     )*};
 }
 
-sequences!(Vec<T>, Box<[T]>, [T; 2]);
+sequences!(Vec<T>, Box<[T]>, Arc<[T]>, [T; 2]);
