@@ -3,6 +3,7 @@
 //! It answers quiescent agents from memory, hands everything else to the leader of the agent's partition
 //! (`Link`), and never evaluates what an agent should run. Losing a gateway loses nothing but time.
 
+mod accept;
 pub mod api;
 pub mod cluster;
 pub mod config;

@@ -15,12 +15,13 @@ use hyper::body::{Body, Incoming};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
-use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::accept::Acceptor;
 use crate::config::{Listener, StartError};
 use crate::limits::Limits;
 use crate::metrics::Metrics;
@@ -37,7 +38,7 @@ const H2_PING: Duration = Duration::from_secs(30);
 
 /// A bound address that does not accept yet.
 pub struct Socket {
-    pub listener: TcpListener,
+    listener: Acceptor,
     pub address: SocketAddr,
     pub tls: Option<Arc<Tls>>,
 }
@@ -103,7 +104,7 @@ impl Socket {
         let listener = socket.listen(BACKLOG).map_err(failed)?;
         let address = listener.local_addr().map_err(failed)?;
         Ok(Socket {
-            listener,
+            listener: Acceptor::new(listener).map_err(failed)?,
             address,
             tls,
         })
@@ -117,7 +118,9 @@ impl Socket {
         B: Body<Data = Bytes> + Send + 'static,
         B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
     {
-        let Socket { listener, tls, .. } = self;
+        let Socket {
+            mut listener, tls, ..
+        } = self;
         let shared = Arc::new(shared);
         if let Some(tls) = tls.clone() {
             let (kill, every) = (shared.kill.clone(), shared.limits.certificate_poll);

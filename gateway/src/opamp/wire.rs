@@ -280,6 +280,7 @@ pub struct Cursor<'a>(pub &'a [u8]);
 
 impl<'a> Cursor<'a> {
     /// The next field's number and wire type, or the end.
+    #[inline]
     pub fn tag(&mut self) -> Result<Option<(u32, u8)>, WireError> {
         if self.0.is_empty() {
             return Ok(None);
@@ -293,7 +294,17 @@ impl<'a> Cursor<'a> {
         }
     }
 
+    #[inline]
     pub fn varint(&mut self) -> Result<u64, WireError> {
+        // Nearly every tag and length is one byte.
+        if let [byte @ ..0x80, rest @ ..] = self.0 {
+            self.0 = rest;
+            return Ok(u64::from(*byte));
+        }
+        self.long_varint()
+    }
+
+    fn long_varint(&mut self) -> Result<u64, WireError> {
         let mut value = 0u64;
         for (i, byte) in self.0.iter().enumerate().take(10) {
             if i == 9 && *byte > 1 {
@@ -318,6 +329,7 @@ impl<'a> Cursor<'a> {
         Ok(u64::from_le_bytes(*bytes))
     }
 
+    #[inline]
     pub fn chunk(&mut self) -> Result<&'a [u8], WireError> {
         let length = usize::try_from(self.varint()?).map_err(|_| WireError::Truncated)?;
         self.take(length)

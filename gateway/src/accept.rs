@@ -1,0 +1,77 @@
+//! Accepts connections, in batches while they arrive in quick succession.
+//!
+//! Collectors connect anew for each export of their own metrics. Waking a thread for the connection and again for its
+//! request costs more than handling it. A busy listener is therefore polled on a timer, and is not registered with the
+//! reactor meanwhile, which would wake for each connection all the same.
+
+use std::io;
+use std::net::{SocketAddr, TcpListener};
+use std::os::fd::AsFd;
+use std::time::Duration;
+
+use tokio::io::Interest;
+use tokio::io::unix::AsyncFd;
+use tokio::net::TcpStream;
+use tokio::time::Instant;
+
+/// The pause between polls, and so the longest extra wait of a new connection.
+const BATCH: Duration = Duration::from_millis(5);
+
+pub struct Acceptor {
+    listener: TcpListener,
+    /// When the last two connections were accepted, the earlier one first.
+    accepted: [Option<Instant>; 2],
+}
+
+impl Acceptor {
+    pub fn new(listener: tokio::net::TcpListener) -> io::Result<Self> {
+        Ok(Acceptor {
+            listener: listener.into_std()?,
+            accepted: [None; 2],
+        })
+    }
+
+    /// Cancelling it loses no connection.
+    pub async fn accept(&mut self) -> io::Result<(TcpStream, SocketAddr)> {
+        loop {
+            match self.listener.accept() {
+                Ok((stream, peer)) => {
+                    self.accepted = [self.accepted[1], Some(Instant::now())];
+                    stream.set_nonblocking(true)?;
+                    return Ok((TcpStream::from_std(stream)?, peer));
+                }
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => self.wait().await?,
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    async fn wait(&self) -> io::Result<()> {
+        if self.accepted[0].is_some_and(|at| at.elapsed() < BATCH) {
+            tokio::time::sleep(BATCH).await;
+            return Ok(());
+        }
+        let registered = AsyncFd::with_interest(self.listener.as_fd(), Interest::READABLE)?;
+        registered.readable().await.map(drop)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn connections_are_accepted_before_during_and_after_a_burst() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let mut acceptor = Acceptor::new(listener).unwrap();
+        for pause_ms in [20, 0, 0, 0, 1, 20, 20] {
+            let connect = async {
+                tokio::time::sleep(Duration::from_millis(pause_ms)).await;
+                TcpStream::connect(address).await.unwrap()
+            };
+            let (accepted, client) = tokio::join!(acceptor.accept(), connect);
+            assert_eq!(accepted.unwrap().1, client.local_addr().unwrap());
+        }
+    }
+}
