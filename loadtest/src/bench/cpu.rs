@@ -33,7 +33,7 @@ impl Clocks {
 }
 
 /// User and system time of `pid` so far.
-fn seconds(pid: u32) -> Option<f64> {
+pub fn seconds(pid: u32) -> Option<f64> {
     parse(&std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?)
 }
 
