@@ -216,6 +216,7 @@ impl SimAgent {
             Order::FailComponent { component, error } => self.component_fails(component, error),
             Order::Recover => self.collector_recovers(),
             Order::Sleep(length) => self.sleep(length, out),
+            Order::Disconnect(length) => self.disconnect(length, out),
             Order::Restart => {
                 self.client = Client::new(self.identity.seed, self.options.interval);
                 Timer::ALL

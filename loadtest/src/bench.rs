@@ -6,7 +6,7 @@
 
 pub mod bare;
 mod change;
-mod cpu;
+pub(crate) mod cpu;
 mod idle;
 mod metrics;
 mod register;

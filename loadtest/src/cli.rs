@@ -1,5 +1,7 @@
 //! The command line.
 
+pub mod scenario;
+
 use std::num::NonZeroU16;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -20,6 +22,9 @@ Examples:
   Run several roles on both transports, with scripted failures:
     muster-loadtest run --roles gateway=2,cluster=3,agent=45 --transport mixed --interval 5s \\
         --script bad.yaml --server http://127.0.0.1:4320
+
+  Find out whether a server holds 100,000 agents:
+    muster-loadtest scenario steady --agents 100000 --pool 256 --server http://127.0.0.1:4320 --html steady.html
 
   Compare the CPU cost of a check-in with that of a minimal HTTP server:
     muster-loadtest bench-idle --server http://127.0.0.1:4320 --cpu-of $(pidof muster)
@@ -68,6 +73,11 @@ pub enum Command {
     /// Run a fleet of simulated Supervisors and report the results.
     #[command(after_help = SCRIPT_HELP)]
     Run(Box<Run>),
+    /// Run a named load scenario over several processes and judge the result.
+    #[command(subcommand, after_help = scenario::HELP)]
+    Scenario(Box<scenario::ScenarioCommand>),
+    /// Merge the results of a scenario's shards into one report and judge it.
+    Report(scenario::ReportArgs),
     /// Measure the throughput of polls from idle agents; prints JSON.
     BenchIdle(Bench),
     /// Measure the throughput of new agent registrations; prints JSON.
@@ -110,12 +120,33 @@ pub enum TransportArg {
 
 #[derive(Debug, Args)]
 pub struct Run {
-    /// Number of agents; --roles is scaled to this total [default: the sum of the roles, or 50].
-    #[arg(long, value_name = "N")]
-    pub agents: Option<usize>,
     /// URL of the OpAMP server; repeat for several gateways.
     #[arg(long, value_name = "URL", required = true)]
     pub server: Vec<String>,
+    /// Period over which agent start-up is spread.
+    #[arg(long, value_parser = proto::duration::parse, default_value = "10s")]
+    pub ramp: Duration,
+    /// Duration of the run.
+    #[arg(long, value_parser = proto::duration::parse, default_value = "60s")]
+    pub duration: Duration,
+    /// Write the results to this file as JSON.
+    #[arg(long, value_name = "FILE")]
+    pub json: Option<PathBuf>,
+    /// Write the results to this file as a self-contained HTML page.
+    #[arg(long, value_name = "FILE")]
+    pub html: Option<PathBuf>,
+    #[command(flatten)]
+    pub fleet: FleetArgs,
+    #[command(flatten)]
+    pub churn: ChurnArgs,
+}
+
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Fleet")]
+pub struct FleetArgs {
+    /// Number of agents; --roles is scaled to this total [default: the sum of the roles, or 50].
+    #[arg(long, value_name = "N")]
+    pub agents: Option<usize>,
     /// OpAMP transport that the agents use.
     #[arg(long, value_enum, default_value = "http")]
     pub transport: TransportArg,
@@ -125,12 +156,6 @@ pub struct Run {
     /// Poll or heartbeat interval, until the server sets another.
     #[arg(long, value_parser = proto::duration::parse, default_value = "30s")]
     pub interval: Duration,
-    /// Period over which agent start-up is spread.
-    #[arg(long, value_parser = proto::duration::parse, default_value = "10s")]
-    pub ramp: Duration,
-    /// Duration of the run.
-    #[arg(long, value_parser = proto::duration::parse, default_value = "60s")]
-    pub duration: Duration,
     /// Number of agents per role, e.g. gateway=2,cluster=3,agent=45.
     #[arg(long, value_name = "ROLE=N,...", value_delimiter = ',', value_parser = role)]
     pub roles: Vec<(String, usize)>,
@@ -152,17 +177,9 @@ pub struct Run {
     /// Simulate agents that only check in and do not accept remote config.
     #[arg(long)]
     pub idle: bool,
-    /// Write the results to this file as JSON.
-    #[arg(long, value_name = "FILE")]
-    pub json: Option<PathBuf>,
-    /// Write the results to this file as a self-contained HTML page.
-    #[arg(long, value_name = "FILE")]
-    pub html: Option<PathBuf>,
     /// Allow non-loopback servers. Only test servers that you operate.
     #[arg(long)]
     pub allow_remote: bool,
-    #[command(flatten)]
-    pub churn: ChurnArgs,
 }
 
 #[derive(Debug, Args)]
@@ -241,6 +258,19 @@ pub struct Bench {
 
 impl Run {
     pub fn config(&self) -> anyhow::Result<FleetConfig> {
+        Ok(FleetConfig {
+            servers: self.server.clone(),
+            ramp: self.ramp.min(self.duration),
+            ..self.fleet.config()?
+        })
+    }
+}
+
+// === impl FleetArgs ===
+
+impl FleetArgs {
+    /// Without servers and ramp.
+    pub fn config(&self) -> anyhow::Result<FleetConfig> {
         let scripts = match &self.script {
             None => ScriptFile::default(),
             Some(path) => {
@@ -263,7 +293,6 @@ impl Run {
             ..Options::default()
         };
         Ok(FleetConfig {
-            servers: self.server.clone(),
             transport: match self.transport {
                 TransportArg::Http => Transport::Http,
                 TransportArg::Ws => Transport::Ws,
@@ -273,7 +302,6 @@ impl Run {
             roles: scaled(&self.roles, self.agents),
             seed: self.seed,
             options,
-            ramp: self.ramp.min(self.duration),
             scripts,
             token: self.token.clone(),
             ca: self.ca.clone(),

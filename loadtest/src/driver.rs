@@ -2,21 +2,24 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
+use proto::opamp::RemoteConfigStatuses;
 use proto::uid::Uid;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-use crate::agent::{ConfigStatus, Disk, Effect, Event, Order, Settings, SimAgent, Timer};
+use crate::agent::{ConfigStatus, Disk, Effect, Event, Note, Order, Settings, SimAgent, Timer};
 use crate::collector::Composed;
-use crate::stats::Record;
+use crate::stats::{Outcome, Record};
 use crate::telemetry::Exporter;
 use crate::transport::Route;
 
 /// What a handle can ask of an agent's task.
 #[derive(Debug)]
 pub(crate) enum Control {
-    Order(Order),
+    /// Boxed because every agent's channel allocates 32 slots of this size.
+    Order(Box<Order>),
     /// End cleanly.
     Stop,
     /// Power off: not a word.
@@ -28,6 +31,7 @@ pub(crate) enum Control {
 pub(crate) enum Io {
     Send(bytes::Bytes),
     Reconnect(Option<Settings>),
+    Disconnect,
     Close,
 }
 
@@ -42,10 +46,18 @@ pub(crate) struct View {
     pub alive: bool,
 }
 
+/// An offer whose outcome the server has not acknowledged.
+struct OpenOffer {
+    hash: Vec<u8>,
+    at: Duration,
+    /// Whether it was applied, once a final status is on its way.
+    applied: Option<bool>,
+}
+
 /// One agent's core with its clock.
 pub(crate) struct Driver {
     index: usize,
-    agent: SimAgent,
+    agent: Box<SimAgent>,
     timers: [Option<Instant>; Timer::COUNT],
     controls: mpsc::Receiver<Control>,
     record: Arc<Record>,
@@ -56,6 +68,7 @@ pub(crate) struct Driver {
     /// The server and token that the host gives its collector.
     route: Route,
     exporter: Option<Exporter>,
+    offer: Option<Box<OpenOffer>>,
 }
 
 // === impl View ===
@@ -82,7 +95,7 @@ impl View {
 impl Driver {
     pub fn new(
         index: usize,
-        agent: SimAgent,
+        agent: Box<SimAgent>,
         controls: mpsc::Receiver<Control>,
         record: Arc<Record>,
         view: Arc<Mutex<View>>,
@@ -101,6 +114,7 @@ impl Driver {
             suspended: false,
             route,
             exporter: None,
+            offer: None,
         }
     }
 
@@ -125,7 +139,7 @@ impl Driver {
         };
         tokio::select! {
             control = self.controls.recv() => match control {
-                Some(Control::Order(order)) => Some(Event::Order(order)),
+                Some(Control::Order(order)) => Some(Event::Order(*order)),
                 Some(Control::Stop) => Some(Event::Stop),
                 Some(Control::Kill) | None => None,
             },
@@ -163,6 +177,7 @@ impl Driver {
                 if let Some(sent_at) = self.sent_at.take() {
                     self.record.answered(self.index, sent_at.elapsed());
                 }
+                self.acknowledge();
                 true
             }
             Event::HttpError { status, .. } => {
@@ -182,6 +197,38 @@ impl Driver {
             _ => self.connected,
         };
         self.set_connected(connected);
+    }
+
+    fn acknowledge(&mut self) {
+        if let Some(offer) = self.offer.take_if(|offer| offer.applied.is_some()) {
+            self.record.acknowledged(Outcome {
+                agent: self.index,
+                offered_at: offer.at,
+                at: self.record.now(),
+                applied: offer.applied == Some(true),
+            });
+        }
+    }
+
+    fn follow_offer(&mut self, note: &Note) {
+        match (note, &mut self.offer) {
+            (Note::Offered { hash }, open) => {
+                *open = Some(Box::new(OpenOffer {
+                    hash: hash.clone(),
+                    at: self.record.now(),
+                    applied: None,
+                }));
+            }
+            (Note::StatusSent { hash, status, .. }, Some(offer)) if *hash == offer.hash => {
+                offer.applied = match status {
+                    RemoteConfigStatuses::Applied => Some(true),
+                    RemoteConfigStatuses::Failed => Some(false),
+                    RemoteConfigStatuses::Applying | RemoteConfigStatuses::Unset => None,
+                };
+            }
+            (Note::Discarded { .. }, Some(offer)) => offer.applied = None,
+            _ => {}
+        }
     }
 
     fn set_connected(&mut self, connected: bool) {
@@ -209,9 +256,17 @@ impl Driver {
             }
             Effect::CancelTimer(timer) => self.timers[timer as usize] = None,
             Effect::Reconnect(settings) => return Some(Io::Reconnect(settings)),
+            Effect::Disconnect => {
+                self.sent_at = None;
+                self.set_connected(false);
+                return Some(Io::Disconnect);
+            }
             Effect::Suspended(suspended) => self.suspended = suspended,
             Effect::Close => return Some(Io::Close),
-            Effect::Log(note) => self.record.note(self.index, self.agent.uid(), &note),
+            Effect::Log(note) => {
+                self.follow_offer(&note);
+                self.record.note(self.index, self.agent.uid(), &note);
+            }
         }
         None
     }

@@ -6,7 +6,7 @@
 mod config;
 mod handle;
 
-pub use config::{FleetConfig, Transport};
+pub use config::{FleetConfig, Numbering, Transport};
 pub use handle::{AgentHandle, AgentState};
 
 use std::sync::{Arc, Mutex, PoisonError};
@@ -15,7 +15,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use proto::uid::Uid;
 use tokio::sync::mpsc;
 
-use crate::agent::{Disk, Options, SimAgent, Wire};
+use crate::agent::{Disk, Options, Order, SimAgent, Wire};
 use crate::collector::Composer;
 use crate::driver::{Driver, View};
 use crate::identity::Identity;
@@ -80,7 +80,7 @@ impl Fleet {
             pools: config.pool.map(pools),
             endpoints,
             turn: 0,
-            headers: Vec::new(),
+            headers: config.token.iter().map(|token| bearer(token)).collect(),
             tls,
             allow_remote: config.allow_remote,
         };
@@ -107,15 +107,14 @@ impl Fleet {
             for _ in 0..*count {
                 let index = self.len();
                 let delay = self.config.ramp * (index as u32) / total;
-                self.spawn_one(
-                    role,
-                    self.config.scripts.script(role, index),
-                    None,
-                    None,
-                    delay,
-                );
+                self.spawn_one(role, self.script_of(role, index), None, None, delay);
             }
         }
+    }
+
+    fn script_of(&self, role: &str, index: usize) -> Script {
+        let number = self.config.numbering.number(index);
+        self.config.scripts.script(role, number)
     }
 
     /// One more agent, at once. Returns its index.
@@ -126,10 +125,7 @@ impl Fleet {
     /// A new pod with a new uid and an empty disk. It has the attributes and script of agent `host`, or its own if that is
     /// none. Returns its index.
     pub fn spawn_pod(&self, role: &str, host: Option<usize>) -> usize {
-        let script = self
-            .config
-            .scripts
-            .script(role, host.unwrap_or_else(|| self.len()));
+        let script = self.script_of(role, host.unwrap_or_else(|| self.len()));
         self.spawn_one(role, script, None, host, Duration::ZERO)
     }
 
@@ -158,7 +154,12 @@ impl Fleet {
         host: Option<usize>,
         delay: Duration,
     ) -> usize {
-        let drawn = |index: usize| Identity::drawn(self.config.seed, index as u64, role);
+        let drawn = |index: usize| {
+            let number = self.config.numbering.number(index);
+            let mut identity = Identity::drawn(self.config.seed, number as u64, role);
+            (identity.non_identifying).extend(self.config.attributes.clone());
+            identity
+        };
         let identity = |index| match host {
             Some(host) => Identity {
                 uid: drawn(index).uid,
@@ -187,14 +188,15 @@ impl Fleet {
         });
         let disk = disk.unwrap_or_else(|| Disk::empty(uid));
         let wire = self.config.transport.wire(host.unwrap_or(index));
-        let agent = SimAgent::new(
+        // The agent and its driver are boxed, because a future keeps room for each place that a value moves through.
+        let agent = Box::new(SimAgent::new(
             identity,
             wire,
             self.options.clone(),
             self.composer.clone(),
             script,
             disk,
-        );
+        ));
         let view = Arc::new(Mutex::new(View::of(&agent)));
         let (controls, orders) = mpsc::channel(CONTROLS_MAX);
         let (record, seen, route) = (
@@ -204,7 +206,14 @@ impl Fleet {
         );
         let task = tokio::spawn(async move {
             tokio::time::sleep(delay).await;
-            let driver = Driver::new(index, agent, orders, record, seen, route.clone());
+            let driver = Box::new(Driver::new(
+                index,
+                agent,
+                orders,
+                record,
+                seen,
+                route.clone(),
+            ));
             match wire {
                 Wire::Http => Box::pin(transport::http::run(driver, route)).await,
                 Wire::Ws => Box::pin(transport::ws::run(driver, route)).await,
@@ -222,16 +231,22 @@ impl Fleet {
     }
 
     fn route_of(&self, index: usize, role: &str) -> Route {
-        let token = self
-            .config
-            .role_tokens
-            .get(role)
-            .or(self.config.token.as_ref());
-        let bearer = token.map(|token| ("authorization".to_owned(), format!("Bearer {token}")));
-        Route {
-            turn: index,
-            headers: bearer.into_iter().collect(),
-            ..self.route.clone()
+        let mut route = self.route.clone();
+        route.turn = index;
+        if let Some(token) = self.config.role_tokens.get(role) {
+            route.headers = [bearer(token)].into();
+        }
+        route
+    }
+
+    /// Closes every connection of this fleet. All agents make contact again at `until`.
+    pub async fn disconnect(&self, until: tokio::time::Instant) {
+        for index in 0..self.len() {
+            let length = until.saturating_duration_since(tokio::time::Instant::now());
+            self.agent(index).order(Order::Disconnect(length)).await;
+        }
+        for pool in self.route.pools.iter().flat_map(|pools| pools.iter()) {
+            pool.close_idle();
         }
     }
 
@@ -357,6 +372,10 @@ impl Fleet {
         }
         snapshot
     }
+}
+
+fn bearer(token: &str) -> (String, String) {
+    ("authorization".to_owned(), format!("Bearer {token}"))
 }
 
 impl Drop for Fleet {

@@ -1,6 +1,7 @@
 //! Simulated OpAMP supervisors: one, or a million, over HTTP or WebSocket, well-behaved or scripted.
 //!
 //! [`agent`] is the supervisor without I/O; [`transport`] gives it a socket and a clock; [`fleet`] runs many and counts.
+//! [`scenario`] runs named load scenarios over several processes and judges them.
 //! [`bench`](mod@bench) measures a server's check-in path with as little client as possible.
 //! What it is not: a client of the public API; it speaks to a server only as agents do.
 
@@ -12,6 +13,7 @@ mod driver;
 pub mod fleet;
 pub mod identity;
 pub mod report;
+pub mod scenario;
 pub mod script;
 pub mod stats;
 pub mod telemetry;

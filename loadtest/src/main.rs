@@ -1,6 +1,7 @@
 //! `muster-loadtest`: simulated supervisors from the command line.
 
 mod cli;
+mod launch;
 mod run;
 
 use std::process::ExitCode;
@@ -19,6 +20,8 @@ async fn main() -> ExitCode {
         .init();
     let outcome = match Cli::parse().command {
         Command::Run(args) => Box::pin(run::run(*args)).await,
+        Command::Scenario(command) => return exit_code(Box::pin(launch::scenario(&command)).await),
+        Command::Report(args) => return exit_code(launch::report(&args)),
         Command::BenchIdle(args) => bench(args.plan(), bench::idle).await,
         Command::BenchRegister(args) => bench(args.plan(), bench::register).await,
         Command::BenchChange(args) => bench(args.plan(), bench::change).await,
@@ -45,8 +48,12 @@ async fn main() -> ExitCode {
             .and_then(|()| clap_mangen::generate_to(Cli::command(), &man_dir))
             .with_context(|| format!("cannot write man pages to {}", man_dir.display())),
     };
+    exit_code(outcome.map(|()| ExitCode::SUCCESS))
+}
+
+fn exit_code(outcome: anyhow::Result<ExitCode>) -> ExitCode {
     match outcome {
-        Ok(()) => ExitCode::SUCCESS,
+        Ok(code) => code,
         Err(error) => {
             eprintln!("error: {error:#}");
             ExitCode::FAILURE

@@ -1,6 +1,8 @@
 //! The result of a run: as a table, as JSON, as a page.
 
+mod chart;
 mod html;
+pub mod scenario;
 
 pub use html::html;
 

@@ -19,14 +19,14 @@ pub async fn run(args: Run) -> anyhow::Result<()> {
     let roles = config.roles.iter().cloned().collect();
     let fleet = Fleet::start(config)?;
     let start = Instant::now();
-    let mut churn = Churn::new(&fleet, args.churn.settings(args.seed));
+    let mut churn = Churn::new(&fleet, args.churn.settings(args.fleet.seed));
     let (samples, interrupted) = churn.during(watch(&fleet, &args, start)).await;
     let seconds = start.elapsed().as_secs_f64();
     let totals = fleet.stats();
     let result = RunResult {
         command: command(),
         servers: args.server.clone(),
-        seed: args.seed,
+        seed: args.fleet.seed,
         seconds,
         roles,
         interrupted,
@@ -69,7 +69,7 @@ async fn watch(fleet: &Fleet, args: &Run, start: Instant) -> (Vec<Sample>, bool)
     (samples, interrupted)
 }
 
-fn bar(duration: Duration) -> ProgressBar {
+pub fn bar(duration: Duration) -> ProgressBar {
     let bar = ProgressBar::new(duration.as_secs());
     let style = ProgressStyle::with_template("{bar:20} {pos}/{len} s  {msg}");
     bar.set_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
@@ -103,19 +103,26 @@ fn write(args: &Run, result: &RunResult) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The command line as it was typed, but for the token.
-fn command() -> String {
+/// Options whose values are secrets, or shell commands that may contain some.
+const HIDDEN: [&str; 5] = [
+    "--token",
+    "--metrics-token",
+    "--start-command",
+    "--lose-command",
+    "--repair-command",
+];
+
+/// The command line as it was typed, without secrets.
+pub fn command() -> String {
     let mut words = Vec::new();
     let mut secret = false;
     for word in std::env::args() {
-        let shown = if std::mem::replace(&mut secret, word == "--token") {
-            "***".to_owned()
-        } else if word.starts_with("--token=") {
-            "--token=***".to_owned()
-        } else {
-            word
-        };
-        words.push(shown);
+        let is_value = std::mem::replace(&mut secret, HIDDEN.contains(&word.as_str()));
+        words.push(match word.split_once('=') {
+            _ if is_value => "***".to_owned(),
+            Some((option, _)) if HIDDEN.contains(&option) => format!("{option}=***"),
+            _ => word,
+        });
     }
     words.join(" ")
 }

@@ -45,6 +45,15 @@ pub struct Report {
     pub at: Duration,
 }
 
+/// The final status for an offer, acknowledged by the server. Times are since the fleet's start.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Outcome {
+    pub agent: usize,
+    pub offered_at: Duration,
+    pub at: Duration,
+    pub applied: bool,
+}
+
 /// The numbers at one moment. All are totals since the start, except the gauges `connected`, `healthy` and `started`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Snapshot {
@@ -125,6 +134,7 @@ pub struct Record {
     total: Mutex<Histogram<u64>>,
     offers: Mutex<Vec<Offer>>,
     reports: Mutex<Vec<Report>>,
+    outcomes: Mutex<Vec<Outcome>>,
 }
 
 // === impl Record ===
@@ -141,12 +151,37 @@ impl Record {
             total: Mutex::new(histogram()),
             offers: Mutex::default(),
             reports: Mutex::default(),
+            outcomes: Mutex::default(),
         }
     }
 
     /// Since the fleet's start; the `now` of its agents.
     pub fn now(&self) -> Duration {
         self.epoch.elapsed()
+    }
+
+    /// `instant` on the clock of [`Record::now`].
+    pub(crate) fn time_of(&self, instant: Instant) -> Duration {
+        instant.saturating_duration_since(self.epoch)
+    }
+
+    pub(crate) fn acknowledged(&self, outcome: Outcome) {
+        held(&self.outcomes).push(outcome);
+    }
+
+    /// Takes the offers and outcomes and forgets the statuses, so that a long run does not accumulate them.
+    pub(crate) fn drain_events(&self) -> (Vec<Offer>, Vec<Outcome>) {
+        held(&self.reports).clear();
+        let outcomes = std::mem::take(&mut *held(&self.outcomes));
+        (std::mem::take(&mut *held(&self.offers)), outcomes)
+    }
+
+    /// The initial agents whose last response came before `at`.
+    pub(crate) fn silent_since(&self, at: Duration) -> impl Iterator<Item = usize> {
+        let before = 1..at.as_millis() as u64;
+        let agents = self.answered_ms.iter().enumerate();
+        agents
+            .filter_map(move |(agent, last)| before.contains(&last.load(Relaxed)).then_some(agent))
     }
 
     pub(crate) fn answered(&self, agent: usize, latency: Duration) {

@@ -56,7 +56,7 @@ pub struct Endpoint {
     pub path: String,
 }
 
-/// Where an agent's messages go, with what headers. Cheap to clone but for the headers.
+/// Where an agent's messages go, with what headers. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct Route {
     /// In turn: after a failure the next is tried, as behind a load balancer.
@@ -64,7 +64,7 @@ pub(crate) struct Route {
     /// One for each endpoint; none: each agent has a connection of its own.
     pub pools: Option<Arc<[pool::Pool]>>,
     pub turn: usize,
-    pub headers: Vec<(String, String)>,
+    pub headers: Arc<[(String, String)]>,
     pub tls: Arc<rustls::ClientConfig>,
     pub allow_remote: bool,
 }
@@ -171,7 +171,7 @@ impl Route {
             endpoints: [endpoint].into(),
             pools: None,
             turn: 0,
-            headers: settings.headers.clone(),
+            headers: settings.headers.as_slice().into(),
             ..self.clone()
         })
     }

@@ -40,6 +40,8 @@ pub(super) struct Client {
     in_flight: Option<Bytes>,
     /// WebSocket: a connection stands.
     connected: bool,
+    /// Nothing is sent until the retry timer fires.
+    offline: bool,
     attempt: u32,
     dice: u64,
 }
@@ -74,6 +76,7 @@ impl Client {
             settings_hash: Vec::new(),
             in_flight: None,
             connected: false,
+            offline: false,
             attempt: 0,
             dice: seed,
         }
@@ -102,7 +105,7 @@ impl Client {
 
     fn ready(&self, wire: Wire) -> bool {
         match wire {
-            Wire::Http => self.in_flight.is_none(),
+            Wire::Http => self.in_flight.is_none() && !self.offline,
             Wire::Ws => self.connected,
         }
     }
@@ -231,6 +234,14 @@ impl SimAgent {
         self.retry_in(after, out);
     }
 
+    pub(super) fn disconnect(&mut self, length: Duration, out: &mut Vec<Effect>) {
+        self.client.connected = false;
+        self.client.offline = true;
+        self.client.due.poll |= self.client.in_flight.is_none();
+        out.push(Effect::Disconnect);
+        self.retry_in(length, out);
+    }
+
     fn retry_in(&mut self, after: Duration, out: &mut Vec<Effect>) {
         out.push(Effect::Log(Note::RetryIn(after)));
         out.push(Effect::CancelTimer(Timer::Poll));
@@ -268,6 +279,7 @@ impl SimAgent {
     }
 
     pub(super) fn retry(&mut self, out: &mut Vec<Effect>) {
+        self.client.offline = false;
         match (self.wire, &self.client.in_flight) {
             (Wire::Http, Some(bytes)) => out.push(Effect::Send(bytes.clone())),
             (Wire::Http, None) => {}

@@ -47,6 +47,8 @@ pub enum Order {
     Recover,
     /// The machine is suspended for so long.
     Sleep(Duration),
+    /// The network is gone for so long. The agent makes contact as soon as it is back, without a backoff.
+    Disconnect(Duration),
     /// The supervisor's process is killed and started: number 0, full state, only the disk remains.
     Restart,
     /// A non-identifying attribute changes.
@@ -91,6 +93,8 @@ pub enum Effect {
     CancelTimer(Timer),
     /// Forget the connection and what is in flight on it; over WebSocket make a new one now.
     Reconnect(Option<Settings>),
+    /// Drop the connection and what is in flight on it.
+    Disconnect,
     /// While true, nothing is read from the network.
     Suspended(bool),
     /// The process has ended.

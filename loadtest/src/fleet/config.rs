@@ -18,6 +18,42 @@ pub enum Transport {
     Mixed,
 }
 
+/// Agent `i` is agent `first + i × step` of the whole fleet. Fleets with the same `step` and different values of `first`
+/// below it share no uid, however many pods they add.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Numbering {
+    pub first: usize,
+    pub step: usize,
+}
+
+impl Numbering {
+    pub const WHOLE: Numbering = Numbering { first: 0, step: 1 };
+
+    pub fn number(self, index: usize) -> usize {
+        self.first + index * self.step
+    }
+
+    /// Part `index` of `count` equal parts of these agents.
+    pub fn part(self, index: usize, count: usize) -> Numbering {
+        Numbering {
+            first: self.number(index),
+            step: self.step * count,
+        }
+    }
+
+    /// How many agents of each role of the whole fleet belong to this part.
+    pub fn share(self, roles: &[(String, usize)]) -> Vec<(String, usize)> {
+        let below = |end: usize| end.saturating_sub(self.first).div_ceil(self.step);
+        let mut start = 0;
+        let share = |(role, count): &(String, usize)| {
+            let own = below(start + count) - below(start);
+            start += count;
+            (role.clone(), own)
+        };
+        roles.iter().map(share).collect()
+    }
+}
+
 /// All there is to say about a fleet before it starts.
 #[derive(Clone, Debug)]
 pub struct FleetConfig {
@@ -30,6 +66,10 @@ pub struct FleetConfig {
     pub roles: Vec<(String, usize)>,
     /// Decides uids and attributes.
     pub seed: u64,
+    /// Which agents of a larger fleet these are.
+    pub numbering: Numbering,
+    /// Non-identifying attributes that replace or add to the drawn ones.
+    pub attributes: BTreeMap<String, String>,
     pub options: Options,
     /// The starts are spread evenly over this.
     pub ramp: Duration,
@@ -68,6 +108,8 @@ impl FleetConfig {
             pool: None,
             roles: vec![("agent".to_owned(), agents)],
             seed: 1,
+            numbering: Numbering::WHOLE,
+            attributes: BTreeMap::new(),
             options: Options::default(),
             ramp: Duration::ZERO,
             scripts: ScriptFile::default(),

@@ -144,7 +144,7 @@ impl AgentHandle {
 impl AgentHandle {
     /// Any order; the others are shorthands.
     pub async fn order(&self, order: Order) {
-        let _ = self.controls.send(Control::Order(order)).await;
+        let _ = self.controls.send(Control::Order(Box::new(order))).await;
     }
 
     /// The collector's process dies; its supervisor starts it again after the restart delay.

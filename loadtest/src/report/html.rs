@@ -3,17 +3,15 @@
 use std::fmt::Write;
 
 use super::RunResult;
+use super::chart::{Chart, Line};
 use crate::stats::Sample;
 
-const WIDTH: f64 = 860.0;
-const HEIGHT: f64 = 180.0;
-const MARGIN: f64 = 46.0;
-
-const STYLE: &str = "
+pub(super) const STYLE: &str = "
 :root { color-scheme: light dark; --ink: #1c2430; --dim: #66707f; --line: #dfe3e9; --paper: #fff; --ground: #f5f6f8;
-  --a: #2563c9; --b: #c2410c; --c: #15803d }
+  --a: #2563c9; --b: #c2410c; --c: #15803d; --d: #7e3bc4; --e: #0e7f8f; --f: #a16207; --g: #be2a78; --h: #566072 }
 @media (prefers-color-scheme: dark) { :root { --ink: #e6e9ee; --dim: #98a2b3; --line: #313a47; --paper: #1a212b;
-  --ground: #11161d; --a: #7aa8f5; --b: #f59e6b; --c: #6fcf97 } }
+  --ground: #11161d; --a: #7aa8f5; --b: #f59e6b; --c: #6fcf97; --d: #c39bf5; --e: #5ccbdb; --f: #e3c15c;
+  --g: #f28ac0; --h: #aab3c2 } }
 body { font: 15px/1.5 system-ui, sans-serif; color: var(--ink); background: var(--ground); margin: 0 }
 main { max-width: 920px; margin: 0 auto; padding: 32px 20px 60px }
 h1 { font-size: 24px; margin: 0 0 4px } h2 { font-size: 16px; margin: 0 0 10px } p { color: var(--dim); margin: 0 0 20px }
@@ -25,14 +23,11 @@ table { border-collapse: collapse; width: 100% } td { border-top: 1px solid var(
 tr:first-child td { border: 0 } td + td { text-align: right; font-variant-numeric: tabular-nums }
 code { font: 13px ui-monospace, monospace; overflow-wrap: anywhere } svg { width: 100%; height: auto; display: block }
 polyline { fill: none; stroke-width: 2; stroke-linejoin: round } line { stroke: var(--line) }
+line.mark { stroke: var(--dim); stroke-dasharray: 3 4 } .legend { display: flex; flex-wrap: wrap; gap: 0 18px; font-size: 13px }
+th { font-size: 12px; font-weight: 500; color: var(--dim); text-align: left; padding: 0 0 4px } th + th { text-align: right }
+td + td, th + th { padding-left: 14px } section:has(table) { overflow-x: auto } section p { margin: 10px 0 0; font-size: 13px }
+.pass { color: var(--c) } .fail { color: var(--b); font-weight: 600 }
 ";
-
-/// One line of a chart.
-struct Series {
-    name: &'static str,
-    color: &'static str,
-    of: fn(&Sample) -> f64,
-}
 
 /// The whole page.
 pub fn html(result: &RunResult) -> String {
@@ -53,55 +48,7 @@ pub fn html(result: &RunResult) -> String {
         result.seed,
     );
     tiles(&mut page, result);
-    let per_second = Series {
-        name: "check-ins per second",
-        color: "--a",
-        of: |s| s.check_ins_per_second,
-    };
-    let connected = Series {
-        name: "connected agents",
-        color: "--c",
-        of: |s| s.connected as f64,
-    };
-    let p50 = Series {
-        name: "p50",
-        color: "--a",
-        of: |s| s.p50_us as f64 / 1e3,
-    };
-    let p99 = Series {
-        name: "p99",
-        color: "--b",
-        of: |s| s.p99_us as f64 / 1e3,
-    };
-    let offers = Series {
-        name: "offers",
-        color: "--a",
-        of: |s| s.offers as f64,
-    };
-    let errors = Series {
-        name: "errors",
-        color: "--b",
-        of: |s| s.errors as f64,
-    };
-    chart(
-        &mut page,
-        "Check-ins per second",
-        &result.samples,
-        &[per_second],
-    );
-    chart(
-        &mut page,
-        "Latency in milliseconds",
-        &result.samples,
-        &[p50, p99],
-    );
-    chart(&mut page, "Connected agents", &result.samples, &[connected]);
-    chart(
-        &mut page,
-        "Offers and errors so far",
-        &result.samples,
-        &[offers, errors],
-    );
+    charts(&mut page, &result.samples);
     table(
         &mut page,
         "Totals",
@@ -130,6 +77,39 @@ pub fn html(result: &RunResult) -> String {
         escaped(&result.command)
     );
     page
+}
+
+fn charts(page: &mut String, samples: &[Sample]) {
+    let line = |name: &str, of: fn(&Sample) -> f64| {
+        Line::new(
+            name,
+            samples.iter().map(|sample| (sample.at_seconds, of(sample))),
+        )
+    };
+    let chart = Chart {
+        seconds: samples.last().map_or(0.0, |sample| sample.at_seconds),
+        marks: Vec::new(),
+    };
+    chart.linear(
+        page,
+        "Check-ins per second",
+        &[line("check-ins", |s| s.check_ins_per_second)],
+    );
+    let latency = [
+        line("p50", |s| s.p50_us as f64 / 1e3),
+        line("p99", |s| s.p99_us as f64 / 1e3),
+    ];
+    chart.linear(page, "Latency in milliseconds", &latency);
+    chart.linear(
+        page,
+        "Connected agents",
+        &[line("connected", |s| s.connected as f64)],
+    );
+    let counts = [
+        line("offers", |s| s.offers as f64),
+        line("errors", |s| s.errors as f64),
+    ];
+    chart.linear(page, "Offers and errors so far", &counts);
 }
 
 fn tiles(page: &mut String, result: &RunResult) {
@@ -167,65 +147,7 @@ fn table(page: &mut String, title: &str, rows: impl Iterator<Item = (String, Str
     page.push_str("</table></section>");
 }
 
-fn chart(page: &mut String, title: &str, samples: &[Sample], series: &[Series]) {
-    let last = samples.last().map_or(0.0, |sample| sample.at_seconds);
-    let top = series
-        .iter()
-        .flat_map(|line| samples.iter().map(line.of))
-        .fold(0.0, f64::max);
-    if samples.len() < 2 || last <= 0.0 {
-        return;
-    }
-    let (top, right, bottom) = (top.max(1.0), WIDTH - 10.0, HEIGHT - 24.0);
-    let x = |at: f64| MARGIN + (right - MARGIN) * at / last;
-    let y = |value: f64| bottom - (bottom - 12.0) * value / top;
-    let _ = write!(
-        page,
-        "<section><h2>{title}</h2><svg viewBox=\"0 0 {WIDTH} {HEIGHT}\" role=img aria-label=\"{title}\">"
-    );
-    for share in [0.0, 0.5, 1.0] {
-        let (at, value) = (y(top * share), top * share);
-        let digits = usize::from(top < 10.0);
-        let _ = write!(
-            page,
-            "<line x1={MARGIN} x2={right} y1={at:.1} y2={at:.1} />\
-             <text x={:.1} y={:.1} text-anchor=end>{value:.digits$}</text>",
-            MARGIN - 6.0,
-            at + 4.0,
-        );
-    }
-    let _ = write!(page, "<text x={MARGIN} y={}>0 s</text>", HEIGHT - 6.0);
-    let _ = write!(
-        page,
-        "<text x={right} y={} text-anchor=end>{last:.0} s</text>",
-        HEIGHT - 6.0
-    );
-    for (number, line) in series.iter().enumerate() {
-        page.push_str("<polyline points=\"");
-        for sample in samples {
-            let _ = write!(
-                page,
-                "{:.1},{:.1} ",
-                x(sample.at_seconds),
-                y((line.of)(sample))
-            );
-        }
-        let _ = write!(page, "\" style=\"stroke:var({})\" />", line.color);
-        if series.len() > 1 {
-            let left = MARGIN + 60.0 + 90.0 * number as f64;
-            let _ = write!(
-                page,
-                "<text x={left} y={} style=\"fill:var({})\">&#9632; {}</text>",
-                HEIGHT - 6.0,
-                line.color,
-                line.name
-            );
-        }
-    }
-    page.push_str("</svg></section>");
-}
-
-fn escaped(text: &str) -> String {
+pub(super) fn escaped(text: &str) -> String {
     text.replace('&', "&amp;")
         .replace('<', "&lt;")
         .replace('>', "&gt;")

@@ -22,8 +22,7 @@ struct Link {
 }
 
 /// Runs the agent until it is stopped or switched off.
-pub(crate) async fn run(mut driver: Driver, route: Route) {
-    let mut route = route;
+pub(crate) async fn run(mut driver: Box<Driver>, mut route: Route) {
     let mut idle = Some(Link::new(route.clone()));
     let mut in_flight: Option<BoxFuture<'static, (Link, Event)>> = None;
     let mut event = Event::Start;
@@ -43,6 +42,7 @@ pub(crate) async fn run(mut driver: Driver, route: Route) {
                     in_flight = None;
                     idle = Some(Link::new(route.clone()));
                 }
+                Io::Disconnect => (in_flight, idle) = (None, None),
                 Io::Close => return,
             }
         }
@@ -139,10 +139,8 @@ impl Link {
         {
             return Ok(sender);
         }
-        let stream = self.route.endpoint().dial(&self.route.tls).await?;
-        let (sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-        tokio::spawn(connection);
-        Ok(sender)
+        // Boxed, or every request would allocate room for a handshake.
+        Box::pin(dial(&self.route)).await
     }
 
     fn request(
@@ -156,11 +154,18 @@ impl Link {
             .header("content-type", "application/x-protobuf")
             .header("accept-encoding", "gzip")
             .header("opamp-instance-uid", uid.to_string());
-        for (key, value) in &self.route.headers {
+        for (key, value) in self.route.headers.iter() {
             request = request.header(key, value);
         }
         request.body(Full::new(bytes))
     }
+}
+
+async fn dial(route: &Route) -> Result<Connection, BoxError> {
+    let stream = route.endpoint().dial(&route.tls).await?;
+    let (sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
+    tokio::spawn(connection);
+    Ok(sender)
 }
 
 type BoxError = Box<dyn std::error::Error + Send + Sync>;

@@ -1,6 +1,7 @@
 //! Connections that agents share, as behind a load balancer that speaks HTTP: a fleet may then be larger than the number of
 //! files that a process may open.
 
+use std::collections::VecDeque;
 use std::num::NonZeroU16;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -15,7 +16,8 @@ pub(super) type Connection = SendRequest<Full<Bytes>>;
 #[derive(Debug)]
 pub(crate) struct Pool {
     places: Semaphore,
-    idle: Mutex<Vec<Connection>>,
+    /// Used in turn, so that none is idle long enough for the server to close it just as it is needed.
+    idle: Mutex<VecDeque<Connection>>,
 }
 
 impl Pool {
@@ -29,7 +31,7 @@ impl Pool {
     /// Waits for the right to one connection, which comes with it if one is idle.
     pub(super) async fn take(&self) -> (SemaphorePermit<'_>, Option<Connection>) {
         let place = self.places.acquire().await.expect("it is never closed");
-        (place, self.idle().pop())
+        (place, self.idle().pop_front())
     }
 
     /// Before its place is given up.
@@ -37,7 +39,11 @@ impl Pool {
         self.idle().extend(connection);
     }
 
-    fn idle(&self) -> MutexGuard<'_, Vec<Connection>> {
+    pub(crate) fn close_idle(&self) {
+        self.idle().clear();
+    }
+
+    fn idle(&self) -> MutexGuard<'_, VecDeque<Connection>> {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -30,7 +30,7 @@ enum Link {
 }
 
 /// Runs the agent until it is stopped or switched off.
-pub(crate) async fn run(mut driver: Driver, mut route: Route) {
+pub(crate) async fn run(mut driver: Box<Driver>, mut route: Route) {
     let mut link = Link::Down;
     let mut event = Event::Start;
     loop {
@@ -47,6 +47,7 @@ pub(crate) async fn run(mut driver: Driver, mut route: Route) {
                     failed = false;
                     link = Link::Dialing(Box::pin(dial(route.clone())));
                 }
+                Io::Disconnect => link = Link::Down,
                 Io::Close => return link.close().await,
             }
         }
@@ -147,7 +148,7 @@ async fn dial(route: Route) -> Result<Box<Socket>, Event> {
     let scheme = if endpoint.tls { "wss" } else { "ws" };
     let url = format!("{scheme}://{}{}", endpoint.authority(), endpoint.path);
     let mut request = url.into_client_request().map_err(|_| Event::NetworkError)?;
-    for (key, value) in &route.headers {
+    for (key, value) in route.headers.iter() {
         if let (Ok(key), Ok(value)) = (key.parse::<::http::HeaderName>(), value.parse()) {
             request.headers_mut().insert(key, value);
         }

@@ -3,6 +3,7 @@
 // The whole crate is a test; the switch in clippy.toml sees only its functions.
 #![allow(clippy::unwrap_used, reason = "the helpers of a test may fail it, too")]
 
+mod scenarios;
 mod server;
 
 use std::time::Duration;

@@ -75,7 +75,7 @@ impl Rig {
                 }
                 Effect::CancelTimer(timer) => self.timers[timer as usize] = None,
                 Effect::Reconnect(settings) => self.reconnects.push(settings),
-                Effect::Suspended(_) => {}
+                Effect::Suspended(_) | Effect::Disconnect => {}
                 Effect::Close => self.closed = true,
                 Effect::Log(note) => self.notes.push(note),
             }
