@@ -103,8 +103,13 @@ pub async fn name_actor(mut request: axum::extract::Request) -> axum::extract::R
     request
 }
 
-/// Makes the first admin token where there is no valid one, and writes its secret where only the owner can read it.
-pub async fn first_admin(node: &Arc<Node>, data_dir: &Path) -> anyhow::Result<()> {
+/// Makes the first admin token where there is no valid one, and writes its secret where only the owner can read it,
+/// unless the secret is `supplied`.
+pub async fn first_admin(
+    node: &Arc<Node>,
+    data_dir: &Path,
+    supplied: Option<&str>,
+) -> anyhow::Result<()> {
     let version = node
         .control
         .read()
@@ -114,16 +119,13 @@ pub async fn first_admin(node: &Arc<Node>, data_dir: &Path) -> anyhow::Result<()
     if node.has_admin() {
         return Ok(());
     }
-    let secret = new_secret();
     let path = data_dir.join("admin.token");
-    let mut options = std::fs::OpenOptions::new();
-    options.write(true).create(true).truncate(true).mode(0o600);
-    let mut file = options
-        .open(&path)
-        .with_context(|| format!("cannot write {}", path.display()))?;
-    writeln!(file, "{secret}")
-        .and_then(|()| file.sync_all())
-        .with_context(|| format!("cannot write {}", path.display()))?;
+    // Only once: a secret that was revoked or rotated away must not come back with a restart.
+    let supplied = supplied.filter(|_| version == 0);
+    let secret = match supplied {
+        Some(secret) => secret.to_owned(),
+        None => write_secret(&path)?,
+    };
     let token = store::Token {
         name: FIRST.to_owned(),
         secret_hash: secret_hash(&secret).to_vec(),
@@ -142,6 +144,23 @@ pub async fn first_admin(node: &Arc<Node>, data_dir: &Path) -> anyhow::Result<()
     node.control_ledger
         .propose(entry(vec![put(table::TOKEN, FIRST, version, &token)], acts))
         .await?;
-    tracing::info!(file = %path.display(), "the first admin token was written; use it with --token-file");
+    if supplied.is_some() {
+        tracing::info!("the first admin token was created from --admin-token-file");
+    } else {
+        tracing::info!(file = %path.display(), "the first admin token was written; use it with --token-file");
+    }
     Ok(())
+}
+
+fn write_secret(path: &Path) -> anyhow::Result<String> {
+    let secret = new_secret();
+    let mut options = std::fs::OpenOptions::new();
+    options.write(true).create(true).truncate(true).mode(0o600);
+    let mut file = options
+        .open(path)
+        .with_context(|| format!("cannot write {}", path.display()))?;
+    writeln!(file, "{secret}")
+        .and_then(|()| file.sync_all())
+        .with_context(|| format!("cannot write {}", path.display()))?;
+    Ok(secret)
 }

@@ -57,6 +57,9 @@ pub async fn listen<L: Link, A: Access + Clone>(
     let mut registry = behind.registry;
     bound.metrics().register(&mut registry);
     let registry = Arc::new(registry);
+    options
+        .probes
+        .start(registry.clone(), behind.ready.clone(), stop.clone())?;
     let figures = observe::figures::Figures::new(registry.clone());
     let exporting = tokio::spawn(export(figures, stop.clone()));
     let (reporter, health) = tonic_health::server::health_reporter();

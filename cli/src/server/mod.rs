@@ -2,6 +2,7 @@
 //! (`local-cluster`). `restore` makes the data that they start with of a backup.
 
 mod access;
+mod admin_token;
 mod forward;
 mod gates;
 pub mod gateway;
@@ -13,6 +14,7 @@ pub mod node;
 mod options;
 mod passing;
 mod places;
+mod probes;
 pub mod restore;
 pub mod serve;
 

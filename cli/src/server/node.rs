@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use tower::ServiceExt;
 
-use super::listeners::export;
+use super::listeners::{Ready, export};
 use super::options::{Certificates, Log, State, private_dir};
 use super::passing::{find_node, is_of_gateway};
 use super::places::{self, Accepted};
@@ -102,6 +102,10 @@ pub struct NodeArgs {
     #[command(flatten)]
     certificates: Certificates,
     #[command(flatten)]
+    admin_token: super::admin_token::AdminToken,
+    #[command(flatten)]
+    probes: super::probes::Probes,
+    #[command(flatten)]
     state: State,
     #[command(flatten)]
     log: Log,
@@ -116,6 +120,7 @@ pub async fn run(args: NodeArgs) -> anyhow::Result<()> {
 
 async fn serve(args: NodeArgs, stop: CancellationToken) -> anyhow::Result<()> {
     args.check()?;
+    let admin_secret = args.admin_token.read()?;
     private_dir(&args.state.data_dir)?;
     let listener = tokio::net::TcpListener::bind(args.listen)
         .await
@@ -153,6 +158,8 @@ async fn serve(args: NodeArgs, stop: CancellationToken) -> anyhow::Result<()> {
     let ended = CancellationToken::new();
     let _ends = ended.clone().drop_guard();
     let registry = Arc::new(registry);
+    args.probes
+        .start(registry.clone(), readiness(door.clone()), stop.clone())?;
     let figures = Figures::new(registry.clone());
     tokio::spawn(export(figures, ended.clone()));
     let serving = tokio::spawn(answer(
@@ -177,6 +184,7 @@ async fn serve(args: NodeArgs, stop: CancellationToken) -> anyhow::Result<()> {
         tokio::spawn(first_admin(
             node.clone(),
             args.state.data_dir.clone(),
+            admin_secret,
             stop.clone(),
         ));
     }
@@ -368,6 +376,13 @@ async fn answer(
     }
 }
 
+fn readiness(door: Door) -> Ready {
+    Arc::new(move || match door.node() {
+        Some(node) => ready(node.clone())(),
+        None => Err("the node is starting".to_owned()),
+    })
+}
+
 /// Nodes and gateways, operators' calls that gateways pass on, health and metrics.
 fn routes(door: &Door, registry: Arc<Registry>) -> axum::Router {
     let mut services = tonic::service::Routes::builder();
@@ -377,7 +392,7 @@ fn routes(door: &Door, registry: Arc<Registry>) -> axum::Router {
         door: door.clone(),
         services: Arc::default(),
     };
-    let asked = door.clone();
+    let ready = readiness(door.clone());
     services
         .routes()
         .prepare()
@@ -386,11 +401,7 @@ fn routes(door: &Door, registry: Arc<Registry>) -> axum::Router {
         .route(
             "/readyz",
             axum::routing::get(move || async move {
-                let ready = match asked.node() {
-                    Some(node) => ready(node.clone())(),
-                    None => Err("the node is starting".to_owned()),
-                };
-                match ready {
+                match ready() {
                     Ok(()) => (axum::http::StatusCode::OK, "ready\n".to_owned()),
                     Err(why) => {
                         let unready = axum::http::StatusCode::SERVICE_UNAVAILABLE;
@@ -492,11 +503,16 @@ fn name_actor(node: &Arc<Node>, mut request: Request) -> Request {
 }
 
 /// Makes the first admin token once this node leads and there is none.
-async fn first_admin(node: Arc<Node>, dir: std::path::PathBuf, stop: CancellationToken) {
+async fn first_admin(
+    node: Arc<Node>,
+    dir: std::path::PathBuf,
+    secret: Option<String>,
+    stop: CancellationToken,
+) {
     let mut leadership = node.control_ledger.group().leadership();
     loop {
         if node.leads() && node.control_ledger.sync().await.is_ok() {
-            match access::first_admin(&node, &dir).await {
+            match access::first_admin(&node, &dir, secret.as_deref()).await {
                 Ok(()) => return,
                 Err(error) => {
                     tracing::warn!(%error, "could not create the first admin token; retrying")

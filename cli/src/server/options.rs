@@ -137,6 +137,9 @@ pub struct Edge {
 
     #[command(flatten)]
     pub forwarding: super::forward::Forwarding,
+
+    #[command(flatten)]
+    pub probes: super::probes::Probes,
 }
 
 /// What nodes and gateways show each other.

@@ -30,6 +30,8 @@ pub struct ServeArgs {
     #[command(flatten)]
     edge: Edge,
     #[command(flatten)]
+    admin_token: super::admin_token::AdminToken,
+    #[command(flatten)]
     log: Log,
 }
 
@@ -42,6 +44,7 @@ pub async fn run(args: ServeArgs) -> anyhow::Result<()> {
 
 async fn serve(args: ServeArgs, stop: CancellationToken) -> anyhow::Result<()> {
     args.edge.check()?;
+    let admin_secret = args.admin_token.read()?;
     private_dir(&args.state.data_dir)?;
     if let Some(found) = Identity::read(&args.state.data_dir)? {
         anyhow::bail!(
@@ -55,7 +58,7 @@ async fn serve(args: ServeArgs, stop: CancellationToken) -> anyhow::Result<()> {
     let node = Node::start(args.state.config(store, None)).await?;
     let required = args.edge.require_tokens;
     if required {
-        access::first_admin(&node, &args.state.data_dir).await?;
+        access::first_admin(&node, &args.state.data_dir, admin_secret.as_deref()).await?;
     }
     let mut registry = Registry::default();
     let gauges = node::metrics::Metrics::register(&mut registry);

@@ -2,6 +2,7 @@
 
 mod approvals;
 mod idempotency;
+mod probes;
 mod records;
 mod secrets;
 mod startup;
