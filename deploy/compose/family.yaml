@@ -1,0 +1,24 @@
+apiVersion: muster/v1
+kind: Family
+metadata: {name: logs}
+spec:
+  precedence: 100
+  roles:
+    - name: agent
+      selector: "role = agent"
+      config: |
+        receivers:
+          otlp: {protocols: {http: {endpoint: "0.0.0.0:4318"}}}
+        exporters:
+          debug: {verbosity: detailed}
+        service:
+          pipelines:
+            logs: {receivers: [otlp], exporters: [debug]}
+---
+apiVersion: muster/v1
+kind: Plan
+metadata: {name: quick}
+spec:
+  waves:
+    - {size: 1, soak: 2s}
+    - {size: 100%}
