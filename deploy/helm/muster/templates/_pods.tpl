@@ -1,0 +1,114 @@
+{{/* Pod settings of every workload. Takes (list $ SECTION), where SECTION is server, gateway or jobs of the values. */}}
+{{- define "muster.pod" -}}
+{{- $values := (first .).Values -}}
+automountServiceAccountToken: false
+enableServiceLinks: false
+securityContext: {{- toYaml $values.podSecurityContext | nindent 2 }}
+{{- with $values.image.pullSecrets }}
+imagePullSecrets: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- range $key, $value := pick (last .) "nodeSelector" "tolerations" "affinity" "priorityClassName" }}
+{{- if $value }}
+{{ toYaml (dict $key $value) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Takes (list $ SECTION). */}}
+{{- define "muster.container" -}}
+{{- $root := first . -}}
+image: {{ printf "%s:%s" $root.Values.image.repository ($root.Values.image.tag | default $root.Chart.AppVersion) | quote }}
+imagePullPolicy: {{ $root.Values.image.pullPolicy }}
+terminationMessagePolicy: FallbackToLogsOnError
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+resources: {{- toYaml (last .).resources | nindent 2 }}
+{{- end }}
+
+{{/* Takes (list $ COMPONENT). */}}
+{{- define "muster.podMetadata" -}}
+{{- $section := get (first .).Values (last .) -}}
+labels: {{- merge (include "muster.labels" . | fromYaml) $section.podLabels | toYaml | nindent 2 }}
+{{- with $section.podAnnotations }}
+annotations: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
+
+{{- define "muster.probes" -}}
+# The probe port opens after the store has recovered.
+startupProbe:
+  httpGet: {path: /healthz, port: metrics}
+  periodSeconds: 2
+  failureThreshold: 300
+livenessProbe:
+  httpGet: {path: /healthz, port: metrics}
+  timeoutSeconds: 5
+  failureThreshold: 6
+readinessProbe:
+  httpGet: {path: /readyz, port: metrics}
+  periodSeconds: 2
+  timeoutSeconds: 2
+{{- end }}
+
+{{/* Takes (list $ COMPONENT {hosts, zones}). */}}
+{{- define "muster.spread" -}}
+{{- $selector := include "muster.selector" (initial .) -}}
+topologySpreadConstraints:
+  {{- range $key, $when := dict "kubernetes.io/hostname" (last .).hosts "topology.kubernetes.io/zone" (last .).zones }}
+  - topologyKey: {{ $key }}
+    maxSkew: 1
+    whenUnsatisfiable: {{ $when }}
+    nodeTaintsPolicy: Honor
+    labelSelector:
+      matchLabels: {{- $selector | nindent 8 }}
+  {{- end }}
+{{- end }}
+
+{{- define "muster.commonArgs" -}}
+- --require-tokens
+- --probe-listen={{ .Values.bindAddress }}:4323
+- --log-format={{ .Values.logFormat }}
+{{- if eq .Values.mode "cluster" }}
+- --cluster={{ .Values.cluster.name }}
+{{- with .Values.cluster.region }}
+- --region={{ . }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "muster.edgeArgs" -}}
+- --opamp-listen={{ .Values.bindAddress }}:4320
+- --api-listen={{ .Values.bindAddress }}:4321
+- --tls-cert=/etc/muster/tls/tls.crt
+- --tls-key=/etc/muster/tls/tls.key
+{{- end }}
+
+{{- define "muster.edgePorts" -}}
+- {name: opamp, containerPort: 4320}
+- {name: api, containerPort: 4321}
+{{- end }}
+
+{{/* The next three make `muster` an admin client of this release. */}}
+{{- define "muster.clientEnv" -}}
+- {name: MUSTER_SERVER, value: "https://{{ include "muster.host" . }}:4321"}
+- {name: MUSTER_CA_FILE, value: /etc/muster/client/ca.crt}
+- {name: MUSTER_TOKEN_FILE, value: /etc/muster/client/token}
+{{- end }}
+
+{{- define "muster.clientMount" -}}
+- {name: client, mountPath: /etc/muster/client, readOnly: true}
+{{- end }}
+
+{{- define "muster.clientVolume" -}}
+- name: client
+  projected:
+    sources:
+      - secret:
+          name: {{ include "muster.name" . }}-tls
+          items: [{key: ca.crt, path: ca.crt}]
+      - secret:
+          name: {{ include "muster.adminSecret" . | quote }}
+          items: [{key: token, path: token}]
+{{- end }}

@@ -1,0 +1,57 @@
+{{- $name := include "muster.name" . }}
+{{- $backup := .Values.backup }}
+{{- if and $backup.enabled (not $backup.existingClaim) }}
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  {{- include "muster.metadata" (list . "backup" (include "muster.backupClaim" .)) | nindent 2 }}
+  annotations: {helm.sh/resource-policy: keep}
+spec: {{- include "muster.claimSpec" $backup.storage | nindent 2 }}
+{{- end }}
+{{- if and $backup.enabled (not .Values.restore.file) }}
+---
+apiVersion: batch/v1
+kind: CronJob
+metadata: {{- include "muster.metadata" (list . "backup" (printf "%s-backup" $name)) | nindent 2 }}
+spec:
+  schedule: {{ quote $backup.schedule }}
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      backoffLimit: 3
+      # Nodes end a call after four hours.
+      activeDeadlineSeconds: 14400
+      template:
+        metadata:
+          labels: {{- include "muster.labels" (list . "backup") | nindent 12 }}
+        spec:
+          {{- include "muster.pod" (list . .Values.jobs) | nindent 10 }}
+          restartPolicy: Never
+          containers:
+            - name: backup
+              {{- include "muster.container" (list . .Values.jobs) | nindent 14 }}
+              command:
+                - /bin/sh
+                - -c
+                - | {{- .Files.Get "files/backup.sh" | nindent 18 }}
+                - backup
+              {{- if $backup.keySecret }}
+              args: [--key-file=/etc/muster/backup/key]
+              {{- end }}
+              env:
+                {{- include "muster.clientEnv" . | nindent 16 }}
+                - {name: PREFIX, value: {{ quote $name }}}
+                - {name: KEEP, value: {{ quote $backup.keep }}}
+              volumeMounts:
+                {{- include "muster.clientMount" . | nindent 16 }}
+                - {name: backups, mountPath: /backups}
+                {{- if $backup.keySecret }}
+                - {name: key, mountPath: /etc/muster/backup, readOnly: true}
+                {{- end }}
+          volumes:
+            {{- include "muster.clientVolume" . | nindent 12 }}
+            - {name: backups, persistentVolumeClaim: {claimName: {{ include "muster.backupClaim" . | quote }}}}
+            {{- with $backup.keySecret }}
+            - {name: key, secret: {secretName: {{ quote . }}}}
+            {{- end }}
+{{- end }}

@@ -1,0 +1,79 @@
+{{- /* Rules that the values schema cannot express. This file renders nothing. */ -}}
+{{- $name := include "muster.name" . }}
+{{- $cluster := .Values.cluster }}
+{{- $isCluster := eq .Values.mode "cluster" }}
+
+{{- if not .Values.image.repository }}
+{{- fail "image.repository is not set: build the image with `make image`, push it to your registry and name it here" }}
+{{- end }}
+{{- if not (regexMatch "^[a-z]([-a-z0-9]{0,38}[a-z0-9])?$" $name) }}
+{{- fail (printf "the name %q is not a DNS label of at most 40 characters: set fullnameOverride" $name) }}
+{{- end }}
+{{- if and .Values.certificates.issuerRef (ne .Values.certificates.source "cert-manager") }}
+{{- fail "certificates.issuerRef has no effect: set certificates.source to cert-manager" }}
+{{- end }}
+{{- if and (eq .Values.certificates.source "cert-manager") (not (.Capabilities.APIVersions.Has "cert-manager.io/v1")) }}
+{{- fail "certificates.source is cert-manager, which is not installed: install it, or pass `--api-versions cert-manager.io/v1` to `helm template`" }}
+{{- end }}
+{{- range $listener := list "opamp" "api" }}
+{{- $ingress := get $.Values.ingress $listener }}
+{{- if and $ingress.host (not $ingress.tlsSecret) }}
+{{- fail (printf "ingress.%s.tlsSecret is not set, so tokens would travel unencrypted: name a TLS Secret for %s" $listener $ingress.host) }}
+{{- end }}
+{{- end }}
+
+{{- if $isCluster }}
+{{- if gt (int $cluster.initialMembers) (int $cluster.nodes) }}
+{{- fail "cluster.initialMembers exceeds cluster.nodes: bootstrap needs all initial members, so raise cluster.nodes" }}
+{{- end }}
+{{- if gt (int $cluster.replicationFactor) (int $cluster.nodes) }}
+{{- fail "cluster.replicationFactor exceeds cluster.nodes: raise cluster.nodes" }}
+{{- end }}
+{{- if and $cluster.zone $cluster.zoneLabel }}
+{{- fail "cluster.zone and cluster.zoneLabel are both set: keep one" }}
+{{- end }}
+{{- if and .Values.restore.file (ne (int $cluster.initialMembers) 1) }}
+{{- fail "restore.file restores the first node alone: set cluster.initialMembers to 1, and the others will join it" }}
+{{- end }}
+{{- if and .Values.restore.file $cluster.replacements }}
+{{- fail "cluster.replacements describes the old cluster: remove it for a restore" }}
+{{- end }}
+{{- with .Values.gateway.autoscaling }}
+{{- if and .enabled (gt (int .minReplicas) (int .maxReplicas)) }}
+{{- fail "gateway.autoscaling.minReplicas exceeds maxReplicas: raise maxReplicas" }}
+{{- end }}
+{{- if and .enabled (not (dig "requests" "cpu" "" ($.Values.gateway.resources | default dict))) }}
+{{- fail "gateway.autoscaling needs a CPU request: set gateway.resources.requests.cpu" }}
+{{- end }}
+{{- end }}
+{{- else }}
+{{- range $key, $value := pick $cluster "partitions" "replicationFactor" "region" "zone" "zoneLabel" "replacements" }}
+{{- if $value }}
+{{- fail (printf "cluster.%s has no effect on a single server: set mode to cluster" $key) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- with (lookup "v1" "ConfigMap" .Release.Namespace $name).data }}
+{{- if ne .mode $.Values.mode }}
+{{- fail (printf "mode cannot change from %s: keep it, or back up and restore into a new release" .mode) }}
+{{- end }}
+{{- if and $.Values.restore.file (ne .restoring "true") }}
+{{- fail "restore.file would stop a running release: uninstall it and delete its data volumes first" }}
+{{- end }}
+{{- if $isCluster }}
+{{- range $key, $value := pick . "name" "initialMembers" }}
+{{- if ne $value (toString (get $cluster $key)) }}
+{{- fail (printf "cluster.%s is fixed at install: set it back to %s" $key $value) }}
+{{- end }}
+{{- end }}
+{{- if and (lt (int $cluster.nodes) (int .nodes)) (not $cluster.allowShrink) }}
+{{- fail (printf "cluster.nodes is below the current %s: run `muster cluster remove` and `apply` for the last pods, then set cluster.allowShrink" .nodes) }}
+{{- end }}
+{{- range $pod, $count := fromJson .replacements }}
+{{- if lt (int (get $cluster.replacements $pod)) (int $count) }}
+{{- fail (printf "cluster.replacements.%s cannot decrease, because node IDs are never reused: set it back to %v" $pod $count) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,22 @@
+{{- if .Values.networkPolicy.enabled }}
+{{- $policy := .Values.networkPolicy }}
+{{- $release := omit (include "muster.selector" (list . "server") | fromYaml) "app.kubernetes.io/component" }}
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata: {{- include "muster.metadata" (list . "server" (include "muster.name" .)) | nindent 2 }}
+spec:
+  podSelector:
+    matchLabels: {{- toYaml $release | nindent 6 }}
+  policyTypes: [Ingress]
+  ingress:
+    - ports: [{port: 4321}, {port: 4322}, {port: 4323}]
+      from:
+        - podSelector:
+            matchLabels: {{- toYaml $release | nindent 14 }}
+    {{- range $port, $from := dict "4320" $policy.agentsFrom "4321" $policy.operatorsFrom "4323" $policy.metricsFrom }}
+    - ports: [{port: {{ $port }}}]
+      {{- with $from }}
+      from: {{- toYaml . | nindent 8 }}
+      {{- end }}
+    {{- end }}
+{{- end }}

@@ -1,0 +1,142 @@
+# single: one `muster serve` pod. cluster: Raft nodes behind stateless gateways. Fixed at install.
+mode: single
+
+image:
+  # Required. `make image` builds the image; push it to your registry.
+  repository: ""
+  # Default: the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+  pullSecrets: []
+
+# The prefix of all object names. Default: the release name, with "-muster" unless it contains "muster".
+fullnameOverride: ""
+clusterDomain: cluster.local
+# Use "[::]" for IPv6 or dual-stack pods.
+bindAddress: 0.0.0.0
+logFormat: json
+
+adminToken:
+  # A Secret whose key `token` holds 32 to 256 characters. Default: the chart generates one.
+  existingSecret: ""
+
+certificates:
+  # generated, cert-manager, or existing (you create the Secrets).
+  source: generated
+  # More DNS names for the certificate that agents and operators see.
+  extraNames: []
+  # For cert-manager: a private issuer that sets ca.crt. Default: the chart creates a CA.
+  issuerRef: {}
+
+# The StatefulSet: the server in single mode, the nodes in cluster mode.
+server:
+  storage:
+    size: 10Gi
+    className: ""
+  resources:
+    requests: {cpu: 500m, memory: 1Gi}
+  extraArgs: []
+  extraEnv: []
+  extraVolumes: []
+  extraVolumeMounts: []
+  podAnnotations: {}
+  podLabels: {}
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+  priorityClassName: ""
+
+cluster:
+  # Fixed at install.
+  name: muster
+  nodes: 3
+  # The first pods bootstrap the cluster and the others join it: 1, 3 or 5. Fixed at install.
+  initialMembers: 3
+  # Read at bootstrap only. Default: the server's.
+  partitions: null
+  replicationFactor: null
+  region: ""
+  # One zone for all nodes, or the pod label that holds each node's zone.
+  zone: ""
+  zoneLabel: ""
+  # How often each pod has lost its volume, such as {"2": 1}. The node ID is the ordinal plus 100 for each time.
+  replacements: {}
+  # After nodes join, run a Job that moves replicas to them and removes the nodes that they replace.
+  rebalance: true
+  # Confirms that the nodes above `nodes` were removed with `muster cluster remove` and `apply`.
+  allowShrink: false
+  # DoNotSchedule or ScheduleAnyway, when an even spread of nodes is impossible.
+  spread:
+    hosts: DoNotSchedule
+    zones: ScheduleAnyway
+
+# Cluster mode only.
+gateway:
+  replicas: 2
+  autoscaling:
+    enabled: false
+    minReplicas: 2
+    maxReplicas: 10
+    targetCPUUtilizationPercentage: 70
+  resources:
+    requests: {cpu: 250m, memory: 512Mi}
+  extraArgs: []
+  extraEnv: []
+  extraVolumes: []
+  extraVolumeMounts: []
+  podAnnotations: {}
+  podLabels: {}
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+  priorityClassName: ""
+
+service:
+  type: ClusterIP
+  annotations: {}
+
+# An Ingress is created for each host that is set. The backends speak TLS, and the CLI needs gRPC.
+ingress:
+  className: ""
+  opamp: {host: "", tlsSecret: "", annotations: {}}
+  api: {host: "", tlsSecret: "", annotations: {}}
+
+# The peer port accepts only this release's pods. Each list holds NetworkPolicy peers; an empty one allows everyone.
+networkPolicy:
+  enabled: true
+  agentsFrom: []
+  operatorsFrom: []
+  metricsFrom: []
+
+backup:
+  enabled: false
+  schedule: "17 2 * * *"
+  # The number of newest backups to keep.
+  keep: 7
+  # A Secret whose key `key` holds 64 hex digits. Default: backups are not encrypted.
+  keySecret: ""
+  # Default: the chart creates a claim, which outlives the release.
+  existingClaim: ""
+  storage:
+    size: 20Gi
+    className: ""
+
+restore:
+  # A file on the backup volume. While this is set, a Job restores it and no server runs.
+  file: ""
+
+# The backup, restore and rebalance Jobs. A restore uses server.resources.
+jobs:
+  resources:
+    requests: {cpu: 100m, memory: 128Mi}
+  nodeSelector: {}
+  tolerations: []
+
+# For every pod.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
