@@ -1,0 +1,18 @@
+# Receives OTLP from the pods of one node, adds their Kubernetes attributes and forwards it to the gateway collectors.
+receivers:
+  otlp:
+    protocols:
+      grpc: {endpoint: ":4317"}
+      http: {endpoint: ":4318"}
+processors:
+  memory_limiter: {check_interval: 1s, limit_percentage: 75, spike_limit_percentage: 20}
+  k8sattributes:
+    filter: {node_from_env_var: K8S_NODE_NAME}
+  batch: {}
+exporters:
+  otlphttp: {endpoint: "http://${env:GATEWAY_HOST}:4318"}
+service:
+  pipelines:
+    logs: {receivers: [otlp], processors: [memory_limiter, k8sattributes, batch], exporters: [otlphttp]}
+    metrics: {receivers: [otlp], processors: [memory_limiter, k8sattributes, batch], exporters: [otlphttp]}
+    traces: {receivers: [otlp], processors: [memory_limiter, k8sattributes, batch], exporters: [otlphttp]}

@@ -1,0 +1,16 @@
+# Logs a count of what it receives. Replace the debug exporter with the one for your backend.
+receivers:
+  otlp:
+    protocols:
+      grpc: {endpoint: ":4317"}
+      http: {endpoint: ":4318"}
+processors:
+  memory_limiter: {check_interval: 1s, limit_percentage: 75, spike_limit_percentage: 20}
+  batch: {}
+exporters:
+  debug: {verbosity: basic}
+service:
+  pipelines:
+    logs: {receivers: [otlp], processors: [memory_limiter, batch], exporters: [debug]}
+    metrics: {receivers: [otlp], processors: [memory_limiter, batch], exporters: [debug]}
+    traces: {receivers: [otlp], processors: [memory_limiter, batch], exporters: [debug]}

@@ -1,0 +1,70 @@
+{{/* What `muster supervisor-config` prints, plus the health check and logs. Takes (list $ ROLE). */}}
+{{- define "collectors.supervisor" -}}
+{{- $root := first . }}
+{{- $role := last . }}
+{{- $values := $root.Values }}
+{{- $version := include "collectors.version" $root }}
+{{- $name := include "collectors.name" . }}
+{{- $url := urlParse $values.muster.endpoint }}
+{{- $scheme := has $url.scheme (list "wss" "https") | ternary "https" "http" }}
+{{- $prefix := hasSuffix "/v1/opamp" $url.path | ternary (trimSuffix "/v1/opamp" $url.path) "" }}
+
+{{- /* workload.id stays the same when a pod is replaced, so one family identity suits all three roles. */}}
+{{- $workload := printf "%s/%s/%s" $values.clusterName $root.Release.Namespace $name }}
+{{- $attributes := dict "role" $role "muster.own_metrics" "true" "workload.id" $workload "k8s.cluster.name" $values.clusterName }}
+{{- $attributes = merge $attributes (dict "k8s.namespace.name" $root.Release.Namespace "k8s.node.name" "${env:K8S_NODE_NAME}" "k8s.pod.name" "${env:K8S_POD_NAME}") }}
+{{- if eq $role "agent" }}
+{{- $_ := set $attributes "k8s.daemonset.name" $name }}
+{{- $_ := set $attributes "workload.id" (printf "%s/${env:K8S_NODE_NAME}" $workload) }}
+{{- else }}
+{{- $_ := set $attributes "k8s.deployment.name" $name }}
+{{- end }}
+{{- range $key, $value := $values.attributes }}
+{{- if hasKey $attributes $key }}
+{{- fail (printf "attributes.%s is set by the chart: choose another key" $key) }}
+{{- end }}
+{{- /* The Supervisor expands $. */}}
+{{- $_ := set $attributes $key (replace "$" "$$" $value) }}
+{{- end -}}
+
+server:
+  endpoint: {{ quote $values.muster.endpoint }}
+  headers:
+    Authorization: ["Bearer ${env:MUSTER_AGENT_TOKEN}"]
+  {{- if $values.muster.caSecret }}
+  tls:
+    ca_file: /etc/muster/ca.crt
+  {{- end }}
+agent:
+  executable: /usr/local/bin/otelcol
+  config_apply_timeout: {{ $values.supervisor.applyTimeout }}
+  bootstrap_timeout: 30s
+  passthrough_logs: true
+  {{- if semverCompare ">=0.157.0" $version }}
+  automatic_config_rollback: true
+  collector_crash_log_snippet_kib: 4
+  {{- end }}
+  env:
+    MUSTER_METRICS_ENDPOINT: {{ printf "%s://%s%s/v1/metrics" $scheme $url.host $prefix | quote }}
+    MUSTER_METRICS_AUTHORIZATION: "Bearer ${env:MUSTER_AGENT_TOKEN}"
+    {{- if $values.muster.caSecret }}
+    MUSTER_METRICS_CA_FILE: /etc/muster/ca.crt
+    {{- end }}
+  description:
+    non_identifying_attributes: {{- toYaml $attributes | nindent 6 }}
+capabilities:
+  accepts_remote_config: true
+  {{- if semverCompare "<0.161.0" $version }}
+  reports_remote_config: true
+  {{- end }}
+  reports_effective_config: true
+  reports_health: true
+  reports_available_components: true
+  accepts_restart_command: true
+  accepts_opamp_connection_settings: false
+storage:
+  directory: /var/lib/otelcol/supervisor
+healthcheck:
+  # Not 13133, which the collector's health_check extension uses.
+  endpoint: ":13134"
+{{- end }}

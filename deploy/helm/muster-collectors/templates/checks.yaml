@@ -1,0 +1,20 @@
+{{- /* Rules that the values schema cannot express. This file renders nothing. */ -}}
+{{- if not .Values.image.repository }}
+{{- fail "image.repository is not set: build the image with `deploy/images/build collector`, push it to your registry and name it here" }}
+{{- end }}
+{{- if not .Values.clusterName }}
+{{- fail "clusterName is not set: name this Kubernetes cluster, so that Muster can tell its collectors from those of others" }}
+{{- end }}
+{{- if not .Values.muster.endpoint }}
+{{- fail "muster.endpoint is not set: give Muster's OpAMP URL, such as wss://muster.muster.svc:4320/v1/opamp" }}
+{{- end }}
+{{- if not .Values.muster.tokenSecret }}
+{{- fail "muster.tokenSecret is not set: put the output of `muster tokens create NAME` in a Secret, under the key `token`" }}
+{{- end }}
+{{- if and .Values.muster.caSecret (regexMatch "^(ws|http)://" .Values.muster.endpoint) }}
+{{- fail "muster.caSecret has no effect on an endpoint without TLS: use wss:// or https:// in muster.endpoint" }}
+{{- end }}
+{{- $name := include "collectors.name" (list . "gateway") }}
+{{- if not (regexMatch "^[a-z][-a-z0-9]{0,62}$" $name) }}
+{{- fail (printf "the name %q is not a DNS label: set fullnameOverride" $name) }}
+{{- end }}

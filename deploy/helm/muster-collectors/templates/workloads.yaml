@@ -1,0 +1,123 @@
+{{- range $role, $values := include "collectors.roles" . | fromJson }}
+{{- $this := list $ $role }}
+{{- $name := include "collectors.name" $this }}
+{{- $config := include "collectors.supervisor" $this }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata: {{- include "collectors.metadata" $this | nindent 2 }}
+data:
+  supervisor.yaml: | {{- $config | nindent 4 }}
+---
+apiVersion: apps/v1
+kind: {{ eq $role "agent" | ternary "DaemonSet" "Deployment" }}
+metadata: {{- include "collectors.metadata" $this | nindent 2 }}
+spec:
+  {{- if eq $role "gateway" }}
+  replicas: {{ $values.replicas }}
+  strategy:
+    rollingUpdate: {maxUnavailable: 0, maxSurge: 1}
+  {{- else if eq $role "cluster" }}
+  replicas: 1
+  strategy: {type: Recreate}
+  {{- end }}
+  selector:
+    matchLabels: {{- include "collectors.selector" $this | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- include "collectors.labels" $this | nindent 8 }}
+      annotations: {{- merge (dict "checksum/supervisor" (sha256sum $config)) $values.podAnnotations | toYaml | nindent 8 }}
+    spec:
+      serviceAccountName: {{ $name }}
+      automountServiceAccountToken: {{ not (empty $values.rules) }}
+      enableServiceLinks: false
+      securityContext: {{- toYaml $.Values.podSecurityContext | nindent 8 }}
+      {{- with $.Values.image.pullSecrets }}
+      imagePullSecrets: {{- toYaml . | nindent 8 }}
+      {{- end }}
+      {{- range $key, $value := pick $values "nodeSelector" "tolerations" "affinity" "priorityClassName" }}
+      {{- if $value }}
+      {{- toYaml (dict $key $value) | nindent 6 }}
+      {{- end }}
+      {{- end }}
+      {{- if eq $role "gateway" }}
+      topologySpreadConstraints:
+        {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
+        - topologyKey: {{ . }}
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {{- include "collectors.selector" $this | nindent 14 }}
+        {{- end }}
+      {{- end }}
+      containers:
+        - name: collector
+          image: {{ printf "%s:%s" $.Values.image.repository ($.Values.image.tag | default (include "collectors.version" $)) | quote }}
+          imagePullPolicy: {{ $.Values.image.pullPolicy }}
+          terminationMessagePolicy: FallbackToLogsOnError
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          resources: {{- toYaml $values.resources | nindent 12 }}
+          env:
+            - name: MUSTER_AGENT_TOKEN
+              valueFrom: {secretKeyRef: {name: {{ quote $.Values.muster.tokenSecret }}, key: token}}
+            - name: K8S_NODE_NAME
+              valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+            - name: K8S_POD_NAME
+              valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            - name: K8S_POD_IP
+              valueFrom: {fieldRef: {fieldPath: status.podIP}}
+            - {name: K8S_CLUSTER_NAME, value: {{ quote $.Values.clusterName }}}
+            {{- if $.Values.gateway.enabled }}
+            - {name: GATEWAY_HOST, value: {{ include "collectors.name" (list $ "gateway") }}.{{ $.Release.Namespace }}.svc}
+            {{- end }}
+            {{- with $values.extraEnv }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          ports:
+            - {name: supervisor, containerPort: 13134}
+            {{- range $values.ports }}
+            - {name: {{ .name }}, containerPort: {{ .port }}, protocol: {{ .protocol | default "TCP" }}}
+            {{- end }}
+          # Liveness follows the Supervisor alone: a restart would interrupt its rollback of a bad config.
+          startupProbe:
+            httpGet: {path: /health, port: supervisor}
+            periodSeconds: 2
+            failureThreshold: 60
+          livenessProbe:
+            httpGet: {path: /health, port: supervisor}
+            timeoutSeconds: 5
+            failureThreshold: 6
+          {{- with $values.ports }}
+          # A new pod gets no traffic until Muster has configured it.
+          readinessProbe:
+            tcpSocket: {port: {{ (first .).name }}}
+            periodSeconds: 2
+          lifecycle:
+            preStop:
+              sleep: {seconds: 5}
+          {{- end }}
+          volumeMounts:
+            - {name: config, mountPath: /etc/otelcol, readOnly: true}
+            - {name: state, mountPath: /var/lib/otelcol}
+            {{- if $.Values.muster.caSecret }}
+            - {name: muster-ca, mountPath: /etc/muster, readOnly: true}
+            {{- end }}
+            {{- with $values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+      volumes:
+        - {name: config, configMap: {name: {{ $name }}}}
+        - {name: state, emptyDir: {}}
+        {{- with $.Values.muster.caSecret }}
+        - name: muster-ca
+          secret:
+            secretName: {{ quote . }}
+            items: [{key: ca.crt, path: ca.crt}]
+        {{- end }}
+        {{- with $values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+{{- end }}

@@ -1,0 +1,106 @@
+# Required. Reported as k8s.cluster.name; give each Kubernetes cluster its own.
+clusterName: ""
+
+image:
+  # Required. `deploy/images/build collector` builds the image; push it to your registry.
+  repository: ""
+  # Default: supervisor.version.
+  tag: ""
+  pullPolicy: IfNotPresent
+  pullSecrets: []
+
+# The prefix of all object names. Default: the release name.
+fullnameOverride: ""
+
+muster:
+  # Required, such as wss://muster.muster.svc:4320/v1/opamp.
+  endpoint: ""
+  # Required. A Secret whose key `token` holds an agent token.
+  tokenSecret: ""
+  # A Secret whose key `ca.crt` verifies the endpoint. Default: the image's CA certificates.
+  caSecret: ""
+
+supervisor:
+  # The version in the image, which decides the keys of its config. Default: the chart's appVersion.
+  version: ""
+  # Covers stopping the old collector (up to 10s) and starting the new one.
+  applyTimeout: 30s
+
+# More attributes for selectors, such as {env: prod}.
+attributes: {}
+
+# One pod on each node. Its Service routes to the pod on the sender's node.
+agent:
+  enabled: true
+  # A pod is ready once it accepts TCP connections on the first port.
+  ports:
+    - {name: otlp-http, port: 4318}
+    - {name: otlp-grpc, port: 4317}
+  # Read access to the Kubernetes API, here for the k8sattributes processor.
+  rules:
+    - {apiGroups: [""], resources: [pods, namespaces, nodes], verbs: [get, list, watch]}
+    - {apiGroups: [apps], resources: [replicasets], verbs: [get, list, watch]}
+  resources:
+    requests: {cpu: 100m, memory: 256Mi}
+    limits: {memory: 512Mi}
+  extraEnv: []
+  extraVolumes: []
+  extraVolumeMounts: []
+  podAnnotations: {}
+  nodeSelector: {}
+  tolerations: [{operator: Exists, effect: NoSchedule}]
+  affinity: {}
+  priorityClassName: ""
+
+# Receives from the other two roles and exports to your backend.
+gateway:
+  enabled: true
+  replicas: 2
+  ports:
+    - {name: otlp-http, port: 4318}
+    - {name: otlp-grpc, port: 4317}
+  rules: []
+  resources:
+    requests: {cpu: 250m, memory: 512Mi}
+    limits: {memory: 1Gi}
+  extraEnv: []
+  extraVolumes: []
+  extraVolumeMounts: []
+  podAnnotations: {}
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+  priorityClassName: ""
+
+# A single pod for cluster-wide receivers, which would report twice if there were two.
+cluster:
+  enabled: true
+  ports: []
+  # For the k8s_cluster receiver.
+  rules:
+    - apiGroups: [""]
+      resources: [events, namespaces, nodes, persistentvolumeclaims, persistentvolumes, pods, replicationcontrollers, resourcequotas, services]
+      verbs: [get, list, watch]
+    - {apiGroups: [apps], resources: [daemonsets, deployments, replicasets, statefulsets], verbs: [get, list, watch]}
+    - {apiGroups: [autoscaling], resources: [horizontalpodautoscalers], verbs: [get, list, watch]}
+    - {apiGroups: [batch], resources: [cronjobs, jobs], verbs: [get, list, watch]}
+    - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [get, list, watch]}
+  resources:
+    requests: {cpu: 100m, memory: 256Mi}
+    limits: {memory: 512Mi}
+  extraEnv: []
+  extraVolumes: []
+  extraVolumeMounts: []
+  podAnnotations: {}
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+  priorityClassName: ""
+
+# For every pod.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  seccompProfile: {type: RuntimeDefault}
