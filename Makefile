@@ -14,7 +14,7 @@ PREFIX ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
 # The release whose API and stored data must keep working.
 RELEASED := 66291bb
 
-.PHONY: help setup build release run install dist docs test test-full test-dist interop polling upgrade console examples lint simulate coverage fuzz bench
+.PHONY: help setup build release run install dist image docs test test-full test-dist interop polling upgrade console examples kubernetes lint simulate coverage fuzz bench
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{ printf "  make %-10s %s\n", $$1, $$2 }'
@@ -39,6 +39,11 @@ install: release ## install binaries, completions and man pages in PREFIX (~/.lo
 dist: release ## write a tarball, a .deb and their checksums to dist/
 	@scripts/setup dist
 	@scripts/dist "$(CARGO_TARGET_DIR)/release"
+
+image: release ## build the container image as IMAGE (muster:VERSION) with docker, podman or buildah
+	@scripts/setup image
+	@muster="$(CARGO_TARGET_DIR)/release/muster"; \
+		deploy/images/build muster "$(or $(IMAGE),muster:$$("$$muster" --version | cut -d ' ' -f 2))" "$$muster"
 
 docs: build ## regenerate the CLI and RPC references
 	@"$(CARGO_TARGET_DIR)/debug/muster" manual >docs/reference/cli.md
@@ -74,6 +79,10 @@ examples: build ## run the API examples and check the manifest schema
 	@scripts/setup interop
 	@scripts/lint-examples
 	@MUSTER_BIN="$(CARGO_TARGET_DIR)/debug/muster" scripts/examples
+
+kubernetes: build ## test the images, the Compose file and the Helm charts; needs root
+	@scripts/setup kubernetes
+	@MUSTER_BIN="$(CARGO_TARGET_DIR)/debug/muster" scripts/kubernetes $(TESTS)
 
 lint: setup ## check formatting, clippy, shell scripts, licences and API compatibility
 	@scripts/lint $(RELEASED)

@@ -1,0 +1,99 @@
+"""What the charts render or refuse without a cluster."""
+
+import subprocess
+
+import yaml
+
+from common import DEPLOY, MUSTER, Json, assert_refused, attempt, run
+from world import World
+
+REQUIRED = {
+    "muster": "image.repository=a",
+    "muster-collectors": "image.repository=a,clusterName=a,muster.endpoint=wss://a:1/v1/opamp,muster.tokenSecret=a",
+}
+
+REFUSED = {
+    "muster": [
+        ("image.repository=", "image.repository is not set"),
+        ("mode=ha", "/mode"),
+        ("cluster.node=3", "'node' not allowed"),
+        ("fullnameOverride=1st", "set fullnameOverride"),
+        ("cluster.region=eu", "cluster.region has no effect"),
+        ("certificates.issuerRef.name=a", "set certificates.source"),
+        ("certificates.source=cert-manager", "not installed"),
+        ("ingress.api.host=a.example.com", "ingress.api.tlsSecret is not set"),
+        ("backup.keep=0", "/backup/keep"),
+        ("restore.file=../a", "/restore/file"),
+        ("mode=cluster,cluster.initialMembers=2", "/cluster/initialMembers"),
+        ("mode=cluster,cluster.initialMembers=5", "cluster.initialMembers exceeds"),
+        ("mode=cluster,cluster.replicationFactor=5", "cluster.replicationFactor exceeds"),
+        ("mode=cluster,cluster.zone=a,cluster.zoneLabel=b", "keep one"),
+        ("mode=cluster,restore.file=a", "set cluster.initialMembers to 1"),
+        ("mode=cluster,gateway.autoscaling.enabled=true,gateway.autoscaling.maxReplicas=1", "raise maxReplicas"),
+        ("mode=cluster,gateway.autoscaling.enabled=true,gateway.resources=null", "needs a CPU request"),
+    ],
+    "muster-collectors": [
+        ("clusterName=", "clusterName is not set"),
+        ("muster.endpoint=", "muster.endpoint is not set"),
+        ("muster.endpoint=muster:4320", "/muster/endpoint"),
+        ("muster.tokenSecret=", "muster.tokenSecret is not set"),
+        ("muster.endpoint=ws://a/v1/opamp,muster.caSecret=a", "without TLS"),
+        ("attributes.role=a", "attributes.role is set by the chart"),
+    ],
+}
+
+
+def template(chart: str, settings: str) -> subprocess.CompletedProcess[str]:
+    return attempt("helm", "template", chart, DEPLOY / "helm" / chart, "--set", f"{REQUIRED[chart]},{settings}")
+
+
+def render(chart: str, settings: str, kind: str, name: str) -> Json:
+    result = template(chart, settings)
+    assert result.returncode == 0, result.stderr
+    objects: list[Json] = [item for item in yaml.safe_load_all(result.stdout) if item]
+    (found,) = (item for item in objects if (item["kind"], item["metadata"]["name"]) == (kind, name))
+    return found
+
+
+def test_rendering_refuses_bad_values_and_names_them(_: World) -> None:
+    for chart, cases in REFUSED.items():
+        run("helm", "lint", "--strict", DEPLOY / "helm" / chart, "--set", REQUIRED[chart])
+        for settings, reason in cases:
+            assert_refused(template(chart, settings), reason)
+
+
+def test_rendering_passes_placement_flags_only_when_they_are_set(_: World) -> None:
+    def arguments(settings: str, kind: str, name: str) -> set[str]:
+        workload = render("muster", f"mode=cluster,certificates.source=existing{settings}", kind, name)
+        return set(workload["spec"]["template"]["spec"]["containers"][0]["args"])
+
+    settings = ",cluster.region=eu,cluster.zone=eu-a,cluster.partitions=16,cluster.replicationFactor=3"
+    for kind, name, flags in [
+        ("StatefulSet", "muster", {"--region=eu", "--zone=eu-a", "--partitions=16", "--replication-factor=3"}),
+        ("Deployment", "muster-gateway", {"--region=eu"}),
+    ]:
+        assert arguments(settings, kind, name) - arguments("", kind, name) == flags
+
+
+def test_rendering_agrees_with_supervisor_config(_: World) -> None:
+    def printed(*options: str) -> object:
+        return yaml.safe_load(run(MUSTER, "supervisor-config", "--executable=/usr/local/bin/otelcol", *options))
+
+    for version, endpoint in [
+        ("0.156.0", "wss://a:1/v1/opamp"),
+        ("0.158.0", "https://a/prefix/v1/opamp"),
+        ("0.163.0", "wss://a/other"),
+    ]:
+        settings = f"supervisor.version={version},muster.endpoint={endpoint},muster.caSecret=a"
+        config_map = render("muster-collectors", settings, "ConfigMap", "muster-collectors-agent")
+        config = yaml.safe_load(config_map["data"]["supervisor.yaml"])
+        del config["healthcheck"], config["agent"]["passthrough_logs"]
+        attributes = config["agent"]["description"]["non_identifying_attributes"]
+        options = [f"--attribute={key}={value}" for key, value in attributes.items() if key != "muster.own_metrics"]
+        options += [f"--version={version}", f"--endpoint={endpoint}", "--token-env=MUSTER_AGENT_TOKEN"]
+        assert config == printed(*options, "--ca-file=/etc/muster/ca.crt"), config
+
+    config = yaml.safe_load((DEPLOY / "compose/supervisor.yaml").read_text())
+    del config["agent"]["passthrough_logs"]
+    options = ["--version=0.158", "--endpoint=ws://muster:4320/v1/opamp", "--apply-timeout=15s"]
+    assert config == printed(*options, "--attribute=role=agent"), config
