@@ -2,6 +2,7 @@
 //! (`local-cluster`). `restore` makes the data that they start with of a backup.
 
 mod access;
+mod admin_token;
 mod forward;
 mod gates;
 pub mod gateway;
@@ -14,6 +15,7 @@ mod options;
 mod passing;
 mod placement;
 mod places;
+mod probes;
 pub mod restore;
 pub mod serve;
 
