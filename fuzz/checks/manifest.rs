@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 pub fn check(text: &str) {
     let files = BTreeMap::from([("gateway.yaml".to_owned(), "receivers: {nop: {}}".to_owned())]);
-    match super::manifest::parse("fuzz.yaml", text, &files) {
+    match manifest::parse("fuzz.yaml", text, &files) {
         Ok(manifests) => assert!(!manifests.is_empty(), "nothing read and nothing to say"),
         Err(mistakes) => assert!(!mistakes.is_empty(), "refused without a reason"),
     }

@@ -15,6 +15,7 @@ mod typed;
 pub mod control;
 
 pub use fleet::{selector, wording};
+pub use manifest;
 pub use state::{inventory, layout};
 
 pub mod partition;
@@ -28,7 +29,6 @@ mod folding;
 pub mod controller;
 
 pub mod import;
-pub mod manifest;
 pub mod otelcol;
 pub mod preview;
 

@@ -8,7 +8,6 @@ mod redact_target;
 mod selector_target;
 
 use gateway::fuzzing;
-use node::manifest;
 
 #[test]
 fn every_input_passes_the_checks_of_its_target() {

@@ -99,7 +99,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::manifest::parse;
+    use crate::parse;
 
     fn read(yaml: &str) -> Manifest {
         parse("", yaml, &BTreeMap::new()).unwrap().remove(0)

@@ -4,7 +4,7 @@ use fleet::program::OwnerChange;
 use fleet::value::Value;
 use fleet::{components, drift, versions};
 
-use crate::control::Settings;
+use state::control::Settings;
 
 /// What follows when somebody else claims an agent.
 pub fn owner_change_word(policy: OwnerChange) -> &'static str {

@@ -7,7 +7,7 @@ use fleet::waves::{Size, WHOLE};
 use super::plan::size_text;
 use super::reader::{Reader, join};
 use super::scalar::size;
-use crate::control::BUDGET_KEY;
+use state::control::BUDGET_KEY;
 
 pub(super) fn budget(document: &Map, reader: &mut Reader) -> Option<Budget> {
     let metadata = reader.field(document, "", "metadata");

@@ -8,7 +8,7 @@ use fleet::waves::Size;
 use super::Manifest;
 use super::reader::{Reader, join};
 use super::scalar::{duration, flag, integer, limit, selector, size};
-use crate::control::BUILT_IN_PLANS;
+use state::control::BUILT_IN_PLANS;
 
 /// Keys of a check that asks somebody or something, with what is asked.
 const ASKING: [&str; 3] = ["promql", "webhook", "person"];

@@ -7,7 +7,7 @@ use fleet::versions;
 use fleet::waves::Size;
 
 use super::*;
-use crate::control::{plan_spec, plan_to_store};
+use state::control::{plan_spec, plan_to_store};
 
 const FAMILY: &str = "apiVersion: muster/v1
 kind: Family
@@ -214,9 +214,9 @@ fn a_policy_may_be_about_some_agents_only_and_that_is_part_of_the_revision() {
     );
     assert_eq!(always.policies[0].only, None);
     assert_ne!(always.revision_hash(), prod.revision_hash());
-    let stored = crate::control::policy_to_store(&prod.policies[0]);
+    let stored = state::control::policy_to_store(&prod.policies[0]);
     assert_eq!(
-        crate::control::policy(&stored).as_ref(),
+        state::control::policy(&stored).as_ref(),
         prod.policies.first()
     );
     refused(&[
@@ -532,7 +532,7 @@ fn a_gate_that_says_the_defaults_is_not_written() {
 
 #[test]
 fn every_manifest_in_the_documentation_is_read() {
-    let page = include_str!("../../../docs/reference/manifests.md");
+    let page = include_str!("../../docs/reference/manifests.md");
     let blocks = page.split("```yaml\n").skip(1);
     let blocks = blocks.filter_map(|block| block.split("```").next());
     let whole: Vec<&str> = blocks.filter(|block| !block.contains('…')).collect();

@@ -13,7 +13,7 @@ use fleet::{components, drift, versions};
 use super::reader::{Reader, join};
 use super::scalar::{integer, selector};
 use super::{FamilySpec, telemetry};
-use crate::control::Settings;
+use state::control::Settings;
 
 /// Most approvals that a family may ask for: more people than that do not look.
 const APPROVALS_MAX: u32 = 10;

@@ -28,7 +28,7 @@ pub use settings::{
 };
 pub use write::{files, patch};
 
-use crate::control::Settings;
+use state::control::Settings;
 
 /// One manifest.
 #[derive(Clone, Debug, PartialEq)]

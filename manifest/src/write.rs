@@ -18,7 +18,7 @@ use fleet::waves::Size;
 use super::family::CONFIG_NAME;
 use super::plan::size_text;
 use super::{FamilySpec, Manifest, duration_text};
-use crate::control::{BUDGET_KEY, Settings};
+use state::control::{BUDGET_KEY, Settings};
 
 /// How long the search for a small patch of one object may take.
 const DIFF_TIME: Duration = Duration::from_millis(200);

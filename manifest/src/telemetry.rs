@@ -10,7 +10,7 @@ use fleet::waves::{Size, WHOLE};
 use super::family::CONTENT_TYPE;
 use super::reader::{Reader, join};
 use super::{duration_text, size_text};
-use crate::partition::merged_config;
+use state::partition::merged_config;
 
 const AT: &str = "spec.telemetry";
 
@@ -106,7 +106,7 @@ fn interval(map: &Map, reader: &mut Reader) -> u64 {
     let Some(text) = reader.optional(map, AT, "interval") else {
         return default;
     };
-    let ms = proto::duration::parse(&text).map(crate::partition::millis);
+    let ms = proto::duration::parse(&text).map(state::partition::millis);
     ms.ok()
         .filter(|ms| INTERVALS_MS.contains(ms))
         .unwrap_or_else(|| {
