@@ -24,12 +24,13 @@ const TRIES: usize = 3;
 
 const EXAMPLES: &str = "\
 A backup contains all configs, agent records, the audit log and token hashes, so protect it like the
-data directory. An encrypted backup cannot be read without its key. The backup is written to a
-temporary file, verified and then renamed.
+data directory. An encrypted backup is an age file and cannot be read without its key. The backup is
+written to a temporary file, verified and then renamed.
 
 Examples:
   muster backup /backups/muster-$(date +%F).bak
   openssl rand -hex 32 > backup.key && muster backup muster.bak --key-file backup.key
+  muster backup muster.bak --recipient \"$(age-keygen -y identity.txt)\"
   muster backup verify muster.bak --key-file backup.key
   muster restore muster.bak --data-dir /var/lib/muster --key-file backup.key";
 
@@ -52,6 +53,29 @@ pub struct BackupArgs {
     /// Encrypt the backup with the key in this file: 32 random bytes, raw or as 64 hex digits
     #[arg(long, value_name = "FILE")]
     key_file: Option<PathBuf>,
+    /// Encrypt the backup to this age public key (repeatable)
+    #[arg(long, value_name = "KEY", conflicts_with = "key_file")]
+    recipient: Vec<String>,
+}
+
+/// The key that opens an encrypted backup.
+#[derive(Args, Debug)]
+pub struct KeyArgs {
+    /// File containing the backup's encryption key
+    #[arg(long, value_name = "FILE")]
+    key_file: Option<PathBuf>,
+    /// age identity file with the secret key of one of the backup's recipients
+    #[arg(long, value_name = "FILE", conflicts_with = "key_file")]
+    identity: Option<PathBuf>,
+}
+
+impl KeyArgs {
+    /// The key, if one was given.
+    pub fn read(&self) -> Result<Option<Key>, Failure> {
+        let secret = self.key_file.as_deref().map(Key::read);
+        let key = secret.or_else(|| self.identity.as_deref().map(Key::read_identities));
+        key.transpose().map_err(|error| failure(&error))
+    }
 }
 
 #[derive(Subcommand)]
@@ -61,9 +85,8 @@ pub enum Command {
     Verify {
         /// File created by `muster backup`
         file: PathBuf,
-        /// File containing the backup's encryption key
-        #[arg(long, value_name = "FILE")]
-        key_file: Option<PathBuf>,
+        #[command(flatten)]
+        key: KeyArgs,
     },
 }
 
@@ -109,7 +132,11 @@ pub async fn run(args: BackupArgs, client: &Client, out: Output) -> Result<(), F
         return Err(Failure::new(Code::Conflict, what)
             .hint("choose another file name: backups never overwrite files"));
     }
-    let key = read_key(args.key_file.as_deref())?;
+    let key = match args.recipient.as_slice() {
+        [] => args.key_file.as_deref().map(Key::read),
+        recipients => Some(Key::for_recipients(recipients)),
+    };
+    let key = key.transpose().map_err(|error| failure(&error))?;
     let partial = beside(&file);
     let made = make(&partial, key.as_ref(), client).await;
     let placed = made.and_then(|made| {
@@ -129,16 +156,8 @@ pub async fn run(args: BackupArgs, client: &Client, out: Output) -> Result<(), F
 }
 
 /// Says what a backup is of. Needs no server.
-pub fn verify(file: &Path, key_file: Option<&Path>, out: Output) -> Result<(), Failure> {
-    let key = read_key(key_file)?;
-    out.show(&check(file, key.as_ref())?, render::made)
-}
-
-/// The key in this file, if one is named.
-pub fn read_key(file: Option<&Path>) -> Result<Option<Key>, Failure> {
-    file.map(Key::read)
-        .transpose()
-        .map_err(|error| failure(&error))
+pub fn verify(file: &Path, key: &KeyArgs, out: Output) -> Result<(), Failure> {
+    out.show(&check(file, key.read()?.as_ref())?, render::made)
 }
 
 async fn make(partial: &Path, key: Option<&Key>, client: &Client) -> Result<Made, Failure> {

@@ -6,7 +6,7 @@ use anyhow::Context;
 use raft::NodeId;
 
 use super::options::private_dir;
-use crate::operator::backup::read_key;
+use crate::operator::backup::KeyArgs;
 use crate::operator::output::talk;
 use crate::render::text::{plural, timestamp};
 
@@ -18,6 +18,7 @@ An agent running a config unknown to the backup keeps it and is marked as a conf
 Examples:
   muster restore muster.bak --data-dir /var/lib/muster
   muster restore muster.bak --data-dir /var/lib/muster --key-file backup.key
+  muster restore muster.bak --data-dir /var/lib/muster --identity identity.txt
 Start a single server on the restored data:
   muster serve --data-dir /var/lib/muster
 Or start the first node of a cluster; other nodes --join with empty data directories:
@@ -35,14 +36,16 @@ pub struct RestoreArgs {
     /// Where to restore to: empty, or not there yet
     #[arg(long, env = "MUSTER_DATA_DIR", value_name = "DIR")]
     data_dir: PathBuf,
-    /// File containing the backup's encryption key
-    #[arg(long, value_name = "FILE")]
-    key_file: Option<PathBuf>,
+    #[command(flatten)]
+    key: KeyArgs,
 }
 
 /// Restores, and says what to do next.
 pub async fn run(args: RestoreArgs) -> anyhow::Result<()> {
-    let key = read_key(args.key_file.as_deref()).map_err(|failure| anyhow::anyhow!("{failure}"))?;
+    let key = args
+        .key
+        .read()
+        .map_err(|failure| anyhow::anyhow!("{failure}"))?;
     private_dir(&args.data_dir)?;
     // One process is node 1, and so is who founds a cluster of it.
     let restoring = ::node::backup::restore(&args.file, &args.data_dir, key, NodeId(1));

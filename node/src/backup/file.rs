@@ -1,15 +1,17 @@
 //! How a backup stands in a file.
 //!
 //! `MUSTBACK`, format `u32 le`, encrypted `u8`, salt, check of the key; then frames of `kind u8, length u32 le, payload`:
-//! the header in the clear, groups with their data, the end; then BLAKE3 of all bytes before it. With a key every frame
-//! after the header is encrypted. The hash finds damage also where there is no key; the key finds who has altered it.
+//! the header, groups with their data, the end; then BLAKE3 of all bytes before it.
+//!
+//! An encrypted backup is an age file around those bytes. Earlier releases set `encrypted` instead and encrypted every
+//! frame after the header; such files are still read.
 
-use std::io::{ErrorKind, Read, Write};
+use std::io::{BufReader, Chain, Cursor, ErrorKind, Read, Write};
 
+use age::stream::{StreamReader, StreamWriter};
 use prost::Message;
 use proto::api::backup_part::Part;
 use proto::api::{BackupEnd, BackupGroup, BackupHeader};
-use rand::RngCore;
 
 use super::Error;
 use super::key::{CHECK, Key, SALT, Seal};
@@ -18,6 +20,7 @@ use super::key::{CHECK, Key, SALT, Seal};
 pub(super) const FORMAT: u32 = 1;
 
 const MAGIC: &[u8; 8] = b"MUSTBACK";
+const AGE_MAGIC: &[u8; 8] = b"age-encr";
 
 const HEADER: u8 = 1;
 const GROUP: u8 = 2;
@@ -34,15 +37,36 @@ const HASH: usize = 32;
 
 /// Writes a backup part by part.
 pub struct Writer<W> {
-    sink: W,
+    sink: Sink<W>,
     hash: blake3::Hasher,
-    seal: Option<Seal>,
     bytes: u64,
+}
+
+enum Sink<W> {
+    Plain(W),
+    Age(Box<StreamWriter<W>>),
+}
+
+/// A file whose first bytes were read and put back.
+type Peeked<R> = Chain<Cursor<[u8; MAGIC.len()]>, R>;
+
+enum Source<R> {
+    Plain(Peeked<R>),
+    Age(Box<StreamReader<BufReader<Peeked<R>>>>),
+}
+
+impl<R: Read> Read for Source<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> std::io::Result<usize> {
+        match self {
+            Source::Plain(source) => source.read(buffer),
+            Source::Age(source) => source.read(buffer),
+        }
+    }
 }
 
 /// Reads a backup part by part. Nothing of it is to be trusted before [`Reader::finish`].
 pub struct Reader<R> {
-    source: R,
+    source: Source<R>,
     hash: blake3::Hasher,
     seal: Option<Seal>,
     header: BackupHeader,
@@ -56,25 +80,21 @@ impl<W: Write> Writer<W> {
     /// # Errors
     /// Those of the sink.
     pub fn new(sink: W, header: &BackupHeader, key: Option<&Key>) -> Result<Self, Error> {
-        let mut salt = [0; SALT];
-        rand::rng().fill_bytes(&mut salt);
         let mut writer = Writer {
-            sink,
+            sink: match key {
+                Some(key) => Sink::Age(Box::new(key.encrypt(sink)?)),
+                None => Sink::Plain(sink),
+            },
             hash: blake3::Hasher::new(),
-            seal: None,
             bytes: 0,
         };
-        let check = key.map_or([0; CHECK], |key| key.check(&salt));
         let mut beginning = MAGIC.to_vec();
         beginning.extend(FORMAT.to_le_bytes());
-        beginning.push(u8::from(key.is_some()));
-        beginning.extend(salt);
-        beginning.extend(check);
+        beginning.extend([0; 1 + SALT + CHECK]);
         let header = header.encode_to_vec();
         beginning.extend(head(HEADER, header.len())?);
         beginning.extend(header);
         writer.write(&beginning)?;
-        writer.seal = key.map(|key| key.seal(&beginning)).transpose()?;
         Ok(writer)
     }
 
@@ -87,23 +107,27 @@ impl<W: Write> Writer<W> {
             Part::Header(_) | Part::End(_) => {
                 Err(Error::Damaged("its parts are out of order".into()))
             }
-            Part::Group(group) => self.frame(GROUP, group.encode_to_vec()),
+            Part::Group(group) => self.frame(GROUP, &group.encode_to_vec()),
             Part::Data(data) => data
                 .chunks(DATA_MAX)
-                .try_for_each(|data| self.frame(DATA, data.to_vec())),
+                .try_for_each(|data| self.frame(DATA, data)),
         }
     }
 
-    /// Ends it. Answers where it was written to, which is not synced yet, and its length.
+    /// Ends it. Answers where it was written to, which is not synced yet, and its length before encryption.
     ///
     /// # Errors
     /// Those of the sink.
     pub fn end(mut self, end: &BackupEnd) -> Result<(W, u64), Error> {
-        self.frame(END, end.encode_to_vec())?;
+        self.frame(END, &end.encode_to_vec())?;
         let hash = *self.hash.finalize().as_bytes();
         self.write(&hash)?;
-        self.sink.flush().map_err(Error::Write)?;
-        Ok((self.sink, self.bytes))
+        let mut sink = match self.sink {
+            Sink::Plain(sink) => sink,
+            Sink::Age(sink) => sink.finish().map_err(Error::Write)?,
+        };
+        sink.flush().map_err(Error::Write)?;
+        Ok((sink, self.bytes))
     }
 
     /// So many bytes were written.
@@ -111,18 +135,19 @@ impl<W: Write> Writer<W> {
         self.bytes
     }
 
-    fn frame(&mut self, kind: u8, mut payload: Vec<u8>) -> Result<(), Error> {
-        if let Some(seal) = &mut self.seal {
-            seal.seal(kind, &mut payload)?;
-        }
+    fn frame(&mut self, kind: u8, payload: &[u8]) -> Result<(), Error> {
         self.write(&head(kind, payload.len())?)?;
-        self.write(&payload)
+        self.write(payload)
     }
 
     fn write(&mut self, bytes: &[u8]) -> Result<(), Error> {
         self.hash.update(bytes);
         self.bytes += bytes.len() as u64;
-        self.sink.write_all(bytes).map_err(Error::Write)
+        let written = match &mut self.sink {
+            Sink::Plain(sink) => sink.write_all(bytes),
+            Sink::Age(sink) => sink.write_all(bytes),
+        };
+        written.map_err(Error::Write)
     }
 }
 
@@ -133,14 +158,22 @@ impl<R: Read> Reader<R> {
     ///
     /// # Errors
     /// It is not one, of another format, or the key does not fit.
-    pub fn open(mut source: R, key: Option<&Key>) -> Result<Self, Error> {
-        let mut beginning = [0; MAGIC.len() + 4 + 1 + SALT + CHECK];
-        let (magic, rest) = beginning.split_at_mut(MAGIC.len());
-        match fill(&mut source, magic) {
-            Ok(()) if *magic == *MAGIC => {}
-            Ok(()) | Err(Error::Cut) => return Err(Error::NotOne),
-            Err(error) => return Err(error),
+    pub fn open(mut file: R, key: Option<&Key>) -> Result<Self, Error> {
+        let first = magic(&mut file)?;
+        let file = Cursor::new(first).chain(file);
+        let (mut source, key) = match first == *AGE_MAGIC {
+            true => {
+                let decrypted = key.ok_or(Error::NeedsKey)?.decrypt(file)?;
+                (Source::Age(Box::new(decrypted)), None)
+            }
+            false => (Source::Plain(file), key),
+        };
+        if magic(&mut source)? != *MAGIC {
+            return Err(Error::NotOne);
         }
+        let mut beginning = [0; MAGIC.len() + 4 + 1 + SALT + CHECK];
+        let (start, rest) = beginning.split_at_mut(MAGIC.len());
+        start.copy_from_slice(MAGIC);
         fill(&mut source, rest)?;
         let (format, rest) = take::<4>(rest)?;
         let found = u32::from_le_bytes(format);
@@ -150,13 +183,15 @@ impl<R: Read> Reader<R> {
         let ([encrypted], rest) = take::<1>(rest)?;
         let (salt, rest) = take::<SALT>(rest)?;
         let (check, _) = take::<CHECK>(rest)?;
-        match (encrypted, key) {
-            (0, None) => {}
+        let secret = match (encrypted, key) {
+            (0, None) => None,
             (0, Some(_)) => return Err(Error::NotEncrypted),
             (_, None) => return Err(Error::NeedsKey),
-            (_, Some(key)) if key.check(&salt) != check => return Err(Error::WrongKey),
-            (_, Some(_)) => {}
-        }
+            (_, Some(key)) => {
+                let secret = key.secret().filter(|secret| secret.check(&salt) == check);
+                Some(secret.ok_or(Error::WrongKey)?)
+            }
+        };
         let mut hash = blake3::Hasher::new();
         hash.update(&beginning);
         let (kind, head, payload) = frame(&mut source)?;
@@ -169,7 +204,7 @@ impl<R: Read> Reader<R> {
         Ok(Reader {
             source,
             hash,
-            seal: key.map(|key| key.seal(&beginning)).transpose()?,
+            seal: secret.map(|secret| secret.seal(&beginning)).transpose()?,
             header: decode(&payload)?,
         })
     }
@@ -211,7 +246,7 @@ impl<R: Read> Reader<R> {
         match self.source.read(&mut [0]) {
             Ok(0) => Ok(()),
             Ok(_) => Err(Error::Damaged("it has trailing data".into())),
-            Err(error) => Err(Error::Read(error)),
+            Err(error) => Err(unreadable(error)),
         }
     }
 }
@@ -240,13 +275,25 @@ fn frame(source: &mut impl Read) -> Result<(u8, [u8; 5], Vec<u8>), Error> {
     Ok((kind, head, payload))
 }
 
+fn magic(source: &mut impl Read) -> Result<[u8; MAGIC.len()], Error> {
+    let mut magic = [0; MAGIC.len()];
+    match fill(source, &mut magic) {
+        Err(Error::Cut) => Err(Error::NotOne),
+        read => read.map(|()| magic),
+    }
+}
+
 fn fill(source: &mut impl Read, buffer: &mut [u8]) -> Result<(), Error> {
-    source
-        .read_exact(buffer)
-        .map_err(|error| match error.kind() {
-            ErrorKind::UnexpectedEof => Error::Cut,
-            _ => Error::Read(error),
-        })
+    source.read_exact(buffer).map_err(unreadable)
+}
+
+fn unreadable(error: std::io::Error) -> Error {
+    match error.kind() {
+        ErrorKind::UnexpectedEof => Error::Cut,
+        // age cannot tell a chunk that was cut short from one that was changed.
+        ErrorKind::InvalidData => Error::Damaged("it was truncated or altered".into()),
+        _ => Error::Read(error),
+    }
 }
 
 fn take<const N: usize>(bytes: &[u8]) -> Result<([u8; N], &[u8]), Error> {
@@ -290,7 +337,7 @@ mod tests {
         let mut writer = Writer::new(Vec::new(), &header(), key).unwrap();
         parts().iter().for_each(|part| writer.part(part).unwrap());
         let (bytes, length) = writer.end(&BackupEnd { groups: 1 }).unwrap();
-        assert_eq!(bytes.len() as u64, length);
+        assert_eq!(length, CLEAR.len() as u64 / 2);
         bytes
     }
 
@@ -306,21 +353,28 @@ mod tests {
         }
     }
 
-    fn keys() -> [Option<Key>; 2] {
-        [None, Some(Key::new([9; 32]))]
+    #[expect(deprecated, reason = "X25519 is what `age-keygen` makes by default")]
+    fn recipient() -> Key {
+        let identity = age::x25519::Identity::generate();
+        Key::for_recipients(&[identity.to_public().to_string()]).unwrap()
+    }
+
+    /// The two forms whose frames are in the clear or encrypted one by one.
+    fn framed() -> [(Vec<u8>, Option<Key>); 2] {
+        let earlier = hex::decode(ENCRYPTED).unwrap();
+        [(written(None), None), (earlier, Some(Key::new([9; 32])))]
     }
 
     #[test]
     fn what_was_written_is_read_with_and_without_a_key() {
-        for key in keys() {
+        for key in [None, Some(Key::new([9; 32])), Some(recipient())] {
             assert_eq!(read(&written(key.as_ref()), key.as_ref()).unwrap(), parts());
         }
     }
 
     #[test]
     fn a_backup_that_is_cut_anywhere_is_refused_as_cut() {
-        for key in keys() {
-            let bytes = written(key.as_ref());
+        for (bytes, key) in framed() {
             for cut in MAGIC.len()..bytes.len() {
                 let error = read(&bytes[..cut], key.as_ref()).unwrap_err();
                 assert!(matches!(error, Error::Cut), "cut at {cut}: {error}");
@@ -334,8 +388,7 @@ mod tests {
 
     #[test]
     fn a_flipped_bit_anywhere_is_found() {
-        for key in keys() {
-            let bytes = written(key.as_ref());
+        for (bytes, key) in framed() {
             // The header is compared by the test itself.
             let header = header().encode_to_vec().len() + 5;
             let begins = MAGIC.len() + 4 + 1 + SALT + CHECK;
@@ -350,9 +403,22 @@ mod tests {
     }
 
     #[test]
+    fn an_age_file_that_is_cut_changed_or_extended_is_refused() {
+        let key = recipient();
+        let bytes = written(Some(&key));
+        for at in 0..bytes.len() {
+            assert!(read(&bytes[..at], Some(&key)).is_err(), "cut at {at}");
+            let mut damaged = bytes.clone();
+            damaged[at] ^= 0x10;
+            assert!(read(&damaged, Some(&key)).is_err(), "byte {at}");
+        }
+        assert!(read(&[bytes.as_slice(), b"x"].concat(), Some(&key)).is_err());
+    }
+
+    #[test]
     fn the_clear_header_of_an_encrypted_backup_cannot_be_exchanged() {
         let key = Key::new([9; 32]);
-        let mut bytes = written(Some(&key));
+        let mut bytes = hex::decode(ENCRYPTED).unwrap();
         let at = bytes.windows(4).position(|w| w == b"prod").unwrap();
         bytes[at] = b'q';
         let end = bytes.len() - HASH;
@@ -366,12 +432,13 @@ mod tests {
     #[test]
     fn the_wrong_key_no_key_and_a_key_too_many_are_told_apart() {
         let (key, other) = (Key::new([9; 32]), Key::new([8; 32]));
-        let encrypted = written(Some(&key));
-        assert!(matches!(
-            read(&encrypted, Some(&other)),
-            Err(Error::WrongKey)
-        ));
-        assert!(matches!(read(&encrypted, None), Err(Error::NeedsKey)));
+        for encrypted in [written(Some(&key)), hex::decode(ENCRYPTED).unwrap()] {
+            for other in [&other, &recipient()] {
+                let read = read(&encrypted, Some(other));
+                assert!(matches!(read, Err(Error::WrongKey)), "{read:?}");
+            }
+            assert!(matches!(read(&encrypted, None), Err(Error::NeedsKey)));
+        }
         assert!(matches!(
             read(&written(None), Some(&key)),
             Err(Error::NotEncrypted)
@@ -438,21 +505,5 @@ mod tests {
         let key = Key::new([9; 32]);
         let frozen = hex::decode(ENCRYPTED).unwrap();
         assert_eq!(read(&frozen, Some(&key)).unwrap(), parts());
-        // What is written now, under the salt of then.
-        let mut bytes = written(None);
-        bytes.truncate(SALTED.end + CHECK + 5 + header().encode_to_vec().len());
-        bytes[SALTED.start - 1] = 1;
-        bytes[SALTED].fill(5);
-        bytes[SALTED.end..][..CHECK].copy_from_slice(&key.check(&[5; SALT]));
-        let mut writer = Writer {
-            sink: bytes.clone(),
-            hash: blake3::Hasher::new(),
-            seal: Some(key.seal(&bytes).unwrap()),
-            bytes: 0,
-        };
-        writer.hash.update(&bytes);
-        parts().iter().for_each(|part| writer.part(part).unwrap());
-        let (bytes, _) = writer.end(&BackupEnd { groups: 1 }).unwrap();
-        assert_eq!(hex::encode(bytes), ENCRYPTED);
     }
 }

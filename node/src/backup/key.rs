@@ -1,11 +1,15 @@
-//! The key of an encrypted backup, and what it makes of each file: ChaCha20-Poly1305 with a key of its own, numbered
-//! frames, and the clear header as part of that key.
+//! The keys of encrypted backups.
 //!
-//! The keys of files are derived with keyed BLAKE3 from a random salt, so that no nonce is ever used twice under one key,
-//! however many backups are made with it.
+//! A backup is encrypted as a whole with [age](https://age-encryption.org), to a passphrase or to recipients. Earlier
+//! releases encrypted each frame with ChaCha20-Poly1305, under a key derived from the secret and the file's clear
+//! beginning. [`Seal`] still reads those.
 
+use std::io::{BufRead, BufReader, ErrorKind, Write};
 use std::path::Path;
+use std::sync::Arc;
 
+use age::stream::{StreamReader, StreamWriter};
+use age::{DecryptError, Decryptor, Encryptor, IdentityFile, pq, scrypt, x25519};
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 
 use super::Error;
@@ -16,11 +20,30 @@ pub(super) const SALT: usize = 32;
 /// Bytes by which a wrong key is told from a damaged file.
 pub(super) const CHECK: usize = 16;
 
-/// A key for backups: 32 random bytes. It is never printed.
-#[derive(Clone)]
-pub struct Key([u8; 32]);
+/// scrypt's cost as a power of two: 32 MiB. A random 256-bit passphrase needs no stretching.
+const WORK_FACTOR: u8 = 15;
+/// The highest cost that a file may ask for: 1 GiB. The `age` tool writes 18.
+const WORK_FACTOR_MAX: u8 = 20;
 
-/// Encrypts or decrypts the frames of one file, in order.
+type Recipient = Box<dyn age::Recipient + Send + Sync>;
+type Identity = Box<dyn age::Identity + Send + Sync>;
+
+/// What encrypts or decrypts a backup. It is never printed.
+#[derive(Clone)]
+pub struct Key(Arc<Kind>);
+
+enum Kind {
+    Secret(Secret),
+    Age {
+        recipients: Vec<Recipient>,
+        identities: Vec<Identity>,
+    },
+}
+
+/// 32 random bytes. In hex they are the age passphrase.
+pub(super) struct Secret([u8; 32]);
+
+/// Decrypts the frames of one file in the earlier format, in order.
 pub(super) struct Seal {
     key: LessSafeKey,
     /// Frames so far.
@@ -32,7 +55,7 @@ pub(super) struct Seal {
 impl Key {
     /// These bytes.
     pub fn new(bytes: [u8; 32]) -> Self {
-        Key(bytes)
+        Key(Arc::new(Kind::Secret(Secret(bytes))))
     }
 
     /// From a file: 32 bytes, or 64 hex digits with or without a line end.
@@ -40,10 +63,7 @@ impl Key {
     /// # Errors
     /// It cannot be read, or holds something else.
     pub fn read(path: &Path) -> Result<Self, Error> {
-        let bytes = std::fs::read(path).map_err(|source| Error::Open {
-            path: path.to_owned(),
-            source,
-        })?;
+        let bytes = read_file(path)?;
         Self::parse(&bytes).ok_or_else(|| Error::NoKey {
             path: path.to_owned(),
         })
@@ -51,13 +71,136 @@ impl Key {
 
     fn parse(bytes: &[u8]) -> Option<Self> {
         if let Ok(raw) = bytes.try_into() {
-            return Some(Key(raw));
+            return Some(Key::new(raw));
         }
         let mut key = [0; 32];
         hex::decode_to_slice(bytes.trim_ascii(), &mut key).ok()?;
-        Some(Key(key))
+        Some(Key::new(key))
     }
 
+    /// Encrypts to these age public keys, and to a throwaway key with which the writer verifies its own file.
+    ///
+    /// # Errors
+    /// One of them is no public key, or they are of both kinds.
+    #[expect(deprecated, reason = "X25519 is what `age-keygen` makes by default")]
+    pub fn for_recipients(texts: &[String]) -> Result<Self, Error> {
+        let mut recipients: Vec<Recipient> = Vec::new();
+        let mut post_quantum = 0;
+        for (number, text) in (1..).zip(texts) {
+            if let Ok(recipient) = text.parse::<x25519::Recipient>() {
+                recipients.push(Box::new(recipient));
+            } else if let Ok(recipient) = text.parse::<pq::Recipient>() {
+                recipients.push(Box::new(recipient));
+                post_quantum += 1;
+            } else {
+                // By number, since the text may be a secret key that was pasted by mistake.
+                return Err(Error::AgeKey(format!(
+                    "recipient {number} is not an age public key: use the `age1…` line that `age-keygen -y` prints"
+                )));
+            }
+        }
+        let own: (Recipient, Identity) = if post_quantum == 0 {
+            let own = x25519::Identity::generate();
+            (Box::new(own.to_public()), Box::new(own))
+        } else if post_quantum == texts.len() {
+            let own = pq::Identity::generate();
+            (Box::new(own.to_public()), Box::new(own))
+        } else {
+            return Err(Error::AgeKey(
+                "post-quantum and classic recipients cannot share a backup: use one kind".into(),
+            ));
+        };
+        recipients.push(own.0);
+        Ok(Key(Arc::new(Kind::Age {
+            recipients,
+            identities: vec![own.1],
+        })))
+    }
+
+    /// Decrypts with the secret keys in an age identity file.
+    ///
+    /// # Errors
+    /// It cannot be read, or holds something else.
+    pub fn read_identities(path: &Path) -> Result<Self, Error> {
+        let file = IdentityFile::from_buffer(read_file(path)?.as_slice()).ok();
+        let identities = file.and_then(|file| file.into_identities().ok());
+        let identities = identities.filter(|all| !all.is_empty()).ok_or_else(|| {
+            Error::AgeKey(format!(
+                "{} is not an age identity file: use an unencrypted file from `age-keygen`",
+                path.display()
+            ))
+        })?;
+        Ok(Key(Arc::new(Kind::Age {
+            recipients: Vec::new(),
+            identities,
+        })))
+    }
+
+    pub(super) fn encrypt<W: Write>(&self, sink: W) -> Result<StreamWriter<W>, Error> {
+        let encryptor = match &*self.0 {
+            Kind::Secret(secret) => {
+                let mut recipient = scrypt::Recipient::new(hex::encode(secret.0).into());
+                recipient.set_work_factor(WORK_FACTOR);
+                Encryptor::with_recipients(std::iter::once(&recipient as _))
+            }
+            Kind::Age { recipients, .. } => {
+                Encryptor::with_recipients(recipients.iter().map(|one| &**one as _))
+            }
+        };
+        let encryptor = encryptor.map_err(|error| Error::AgeKey(error.to_string()))?;
+        encryptor.wrap_output(sink).map_err(Error::Write)
+    }
+
+    pub(super) fn decrypt<R: std::io::Read>(
+        &self,
+        source: R,
+    ) -> Result<StreamReader<BufReader<R>>, Error> {
+        let decrypted = self.decrypt_buffered(BufReader::new(source));
+        decrypted.map_err(|error| match error {
+            DecryptError::NoMatchingKeys | DecryptError::DecryptionFailed => Error::WrongKey,
+            DecryptError::Io(error) if error.kind() == ErrorKind::UnexpectedEof => Error::Cut,
+            DecryptError::Io(error) => Error::Read(error),
+            DecryptError::ExcessiveWork { .. } => Error::AgeKey(
+                "the backup's passphrase needs over 1 GiB to check: decrypt it with `age -d` first"
+                    .into(),
+            ),
+            _ => Error::Damaged("its age header is invalid".into()),
+        })
+    }
+
+    fn decrypt_buffered<R: BufRead>(&self, source: R) -> Result<StreamReader<R>, DecryptError> {
+        let decryptor = Decryptor::new_buffered(source)?;
+        match &*self.0 {
+            Kind::Secret(secret) => {
+                let mut identity = scrypt::Identity::new(hex::encode(secret.0).into());
+                identity.set_max_work_factor(WORK_FACTOR_MAX);
+                decryptor.decrypt(std::iter::once(&identity as _))
+            }
+            Kind::Age { identities, .. } => {
+                decryptor.decrypt(identities.iter().map(|one| &**one as _))
+            }
+        }
+    }
+
+    /// The earlier format knows only this kind of key.
+    pub(super) fn secret(&self) -> Option<&Secret> {
+        match &*self.0 {
+            Kind::Secret(secret) => Some(secret),
+            Kind::Age { .. } => None,
+        }
+    }
+}
+
+fn read_file(path: &Path) -> Result<Vec<u8>, Error> {
+    std::fs::read(path).map_err(|source| Error::Open {
+        path: path.to_owned(),
+        source,
+    })
+}
+
+// === impl Secret ===
+
+impl Secret {
     /// What stands in the file so that another key is noticed. It says nothing of this one.
     pub(super) fn check(&self, salt: &[u8; SALT]) -> [u8; CHECK] {
         let mut check = [0; CHECK];
@@ -95,16 +238,7 @@ impl std::fmt::Debug for Key {
 // === impl Seal ===
 
 impl Seal {
-    /// Encrypts a frame's payload in place. Its kind is not secret, and cannot be changed.
-    pub(super) fn seal(&mut self, kind: u8, payload: &mut Vec<u8>) -> Result<(), Error> {
-        let nonce = self.next_nonce();
-        let sealed = self
-            .key
-            .seal_in_place_append_tag(nonce, Aad::from([kind]), payload);
-        sealed.map_err(|_| Error::Damaged("a part is too large to encrypt".into()))
-    }
-
-    /// And back. The order counts: a frame that was moved, repeated or left out does not open.
+    /// Decrypts a frame. The order counts: a frame that was moved, repeated or left out does not open.
     pub(super) fn open(&mut self, kind: u8, mut payload: Vec<u8>) -> Result<Vec<u8>, Error> {
         let nonce = self.next_nonce();
         let opened = self
@@ -133,7 +267,8 @@ mod tests {
     fn a_key_is_32_bytes_raw_or_in_hex() {
         let raw = Key::parse(&[7; 32]).unwrap();
         let text = format!("{}\n", hex::encode([7; 32]));
-        assert_eq!(Key::parse(text.as_bytes()).unwrap().0, raw.0);
+        let hex = Key::parse(text.as_bytes()).unwrap();
+        assert_eq!(hex.secret().unwrap().0, raw.secret().unwrap().0);
         for wrong in [&b""[..], b"password", &[7; 31], &[7; 33], &[b'z'; 64]] {
             assert!(Key::parse(wrong).is_none());
         }
@@ -145,25 +280,21 @@ mod tests {
     }
 
     #[test]
-    fn frames_open_in_their_order_and_as_their_kind_only() {
-        let key = Key::new([7; 32]);
-        let (mut seal, mut frames) = (key.seal(b"file").unwrap(), Vec::new());
-        for text in ["one", "two"] {
-            let mut payload = text.as_bytes().to_vec();
-            seal.seal(3, &mut payload).unwrap();
-            frames.push(payload);
+    #[expect(deprecated, reason = "X25519 is what `age-keygen` makes by default")]
+    fn recipients_are_public_keys_of_one_kind() {
+        use age::secrecy::ExposeSecret;
+        let identity = x25519::Identity::generate();
+        let classic = identity.to_public().to_string();
+        let post_quantum = pq::Identity::generate().to_public().to_string();
+        for text in [&classic, &post_quantum] {
+            let key = Key::for_recipients(std::slice::from_ref(text)).unwrap();
+            let file = key.encrypt(Vec::new()).unwrap().finish().unwrap();
+            assert!(key.decrypt(file.as_slice()).is_ok());
         }
-        let open = || key.seal(b"file").unwrap();
-        let mut ordered = open();
-        assert_eq!(ordered.open(3, frames[0].clone()).unwrap(), b"one");
-        assert_eq!(ordered.open(3, frames[1].clone()).unwrap(), b"two");
-        assert!(open().open(3, frames[1].clone()).is_err());
-        assert!(open().open(4, frames[0].clone()).is_err());
-        assert!(
-            key.seal(b"elif")
-                .unwrap()
-                .open(3, frames[0].clone())
-                .is_err()
-        );
+        let refusal = |texts: &[String]| Key::for_recipients(texts).unwrap_err().to_string();
+        assert!(refusal(&[classic.clone(), post_quantum]).contains("use one kind"));
+        let secret = identity.to_string().expose_secret().to_owned();
+        let refused = refusal(&[classic, secret.clone()]);
+        assert!(refused.starts_with("recipient 2 ") && !refused.contains(&secret));
     }
 }
