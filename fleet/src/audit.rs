@@ -12,6 +12,9 @@ use crate::digest::Digest;
 const ENTRY_DOMAIN: &str = "muster.audit.entry.v1";
 const GENESIS_DOMAIN: &str = "muster.audit.genesis.v1";
 
+/// Action of the event that records a prune.
+pub const PRUNE: &str = "audit.prune";
+
 /// What is to be recorded: who did what to which object, why or how, and when.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Record {
@@ -71,6 +74,16 @@ pub enum Broken {
         found_seq: u64,
         found: Digest,
     },
+    #[error(
+        "audit entries through {seq} are missing, and no `{PRUNE}` entry records their removal"
+    )]
+    Checkpoint { seq: u64 },
+}
+
+/// The detail of the event that records a prune. Verification compares it, so it never changes.
+pub fn prune_detail(checkpoint: Head) -> String {
+    let Head { seq, digest } = checkpoint;
+    format!("through entry {seq}, hash {}", digest.to_hex())
 }
 
 /// Puts `record` behind `head`; the entry to store and the new head.
@@ -93,6 +106,15 @@ pub fn append(head: Head, record: Record) -> (Head, Entry) {
 pub struct Verifier {
     head: Head,
     broken: Option<Broken>,
+    /// A checkpoint whose prune event has yet to be seen.
+    unrecorded: Option<Head>,
+}
+
+impl Record {
+    /// Whether this event records that the chain was pruned through `checkpoint`.
+    pub fn prunes_through(&self, checkpoint: Head) -> bool {
+        self.action == PRUNE && self.detail == prune_detail(checkpoint)
+    }
 }
 
 // === impl Head ===
@@ -121,7 +143,20 @@ impl Entry {
 impl Verifier {
     /// A verifier for the entries after `head`: [`Head::genesis`] or an anchored head.
     pub fn after(head: Head) -> Self {
-        Self { head, broken: None }
+        Self {
+            head,
+            broken: None,
+            unrecorded: None,
+        }
+    }
+
+    /// A verifier for a stored chain that begins after `checkpoint`: its last pruned entry, or its genesis. The chain itself
+    /// must record that prune, so removing further entries changes the head.
+    pub fn after_checkpoint(checkpoint: Head) -> Self {
+        Self {
+            unrecorded: (checkpoint.seq != 0).then_some(checkpoint),
+            ..Self::after(checkpoint)
+        }
     }
 
     /// Checks the next entry.
@@ -136,6 +171,8 @@ impl Verifier {
                 Err(broken) => self.broken = Some(broken),
             }
         }
+        self.unrecorded
+            .take_if(|checkpoint| entry.record.prunes_through(*checkpoint));
         self.broken.clone().map_or(Ok(()), Err)
     }
 
@@ -148,11 +185,14 @@ impl Verifier {
     ///
     /// # Errors
     ///
-    /// The first break, or [`Broken::Head`] if entries at the end are missing or too many.
+    /// The first break, [`Broken::Head`] if entries at the end are missing or too many, or [`Broken::Checkpoint`].
     pub fn finish(self, head: Head) -> Result<(), Broken> {
         match self.broken {
             Some(broken) => Err(broken),
-            None if self.head == head => Ok(()),
+            None if self.head == head => match self.unrecorded {
+                Some(Head { seq, .. }) => Err(Broken::Checkpoint { seq }),
+                None => Ok(()),
+            },
             None => Err(Broken::Head {
                 expected_seq: head.seq,
                 expected: head.digest,

@@ -25,10 +25,11 @@ const CHECK_EXAMPLES: &str = "\
 No server is needed. An intact chain shows that no entry up to its head was changed, inserted or
 removed. To detect a truncated or completely rewritten log, compare the heads with those from
 `muster audit verify` or with copies stored elsewhere. An export made with --since is checked from
-its first entry.
+its first entry. Several exports, oldest first, may overlap but must leave no gap.
 
 Examples:
   muster audit check audit.jsonl
+  muster audit check audit-2026-01.jsonl audit-2026-02.jsonl
   zcat audit.jsonl.gz | muster audit check -";
 
 #[derive(Subcommand)]
@@ -60,9 +61,13 @@ pub enum Command {
     },
     /// Verify the audit log's hash chains on the server; exits with 8 if one is broken
     #[command(
-        after_help = "Examples:\n  muster audit verify\n  muster audit verify -o json | jq -r '.[] | [.group, .entries, .head] | @tsv' > heads.tsv"
+        after_help = "Examples:\n  muster audit verify\n  muster audit verify -o json | jq -r '.[] | [.group, .entries, .head] | @tsv' > heads.tsv\n  muster audit verify --exports audit-*.jsonl"
     )]
-    Verify,
+    Verify {
+        /// Also verify that these exports, oldest first, join the server's log without a gap
+        #[arg(long, num_args = 1.., value_name = "FILE")]
+        exports: Vec<PathBuf>,
+    },
     /// Export the audit log as JSON Lines
     #[command(
         after_help = "The -o option is ignored. Verify the output with `muster audit check`.\n\nExamples:\n  muster audit export > audit.jsonl\n  muster audit export --since 30d | gzip > audit.jsonl.gz"
@@ -79,7 +84,8 @@ pub enum Command {
     #[command(after_help = CHECK_EXAMPLES)]
     Check {
         /// Output of `muster audit export`, or - for stdin
-        file: PathBuf,
+        #[arg(required = true, value_name = "FILE")]
+        files: Vec<PathBuf>,
     },
 }
 
@@ -125,10 +131,10 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
                 }
             })
         }
-        Command::Verify => verify(client, out).await,
+        Command::Verify { exports } => verify(&exports, client, out).await,
         Command::Export { since, until } => export(since, until, client, out).await,
         // Also run without a client: it needs no server.
-        Command::Check { file } => check::run(&file, out),
+        Command::Check { files } => check::run(&files, out),
     }
 }
 
@@ -183,8 +189,9 @@ fn span(since: Option<Moment>, until: Option<Moment>) -> Result<(u64, u64), Fail
     Ok((since_ms, until_ms))
 }
 
-async fn verify(client: &Client, out: Output) -> Result<(), Failure> {
+async fn verify(exports: &[PathBuf], client: &Client, out: Output) -> Result<(), Failure> {
     let doing = "verify the audit log";
+    let earlier = check::Log::of(exports)?;
     let bar = ProgressBar::new_spinner().with_message("recomputing the hash chains");
     bar.enable_steady_tick(Duration::from_millis(100));
     let mut stream = client
@@ -208,8 +215,35 @@ async fn verify(client: &Client, out: Output) -> Result<(), Failure> {
         groups.push(group);
     }
     bar.finish_and_clear();
-    out.show(&groups, |groups, look| render::verified(groups, look))?;
-    verdict(&groups)
+    if exports.is_empty() || verdict(&groups).is_err() {
+        out.show(&groups, |groups, look| render::verified(groups, look))?;
+        return verdict(&groups);
+    }
+    let chains = join(earlier, client).await?;
+    out.show(&chains, |chains, look| render::chains(chains, look))?;
+    let name = format!("{} and the server", check::names(exports));
+    check::verdict(&name, &chains)
+}
+
+/// Continues earlier exports with the server's log.
+async fn join(mut log: check::Log, client: &Client) -> Result<Vec<render::Chain>, Failure> {
+    let doing = "compare the exports with the audit log";
+    let request = api::ExportAuditRequest::default();
+    let mut stream = client
+        .call(doing, async || client.admin().export_audit(request).await)
+        .await?;
+    while let Some(entry) = stream
+        .message()
+        .await
+        .map_err(|status| client.failure(doing, &status))?
+    {
+        serde_json::to_string(&entry)
+            .map_err(|error| error.to_string())
+            .and_then(|line| log.take(&line))
+            .map_err(|why| Failure::new(Code::Failed, format!("cannot {doing}: {why}")))?;
+    }
+    log.expect_every_chain();
+    Ok(log.end())
 }
 
 fn plural_entries(entries: u64) -> String {

@@ -64,6 +64,18 @@ pub struct Fleet {
     #[arg(long, env = "MUSTER_KEEP_ABSENT", value_name = "DURATION", value_parser = some_time)]
     pub keep_absent: Option<Duration>,
 
+    /// Remove audit events after this time; export them first [default: keep them]
+    #[arg(long, env = "MUSTER_KEEP_AUDIT", value_name = "DURATION", value_parser = some_time)]
+    pub keep_audit: Option<Duration>,
+
+    /// Remove rollouts this long after they ended, unless they are still needed [default: keep them]
+    #[arg(long, env = "MUSTER_KEEP_ROLLOUTS", value_name = "DURATION", value_parser = some_time)]
+    pub keep_rollouts: Option<Duration>,
+
+    /// Ask new agents to retry later while a partition has this many reports in flight
+    #[arg(long, default_value_t = partition::SHED_REGISTRATIONS_AT, value_name = "REPORTS", value_parser = clap::builder::RangedU64ValueParser::<usize>::new().range(1..=1_000_000))]
+    pub shed_registrations_at: usize,
+
     #[command(flatten)]
     pub gates: super::gates::Gates,
 
@@ -223,6 +235,11 @@ impl State {
                 lost_after_intervals: fleet.lost_after,
                 offer_timeout: fleet.offer_timeout,
                 history: fleet.keep_history,
+                retention: partition::Retention {
+                    audit: fleet.keep_audit,
+                    rollouts: fleet.keep_rollouts,
+                },
+                shed_registrations_at: fleet.shed_registrations_at,
             },
             keep_absent: fleet.keep_absent,
             group: self.group(),

@@ -28,6 +28,7 @@ impl Partition {
     #[tracing::instrument(name = "report", skip_all, fields(uid = %hex::encode(&report.instance_uid), partition = self.ledger.name()))]
     pub async fn report(&self, mut report: Report) -> Result<Answer, Error> {
         let uid = Uid::from_wire(&report.instance_uid)?;
+        let _admitted = self.admit(uid, &report)?;
         let _turn = self.turn(uid).lock().await;
         if !self.leads() || self.is_alone() {
             return Err(Error::NotLeader { uid });
@@ -118,6 +119,7 @@ impl Partition {
             let lease = self.lease();
             let program = self.program();
             let re_offering = self.re_offering.load_full();
+            let bodies = self.bodies.current();
             let stored = self.stored(uid)?;
             let token_labels = if stored.is_none() {
                 self.token_labels(uid, &report.token)?
@@ -185,7 +187,7 @@ impl Partition {
                     desired_config: &desired_config,
                     re_offers: &|family| re_offering.contains(family),
                     has_room: &has_room,
-                    remembered: &self.bodies,
+                    remembered: &bodies.remembered,
                     knows_components: &|hash| self.index.read().components.contains_key(hash),
                     build: &|hash| {
                         let columns = self.index.read();
@@ -221,10 +223,13 @@ impl Partition {
             {
                 evaluation.entry = None;
             }
-            let Some(entry) = evaluation.entry.take() else {
+            let Some(mut entry) = evaluation.entry.take() else {
                 return Ok(evaluation);
             };
-            let bodies: Vec<_> = body::kept_by(&entry.writes).collect();
+            let kept: Vec<_> = body::kept_by(&entry.writes).collect();
+            if report.message.as_ref().is_some_and(body::is_carried_by) {
+                entry.writes.push(bodies.fence());
+            }
             // From here on it may be stored, also where nobody waits for the answer any more.
             taken.outcome = Outcome::Unknown;
             let stored = self.ledger.propose_here(entry).await;
@@ -235,7 +240,7 @@ impl Partition {
             };
             drop(taken);
             if stored.is_ok() {
-                self.bodies.stored(bodies, &evaluation.learned);
+                bodies.remembered.stored(kept, &evaluation.learned);
                 self.try_read_components();
                 if evaluation.can_wait {
                     self.core().wrote(uid);
@@ -248,7 +253,7 @@ impl Partition {
                     return Ok(without_offer(evaluation));
                 }
                 Ok(_) => return Ok(evaluation),
-                Err(ProposeError::Conflict(_)) if tries < TRIES => {}
+                Err(ProposeError::Conflict(found)) if tries < TRIES => self.bodies.follow(&found),
                 Err(ProposeError::StaleEpoch(_)) if tries < TRIES => self.take_program(),
                 Err(source) => return Err(Error::Store { uid, source }),
             }

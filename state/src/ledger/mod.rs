@@ -73,6 +73,9 @@ pub mod table {
     pub const WEBHOOK_DELIVERY: u8 = 40;
     /// `store::NotifierProgress` by event source.
     pub const NOTIFIER: u8 = 41;
+    /// In any group: `store::AuditCheckpoint` under `audit`, and under `bodies` an empty document whose version is the
+    /// generation of body collection.
+    pub const RETENTION: u8 = 60;
 }
 
 /// A table and key.

@@ -6,6 +6,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use fleet::digest::Digest;
 use fleet::redact::redact_text;
 use prost::Message;
+use proto::opamp::AgentToServer;
 use proto::store::{self, EffectiveFile, Write};
 
 use crate::ledger::table;
@@ -104,6 +105,24 @@ pub fn address(bytes: &[u8]) -> Digest {
     Digest::of("muster.body.v1", &[bytes])
 }
 
+/// The addresses of the bodies that a record refers to. A body that no record names here is collected.
+pub fn referenced_by(agent: &store::Agent) -> impl Iterator<Item = &[u8]> {
+    let files = agent.effective.iter().flat_map(|config| &config.files);
+    let configs = files.map(|file| file.body.as_slice());
+    let tree = agent.health.iter().map(|health| health.tree.as_slice());
+    let components = agent.components.iter().map(|list| list.body.as_slice());
+    configs.chain(tree).chain(components)
+}
+
+/// Whether this message can make a record refer to another body.
+pub fn is_carried_by(message: &AgentToServer) -> bool {
+    let health = message.health.as_ref();
+    message.effective_config.is_some()
+        || message.available_components.is_some()
+        || health.is_some_and(|health| !health.component_health_map.is_empty())
+}
+
+/// Stores the body even if it exists: its new version stops a collector that has found it unreferenced.
 fn write(bytes: &[u8]) -> Write {
     let zstd = zstd::bulk::compress(bytes, ZSTD_LEVEL).unwrap_or_default();
     let body = store::Body {
@@ -114,7 +133,7 @@ fn write(bytes: &[u8]) -> Write {
     Write {
         table: table::BODY.into(),
         key: address(bytes).as_bytes().to_vec(),
-        if_absent: true,
+        any_version: true,
         value: body.encode_to_vec(),
         ..Write::default()
     }

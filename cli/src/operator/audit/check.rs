@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
-use std::path::Path;
+use std::path::PathBuf;
 
 use node::ledger::audit::{Entry, Head, Record, Verifier};
 use node::ledger::digest::Digest;
@@ -16,18 +16,25 @@ use crate::render::audit::{self as render, Chain};
 /// Longest line that is read; an entry's texts are far below.
 const LINE_BYTES_MAX: u64 = 4 << 20;
 
-/// Reads the file and tells of each chain whether it holds.
-pub fn run(file: &Path, out: Output) -> Result<(), Failure> {
-    let name = file.display().to_string();
-    let chains = if name == "-" {
-        read("<stdin>", BufReader::new(std::io::stdin().lock()))?
-    } else {
-        let opened = File::open(file)
-            .map_err(|error| Failure::usage(format!("cannot read {name}: {error}")))?;
-        read(&name, BufReader::new(opened))?
-    };
+/// Reads the files, oldest first, and shows whether each chain holds across them.
+pub fn run(files: &[PathBuf], out: Output) -> Result<(), Failure> {
+    let chains = Log::of(files)?.end();
     out.show(&chains, |chains, look| render::chains(chains, look))?;
-    verdict(&name, &chains)
+    verdict(&names(files), &chains)
+}
+
+/// The files, for messages.
+pub fn names(files: &[PathBuf]) -> String {
+    let names: Vec<_> = files.iter().map(|f| f.display().to_string()).collect();
+    names.join(", ")
+}
+
+/// The chains of consecutive exports, which may overlap.
+#[derive(Default)]
+pub struct Log {
+    readings: BTreeMap<String, Reading>,
+    /// Exports that have been read to their end.
+    exports: usize,
 }
 
 /// One line of the export.
@@ -49,40 +56,84 @@ struct Line {
 struct Reading {
     first: u64,
     entries: u64,
+    /// The export that `verifier` reads.
+    export: usize,
     verifier: Verifier,
+    /// Where the earlier exports ended, until this one has reached the same hash.
+    join: Option<Head>,
     problem: String,
 }
 
-fn read(name: &str, mut from: impl BufRead) -> Result<Vec<Chain>, Failure> {
-    let mut readings: BTreeMap<String, Reading> = BTreeMap::new();
-    let mut line = String::new();
-    for number in 1.. {
-        line.clear();
-        let not_read = |why: &str| Failure::usage(format!("{name} line {number}: {why}"));
-        let bytes = (&mut from)
-            .take(LINE_BYTES_MAX)
-            .read_line(&mut line)
-            .map_err(|error| not_read(&error.to_string()))?;
-        if bytes == 0 {
-            break;
+impl Log {
+    /// Reads these files, oldest first; `-` is stdin.
+    pub fn of(files: &[PathBuf]) -> Result<Self, Failure> {
+        let mut log = Log::default();
+        for file in files {
+            let name = file.display().to_string();
+            if name == "-" {
+                log.read("<stdin>", std::io::stdin().lock())?;
+            } else {
+                let opened = File::open(file)
+                    .map_err(|error| Failure::usage(format!("cannot read {name}: {error}")))?;
+                log.read(&name, BufReader::new(opened))?;
+            }
         }
-        if bytes as u64 == LINE_BYTES_MAX {
-            return Err(not_read("line is too long to be an audit log entry"));
-        }
-        if line.trim().is_empty() {
-            continue;
-        }
-        let (group, entry) = parse(&line)
-            .map_err(|why| not_read(&why).hint("use a file created by `muster audit export`"))?;
-        let reading = readings
-            .entry(group)
-            .or_insert_with_key(|group| Reading::begin(group, &entry));
-        reading.take(&entry);
+        Ok(log)
     }
-    Ok(readings
-        .into_iter()
-        .map(|(group, reading)| reading.end(group))
-        .collect())
+
+    fn read(&mut self, name: &str, mut from: impl BufRead) -> Result<(), Failure> {
+        let mut line = String::new();
+        for number in 1.. {
+            line.clear();
+            let not_read = |why: &str| Failure::usage(format!("{name} line {number}: {why}"));
+            let bytes = (&mut from)
+                .take(LINE_BYTES_MAX)
+                .read_line(&mut line)
+                .map_err(|error| not_read(&error.to_string()))?;
+            if bytes == 0 {
+                break;
+            }
+            if bytes as u64 == LINE_BYTES_MAX {
+                return Err(not_read("line is too long to be an audit log entry"));
+            }
+            if !line.trim().is_empty() {
+                self.take(&line).map_err(|why| {
+                    not_read(&why).hint("use a file created by `muster audit export`")
+                })?;
+            }
+        }
+        self.exports += 1;
+        Ok(())
+    }
+
+    /// Takes the next line of the current export, or says why it is no entry.
+    pub fn take(&mut self, line: &str) -> Result<(), String> {
+        let (group, entry) = parse(line)?;
+        let export = self.exports;
+        let reading = self.readings.entry(group.clone());
+        let reading = reading.or_insert_with(|| Reading::begin(&group, &entry, export));
+        if reading.export != export {
+            reading.resume(&group, &entry, export);
+        }
+        reading.take(&entry);
+        Ok(())
+    }
+
+    /// Marks the chains that the current export lacks. The server's log has an entry of every chain that ever had one.
+    pub fn expect_every_chain(&mut self) {
+        let lacking = self.readings.values_mut();
+        for reading in lacking.filter(|reading| reading.export != self.exports) {
+            reading.fail("the server has no entries of this group".to_owned());
+        }
+    }
+
+    /// What was found in each chain.
+    pub fn end(self) -> Vec<Chain> {
+        let readings = self.readings.into_iter();
+        readings
+            .map(|(group, reading)| reading.end(group))
+            .collect()
+    }
 }
 
 fn parse(line: &str) -> Result<(String, Entry), String> {
@@ -107,7 +158,8 @@ fn parse(line: &str) -> Result<(String, Entry), String> {
     Ok((line.group, entry))
 }
 
-fn verdict(name: &str, chains: &[Chain]) -> Result<(), Failure> {
+/// Fails unless there are chains and all of them hold.
+pub fn verdict(name: &str, chains: &[Chain]) -> Result<(), Failure> {
     if chains.is_empty() {
         return Err(Failure::new(
             Code::NotIntact,
@@ -126,39 +178,89 @@ fn verdict(name: &str, chains: &[Chain]) -> Result<(), Failure> {
         Code::NotIntact,
         format!("the audit log in {name} is not intact in {}", broken.join(", ")),
     )
-    .hint("export it again; if `muster audit verify` reports that the server's log is intact, the file was changed"))
+    .hint("export it again; if `muster audit verify` reports that the server's log is intact, a file was changed or is missing"))
+}
+
+/// A chain begins with its genesis; an export from later on begins with the entry before its first.
+fn before(group: &str, first: &Entry) -> Head {
+    match first.seq {
+        0 | 1 => Head::genesis(group),
+        seq => Head {
+            seq: seq - 1,
+            digest: first.prev,
+        },
+    }
 }
 
 // === impl Reading ===
 
 impl Reading {
-    /// A chain begins with its genesis; what was exported from later on, behind the entry before.
-    fn begin(group: &str, first: &Entry) -> Self {
-        let before = match first.seq {
-            0 | 1 => Head::genesis(group),
-            seq => Head {
-                seq: seq - 1,
-                digest: first.prev,
-            },
-        };
-        Reading {
+    fn begin(group: &str, first: &Entry, export: usize) -> Self {
+        let mut reading = Reading {
             first: first.seq,
             entries: 0,
-            verifier: Verifier::after(before),
+            export,
+            verifier: Verifier::after(before(group, first)),
+            // The earlier exports had nothing of this chain, so all of it must be in this one.
+            join: (export > 0).then(|| Head::genesis(group)),
             problem: String::new(),
-        }
+        };
+        reading.compare();
+        reading
+    }
+
+    /// Continues the chain with the first entry of the next export.
+    fn resume(&mut self, group: &str, first: &Entry, export: usize) {
+        self.expect_joined();
+        self.export = export;
+        self.join = Some(self.verifier.head());
+        self.verifier = Verifier::after(before(group, first));
+        self.compare();
     }
 
     fn take(&mut self, entry: &Entry) {
-        self.entries += 1;
-        if let Err(broken) = self.verifier.check(entry)
-            && self.problem.is_empty()
-        {
-            self.problem = broken.to_string();
+        self.entries += u64::from(self.join.is_none());
+        match self.verifier.check(entry) {
+            Ok(()) => self.compare(),
+            Err(broken) => self.fail(broken.to_string()),
         }
     }
 
-    fn end(self, group: String) -> Chain {
+    /// Compares this export with the earlier ones, once it has reached their end.
+    fn compare(&mut self) {
+        let head = self.verifier.head();
+        let Some(join) = self.join.take_if(|join| join.seq <= head.seq) else {
+            return;
+        };
+        if join.seq < head.seq {
+            let (from, to) = (join.seq + 1, head.seq);
+            self.fail(format!("audit entries {from} to {to} are in no export"));
+        } else if join != head {
+            self.fail(format!(
+                "audit entry {} differs from the earlier export",
+                join.seq
+            ));
+        }
+    }
+
+    fn expect_joined(&mut self) {
+        if let Some(join) = self.join.take() {
+            self.fail(format!(
+                "the log ends at entry {}, an earlier export at {}: it was truncated, or the files are not in order",
+                self.verifier.head().seq,
+                join.seq
+            ));
+        }
+    }
+
+    fn fail(&mut self, problem: String) {
+        if self.problem.is_empty() {
+            self.problem = problem;
+        }
+    }
+
+    fn end(mut self, group: String) -> Chain {
+        self.expect_joined();
         let head = self.verifier.head();
         Chain {
             group,
@@ -205,6 +307,48 @@ mod tests {
             lines.push(serde_json::to_string(&line).unwrap());
         }
         lines
+    }
+
+    fn read(name: &str, from: &[u8]) -> Result<Vec<Chain>, Failure> {
+        let mut log = Log::default();
+        log.read(name, from).map(|()| log.end())
+    }
+
+    fn joined(exports: &[&[String]]) -> Chain {
+        let mut log = Log::default();
+        for lines in exports {
+            log.read("f", lines.join("\n").as_bytes()).unwrap();
+        }
+        log.end().remove(0)
+    }
+
+    #[test]
+    fn consecutive_exports_join_with_and_without_overlap() {
+        let all = exported("control", 6);
+        for later in [&all[..], &all[2..], &all[3..]] {
+            let chain = joined(&[&all[..3], later]);
+            assert_eq!(chain.problem, "");
+            assert_eq!((chain.first, chain.last, chain.entries), (1, 6, 6));
+        }
+    }
+
+    #[test]
+    fn a_gap_another_history_and_a_shorter_log_do_not_join() {
+        let all = exported("control", 6);
+        let other: Vec<String> = exported("other", 6)
+            .iter()
+            .map(|line| line.replace("other", "control"))
+            .collect();
+        for (earlier, later, words) in [
+            (&all[..3], &all[4..], "entries 4 to 4 are in no export"),
+            (&[][..], &all[2..], "entries 1 to 2 are in no export"),
+            (&all[..3], &other[1..], "entry 3 differs"),
+            (&all[..3], &other[3..], "entry 3 differs"),
+            (&all[..], &all[..3], "ends at entry 3"),
+        ] {
+            let problem = joined(&[earlier, later]).problem;
+            assert!(problem.contains(words), "{words}: {problem}");
+        }
     }
 
     fn checked(lines: &[String]) -> Vec<Chain> {

@@ -1,0 +1,117 @@
+//! Removes unreferenced bodies, old audit events and ended rollouts from the groups that this node leads.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use raft::NodeId;
+use state::control::rollout_state;
+use state::retention::{Retention, expired_rollouts};
+use tokio_util::sync::CancellationToken;
+
+use crate::ledger::{PruneError, act, delete, entry, now_ms, table};
+use crate::local::Node;
+use crate::partition::{chain, millis};
+
+const PAUSE_MIN: Duration = Duration::from_secs(1);
+const PAUSE_MAX: Duration = Duration::from_secs(600);
+
+/// Rollouts that one pass removes, in one entry.
+const ROLLOUTS_PER_PASS: usize = 1_000;
+
+/// Runs until the node stops.
+pub async fn run(node: Arc<Node>, retention: Retention, stop: CancellationToken) {
+    let periods = retention.audit.into_iter().chain(retention.rollouts);
+    let pause = periods.min().map_or(PAUSE_MAX, |keep| keep / 10);
+    let passes = async {
+        loop {
+            // Pausing first lets webhooks announce the events from before a restart.
+            tokio::time::sleep(pause.clamp(PAUSE_MIN, PAUSE_MAX)).await;
+            match unconfirmed_node(&node).await {
+                None => pass(&node, retention).await,
+                Some(other) => tracing::warn!(
+                    node = other.0,
+                    "retention is paused: a node is unreachable or runs an older release"
+                ),
+            }
+        }
+    };
+    stop.run_until_cancelled(passes).await;
+}
+
+/// A node that may run a release without retention. As a leader it would refer to collected bodies without writing them,
+/// and report a pruned audit chain as broken.
+async fn unconfirmed_node(node: &Node) -> Option<NodeId> {
+    let cluster = node.cluster.as_ref()?;
+    let others: Vec<NodeId> = {
+        let documents = node.control.read();
+        let known = documents.nodes.values().filter(|known| !known.value.gone);
+        let ids = known.map(|known| NodeId(known.value.id));
+        ids.filter(|id| *id != node.id()).collect()
+    };
+    for other in others {
+        let described = cluster.describe(other).await;
+        if !described.is_ok_and(|described| described.supports_retention) {
+            return Some(other);
+        }
+    }
+    None
+}
+
+async fn pass(node: &Node, retention: Retention) {
+    let cutoff_ms = |keep| now_ms().saturating_sub(millis(keep));
+    let partitions = node.hosted().to_vec();
+    for partition in partitions.iter().filter(|partition| partition.leads()) {
+        let group = partition.ledger.name();
+        log(group, "bodies", partition.collect_bodies().await);
+        if let Some(keep) = retention.audit {
+            let pruned = partition.ledger.prune_audit("partition", cutoff_ms(keep));
+            log(group, "audit events", pruned.await);
+        }
+    }
+    if !node.leads() {
+        return;
+    }
+    let control = &node.control_ledger;
+    if let Some(keep) = retention.rollouts {
+        let pruned = prune_rollouts(node, cutoff_ms(keep));
+        log(control.name(), "rollouts", pruned.await);
+    }
+    if let Some(keep) = retention.audit {
+        let pruned = control.prune_audit("controller", cutoff_ms(keep));
+        log(control.name(), "audit events", pruned.await);
+    }
+}
+
+async fn prune_rollouts(node: &Node, cutoff_ms: u64) -> Result<u64, PruneError> {
+    let (writes, events): (Vec<_>, Vec<_>) = {
+        let documents = node.control.read();
+        let expired = expired_rollouts(&documents, cutoff_ms).into_iter();
+        let removals = expired.take(ROLLOUTS_PER_PASS).map(|doc| {
+            let rollout = &doc.value;
+            let state = rollout_state(rollout.state()).name();
+            let detail = format!("family {} revision {}, {state}", rollout.family, rollout.to);
+            let object = format!("rollout/{}", rollout.id);
+            (
+                delete(table::ROLLOUT, rollout.id.as_str(), doc.version),
+                act("controller", "rollout.prune", object, detail),
+            )
+        });
+        removals.unzip()
+    };
+    let removed = writes.len() as u64;
+    if removed > 0 {
+        let removal = entry(writes, events);
+        node.control_ledger.propose_here(removal).await?;
+    }
+    Ok(removed)
+}
+
+fn log(group: &str, kind: &str, outcome: Result<u64, PruneError>) {
+    match outcome {
+        Ok(0) => {}
+        Ok(removed) => tracing::info!(group, kind, removed, "retention removed old data"),
+        Err(error) => {
+            tracing::warn!(group, kind, error = %chain(&error), "retention failed; retrying on the next pass")
+        }
+    }
+}
