@@ -5,12 +5,13 @@ use prost_types::field_descriptor_proto::{Label, Type};
 use prost_types::{DescriptorProto, FileDescriptorSet};
 use tonic_prost_build::Builder;
 
-const FILES: [&str; 16] = [
+const FILES: [&str; 17] = [
     "opamp/v1/opamp.proto",
     "muster/edge/v1/edge.proto",
     "muster/cluster/v1/cluster.proto",
     "muster/store/v1/store.proto",
     "muster/store/v1/oversight.proto",
+    "muster/store/v1/retention.proto",
     "muster/v1/types.proto",
     "muster/v1/agents.proto",
     "muster/v1/families.proto",

@@ -449,6 +449,7 @@ impl Conversation {
 fn kind(error: &Error) -> refused::Kind {
     match error {
         Error::Uid(_) | Error::Token { .. } => refused::Kind::Rejected,
+        Error::Overloaded { .. } => refused::Kind::Overloaded,
         _ if error.is_leaderless() => refused::Kind::NotLeader,
         _ => refused::Kind::Unknown,
     }

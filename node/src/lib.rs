@@ -40,6 +40,7 @@ pub mod coverage;
 mod denials;
 pub mod metrics;
 pub mod notifications;
+mod retention;
 pub mod usage;
 
 mod local;

@@ -144,6 +144,7 @@ pub struct Node {
     pub(crate) arranging: Arc<tokio::sync::Semaphore>,
     pub(crate) denials: std::sync::Mutex<fleet::governance::denials::Window>,
     keep_absent: Option<Duration>,
+    retention: partition::Retention,
     started: Instant,
     /// Since when the program could not be confirmed, in milliseconds since `started`; 0: it was the last time.
     unconfirmed_ms: AtomicU64,
@@ -236,6 +237,7 @@ impl Node {
             otelcol: Otelcol::new(config.otelcol),
             denials: Default::default(),
             keep_absent: config.keep_absent,
+            retention: config.partition.retention,
             control_ledger,
             control,
             partitions: partitions.into(),
@@ -436,6 +438,7 @@ impl Node {
             slow: self.disk_use().is_slow,
             gateways: self.gateways.describe(),
             names_gateways: true,
+            supports_retention: true,
             arranging: self.arranging.available_permits() == 0,
             deaf: self.is_deaf(),
         }

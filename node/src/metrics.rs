@@ -76,6 +76,7 @@ struct OnePartition {
     lease: bool,
     evidence_age_ms: u64,
     recalls: (u64, u64),
+    registrations_shed: u64,
     full_asks_postponed: u64,
     room: Option<Room>,
     usage_agents: usize,
@@ -222,6 +223,7 @@ impl OnePartition {
             lease: partition.has_lease(),
             evidence_age_ms: partition.evidence_age_ms(),
             recalls: partition.recalls(),
+            registrations_shed: partition.registrations_shed(),
             full_asks_postponed: partition.full_asks_postponed(),
             room: partition.room(),
             usage_agents,
@@ -460,6 +462,13 @@ impl Seen {
             "muster_partition_recalls_unanswered",
             "Sessions that no gateway supplied in time, causing a full state request",
             self.partitions.iter().map(|p| (p.label(), p.recalls.1)),
+        )?;
+        print.counters(
+            "muster_partition_registrations_shed",
+            "Reports of unknown agents refused under load",
+            self.partitions
+                .iter()
+                .map(|p| (p.label(), p.registrations_shed)),
         )?;
         print.gauges(
             "muster_partition_full_state_waiting_agents",

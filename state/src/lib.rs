@@ -16,6 +16,7 @@ pub mod inventory;
 pub mod partition;
 
 pub mod drift;
+pub mod retention;
 
 mod rising;
 

@@ -8,6 +8,7 @@ mod peers;
 mod site;
 
 mod adoption;
+mod age;
 mod fallback;
 mod flow;
 mod forms;

@@ -215,11 +215,11 @@ pub async fn run(command: Operator, connection: &Connection) -> Result<(), Failu
         }
         Operator::Cluster(command) => cluster::run(command, connection, out).await,
         Operator::Backup(backup::BackupArgs {
-            command: Some(backup::Command::Verify { file, key_file }),
+            command: Some(backup::Command::Verify { file, key }),
             ..
-        }) => backup::verify(&file, key_file.as_deref(), out),
+        }) => backup::verify(&file, &key, out),
         Operator::Backup(args) => backup::run(args, &Client::connect(connection).await?, out).await,
-        Operator::Audit(audit::Command::Check { file }) => audit::check::run(&file, out),
+        Operator::Audit(audit::Command::Check { files }) => audit::check::run(&files, out),
         Operator::Audit(command) => {
             audit::run(command, &Client::connect(connection).await?, out).await
         }

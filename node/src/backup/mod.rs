@@ -62,11 +62,11 @@ pub enum Error {
     #[error("the backup is damaged ({0}) and cannot be restored: use another backup")]
     Damaged(String),
     /// It is encrypted.
-    #[error("the backup is encrypted: give its key with --key-file")]
+    #[error("the backup is encrypted: give its key with --key-file or --identity")]
     NeedsKey,
     /// It is not.
     #[error(
-        "the backup is not encrypted, so the key cannot authenticate it: omit --key-file to read it anyway"
+        "the backup is not encrypted, so the key cannot authenticate it: omit --key-file and --identity to read it anyway"
     )]
     NotEncrypted,
     /// Another key.
@@ -78,6 +78,9 @@ pub enum Error {
         /// Which.
         path: PathBuf,
     },
+    /// An age recipient or identity that cannot be used.
+    #[error("{0}")]
+    AgeKey(String),
     /// A group of it.
     #[error("the state of group {group} in the backup cannot be used")]
     Group {

@@ -16,6 +16,7 @@ use proto::store::{ActRecord, Conflict, Entry, Outcome, StaleEpoch, outcome};
 use raft::{Fatal, Group, GroupId, NodeId, ReadError};
 
 use super::machine::{Machine, head_of, versioned};
+use super::prune::checkpoint;
 use super::{Mirror, record, table};
 
 type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
@@ -260,11 +261,11 @@ impl<M: Mirror> Ledger<M> {
         Ok(View(self.group.view()?))
     }
 
-    /// Recomputes the chain from genesis to head: number of entries and head, or what is broken.
+    /// Recomputes the chain from its checkpoint to its head: number of entries and head, or what is broken.
     pub fn verify(&self) -> Result<Result<audit::Head, audit::Broken>, Fatal> {
         let view = self.group.view()?;
         let head = head_of(&self.name, &view)?;
-        let mut verifier = audit::Verifier::after(audit::Head::genesis(&self.name));
+        let mut verifier = audit::Verifier::after_checkpoint(checkpoint(&self.name, &view)?.1);
         for row in view.scan_prefix(table::AUDIT, &[]) {
             let entry = audit_entry(&row?.1)?;
             if let Err(broken) = verifier.check(&entry) {
@@ -290,7 +291,7 @@ impl<M: Mirror> Ledger<M> {
         Ok(())
     }
 
-    /// Sequence number of the newest audit entry. Entries are dense from 1 to it.
+    /// Sequence number of the newest audit entry. Entries are dense from the checkpoint to it.
     pub fn audit_head(&self) -> Result<u64, Fatal> {
         Ok(head_of(&self.name, &self.group.view()?)?.seq)
     }
@@ -304,7 +305,10 @@ impl<M: Mirror> Ledger<M> {
     ) -> Result<Vec<ActRecord>, Fatal> {
         let view = self.group.view()?;
         let mut found = Vec::new();
-        for seq in seqs {
+        let pruned = checkpoint(&self.name, &view)?.1.seq;
+        // Whether the numbers rise or fall, the pruned ones are at one end.
+        let seqs = seqs.skip_while(|seq| *seq <= pruned);
+        for seq in seqs.take_while(|seq| *seq > pruned) {
             let Some(bytes) = view.get(table::AUDIT, &seq.to_be_bytes())? else {
                 continue;
             };
@@ -356,7 +360,7 @@ fn decode<T: Message + Default>(stored: &[u8]) -> Result<(u64, T), Fatal> {
     Ok((version, document))
 }
 
-fn audit_entry(bytes: &[u8]) -> Result<audit::Entry, Fatal> {
+pub(super) fn audit_entry(bytes: &[u8]) -> Result<audit::Entry, Fatal> {
     let stored =
         ActRecord::decode(bytes).map_err(|e| Fatal::because("decode an audit entry", e))?;
     let damaged = || Fatal::new(format!("audit entry {} is damaged", stored.seq));

@@ -2,11 +2,13 @@
 
 mod handle;
 mod machine;
+mod prune;
 
 pub use crate::clock::now_ms;
 pub use fleet::{audit, digest};
 pub use handle::{Leaders, Ledger, ProposeError, Proposed, ReadMark, View};
 pub use machine::{Machine, Unreadable, read};
+pub use prune::PruneError;
 pub use state::ledger::{
     Key, Mirror, delete, delete_any, entry, once, put, put_any, record, table,
 };

@@ -113,6 +113,8 @@ impl Node {
         }
         tasks.spawn(inheritance::run(self.clone(), stop.clone()));
         tasks.spawn(crate::notifications::run(self.clone(), stop.clone()));
+        let retention = crate::retention::run(self.clone(), self.retention, stop.clone());
+        tasks.spawn(retention);
         let controller = Controller::new(self.clone());
         tasks.spawn(async move { controller.run(stop).await });
     }

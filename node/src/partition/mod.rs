@@ -2,6 +2,8 @@
 //!
 //! The decisions are those of [`state::partition`]; this file performs them: turns, proposals, leases, notices.
 
+mod admission;
+mod bodies;
 mod catalog;
 mod changes;
 mod churn;
@@ -31,6 +33,7 @@ use state::partition::presence::{Core, Timing};
 use state::partition::stand::verdicts::Verdicts;
 use tokio::sync::broadcast;
 
+pub use admission::SHED_REGISTRATIONS_AT;
 pub use changes::Decided;
 pub use churn::{Found, Target};
 pub use liveness::Sign;
@@ -43,6 +46,7 @@ pub use state::partition::{
     desired_of, doubt_text, excluded_text, history_key, is_failing, is_quiet, merge, merged_config,
     millis, place_of, places_of, room, state_of, unstable_keys,
 };
+pub use state::retention::Retention;
 pub use usage::{Recorded, Usages};
 
 use crate::control::Control;
@@ -68,6 +72,10 @@ pub struct Config {
     pub offer_timeout: Duration,
     /// Transitions are kept for so long. Default 30 days.
     pub history: Duration,
+    /// Retention of audit events and ended rollouts. Default: forever.
+    pub retention: Retention,
+    /// With this many reports in flight in a partition, those of unknown agents are refused.
+    pub shed_registrations_at: usize,
 }
 
 impl Default for Config {
@@ -78,6 +86,8 @@ impl Default for Config {
             lost_after_intervals: 3,
             offer_timeout: Duration::from_secs(180),
             history: Duration::from_secs(30 * 24 * 3600),
+            retention: Retention::default(),
+            shed_registrations_at: SHED_REGISTRATIONS_AT,
         }
     }
 }
@@ -110,6 +120,12 @@ pub enum Error {
     #[error("agent {uid}: its partition is not led here")]
     NotLeader {
         /// Whose.
+        uid: Uid,
+    },
+    /// A registration was shed.
+    #[error("agent {uid}: its partition is overloaded and registers no new agents for now")]
+    Overloaded {
+        /// The agent.
         uid: Uid,
     },
     /// Another token speaks for this uid.
@@ -168,7 +184,8 @@ pub struct Partition {
     late_from_ms: AtomicU64,
     /// When a leader elsewhere last did, as far as it has been asked.
     told_ms: AtomicU64,
-    bodies: body::Remembered,
+    bodies: bodies::Cache,
+    admission: admission::Admission,
     rooms: room::Rooms,
     /// What the controller has found of members, by rollout. Never taken while another lock is held.
     verdicts: Mutex<HashMap<String, Verdicts>>,
@@ -236,7 +253,8 @@ impl Partition {
             looked_ms: 0.into(),
             late_from_ms: 0.into(),
             told_ms: 0.into(),
-            bodies: body::Remembered::default(),
+            bodies: bodies::Cache::default(),
+            admission: admission::Admission::default(),
             rooms: room::Rooms::default(),
             verdicts: Mutex::default(),
             catalog: Mutex::default(),
