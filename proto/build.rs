@@ -12,6 +12,7 @@ const FILES: [&str; 17] = [
     "muster/cluster/v1/partition.proto",
     "muster/store/v1/store.proto",
     "muster/store/v1/oversight.proto",
+    "muster/store/v1/retention.proto",
     "muster/v1/types.proto",
     "muster/v1/agents.proto",
     "muster/v1/families.proto",

@@ -463,6 +463,7 @@ async fn note(node: Arc<Node>, partition: usize, mut queued: mpsc::Receiver<(Uid
 fn kind(error: &Error) -> refused::Kind {
     match error {
         Error::Uid(_) | Error::Token { .. } => refused::Kind::Rejected,
+        Error::Overloaded { .. } => refused::Kind::Overloaded,
         _ if error.is_leaderless() => refused::Kind::NotLeader,
         _ => refused::Kind::Unknown,
     }

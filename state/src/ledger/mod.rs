@@ -75,6 +75,9 @@ pub mod table {
     pub const NOTIFIER: u8 = 41;
     /// `store::Region` by [`crate::layout::region_key`].
     pub const REGION: u8 = 50;
+    /// In any group: `store::AuditCheckpoint` under `audit`, and under `bodies` an empty document whose version is the
+    /// generation of body collection.
+    pub const RETENTION: u8 = 60;
 }
 
 /// A table and key.
