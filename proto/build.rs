@@ -5,7 +5,7 @@ use prost_types::field_descriptor_proto::{Label, Type};
 use prost_types::{DescriptorProto, FileDescriptorSet};
 use tonic_prost_build::Builder;
 
-const FILES: [&str; 17] = [
+const FILES: [&str; 18] = [
     "opamp/v1/opamp.proto",
     "muster/edge/v1/edge.proto",
     "muster/cluster/v1/cluster.proto",
