@@ -6,6 +6,7 @@
 
 pub(crate) mod http;
 pub(crate) mod pool;
+mod pooled;
 pub(crate) mod ws;
 
 use std::path::Path;

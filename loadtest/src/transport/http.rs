@@ -10,7 +10,7 @@ use proto::opamp::ServerToAgent;
 use proto::uid::Uid;
 use std::io::Read;
 
-use super::pool::Connection;
+use super::pooled::{self, Response};
 use super::{ANSWER_BYTES_MAX, Route, retry_after};
 use crate::agent::Event;
 use crate::driver::{Driver, Io};
@@ -93,18 +93,23 @@ impl Link {
     }
 
     async fn attempt_in_turn(&mut self, uid: Uid, bytes: Bytes) -> Result<Event, BoxError> {
-        let Some(pools) = self.route.pools.clone() else {
-            return self.attempt(uid, bytes).await;
+        let route = &self.route;
+        let Some(pools) = &route.pools else {
+            return event_of(Box::pin(self.attempt(uid, bytes)).await?);
         };
-        let pool = &pools[self.route.turn % pools.len()];
-        let (_place, idle) = pool.take().await;
-        self.sender = idle;
-        let event = self.attempt(uid, bytes).await;
-        pool.put_back(self.sender.take());
-        event
+        let pool = &pools[route.turn % pools.len()];
+        let (_place, mut idle) = pool.take().await;
+        let mut connection = match idle.take_if(|connection| connection.is_usable()) {
+            Some(connection) => connection,
+            // Boxed, or every request would allocate room for a handshake.
+            None => Box::pin(pooled::Connection::dial(route)).await?,
+        };
+        let response = connection.post(&route.headers, uid, &bytes).await?;
+        pool.put_back(connection);
+        event_of(response)
     }
 
-    async fn attempt(&mut self, uid: Uid, bytes: Bytes) -> Result<Event, BoxError> {
+    async fn attempt(&mut self, uid: Uid, bytes: Bytes) -> Result<Response, BoxError> {
         let request = self.request(uid, bytes)?;
         let mut sender = self.connection().await?;
         let response = sender.send_request(request).await?;
@@ -114,21 +119,12 @@ impl Link {
             .await?
             .to_bytes();
         self.sender = Some(sender);
-        if head.status != ::http::StatusCode::OK {
-            let retry_after = retry_after(&head.headers);
-            return Ok(Event::HttpError {
-                status: head.status.as_u16(),
-                retry_after,
-            });
-        }
-        let gzip = head
-            .headers
-            .get(::http::header::CONTENT_ENCODING)
-            .is_some_and(|coding| coding == "gzip");
-        let body = if gzip { inflate(&body)? } else { body };
-        Ok(match ServerToAgent::decode(body) {
-            Ok(reply) => Event::Reply(Box::new(reply)),
-            Err(_) => Event::Undecodable,
+        let coding = head.headers.get(::http::header::CONTENT_ENCODING);
+        Ok(Response {
+            status: head.status.as_u16(),
+            retry_after: retry_after(&head.headers),
+            gzip: coding.is_some_and(|coding| coding == "gzip"),
+            body,
         })
     }
 
@@ -139,8 +135,10 @@ impl Link {
         {
             return Ok(sender);
         }
-        // Boxed, or every request would allocate room for a handshake.
-        Box::pin(dial(&self.route)).await
+        let stream = self.route.endpoint().dial(&self.route.tls).await?;
+        let (sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
+        tokio::spawn(connection);
+        Ok(sender)
     }
 
     fn request(
@@ -161,13 +159,27 @@ impl Link {
     }
 }
 
-async fn dial(route: &Route) -> Result<Connection, BoxError> {
-    let stream = route.endpoint().dial(&route.tls).await?;
-    let (sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-    tokio::spawn(connection);
-    Ok(sender)
+fn event_of(response: Response) -> Result<Event, BoxError> {
+    let Response {
+        status,
+        retry_after,
+        gzip,
+        body,
+    } = response;
+    if status != 200 {
+        return Ok(Event::HttpError {
+            status,
+            retry_after,
+        });
+    }
+    let body = if gzip { inflate(&body)? } else { body };
+    Ok(match ServerToAgent::decode(body) {
+        Ok(reply) => Event::Reply(Box::new(reply)),
+        Err(_) => Event::Undecodable,
+    })
 }
 
+type Connection = http1::SendRequest<Full<Bytes>>;
 type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 fn inflate(body: &[u8]) -> std::io::Result<Bytes> {

@@ -5,12 +5,9 @@ use std::collections::VecDeque;
 use std::num::NonZeroU16;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use bytes::Bytes;
-use http_body_util::Full;
-use hyper::client::conn::http1::SendRequest;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-pub(super) type Connection = SendRequest<Full<Bytes>>;
+type Connection = Box<super::pooled::Connection>;
 
 /// To one server.
 #[derive(Debug)]
@@ -35,8 +32,8 @@ impl Pool {
     }
 
     /// Before its place is given up.
-    pub(super) fn put_back(&self, connection: Option<Connection>) {
-        self.idle().extend(connection);
+    pub(super) fn put_back(&self, connection: Connection) {
+        self.idle().push_back(connection);
     }
 
     pub(crate) fn close_idle(&self) {
