@@ -73,7 +73,7 @@ mod tests {
         fn merged_quantiles_are_those_of_all_values(
             fast in prop::collection::vec(1..2_000_u64, 1..300),
             slow in prop::collection::vec(1..60_000_000_u64, 0..20),
-            quantile in 0.0..=1.0,
+            quantile in 0.0..=1.0_f64,
         ) {
             let mut merged = stored(&fast);
             merged.add(&stored(&slow));
