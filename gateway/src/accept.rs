@@ -6,11 +6,8 @@
 
 use std::io;
 use std::net::{SocketAddr, TcpListener};
-use std::os::fd::AsFd;
 use std::time::Duration;
 
-use tokio::io::Interest;
-use tokio::io::unix::AsyncFd;
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
@@ -33,26 +30,26 @@ impl Acceptor {
 
     /// Cancelling it loses no connection.
     pub async fn accept(&mut self) -> io::Result<(TcpStream, SocketAddr)> {
-        loop {
+        let accepted = loop {
             match self.listener.accept() {
                 Ok((stream, peer)) => {
-                    self.accepted = [self.accepted[1], Some(Instant::now())];
                     stream.set_nonblocking(true)?;
-                    return Ok((TcpStream::from_std(stream)?, peer));
+                    break (TcpStream::from_std(stream)?, peer);
                 }
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => self.wait().await?,
-                Err(error) => return Err(error),
+                Err(error) if error.kind() != io::ErrorKind::WouldBlock => return Err(error),
+                Err(_) if self.is_busy() => tokio::time::sleep(BATCH).await,
+                Err(_) => {
+                    let registered = tokio::net::TcpListener::from_std(self.listener.try_clone()?)?;
+                    break registered.accept().await?;
+                }
             }
-        }
+        };
+        self.accepted = [self.accepted[1], Some(Instant::now())];
+        Ok(accepted)
     }
 
-    async fn wait(&self) -> io::Result<()> {
-        if self.accepted[0].is_some_and(|at| at.elapsed() < BATCH) {
-            tokio::time::sleep(BATCH).await;
-            return Ok(());
-        }
-        let registered = AsyncFd::with_interest(self.listener.as_fd(), Interest::READABLE)?;
-        registered.readable().await.map(drop)
+    fn is_busy(&self) -> bool {
+        self.accepted[0].is_some_and(|at| at.elapsed() < BATCH)
     }
 }
 

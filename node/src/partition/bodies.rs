@@ -201,15 +201,15 @@ mod tests {
     async fn with_garbage() -> (tempfile::TempDir, Arc<Node>) {
         let directory = tempfile::tempdir().unwrap();
         let node = Node::alone(directory.path()).await;
-        report(node.partition(uid(1)), 1, 0, "old").await;
-        report(node.partition(uid(1)), 1, 1, "new").await;
+        report(&node.partition(uid(1)), 1, 0, "old").await;
+        report(&node.partition(uid(1)), 1, 1, "new").await;
         (directory, node)
     }
 
     #[tokio::test(flavor = "multi_thread")]
     async fn only_unreferenced_bodies_are_collected() {
         let (_directory, node) = with_garbage().await;
-        let partition = node.partition(uid(1));
+        let partition = &*node.partition(uid(1));
         assert_eq!(partition.collect_bodies().await.unwrap(), 2);
         assert_has_its_bodies(partition, 1);
         let view = partition.ledger.view().unwrap();
@@ -224,7 +224,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn a_body_that_is_referenced_between_scan_and_delete_stays() {
         let (_directory, node) = with_garbage().await;
-        let partition = node.partition(uid(1));
+        let partition = &*node.partition(uid(1));
         let generation = partition.begin_generation().await.unwrap();
         let deletes = partition.unreferenced(generation).await.unwrap();
         assert_eq!(deletes.len(), 2);
@@ -238,7 +238,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn a_leader_that_remembers_a_collected_body_writes_it_again() {
         let (_directory, node) = with_garbage().await;
-        let partition = node.partition(uid(1));
+        let partition = &*node.partition(uid(1));
         let stale = partition.bodies.current();
         assert_eq!(partition.collect_bodies().await.unwrap(), 2);
         partition.bodies.0.store(stale);
@@ -250,7 +250,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn a_body_that_was_written_in_this_generation_is_left_to_the_next() {
         let (_directory, node) = with_garbage().await;
-        let partition = node.partition(uid(1));
+        let partition = &*node.partition(uid(1));
         let generation = partition.begin_generation().await.unwrap();
         report(partition, 1, 2, "old").await;
         report(partition, 1, 3, "new").await;
