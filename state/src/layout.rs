@@ -151,12 +151,12 @@ pub fn stored_region(documents: &Documents, partition: usize) -> Option<&store::
     regions.rfind(|region| region.first_partition as usize <= partition)
 }
 
-/// Checks the name of a region or zone. Names appear in selectors and labels.
+/// Checks the name of a region or zone. Names appear in selectors and labels. An empty one means that none is set.
 pub fn check_name(name: &str) -> Result<String, String> {
     let allowed = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
-    match (1..=63).contains(&name.len()) && name.chars().all(allowed) {
+    match name.len() <= 63 && name.chars().all(allowed) {
         true => Ok(name.to_owned()),
-        false => Err("use 1 to 63 letters, digits, `-`, `_` or `.`, e.g. eu-west-1".to_owned()),
+        false => Err("use at most 63 letters, digits, `-`, `_` or `.`, e.g. eu-west-1".to_owned()),
     }
 }
 

@@ -111,6 +111,10 @@ impl Apart {
             format!("--data-dir={}", self.file(&format!("node-{node}"))),
         ];
         let mut args = [&own[..], &NODE.map(str::to_owned)].concat();
+        if !self.control_only.is_empty() {
+            // One led by each of the other nodes.
+            args.push("--partitions=3".to_owned());
+        }
         if self.control_only.contains(&node) {
             args.push("--no-partitions".to_owned());
         }

@@ -23,7 +23,7 @@ use system_tests::raw::{Http, Script};
 use system_tests::server::{Server, binary, free_address};
 use system_tests::wait::{eventually, holds};
 
-/// Five vote on what operators say and three in each inventory group, evenly; everybody has a copy of everything.
+/// Five vote on what operators say and three in each inventory group, evenly; no other node has a replica.
 fn is_shared(view: &View) -> bool {
     let votes = |node| {
         let groups = view.groups.iter().filter(|group| group.name != "control");
@@ -31,7 +31,7 @@ fn is_shared(view: &View) -> bool {
     };
     let placed = |group: &ClusterGroup| {
         let expected = if group.name == "control" { 5 } else { 3 };
-        (voters(group).len(), group.replicas.len()) == (expected, 5)
+        (voters(group).len(), group.replicas.len()) == (expected, expected)
     };
     // 24 votes for five.
     view.groups.iter().all(placed) && (1..=5).all(|node| [4, 5].contains(&votes(node)))
@@ -58,8 +58,7 @@ async fn five_founders_share_the_groups_and_what_has_a_quorum_goes_on_without_tw
     cluster.start_gateways(&binary(), 2);
     cluster.is_ready_as_a_whole();
     let crowd = Crowd::of(12, cluster.urls(), cluster.api()).await;
-    // All of them vote in everything at first. A node that does not answer in time makes a plan without balance, so it is
-    // made until it has some.
+    // A node that does not answer in time makes a plan without balance, so it is made until it has some.
     let view = eventually(PATIENCE, "the groups to be shared", async || {
         arrange(&crowd.cli);
         let view = crowd.api.cluster().await;
