@@ -114,6 +114,9 @@ impl Apart {
         if !self.control_only.is_empty() {
             // One led by each of the other nodes.
             args.push("--partitions=3".to_owned());
+        } else if self.nodes.len() == FIVE_NODES.len() {
+            // Every node votes in every group, as with three nodes.
+            args.push("--replication-factor=5".to_owned());
         }
         if self.control_only.contains(&node) {
             args.push("--no-partitions".to_owned());
