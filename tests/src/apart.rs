@@ -25,6 +25,8 @@ pub struct Apart {
     nodes: Vec<u8>,
     /// The nodes that store no partitions.
     control_only: &'static [u8],
+    /// Of every initial member.
+    options: &'static [&'static str],
     directory: tempfile::TempDir,
     disks: Vec<Disk>,
     crowd: Option<Crowd>,
@@ -42,12 +44,19 @@ impl Apart {
 
     /// As [`Apart::with`], on this network.
     pub async fn on(network: Network, nodes: &[u8], agents: usize) -> Self {
-        Apart::start_all(network, nodes, &[], agents).await
+        Apart::start_all(network, nodes, &[], &[], agents).await
+    }
+
+    /// Five nodes that all vote in every group.
+    pub async fn with_five_voters(agents: usize) -> Self {
+        let options = &["--replication-factor=5"];
+        Apart::start_all(Network::start(), &FIVE_NODES, &[], options, agents).await
     }
 
     /// Five nodes, of which 1 and 2 store no partitions. One of those two leads the control group.
     pub async fn with_dedicated_control(agents: usize) -> Self {
-        let scene = Apart::start_all(Network::start(), &FIVE_NODES, &[1, 2], agents).await;
+        let options = &["--partitions=3"];
+        let scene = Apart::start_all(Network::start(), &FIVE_NODES, &[1, 2], options, agents).await;
         scene.dedicated_leader().await;
         scene
     }
@@ -65,6 +74,7 @@ impl Apart {
         network: Network,
         nodes: &[u8],
         control_only: &'static [u8],
+        options: &'static [&'static str],
         agents: usize,
     ) -> Self {
         let mut directory = tempfile::Builder::new();
@@ -72,6 +82,7 @@ impl Apart {
             network,
             nodes: nodes.to_vec(),
             control_only,
+            options,
             disks: vec![],
             directory: directory.prefix("muster-network-").tempdir().unwrap(),
             crowd: None,
@@ -111,13 +122,7 @@ impl Apart {
             format!("--data-dir={}", self.file(&format!("node-{node}"))),
         ];
         let mut args = [&own[..], &NODE.map(str::to_owned)].concat();
-        if !self.control_only.is_empty() {
-            // One led by each of the other nodes.
-            args.push("--partitions=3".to_owned());
-        } else if self.nodes.len() == FIVE_NODES.len() {
-            // Every node votes in every group, as with three nodes.
-            args.push("--replication-factor=5".to_owned());
-        }
+        args.extend(self.options.iter().map(|option| (*option).to_owned()));
         if self.control_only.contains(&node) {
             args.push("--no-partitions".to_owned());
         }

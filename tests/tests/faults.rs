@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use proto::api::{ApplyRequest, Manifest};
-use system_tests::apart::{Apart, FIVE_NODES, GATEWAYS, NODES};
+use system_tests::apart::{Apart, GATEWAYS, NODES};
 use system_tests::crowd::{LOST_AFTER, PATIENCE, deposed};
 use system_tests::disk::Disk;
 use system_tests::manifest::{config, family, role};
@@ -88,7 +88,7 @@ fn a_leader_that_is_heard_by_everybody_and_hears_nobody_leads_no_more() {
 #[test]
 fn a_leader_that_is_heard_by_one_of_four_does_not_keep_a_majority_without_it_from_going_on() {
     in_own_network(async {
-        let scene = Apart::with(&FIVE_NODES, 24).await;
+        let scene = Apart::with_five_voters(24).await;
         let hash = scene.store("one").await;
         let id = scene.api.start("edge", "pausing").await.unwrap().id;
         scene.converge(&id, 2).await;

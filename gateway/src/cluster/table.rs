@@ -226,7 +226,7 @@ mod tests {
         let mut later_region = Table::default();
         later_region.take(&routes);
         assert_eq!(later_region.groups().collect::<Vec<_>>(), [0, 6, 7, 8]);
-        let groups = [0, 342, 1023].map(|slot| later_region.group(&uid(slot)));
+        let groups = [1, 342, 1023].map(|slot| later_region.group(&uid(slot)));
         assert_eq!(groups, [6, 7, 8]);
     }
 }

@@ -57,10 +57,20 @@ async fn a_node_that_takes_no_ends_of_connections_keeps_none_of_the_others_waiti
     let cluster = cluster(&stop);
     let (stuck, _, mut slow) = standing(1);
     let (well, _, mut quick) = standing(2);
+    let (without_replica, _, mut untold) = standing(3);
     stuck.close(Closed::default()).await;
-    cluster
-        .lines()
-        .extend([("a".to_owned(), stuck), ("b".to_owned(), well)]);
+    let lines = [("a", stuck), ("b", well), ("c", without_replica)];
+    let lines = lines.map(|(address, line)| (address.to_owned(), line));
+    cluster.lines().extend(lines);
+    cluster.take_routes(&Routes {
+        groups: vec![proto::edge::Route {
+            group: 1,
+            term: 1,
+            members: vec![1, 2],
+            ..Default::default()
+        }],
+        ..Routes::default()
+    });
     let uid = proto::uid::Uid::from_wire(&[7; 16]).unwrap();
     let mut telling = Box::pin(cluster.closed(uid, 3, true));
     assert!(telling.as_mut().now_or_never().is_none(), "one is full");
@@ -69,6 +79,7 @@ async fn a_node_that_takes_no_ends_of_connections_keeps_none_of_the_others_waiti
     slow.closes.try_recv().unwrap();
     telling.await;
     assert_eq!(slow.closes.try_recv().unwrap(), told);
+    assert!(untold.closes.try_recv().is_err());
 }
 
 #[tokio::test]
