@@ -60,7 +60,7 @@ impl PartitionClient<'_> {
     }
 
     pub fn group_id(&self) -> raft::GroupId {
-        routes::group_of(self.index)
+        crate::local::group_of(self.index)
     }
 
     /// This node's replica, if it is a member of the group.

@@ -2,9 +2,8 @@
 
 mod gateways;
 
-use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use opentelemetry::trace::FutureExt;
@@ -28,7 +27,7 @@ pub use gateways::{Gateways, Streams};
 use gateways::{Queues, Signs};
 
 use crate::cluster::Door;
-use crate::local::{Node, RegionReplicas};
+use crate::local::{Node, RegionReplicas, group_of};
 use crate::partition::{Error, Partition, Sign, chain};
 use crate::trace;
 
@@ -155,7 +154,7 @@ impl Edge for EdgeDoor {
             by,
             down,
             answers,
-            signs: Arc::new(Mutex::new(BTreeMap::new())),
+            signs: Arc::default(),
             places: Arc::new(Semaphore::new(REPORTS)),
         };
         tokio::spawn(conversation.run(said, answered));
@@ -506,7 +505,7 @@ impl Node {
             .into_iter()
             .flat_map(|r| r.partitions.clone());
         // Also those that do not run here: the gateway maps slots by their number.
-        let groups = std::iter::once(0).chain(partitions.map(|partition| partition as u32 + 1));
+        let groups = std::iter::once(0).chain(partitions.map(|partition| group_of(partition).0));
         let groups = groups.map(|group| match self.group(raft::GroupId(group)) {
             Some(running) => route(running.status()),
             None => Route {

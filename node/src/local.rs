@@ -180,6 +180,11 @@ pub(crate) async fn open_any(dir: PathBuf, replicated: bool) -> Result<Store, St
 
 // === impl Node ===
 
+/// The Raft group of a partition.
+pub(crate) fn group_of(partition: usize) -> GroupId {
+    GroupId(u32::try_from(partition + 1).unwrap_or(u32::MAX))
+}
+
 #[cfg(test)]
 impl Node {
     /// A node by itself on this directory, for tests.
@@ -198,8 +203,8 @@ impl Node {
 }
 
 impl Node {
-    /// Starts the control group and this node's replicas. Alone it answers when each has a leader and its memory is rebuilt; among
-    /// others nobody waits for them.
+    /// Starts the control group and this node's replicas. A single process waits until each has a leader and has rebuilt
+    /// its memory; a cluster node does not wait.
     pub async fn start(config: Config) -> Result<Arc<Node>, StartError> {
         let store = config.store.clone();
         let place = Place::of(&config);

@@ -106,7 +106,8 @@ impl Metrics {
         // The control leader counts the fleet, and any other node the agents that it stores.
         let counts: Vec<[u64; 3]> = match node.leads() {
             true => node.gather(&CountLinks).collect(),
-            false => replicas(node)
+            false => node
+                .hosted()
                 .iter()
                 .map(|replica| CountLinks.run(replica))
                 .collect(),
@@ -162,10 +163,7 @@ impl Metrics {
                 .group_ids()
                 .filter_map(|id| OneGroup::of(&node, GroupId(id)))
                 .collect(),
-            partitions: replicas(&node)
-                .iter()
-                .map(|p| OnePartition::of(p))
-                .collect(),
+            partitions: node.hosted().iter().map(|p| OnePartition::of(p)).collect(),
             disk: node.disk_use(),
             streams: node.gateways.streams(),
             notices: node.notices_waiting(),
@@ -175,13 +173,6 @@ impl Metrics {
             validations: node.otelcol.under_way(),
         }
     }
-}
-
-fn replicas(node: &Node) -> Vec<Arc<Partition>> {
-    node.layout()
-        .partitions()
-        .filter_map(|at| node.replica(at))
-        .collect()
 }
 
 impl fmt::Debug for Metrics {

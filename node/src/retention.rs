@@ -59,7 +59,7 @@ async fn unconfirmed_node(node: &Node) -> Option<NodeId> {
 
 async fn pass(node: &Node, retention: Retention) {
     let cutoff_ms = |keep| now_ms().saturating_sub(millis(keep));
-    let partitions = node.hosted().to_vec();
+    let partitions = node.hosted();
     for partition in partitions.iter().filter(|partition| partition.leads()) {
         let group = partition.ledger.name();
         log(group, "bodies", partition.collect_bodies().await);

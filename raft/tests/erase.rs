@@ -64,6 +64,7 @@ async fn an_erased_replica_does_not_elect_a_voter_that_missed_the_move() {
     // Node 3 still counts 1, 2 and 3 as voters, and campaigns after each election timeout.
     let calls = cluster.wires.calls();
     eventually("several campaigns", || cluster.wires.calls() > calls + 10).await;
+    // No event shows that an election was lost, so leave time for a wrong win to take effect.
     tokio::time::sleep(Duration::from_millis(200)).await;
     let accepted = cluster.group(3).propose(entry("split", 1)).await;
     assert!(accepted.is_err(), "a second leader: {accepted:?}");

@@ -119,7 +119,7 @@ macro_rules! sequences {
                 self.iter().map(T::to_wire).collect()
             }
 
-            #[allow(clippy::useless_conversion, clippy::unnecessary_fallible_conversions)]
+            #[allow(clippy::useless_conversion, clippy::unnecessary_fallible_conversions, reason = "only arrays can fail")]
             fn from_wire(owned: Self::Owned) -> Option<Self> {
                 let items: Vec<T> = owned.into_iter().map(T::from_wire).collect::<Option<_>>()?;
                 items.try_into().ok()

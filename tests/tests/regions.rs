@@ -68,6 +68,7 @@ async fn outages(nodes_each: u8, outage: Duration) {
         holds((listed.len(), healthy) == (AGENTS + 2, AGENTS + 2), listed)
     })
     .await;
+    // The length of the outage is what is tested.
     tokio::time::sleep_until(healed_at).await;
     assert_eq!(
         [US, AP].map(|region| offered(&fleets[region], &second)),

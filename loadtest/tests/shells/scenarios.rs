@@ -130,6 +130,7 @@ async fn errors_and_lost_agents_fail_a_run() {
             .unwrap()
             .contains("measuring")
     );
+    // The worker ends its warm-up by its own clock, and errors before that do not count.
     tokio::time::sleep(Duration::from_secs(1)).await;
     server.refuse(500, 3);
     ends_with(3, child).await;

@@ -166,8 +166,6 @@ async fn begin(
 }
 
 /// Starts each partition alone and verifies its audit log. Returns the number of agents.
-///
-/// A region that was created while the backup ran is not in it, and starts empty.
 async fn check_partitions(store: &Store, layout: &Layout, place: &Place) -> Result<u64, Error> {
     let mut agents = 0;
     for (id, partition) in (1..).zip(layout.partitions()) {

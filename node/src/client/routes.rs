@@ -7,10 +7,11 @@ use std::time::{Duration, Instant};
 use arc_swap::ArcSwap;
 use fleet::program::Program;
 use proto::cluster::GroupDescription;
-use raft::{GroupId, NodeId};
+use raft::NodeId;
 use tokio::sync::Notify;
 
 use crate::cluster::Cluster;
+use crate::local::group_of;
 
 /// The shortest pause between two descriptions of a node, while some partition has no known leader.
 const REFRESH: Duration = Duration::from_millis(250);
@@ -20,10 +21,6 @@ const UNREACHABLE: Duration = Duration::from_secs(10);
 
 /// For so long after a query from the control leader, partition leaders keep their catalogs.
 const QUERIED: Duration = Duration::from_secs(60);
-
-pub(super) fn group_of(partition: usize) -> GroupId {
-    GroupId(u32::try_from(partition + 1).unwrap_or(u32::MAX))
-}
 
 /// The state that a node's partition clients share.
 #[derive(Default)]

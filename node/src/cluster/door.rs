@@ -194,7 +194,7 @@ impl Door {
         group: u32,
     ) -> Result<Arc<Partition>, Status> {
         let node = self.running(from, caller)?;
-        let partition = replica(node, group);
+        let partition = node.of_group(GroupId(group));
         let partition = partition.filter(|partition| partition.leads());
         partition.ok_or_else(|| not_led(group))
     }
@@ -219,10 +219,6 @@ fn understood(caller: &Caller, own: NodeId) -> Result<(), Status> {
     let spoken = Spoken::of(caller.protocol, caller.protocol_highest);
     protocol::check(&who, spoken, &own.to_string())
         .map_err(|refused| Status::permission_denied(refused.to_string()))
-}
-
-fn replica(node: &Node, group: u32) -> Option<Arc<Partition>> {
-    node.replica((group as usize).checked_sub(1)?)
 }
 
 fn no_group() -> Status {
@@ -383,7 +379,7 @@ impl Peer for Door {
         let node = self.running(&from, request.caller.as_ref())?;
         let group = GroupId(request.group);
         // Who asks counts back from when it did so: an age that includes the read would count that time twice.
-        let looked_ms = replica(node, group.0).map_or(0, |p| p.evidence_age_ms());
+        let looked_ms = node.of_group(group).map_or(0, |p| p.evidence_age_ms());
         let read = node.group(group).ok_or_else(no_group)?.linearize().await;
         let index = read.map_err(|error| match error {
             raft::ReadError::NotLeader { .. } => not_led(request.group),

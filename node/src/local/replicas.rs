@@ -9,12 +9,12 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use proto::uid::Uid;
-use raft::{Bootstrap, GroupId, Holding, NodeId, Store};
+use raft::{Bootstrap, Holding, NodeId, Store};
 use state::layout::{Layout, Region, partition_name, stored_region};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use super::{Node, Place, StartError, start_group, tasks};
+use super::{Node, Place, StartError, group_of, start_group, tasks};
 use crate::cluster::members::{Found, find};
 use crate::inventory::Index;
 use crate::partition::{self, Partition, chain};
@@ -118,7 +118,7 @@ impl Node {
         }
     }
 
-    /// Has a replica started because a peer has addressed it. The peer sends its message again.
+    /// Requests the start of a replica that a peer has addressed. The peer sends its message again.
     pub(super) fn request_replica(&self, partition: usize) {
         if self.layout().partitions().contains(&partition) {
             lock(&self.replicas.requested).insert(partition);
@@ -272,10 +272,6 @@ pub(super) async fn supervise(node: Arc<Node>, store: Store, stop: CancellationT
             tracing::error!(error = %chain(&error), "cannot start a replica");
         }
     }
-}
-
-fn group_of(partition: usize) -> GroupId {
-    GroupId(partition as u32 + 1)
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -166,7 +166,7 @@ pub struct Partition {
     program: ArcSwap<Program>,
     /// Cache of [`Partition::isolated`].
     paused_program: ArcSwap<Program>,
-    /// Agents that have something to pass on, of all partitions that this node has replicas of.
+    /// Agents that have something to pass on, of every region in which this node stores a partition.
     pub(crate) predecessors: ArcSwap<Predecessors>,
     /// Families that send once more what an agent has drifted from; as new as the program.
     re_offering: ArcSwap<BTreeSet<String>>,
