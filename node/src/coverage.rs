@@ -11,12 +11,11 @@ use fleet::selector::{Facts, Selector};
 use proto::api::{CoverageCounts, CoverageGap, GapKind};
 use proto::store::{self, Link};
 use proto::uid::Uid;
-use raft::Fatal;
 
 use crate::client::Query;
 use crate::drift::Norms;
 use crate::inventory::Row;
-use crate::ledger::{View, table};
+use crate::ledger::{Fatal, View, table};
 use crate::local::Node;
 use crate::partition::{Partition, desired_of, place_of};
 

@@ -1,6 +1,5 @@
 //! A node: opens the store, starts its groups, runs the leaders and the controller.
 
-mod reach;
 mod replicas;
 mod tasks;
 
@@ -8,8 +7,10 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use ::control::Context;
+use partition::runtime::Instant;
 use proto::cluster::NodeDescription;
 use proto::edge::Notice;
 use proto::uid::Uid;
@@ -21,6 +22,7 @@ use tokio::sync::broadcast;
 use tokio_util::sync::CancellationToken;
 
 use crate::backup;
+use crate::client::{Partitions, Peers, Routes};
 
 use crate::cluster::compare::{Compared, found_differing, found_disputed};
 use crate::cluster::group::{AnyGroup, any};
@@ -28,13 +30,12 @@ use crate::cluster::{Cluster, Wires, handover, members};
 use crate::control::{Control, ControlMirror};
 use crate::controller::ask;
 use crate::edge::Gateways;
-use crate::ledger::{Leaders, Ledger, Machine};
+use crate::ledger::{Leaders, Ledger, Machine, Replica};
 use crate::otelcol::{self, Otelcol};
-use crate::partition::{self, Partition};
+use crate::partition::Partition;
 
-pub(crate) use reach::Uncounted;
 pub use replicas::RegionReplicas;
-use replicas::Replicas;
+pub(crate) use replicas::Replicas;
 
 /// Notices that a slow gateway may be behind by. Beyond it asks anew at each agent's next message.
 const NOTICES: usize = 4096;
@@ -47,9 +48,6 @@ const TASKS: Duration = Duration::from_secs(1);
 
 /// An election of the control group is over by then.
 const DEAF: Duration = Duration::from_secs(6);
-
-/// What did not work at a leader is tried again after this.
-const AGAIN: Duration = Duration::from_millis(100);
 
 /// Settings.
 #[derive(Clone)]
@@ -108,24 +106,16 @@ pub enum StartError {
     },
 }
 
-/// A running node.
+/// A running node. It dereferences to its [`Context`].
 pub struct Node {
     store: std::sync::Mutex<Option<Store>>,
-    /// What each open rollout waits for, as the controller saw it last.
-    pub waiting: crate::controller::Board,
-    /// What the controller has counted.
-    pub tally: crate::controller::tally::Tally,
-    /// Asks what gates want to know from outside.
-    pub asker: ask::Asker,
-    /// What the collectors' own metrics show about open waves.
-    pub evidence: crate::controller::evidence::Evidence,
+    context: Context,
     /// Tries configs before they are stored.
     pub otelcol: Otelcol,
     /// The control group.
     pub control_ledger: Ledger<ControlMirror>,
-    /// Its documents.
-    pub control: Control,
-    replicas: Replicas,
+    replicas: Arc<Replicas>,
+    pub(crate) peers: Arc<Peers>,
     /// The other nodes; none: this one is alone.
     pub cluster: Option<Arc<Cluster>>,
     /// The gateways that are connected.
@@ -133,7 +123,7 @@ pub struct Node {
     /// What comparisons of the groups that are led here have shown.
     pub(crate) compared: Compared,
     /// Where the partitions are led.
-    pub(crate) routes: Arc<crate::client::Routes>,
+    pub(crate) routes: Arc<Routes>,
     /// One backup at a time: each keeps old state from being removed while it reads.
     pub(crate) backing_up: Arc<tokio::sync::Semaphore>,
     /// One plan of the cluster at a time.
@@ -180,6 +170,14 @@ pub(crate) async fn open_any(dir: PathBuf, replicated: bool) -> Result<Store, St
 
 // === impl Node ===
 
+impl std::ops::Deref for Node {
+    type Target = Context;
+
+    fn deref(&self) -> &Context {
+        &self.context
+    }
+}
+
 /// The Raft group of a partition.
 pub(crate) fn group_of(partition: usize) -> GroupId {
     GroupId(u32::try_from(partition + 1).unwrap_or(u32::MAX))
@@ -220,23 +218,29 @@ impl Node {
             source,
         })?;
         let standalone = config.cluster.is_none() || first == Holding::Replica;
+        let retention = config.partition.retention;
+        let peers = Arc::new(Peers {
+            replicas: Arc::new(Replicas::new(place, config.partition, standalone)),
+            cluster: config.cluster.clone(),
+            routes: Arc::default(),
+            control: control.clone(),
+        });
+        let partitions = Partitions::new(control, peers.clone());
+        let context = Context::new(partitions, Arc::new(control_ledger.clone()), config.ask);
         let node = Arc::new(Node {
             store: std::sync::Mutex::new(Some(store.clone())),
-            waiting: crate::controller::Board::default(),
-            tally: crate::controller::tally::Tally::default(),
-            asker: ask::Asker::new(config.ask),
-            evidence: crate::controller::evidence::Evidence::default(),
+            context,
             otelcol: Otelcol::new(config.otelcol),
             denials: Default::default(),
             keep_absent: config.keep_absent,
-            retention: config.partition.retention,
+            retention,
             control_ledger,
-            control,
-            replicas: Replicas::new(place, config.partition, standalone),
+            replicas: peers.replicas.clone(),
             cluster: config.cluster,
             gateways: Gateways::default(),
             compared: Compared::default(),
-            routes: Arc::default(),
+            routes: peers.routes.clone(),
+            peers,
             backing_up: Arc::new(tokio::sync::Semaphore::new(1)),
             arranging: Arc::new(tokio::sync::Semaphore::new(1)),
             started: Instant::now(),
@@ -256,11 +260,6 @@ impl Node {
     /// Registers this node with the others, until that has worked. Err: it may not run under its number.
     pub async fn register(self: &Arc<Self>) -> Result<(), String> {
         members::register_self(self, &self.stop).await
-    }
-
-    /// Does this node lead the control group? Only there operators are answered and rollouts moved.
-    pub fn leads(&self) -> bool {
-        self.control_ledger.leads()
     }
 
     /// The hosted replica that keeps this agent.
@@ -299,7 +298,7 @@ impl Node {
     pub(crate) fn group(&self, group: GroupId) -> Option<Arc<dyn AnyGroup>> {
         Some(match group.0 {
             0 => any(self.control_ledger.group()),
-            _ => any(self.of_group(group)?.ledger.group()),
+            _ => any(self.of_group(group)?.storage().group()),
         })
     }
 
@@ -440,7 +439,7 @@ impl Node {
             futures::future::join_all(partitions.iter().map(|p| p.write_numbers())).await;
         }
         for partition in partitions {
-            partition.ledger.group().shutdown().await;
+            partition.storage().group().shutdown().await;
         }
         self.control_ledger.group().shutdown().await;
         let store = self

@@ -14,11 +14,10 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use raft::Fatal;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio_util::sync::CancellationToken;
 
-use crate::ledger::ProposeError;
+use crate::ledger::{Fatal, ProposeError};
 use crate::local::Node;
 use crate::partition::chain;
 use conditions::Watcher;

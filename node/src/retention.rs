@@ -8,7 +8,7 @@ use state::control::rollout_state;
 use state::retention::{Retention, expired_rollouts};
 use tokio_util::sync::CancellationToken;
 
-use crate::ledger::{PruneError, act, delete, entry, now_ms, table};
+use crate::ledger::{PruneError, Replica, act, delete, entry, now_ms, table};
 use crate::local::Node;
 use crate::partition::{chain, millis};
 
@@ -64,7 +64,9 @@ async fn pass(node: &Node, retention: Retention) {
         let group = partition.ledger.name();
         log(group, "bodies", partition.collect_bodies().await);
         if let Some(keep) = retention.audit {
-            let pruned = partition.ledger.prune_audit("partition", cutoff_ms(keep));
+            let pruned = partition
+                .storage()
+                .prune_audit("partition", cutoff_ms(keep));
             log(group, "audit events", pruned.await);
         }
     }
@@ -106,7 +108,7 @@ async fn prune_rollouts(node: &Node, cutoff_ms: u64) -> Result<u64, PruneError> 
     Ok(removed)
 }
 
-fn log(group: &str, kind: &str, outcome: Result<u64, PruneError>) {
+fn log(group: &str, kind: &str, outcome: Result<u64, impl std::error::Error>) {
     match outcome {
         Ok(0) => {}
         Ok(removed) => tracing::info!(group, kind, removed, "retention removed old data"),

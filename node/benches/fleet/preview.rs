@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use node::Node;
-use node::ledger::{entry, put, table};
+use node::ledger::{Replica, entry, put, table};
 use node::partition::body::{Remembered, address};
 use prost::Message;
 use proto::api;
@@ -81,7 +81,7 @@ async fn fill(node: &Node, agents: usize) {
                 .chunks(BATCH)
                 .map(|part| entry(part.to_vec(), vec![])),
         );
-        for stored in partition.ledger.propose_many(&entries).await {
+        for stored in partition.storage().propose_many(&entries).await {
             stored.expect("agents");
         }
     }

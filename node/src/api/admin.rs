@@ -17,7 +17,7 @@ use super::watch::Watch;
 use super::{Api, broken, heavy, not_stored};
 use crate::client::agents::Tallies;
 use crate::client::{GroupClient, Info, PartitionClient, Query, ReadAudit, StoreError};
-use crate::ledger::{act, entry, now_ms, once, put, table};
+use crate::ledger::{Replica, act, entry, now_ms, once, put, table};
 use crate::partition::Partition;
 use crate::typed;
 
@@ -173,7 +173,7 @@ impl Query for VerifyAudit {
     type Reply = Result<Encoded<api::VerifyAuditResponse>, StoreError>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
-        verified(&partition.ledger).map(Encoded)
+        verified(partition.storage()).map(Encoded)
     }
 }
 
@@ -487,7 +487,9 @@ impl AdminService for Api {
                 }
                 info.agents += agents;
                 let (term, applied) = status.map_or((0, 0), |status| (status.term, status.applied));
-                let leader = client.local().is_some_and(|replica| replica.ledger.leads());
+                let leader = client
+                    .local()
+                    .is_some_and(|replica| replica.storage().leads());
                 info.groups.push(api::GroupInfo {
                     name: client.name(),
                     term,

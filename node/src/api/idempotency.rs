@@ -186,7 +186,12 @@ pub(crate) async fn prune(node: Arc<Node>) {
     }
     let ledger = node.control_ledger.clone();
     let found = tokio::task::spawn_blocking(move || surplus(&ledger.view()?, KEPT)).await;
-    match found.unwrap_or_else(|error| Err(raft::Fatal::because("scan idempotency keys", error))) {
+    match found.unwrap_or_else(|error| {
+        Err(crate::ledger::Fatal::because(
+            "scan idempotency keys",
+            error,
+        ))
+    }) {
         Ok(writes) => {
             for writes in writes.chunks(PRUNED_AT_ONCE) {
                 remove(&node, writes.to_vec()).await;
@@ -196,7 +201,7 @@ pub(crate) async fn prune(node: Arc<Node>) {
     }
 }
 
-fn surplus(view: &View, kept: usize) -> Result<Vec<Write>, raft::Fatal> {
+fn surplus(view: &View, kept: usize) -> Result<Vec<Write>, crate::ledger::Fatal> {
     let mut all: Vec<_> = view
         .scan::<RequestBinding>(table::REQUEST, &[])
         .collect::<Result<_, _>>()?;

@@ -40,7 +40,7 @@ use proto::api::rollout_service_server::RolloutServiceServer;
 use proto::api::usage_service_server::UsageServiceServer;
 use tonic::{Request, Status};
 
-use crate::ledger::ProposeError;
+use crate::ledger::{LogError, ProposeError};
 use crate::local::Node;
 use crate::partition::chain;
 
@@ -178,13 +178,13 @@ fn not_stored(error: &ProposeError) -> Status {
         )),
         ProposeError::StaleEpoch(_) => Status::aborted(text),
         ProposeError::Group {
-            source: raft::ProposeError::TooLarge { .. },
+            source: LogError::TooLarge { .. },
             ..
         } => Status::resource_exhausted(format!(
             "{text}: nothing was stored; send a smaller request, or apply a source in parts with --keep-gone"
         )),
         ProposeError::Group {
-            source: raft::ProposeError::NotLeader { .. },
+            source: LogError::NotLeader,
             ..
         } => Status::unavailable(format!("{text}: nothing was stored; try again in a moment")),
         ProposeError::Group { .. } => Status::unavailable(format!(
@@ -208,7 +208,7 @@ fn short(what: &str, text: &str) -> Result<(), Status> {
 }
 
 /// The database failed.
-fn broken(error: &raft::Fatal) -> Status {
+fn broken(error: &crate::ledger::Fatal) -> Status {
     Status::internal(chain(error))
 }
 

@@ -264,7 +264,7 @@ impl Api {
                 .node
                 .control_ledger
                 .audit_head()
-                .map_err(|e| broken(&e))?,
+                .map_err(|e| broken(&crate::ledger::Fatal::storage(e)))?,
         })
     }
 

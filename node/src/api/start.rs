@@ -10,11 +10,12 @@ use proto::api;
 use proto::store::{self, RevisionState, RolloutState};
 use tonic::Status;
 
-use super::governance::{asked_by_owners, check_approvals};
+use super::governance::asked_by_owners;
 use super::{Actor, Api, broken, details, not_stored, short};
+use crate::approvals::check_approvals;
 use crate::checks;
-use crate::control::{Doc, Documents, plan_to_store, rollout_state, stored_rollout_state};
-use crate::controller::prepare::led_to;
+use crate::control::{Doc, Documents, plan_to_store, rollout_state};
+use crate::controller::prepare::{led_to, supersede_with};
 use crate::ledger::{act, entry, now_ms, once, put, table};
 use crate::preview::{self, Preview, plan_of, short_id};
 
@@ -601,28 +602,6 @@ impl Start {
             detail,
         )
     }
-}
-
-/// Ends an open rollout in favour of another one.
-pub fn supersede_with(
-    open: &Doc<store::Rollout>,
-    next: State,
-    by: &store::Rollout,
-    actor: &str,
-) -> (store::Write, store::Act) {
-    let mut old = store::Rollout {
-        state: stored_rollout_state(next).into(),
-        cause: format!("replaced by {} with revision {}, by {actor}", by.id, by.to),
-        ended_ms: now_ms(),
-        ..store::Rollout::clone(&open.value)
-    };
-    crate::controller::evidence::drop_baselines(&mut old, &[]);
-    let object = format!("rollout/{}", old.id);
-    let act = act(actor, "rollout.supersede", object, old.cause.clone());
-    (
-        put(table::ROLLOUT, old.id.as_str(), open.version, &old),
-        act,
-    )
 }
 
 #[cfg(test)]

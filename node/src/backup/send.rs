@@ -65,8 +65,16 @@ async fn all(
     let partitions = clients.len();
     for client in clients {
         let unreadable = |why| unreadable(&client.name(), why);
-        let export = Box::pin(client.export()).await.map_err(unreadable)?;
-        let chunks = begin(client.group_id(), &client.name(), export.applied, to).await?;
+        let export = Box::pin(crate::client::export(node, client.index))
+            .await
+            .map_err(unreadable)?;
+        let chunks = begin(
+            crate::local::group_of(client.index),
+            &client.name(),
+            export.applied,
+            to,
+        )
+        .await?;
         export.write(chunks).await.map_err(unreadable)?;
     }
     let control: &dyn GroupClient = &node.control_ledger;

@@ -8,11 +8,12 @@ use fleet::audit::{Broken, Head};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use proto::store::ActRecord;
-use raft::{Fatal, GroupStatus};
+use raft::GroupStatus;
 
-use super::remote::{Call, Method, Opened, Remote};
-use super::{PartitionClient, Query, StoreError};
-use crate::ledger::{Ledger, Mirror};
+use super::remote::{Call, Method, Opened};
+use super::{Query, StoreError};
+use crate::ledger::{Fatal, Ledger, Mirror, Replica};
+use crate::local::Node;
 use crate::partition::{Partition, chain};
 
 /// A replica of any Raft group on this node.
@@ -54,7 +55,7 @@ impl<M: Mirror> GroupClient for Ledger<M> {
     }
 
     fn audit_head(&self) -> Result<u64, Fatal> {
-        Ledger::audit_head(self)
+        Ledger::audit_head(self).map_err(Fatal::storage)
     }
 
     fn audit_among(
@@ -63,15 +64,15 @@ impl<M: Mirror> GroupClient for Ledger<M> {
         limit: usize,
         wanted: &dyn Fn(&ActRecord) -> bool,
     ) -> Result<Vec<ActRecord>, Fatal> {
-        Ledger::audit_among(self, seqs, limit, wanted)
+        Ledger::audit_among(self, seqs, limit, wanted).map_err(Fatal::storage)
     }
 
     fn each_audit(&self, visit: &mut dyn FnMut(ActRecord) -> ControlFlow<()>) -> Result<(), Fatal> {
-        Ledger::each_audit(self, visit)
+        Ledger::each_audit(self, visit).map_err(Fatal::storage)
     }
 
     fn verify(&self) -> Result<Result<Head, Broken>, Fatal> {
-        Ledger::verify(self)
+        Ledger::verify(self).map_err(Fatal::storage)
     }
 
     fn sync(&self) -> BoxFuture<'_, Result<u64, String>> {
@@ -129,7 +130,7 @@ impl Query for ReadAudit {
     type Reply = Result<(Vec<ActRecord>, u64), StoreError>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
-        self.of(&partition.ledger)
+        self.of(partition.storage())
     }
 }
 
@@ -145,38 +146,36 @@ enum Source {
     Remote(Box<Opened>),
 }
 
-impl PartitionClient<'_> {
-    /// Err: why the partition cannot be read.
-    pub async fn export(&self) -> Result<Export, String> {
-        if let Some(replica) = self.local() {
-            let applied = GroupClient::sync(&replica.ledger).await?;
-            return Ok(Export {
-                applied,
-                source: Source::Local(replica),
-            });
-        }
-        let remote = Remote::of(self.node).ok_or("it has no replica")?;
-        let call = Call {
-            partition: self.index,
-            method: Method::Export,
-            body: Default::default(),
-        };
-        let opened = remote
-            .to_leader(&call)
-            .await
-            .map_err(|status| status.message().to_owned())?;
-        Ok(Export {
-            applied: opened.header.applied,
-            source: Source::Remote(Box::new(opened)),
-        })
+/// Err: why the partition cannot be read.
+pub async fn export(node: &Node, partition: usize) -> Result<Export, String> {
+    if let Some(replica) = node.client(partition).local() {
+        let applied = GroupClient::sync(replica.storage()).await?;
+        return Ok(Export {
+            applied,
+            source: Source::Local(replica),
+        });
     }
+    let remote = node.peers.remote().ok_or("it has no replica")?;
+    let call = Call {
+        partition,
+        method: Method::Export,
+        body: Default::default(),
+    };
+    let opened = remote
+        .to_leader(&call)
+        .await
+        .map_err(|status| status.message().to_owned())?;
+    Ok(Export {
+        applied: opened.header.applied,
+        source: Source::Remote(Box::new(opened)),
+    })
 }
 
 impl Export {
     /// The writer may block.
     pub async fn write(self, mut to: Box<dyn Write + Send>) -> Result<(), String> {
         let mut opened = match self.source {
-            Source::Local(replica) => return GroupClient::export(&replica.ledger, to).await,
+            Source::Local(replica) => return GroupClient::export(replica.storage(), to).await,
             Source::Remote(opened) => opened,
         };
         while let Some(piece) = opened

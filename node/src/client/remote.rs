@@ -1,18 +1,16 @@
 //! Calls to a partition on another node.
 
-use std::sync::{Arc, mpsc};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use proto::cluster::partition_service_client::PartitionServiceClient;
 use proto::cluster::{PartitionReply, PartitionRequest};
-use serde::de::DeserializeOwned;
 use tonic::{Code, Status, Streaming};
 
 use super::routes::{Routes, Target};
-use super::wire;
+use super::{Reply, Request, wire};
 use crate::cluster::Cluster;
-use crate::local::Node;
 
 /// A node that sends no header within this is unreachable. It covers the server's own waits and a slow link.
 const HEADER: Duration = Duration::from_secs(3);
@@ -43,26 +41,13 @@ pub(super) struct Call {
     pub body: Bytes,
 }
 
-impl Call {
-    pub fn query(partition: usize, name: &'static str, body: Vec<u8>) -> Self {
+impl From<Request> for Call {
+    fn from(request: Request) -> Self {
         Call {
-            partition,
-            method: Method::Query(name),
-            body: body.into(),
+            partition: request.partition,
+            method: Method::Query(request.name),
+            body: request.body,
         }
-    }
-}
-
-pub(super) struct Reply {
-    pub stale: bool,
-    data: Vec<u8>,
-}
-
-impl Reply {
-    pub fn decode<T: DeserializeOwned>(&self, name: &str) -> Option<T> {
-        wire::decode(&self.data)
-            .inspect_err(|status| refused(name, status))
-            .ok()
     }
 }
 
@@ -104,21 +89,12 @@ impl Opened {
 
 #[derive(Clone)]
 pub(super) struct Remote {
-    cluster: Arc<Cluster>,
-    routes: Arc<Routes>,
-    epoch: u64,
+    pub cluster: Arc<Cluster>,
+    pub routes: Arc<Routes>,
+    pub epoch: u64,
 }
 
 impl Remote {
-    /// None: this process is not part of a cluster.
-    pub fn of(node: &Node) -> Option<Self> {
-        Some(Remote {
-            cluster: node.cluster.clone()?,
-            routes: node.routes.clone(),
-            epoch: node.control.read().epoch().0,
-        })
-    }
-
     /// Asks the leader, or else any replica. None: none responded.
     pub async fn query(self, call: Call) -> Option<Reply> {
         let mut silent = 0;
@@ -229,27 +205,4 @@ fn is_about_the_call(status: &Status) -> bool {
         status.code(),
         Code::InvalidArgument | Code::OutOfRange | Code::ResourceExhausted
     )
-}
-
-/// A query that is under way.
-pub(super) struct Pending(mpsc::Receiver<Option<Reply>>);
-
-impl Pending {
-    /// Blocks this thread, after handing its other tasks to another one.
-    pub fn wait(self) -> Option<Reply> {
-        tokio::task::block_in_place(|| self.0.recv().ok().flatten())
-    }
-}
-
-/// Sends queries concurrently.
-pub(super) fn start(node: &Node, calls: Vec<Option<Call>>) -> Vec<Pending> {
-    let remote = (!calls.is_empty()).then(|| Remote::of(node)).flatten();
-    let start = |call: Option<Call>| {
-        let (send, receive) = mpsc::channel();
-        if let Some((remote, call)) = remote.clone().zip(call) {
-            tokio::spawn(async move { send.send(remote.query(call).await).is_ok() });
-        }
-        Pending(receive)
-    };
-    calls.into_iter().map(start).collect()
 }

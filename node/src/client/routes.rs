@@ -4,8 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use arc_swap::ArcSwap;
-use fleet::program::Program;
 use proto::cluster::GroupDescription;
 use raft::NodeId;
 use tokio::sync::Notify;
@@ -27,7 +25,6 @@ const QUERIED: Duration = Duration::from_secs(60);
 pub struct Routes {
     known: Mutex<Known>,
     described: Notify,
-    pub(super) program: ArcSwap<Program>,
 }
 
 #[derive(Default)]

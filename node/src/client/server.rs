@@ -13,9 +13,9 @@ use tokio::sync::mpsc::{self, Sender};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
-use super::command::Command;
-use super::wire;
+use super::{run_command, wire};
 use crate::cluster::Door;
+use crate::ledger::Replica;
 use crate::local::Node;
 use crate::partition::{Partition, chain};
 
@@ -38,10 +38,10 @@ async fn prepare(
     let client = node.client(request.partition as usize);
     let replica = client
         .local()
-        .filter(|replica| request.allow_stale || replica.ledger.leads());
+        .filter(|replica| request.allow_stale || replica.storage().leads());
     let replica = replica
         .ok_or_else(|| Status::failed_precondition(format!("{} is not led here", client.name())))?;
-    let group = replica.ledger.group().clone();
+    let group = replica.storage().group().clone();
     let confirmed = async {
         let mut changes = node.control.changes();
         while node.control.read().epoch().0 < request.epoch {
@@ -54,7 +54,7 @@ async fn prepare(
     } else {
         CONFIRM_WITHOUT_LEASE
     };
-    let applied = match replica.ledger.leads() && !replica.is_alone() {
+    let applied = match replica.storage().leads() && !replica.is_alone() {
         true => tokio::time::timeout(patience, confirmed)
             .await
             .ok()
@@ -145,10 +145,7 @@ impl PartitionService for Door {
         let (node, request) = (self.admit(&request)?, request.into_inner());
         let (replica, header) = prepare(&node, &request).await?;
         // A task, so that a broken connection does not stop a command halfway.
-        let run = async move {
-            let [command]: [Command; 1] = wire::decode(&request.body)?;
-            wire::encode(&[command.run(&replica).await])
-        };
+        let run = async move { run_command(&replica, &request.body).await };
         Ok(respond(header, tokio::spawn(run)))
     }
 
@@ -162,7 +159,7 @@ impl PartitionService for Door {
         tokio::task::spawn_blocking(move || {
             let mut sink = BufWriter::with_capacity(CHUNK, Pieces(send.clone()));
             let exported = replica
-                .ledger
+                .storage()
                 .group()
                 .export(&mut sink)
                 .map_err(std::io::Error::from);

@@ -11,13 +11,14 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use fleet::audit;
 use fleet::digest::Digest;
+use partition::ledger::version_of;
 use prost::Message;
-use proto::store::{ActRecord, Conflict, Entry, Outcome, StaleEpoch, outcome};
+use proto::store::{ActRecord, Entry, Outcome, outcome};
 use raft::{Fatal, Group, GroupId, NodeId, ReadError};
 
 use super::machine::{Machine, head_of, versioned};
 use super::prune::checkpoint;
-use super::{Mirror, record, table};
+use super::{LogError, Mirror, ProposeError, ReadMark, record, table};
 
 type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
@@ -51,72 +52,12 @@ pub struct Proposed {
     pub applied: u64,
 }
 
-/// Where a linearizable read stands.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct ReadMark {
-    /// Whoever has applied it reads everything that was answered before.
-    pub index: u64,
-    /// How long ago a partition's leader looked at its agents; 0 for the control group.
-    pub looked_ms: u64,
-}
-
 /// One group.
 pub struct Ledger<M: Mirror> {
     name: String,
     group: Group<Machine<M>>,
     /// None: there is no other node.
     leaders: Option<Arc<dyn Leaders>>,
-}
-
-/// Why an entry was not stored.
-#[derive(Debug, thiserror::Error)]
-pub enum ProposeError {
-    /// Somebody else changed the document meanwhile.
-    #[error("document {:?} of table {} has version {}, {} was expected", String::from_utf8_lossy(&.0.key), .0.table, .0.found, .0.expected)]
-    Conflict(Conflict),
-    /// The program it was decided on is not the newest that the group accepted.
-    #[error("decided on program {}, the group accepts none before {}", .0.epoch, .0.floor)]
-    StaleEpoch(StaleEpoch),
-    /// No leader, no answer, or the node stops.
-    #[error("group {group} did not store it")]
-    Group {
-        /// Which.
-        group: String,
-        /// Why.
-        #[source]
-        source: raft::ProposeError,
-    },
-    /// An answer of the machine that this version does not know.
-    #[error("group {0} answered something unknown")]
-    Answer(String),
-}
-
-/// Documents at one applied position.
-pub struct View(raft::View);
-
-impl ProposeError {
-    /// Is it sure that nothing was stored, and that nothing of it will be? Everything else may be committed yet.
-    pub fn stored_nothing(&self) -> bool {
-        match self {
-            ProposeError::Conflict(_) | ProposeError::StaleEpoch(_) => true,
-            ProposeError::Group { source, .. } => matches!(
-                source,
-                raft::ProposeError::NotLeader { .. } | raft::ProposeError::TooLarge { .. }
-            ),
-            ProposeError::Answer(_) => false,
-        }
-    }
-
-    /// Was there no leader, so that nothing has happened?
-    pub fn is_leaderless(&self) -> bool {
-        matches!(
-            self,
-            ProposeError::Group {
-                source: raft::ProposeError::NotLeader { .. },
-                ..
-            }
-        )
-    }
 }
 
 // === impl Ledger ===
@@ -228,7 +169,11 @@ impl<M: Mirror> Ledger<M> {
     }
 
     /// Was a change with this idempotency key stored lately?
-    pub fn has_done(&self, key: &str) -> Result<bool, Fatal> {
+    pub fn has_done(&self, key: &str) -> Result<bool, super::Fatal> {
+        self.is_stored(key).map_err(super::Fatal::storage)
+    }
+
+    fn is_stored(&self, key: &str) -> Result<bool, Fatal> {
         if key.is_empty() {
             return Ok(false);
         }
@@ -241,24 +186,23 @@ impl<M: Mirror> Ledger<M> {
     }
 
     fn outcome(&self, answer: Result<Vec<u8>, raft::ProposeError>) -> Result<u64, ProposeError> {
-        let answer = answer.map_err(|source| ProposeError::Group {
+        let answer = answer.map_err(|error| ProposeError::Group {
             group: self.name.clone(),
-            source,
+            source: match error {
+                raft::ProposeError::NotLeader { .. } => LogError::NotLeader,
+                raft::ProposeError::Unknown => LogError::Unknown,
+                raft::ProposeError::Fatal(why) => LogError::Fatal(why),
+                raft::ProposeError::TooLarge { bytes } => LogError::TooLarge { bytes },
+            },
         })?;
-        match Outcome::decode(answer.as_slice())
-            .ok()
-            .and_then(|outcome| outcome.outcome)
-        {
-            Some(outcome::Outcome::Stored(stored)) => Ok(stored.version),
-            Some(outcome::Outcome::Conflict(conflict)) => Err(ProposeError::Conflict(conflict)),
-            Some(outcome::Outcome::StaleEpoch(stale)) => Err(ProposeError::StaleEpoch(stale)),
-            None => Err(ProposeError::Answer(self.name.clone())),
-        }
+        let outcome = Outcome::decode(answer.as_slice()).unwrap_or_default();
+        version_of(&self.name, outcome)
     }
 
     /// Documents as they are now on this node.
-    pub fn view(&self) -> Result<View, Fatal> {
-        Ok(View(self.group.view()?))
+    pub fn view(&self) -> Result<super::View, super::Fatal> {
+        let view = self.group.view().map_err(super::Fatal::storage)?;
+        Ok(super::View::new(super::log::Documents(view)))
     }
 
     /// Recomputes the chain from its checkpoint to its head: number of entries and head, or what is broken.
@@ -325,41 +269,6 @@ impl<M: Mirror> Ledger<M> {
     }
 }
 
-// === impl View ===
-
-impl View {
-    /// A document with its version.
-    pub fn get<T: Message + Default>(
-        &self,
-        table: u8,
-        key: &[u8],
-    ) -> Result<Option<(u64, T)>, Fatal> {
-        let Some(stored) = self.0.get(table, key)? else {
-            return Ok(None);
-        };
-        decode(&stored).map(Some)
-    }
-
-    /// All documents whose key begins with `prefix`, by key.
-    pub fn scan<T: Message + Default>(
-        &self,
-        table: u8,
-        prefix: &[u8],
-    ) -> impl Iterator<Item = Result<(Vec<u8>, u64, T), Fatal>> {
-        self.0.scan_prefix(table, prefix).map(|row| {
-            let (key, stored) = row?;
-            let (version, document) = decode(&stored)?;
-            Ok((key, version, document))
-        })
-    }
-}
-
-fn decode<T: Message + Default>(stored: &[u8]) -> Result<(u64, T), Fatal> {
-    let (version, value) = versioned(stored)?;
-    let document = T::decode(value).map_err(|e| Fatal::because("decode a stored document", e))?;
-    Ok((version, document))
-}
-
 pub(super) fn audit_entry(bytes: &[u8]) -> Result<audit::Entry, Fatal> {
     let stored =
         ActRecord::decode(bytes).map_err(|e| Fatal::because("decode an audit entry", e))?;
@@ -370,30 +279,4 @@ pub(super) fn audit_entry(bytes: &[u8]) -> Result<audit::Entry, Fatal> {
         digest: Digest::from_slice(&stored.hash).ok_or_else(damaged)?,
         record: record(stored.act.as_ref().ok_or_else(damaged)?),
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn what_has_an_unknown_outcome_may_be_stored() {
-        let of_group = |source| ProposeError::Group {
-            group: "inventory-0".to_owned(),
-            source,
-        };
-        let never = [
-            ProposeError::Conflict(Conflict::default()),
-            ProposeError::StaleEpoch(StaleEpoch::default()),
-            of_group(raft::ProposeError::NotLeader { leader: None }),
-            of_group(raft::ProposeError::TooLarge { bytes: 5 << 20 }),
-        ];
-        assert!(never.iter().all(ProposeError::stored_nothing));
-        let perhaps = [
-            of_group(raft::ProposeError::Unknown),
-            of_group(raft::ProposeError::Fatal("it stopped".to_owned())),
-            ProposeError::Answer("inventory-0".to_owned()),
-        ];
-        assert!(!perhaps.iter().any(ProposeError::stored_nothing));
-    }
 }

@@ -17,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 use super::{Node, Place, StartError, group_of, start_group, tasks};
 use crate::cluster::members::{Found, find};
 use crate::inventory::Index;
+use crate::ledger::Replica;
 use crate::partition::{self, Partition, chain};
 
 /// How often a node asks the others whether its replicas are still needed.
@@ -25,7 +26,7 @@ const COLLECT_EVERY: Duration = Duration::from_secs(10);
 type Running = BTreeMap<usize, Arc<Partition>>;
 
 /// The replicas that run on this node, by partition.
-pub(super) struct Replicas {
+pub(crate) struct Replicas {
     running: ArcSwap<Running>,
     tasks: Mutex<BTreeMap<usize, (CancellationToken, JoinSet<()>)>>,
     layout: ArcSwap<Layout>,
@@ -87,6 +88,14 @@ impl Replicas {
         }
     }
 
+    pub(crate) fn layout(&self) -> Arc<Layout> {
+        self.layout.load_full()
+    }
+
+    pub(crate) fn get(&self, partition: usize) -> Option<Arc<Partition>> {
+        self.running.load().get(&partition).cloned()
+    }
+
     /// Takes the tasks of all replicas, to wait for their end.
     pub(super) fn take_tasks(&self) -> impl Iterator<Item = JoinSet<()>> + use<> {
         let all = std::mem::take(&mut *lock(&self.tasks));
@@ -95,14 +104,9 @@ impl Replicas {
 }
 
 impl Node {
-    /// The cluster's regions and partitions.
-    pub fn layout(&self) -> Arc<Layout> {
-        self.replicas.layout.load_full()
-    }
-
     /// This node's replica of a partition, if it runs one.
     pub fn replica(&self, partition: usize) -> Option<Arc<Partition>> {
-        self.replicas.running.load().get(&partition).cloned()
+        self.replicas.get(partition)
     }
 
     /// The replicas that this node runs, for the code that serves and maintains them.
@@ -163,16 +167,17 @@ impl Node {
         let index = Index::default();
         let ledger = start_group(store, id.0, &name, index.mirror(), &place).await?;
         let replica = Arc::new(Partition::new(
-            ledger,
+            partition,
+            Arc::new(ledger),
             index,
             self.control.clone(),
             self.replicas.config.clone(),
             self.notices.clone(),
             self.cluster.is_some(),
         ));
-        let leadership = *replica.ledger.group().leadership().borrow();
-        if leadership.role == raft::Role::Leader {
-            tasks::take_lead(&replica, leadership.term).await;
+        let leadership = replica.ledger.leadership();
+        if leadership.leads {
+            partition::tasks::take_lead(&replica, leadership.term).await;
         }
         let stop = self.stop.child_token();
         let tasks = tasks::of_replica(&replica, &stop);
@@ -200,7 +205,7 @@ impl Node {
     /// Erases the replicas that have moved to other nodes.
     async fn collect_replicas(&self, store: &Store) -> Result<(), StartError> {
         let mut moved = self.hosted();
-        moved.retain(|replica| !replica.ledger.leads());
+        moved.retain(|replica| !replica.storage().leads());
         if moved.is_empty() {
             return Ok(());
         }
@@ -214,7 +219,7 @@ impl Node {
                 continue;
             }
             let name = replica.ledger.name();
-            match store.erase(replica.ledger.group().id()).await {
+            match store.erase(replica.storage().group().id()).await {
                 Ok(()) => tracing::info!(partition = name, "erased a replica that has moved"),
                 Err(error) => {
                     tracing::warn!(partition = name, error = %chain(&error), "cannot erase a replica that has moved");
@@ -226,7 +231,7 @@ impl Node {
 
     /// Whether a leader of the replica's term, or a later one, does not list this node.
     fn has_moved(&self, replica: &Partition, found: &[Found]) -> bool {
-        let status = replica.ledger.group().status();
+        let status = replica.storage().group().status();
         let mut nodes = found.iter().filter_map(|node| node.says.as_ref());
         nodes.any(|says| {
             says.groups.iter().any(|group| {
@@ -250,7 +255,7 @@ impl Node {
             stop.cancel();
             tasks.shutdown().await;
         }
-        replica.ledger.group().release().await;
+        replica.storage().group().release().await;
     }
 }
 

@@ -2,20 +2,19 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use partition::runtime::{Instant, every};
+use partition::tasks::RENEW;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use super::{AGAIN, Node, replicas};
+use super::{Node, replicas};
 use crate::api::idempotency;
 use crate::cluster::{compare, handover, members, regions};
 use crate::controller::{Controller, inheritance};
 use crate::denials;
 use crate::partition::{Partition, chain, millis};
-
-/// How often the program lease is renewed: well within [`crate::partition::LEASE`].
-const RENEW: Duration = Duration::from_millis(800);
 
 /// Partition leaders look for silent agents and late answers so often.
 const LOOK: Duration = Duration::from_secs(1);
@@ -33,9 +32,12 @@ impl Node {
             self.clone(),
             |node| async move { node.confirm().await },
         ));
-        tasks.spawn(every(crate::clock::FOLLOW, stop.clone(), (), |()| async {
-            crate::clock::follow()
-        }));
+        tasks.spawn(every(
+            partition::clock::FOLLOW,
+            stop.clone(),
+            (),
+            |()| async { partition::clock::follow() },
+        ));
         if self.cluster.is_some() {
             tasks.spawn(replicas::supervise(self.clone(), store, stop.clone()));
             tasks.spawn(regions::bootstrap(self.clone(), stop.clone()));
@@ -94,11 +96,11 @@ impl Node {
         if let Some(pause) = compare.filter(|pause| !pause.is_zero()) {
             tasks.spawn(every(pause, stop.clone(), self.clone(), compare::compare));
         }
-        tasks.spawn(inheritance::run(self.clone(), stop.clone()));
+        tasks.spawn(inheritance::run(self.context.clone(), stop.clone()));
         tasks.spawn(crate::notifications::run(self.clone(), stop.clone()));
         let retention = crate::retention::run(self.clone(), self.retention, stop.clone());
         tasks.spawn(retention);
-        let controller = Controller::new(self.clone());
+        let controller = Controller::new(self.context.clone());
         tasks.spawn(async move { controller.run(stop).await });
     }
 
@@ -107,7 +109,7 @@ impl Node {
     pub(super) async fn confirm(&self) {
         let sent = Instant::now();
         if let Err(error) = self.control_ledger.sync().await {
-            let now_ms = millis(sent.saturating_duration_since(self.started)).max(1);
+            let now_ms = millis(sent.duration_since(self.started)).max(1);
             let begins = self.unconfirmed_ms.compare_exchange(
                 0,
                 now_ms,
@@ -122,75 +124,17 @@ impl Node {
         if self.unconfirmed_ms.swap(0, Ordering::Relaxed) != 0 {
             tracing::info!("the program is confirmed again");
         }
-        let confirm = self.hosted().into_iter().map(|partition| async move {
-            partition.try_read_components();
-            partition.take_program();
-            if partition.leads() {
-                match partition.ledger.group().linearize().await {
-                    Ok(_) => partition.confirm(sent),
-                    Err(error) => {
-                        tracing::debug!(partition = partition.ledger.name(), %error, "the lead was not confirmed")
-                    }
-                }
-            }
-        });
+        let partitions = self.hosted();
+        let confirm = partitions
+            .iter()
+            .map(|partition| partition.renew_lease(sent));
         futures::future::join_all(confirm).await;
     }
 }
 
-/// The tasks of one replica. Each replica has its own, so that one with much to store does not delay the others.
+/// Starts the tasks of one replica.
 pub(super) fn of_replica(partition: &Arc<Partition>, stop: &CancellationToken) -> JoinSet<()> {
-    let mut tasks = JoinSet::new();
-    // Separate from the tick, which hangs in a proposal while there is no quorum.
-    let check_quorum = |partition: Arc<Partition>| async move { partition.look_around() };
-    tasks.spawn(every(LOOK, stop.clone(), partition.clone(), check_quorum));
-    let tick = |partition: Arc<Partition>| async move {
-        if partition.leads() {
-            partition.tick().await;
-        }
-    };
-    tasks.spawn(every(LOOK, stop.clone(), partition.clone(), tick));
-    let learn = |partition: Arc<Partition>| async move { partition.learn_outcomes().await };
-    tasks.spawn(every(LOOK, stop.clone(), partition.clone(), learn));
-    tasks.spawn(follow_lead(partition.clone(), stop.clone()));
-    tasks
-}
-
-/// Takes the lead of a partition whenever its group elects this node.
-async fn follow_lead(partition: Arc<Partition>, stop: CancellationToken) {
-    let mut leadership = partition.ledger.group().leadership();
-    loop {
-        let now = *leadership.borrow_and_update();
-        let mut settled = true;
-        if now.role == raft::Role::Leader && !partition.leads() {
-            settled = take_lead(&partition, now.term).await;
-        }
-        let changed = async {
-            match settled {
-                true => leadership.changed().await.is_ok(),
-                false => {
-                    tokio::time::sleep(AGAIN).await;
-                    true
-                }
-            }
-        };
-        if stop.run_until_cancelled(changed).await != Some(true) {
-            return;
-        }
-    }
-}
-
-pub(super) async fn take_lead(partition: &Partition, term: u64) -> bool {
-    match partition.take_lead(term).await {
-        Ok(()) => {
-            tracing::info!(partition = partition.ledger.name(), term, "this node leads");
-            true
-        }
-        Err(error) => {
-            tracing::debug!(partition = partition.ledger.name(), %error, "the lead is not sure yet");
-            false
-        }
-    }
+    partition::tasks::of(partition, stop).into_iter().collect()
 }
 
 async fn follow_program(node: Arc<Node>, stop: CancellationToken) {
@@ -219,19 +163,5 @@ async fn name_anew(node: Arc<Node>, stop: CancellationToken) {
             }
         }
         let _stops = stop.run_until_cancelled(tokio::time::sleep(LOOK)).await;
-    }
-}
-
-/// Calls `act` again and again until told to stop; a call that is under way ends first.
-async fn every<T: Clone, F: Future<Output = ()> + Send>(
-    pause: Duration,
-    stop: CancellationToken,
-    of: T,
-    act: impl Fn(T) -> F + Send,
-) {
-    let mut interval = tokio::time::interval(pause);
-    interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    while stop.run_until_cancelled(interval.tick()).await.is_some() {
-        act(of.clone()).await;
     }
 }

@@ -8,16 +8,15 @@ use fleet::rollout::{Check, Waiting};
 use fleet::wording::{plural, thousands};
 use proto::api::{CoverageGap, EventType, GapKind};
 use proto::store::{self, RolloutState};
-use raft::Fatal;
 use serde_json::{Value, json};
 
 use super::Error;
 use super::event::{Event, one_line, type_name};
 use super::known::Known;
 use super::outbox::{self, Webhook};
-use crate::api::governance::still_missing;
+use crate::approvals::still_missing;
 use crate::client::Info;
-use crate::ledger::{entry, now_ms, put, table};
+use crate::ledger::{Fatal, entry, now_ms, put, table};
 use crate::local::Node;
 use crate::usage::{self, Outlier};
 

@@ -4,12 +4,11 @@ use std::sync::Arc;
 
 use proto::api::{EventType, WebhookDeliveryState, WebhookFormat};
 use proto::store::{self, NotifierProgress, WebhookDelivery, Write};
-use raft::Fatal;
 use state::ledger::unchanged;
 
 use super::event::Event;
 use crate::control::Doc;
-use crate::ledger::{View, put, table};
+use crate::ledger::{Fatal, View, put, table};
 
 pub const WEBHOOKS_MAX: usize = 20;
 

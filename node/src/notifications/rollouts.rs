@@ -7,7 +7,7 @@ use serde_json::json;
 use super::Error;
 use super::event::{Event, one_line};
 use super::outbox::{self, Webhook};
-use crate::ledger::{entry, put, table};
+use crate::ledger::{Fatal, entry, put, table};
 use crate::local::Node;
 
 const SOURCE: &str = "audit";
@@ -24,9 +24,13 @@ pub(super) async fn follow_audit(node: &Node, webhooks: &[Webhook]) -> Result<()
     let ledger = &node.control_ledger;
     let (version, progress) = outbox::progress(&ledger.view()?, SOURCE)?;
     let cursor = progress.audit_seq.max(oldest);
-    let mut end = ledger.audit_head()?.clamp(cursor, cursor + READ_MAX);
+    let mut end = ledger
+        .audit_head()
+        .map_err(Fatal::storage)?
+        .clamp(cursor, cursor + READ_MAX);
     let is_announced = |record: &store::ActRecord| record.act.as_ref().and_then(meaning).is_some();
-    let records = ledger.audit_among(cursor + 1..=end, EVENTS_MAX, is_announced)?;
+    let records = ledger.audit_among(cursor + 1..=end, EVENTS_MAX, is_announced);
+    let records = records.map_err(Fatal::storage)?;
     if let Some(last) = records.get(EVENTS_MAX - 1) {
         end = last.seq;
     }

@@ -7,12 +7,11 @@ use proto::api::{AgentAt, CatalogEntry, Registration};
 use proto::store::{self, Transition};
 use proto::uid::Uid;
 use proto::wire::Encoded;
-use raft::Fatal;
 
 use super::{FORGOTTEN, NOT_REGISTERED, Present, TOO_OLD, replay};
 use crate::client::{Query, StoreError};
 use crate::inventory::{Interner, Row};
-use crate::ledger::table;
+use crate::ledger::{Fatal, table};
 use crate::partition::Partition;
 
 /// Name and uid: the order of the catalog.

@@ -1,0 +1,89 @@
+//! Convergence certificates.
+//!
+//! Member lists and agent records move on after a rollout, so the controller records the evidence as the rollout
+//! completes. The record is signed when it is exported.
+
+pub mod document;
+pub mod key;
+mod page;
+mod record;
+
+use std::fmt::Write;
+
+use fleet::certificate::Hash;
+use partition::ledger::Fatal;
+use proto::store;
+
+pub use page::Page;
+pub use record::record;
+
+use partition::ledger::{View, table};
+
+/// Certificates that are kept. The oldest go first.
+pub const KEPT: usize = 1_000;
+/// Agent lines that are kept over all certificates. The newest certificate is kept whatever its size.
+pub const LINES_KEPT: u64 = 2_000_000;
+
+fn lines_key(rollout: &str, chunk: u32) -> Vec<u8> {
+    [rollout.as_bytes(), &[0], &chunk.to_be_bytes()].concat()
+}
+
+/// One chunk of a certificate's agent lines in canonical JSON. None: the certificate has been removed.
+pub fn read_lines(view: &View, rollout: &str, chunk: u32) -> Result<Option<String>, Fatal> {
+    let key = lines_key(rollout, chunk);
+    let Some((_, lines)) = view.get::<store::CertificateLines>(table::CERTIFICATE_LINES, &key)?
+    else {
+        return Ok(None);
+    };
+    let bytes = zstd::decode_all(lines.zstd.as_slice())
+        .map_err(|error| Fatal::because("decompress certificate lines", error))?;
+    let text = String::from_utf8(bytes)
+        .map_err(|error| Fatal::because("decode certificate lines", error))?;
+    Ok(Some(text))
+}
+
+/// Writes the JSON document piece by piece, with one agent per line.
+#[derive(Default)]
+pub struct Json {
+    has_lines: bool,
+}
+
+impl Json {
+    /// Everything before the first agent. `header` has no agents.
+    pub fn begin(header: &document::Document) -> serde_json::Result<String> {
+        let text = serde_json::to_string_pretty(header)?;
+        Ok(text.trim_end_matches([']', '\n', '}']).to_owned())
+    }
+
+    pub fn line(&mut self, out: &mut String, canonical: &str) {
+        let comma = if std::mem::replace(&mut self.has_lines, true) {
+            ","
+        } else {
+            ""
+        };
+        let _ = write!(out, "{comma}\n    {canonical}");
+    }
+
+    pub const END: &str = "\n  ]\n}\n";
+}
+
+/// A time in RFC 3339, or an empty string for 0.
+pub fn timestamp(at_ms: u64) -> String {
+    // RFC 3339 ends with the year 9999.
+    let at_ms = at_ms.min(253_402_300_799_999);
+    match at_ms {
+        0 => String::new(),
+        _ => humantime::format_rfc3339_millis(
+            std::time::UNIX_EPOCH + std::time::Duration::from_millis(at_ms),
+        )
+        .to_string(),
+    }
+}
+
+fn sha256(parts: &[&[u8]]) -> Hash {
+    let mut context = ring::digest::Context::new(&ring::digest::SHA256);
+    parts.iter().for_each(|part| context.update(part));
+    let mut hash = Hash::default();
+    hash.copy_from_slice(context.finish().as_ref());
+    hash
+}

@@ -1,0 +1,331 @@
+//! Records the evidence for a certificate as a rollout completes.
+
+use std::collections::BTreeMap;
+
+use fleet::bucket::Bucket;
+use fleet::offer::Reported;
+use fleet::program::{Condition, ProgramRole, RevisionNumber};
+use partition::ledger::Fatal;
+use proto::store::{self, Link, Write};
+use proto::uid::Uid;
+use state::ledger::unchanged;
+
+use super::document::{Approval, Group, Kind, Line, Role, Statement, StatusCount, TREE};
+use super::{KEPT, LINES_KEPT, lines_key, timestamp};
+use crate::Context;
+use partition::client::{Query, StoreError};
+use partition::ledger::{Log, ProposeError, View, delete_any, entry, now_ms, put, put_any, table};
+use partition::{Partition, chain, desired_of};
+use state::inventory::Row;
+
+/// Lines in one stored chunk. With the longest names, a chunk is still well below the entry limit.
+const CHUNK_LINES: usize = 2_000;
+const NAME_BYTES_MAX: usize = 253;
+const NOT_APPLIED: &str = "not applied";
+
+/// Stores the agent lines of a rollout at this version, and returns the writes that publish its certificate. They belong
+/// in the entry that completes the rollout.
+pub async fn record(
+    node: &Context,
+    rollout: &store::Rollout,
+    version: u64,
+) -> Result<Vec<Write>, ProposeError> {
+    let prepared = partition::runtime::unblock({
+        let (node, rollout) = (node.clone(), rollout.clone());
+        move || {
+            let (certificate, chunks) = node.current(|| observe(&node, &rollout))??;
+            let removals = removals(
+                &node.control_ledger.view()?,
+                &rollout.id,
+                certificate.agents,
+            )?;
+            Ok::<_, Fatal>((certificate, chunks, removals))
+        }
+    });
+    let ledger = &node.control_ledger;
+    let (certificate, chunks, mut writes) = prepared
+        .await
+        .unwrap_or_else(|error| Err(Fatal::because("record a certificate", error)))
+        .map_err(|error| ProposeError::Group {
+            group: ledger.name().to_owned(),
+            source: partition::ledger::LogError::Fatal(chain(&error)),
+        })?;
+    // A draft without a statement lets retention find the lines if the completion never commits. Its version fences the
+    // chunks, so a deposed controller cannot overwrite those of its successor.
+    let id = rollout.id.as_str();
+    let draft = store::Certificate {
+        statement: String::new(),
+        ..certificate.clone()
+    };
+    writes.push(unchanged(table::ROLLOUT, id, version));
+    writes.push(put_any(table::CERTIFICATE, id, &draft));
+    let draft = ledger.propose(entry(writes, vec![])).await?;
+    for (number, chunk) in (0..).zip(&chunks) {
+        let writes = vec![
+            unchanged(table::CERTIFICATE, id, draft),
+            put_any(table::CERTIFICATE_LINES, lines_key(id, number), chunk),
+        ];
+        ledger.propose(entry(writes, vec![])).await?;
+    }
+    Ok(vec![put(table::CERTIFICATE, id, draft, &certificate)])
+}
+
+/// Deletes an earlier attempt for this rollout, and the oldest certificates beyond the limits.
+fn removals(view: &View, rollout: &str, new_lines: u64) -> Result<Vec<Write>, Fatal> {
+    let mut all: Vec<(Vec<u8>, u64, store::Certificate)> = view
+        .scan(table::CERTIFICATE, &[])
+        .collect::<Result<_, _>>()?;
+    all.sort_by_key(|(_, version, _)| std::cmp::Reverse(*version));
+    let (mut kept, mut lines) = (1, new_lines);
+    let mut writes = Vec::new();
+    for (key, _, certificate) in all {
+        let id = String::from_utf8_lossy(&key);
+        if id != rollout {
+            kept += 1;
+            lines += certificate.agents;
+            if kept <= KEPT && lines <= LINES_KEPT {
+                continue;
+            }
+            writes.push(delete_any(table::CERTIFICATE, key.as_slice()));
+        }
+        let chunks = (0..certificate.chunks).map(|number| lines_key(&id, number));
+        writes.extend(chunks.map(|key| delete_any(table::CERTIFICATE_LINES, key)));
+    }
+    Ok(writes)
+}
+
+fn observe(
+    node: &Context,
+    rollout: &store::Rollout,
+) -> Result<(store::Certificate, Vec<store::CertificateLines>), Fatal> {
+    let (mut lines, mut groups) = (Vec::new(), vec![position(&*node.control_ledger)?]);
+    let mut roles = Vec::new();
+    for reply in node.gather(&Evidence {
+        rollout: rollout.clone(),
+    }) {
+        let reply = reply?;
+        lines.extend(reply.lines);
+        groups.push(reply.group);
+        roles = reply.roles;
+    }
+    let observed_ms = now_ms();
+    lines.sort_unstable_by(|a, b| (a.kind, &a.name, &a.uid).cmp(&(b.kind, &b.name, &b.uid)));
+    let statement = Statement {
+        groups,
+        roles,
+        observed_at: timestamp(observed_ms),
+        ..statement(node, rollout, &lines)
+    };
+    let unencodable = |error| Fatal::because("encode a certificate", error);
+    let (mut leaves, mut chunks) = (Vec::with_capacity(lines.len()), Vec::new());
+    for part in lines.chunks(CHUNK_LINES) {
+        let mut text = Vec::new();
+        for line in part {
+            let start = text.len();
+            serde_json::to_writer(&mut text, line).map_err(unencodable)?;
+            leaves.push(TREE.leaf(&text[start..]));
+            text.push(b'\n');
+        }
+        let zstd = zstd::encode_all(text.as_slice(), 0)
+            .map_err(|error| Fatal::because("compress certificate lines", error))?;
+        chunks.push(store::CertificateLines { zstd });
+    }
+    let certificate = store::Certificate {
+        statement: serde_json::to_string(&statement).map_err(unencodable)?,
+        agents_root: TREE.root(&leaves).to_vec(),
+        agents: statement.agents,
+        chunks: u32::try_from(chunks.len()).unwrap_or(u32::MAX),
+        observed_ms,
+        family: rollout.family.clone(),
+    };
+    Ok((certificate, chunks))
+}
+
+fn statement(node: &Context, rollout: &store::Rollout, lines: &[Line]) -> Statement {
+    let count = |kind| lines.iter().filter(|line| line.kind == kind).count() as u64;
+    let mut statuses: BTreeMap<&str, u64> = BTreeMap::new();
+    for line in lines {
+        if matches!(line.kind, Kind::Member | Kind::Exception) {
+            *statuses.entry(&line.status).or_default() += 1;
+        }
+    }
+    let (revision, cluster) = {
+        let documents = node.control.read();
+        let revision = documents.revision(&rollout.family, rollout.to);
+        let identity = documents.identity.values().next();
+        (
+            revision.map(|doc| doc.value.clone()).unwrap_or_default(),
+            identity.map(|doc| hex::encode(&doc.value.id)),
+        )
+    };
+    let approvals = revision.given.iter().map(|given| Approval {
+        at: timestamp(given.at_ms),
+        by: given.by.clone(),
+        plan: given.plan_name.clone(),
+    });
+    Statement {
+        absent: count(Kind::Absent),
+        agents: lines.len() as u64,
+        approvals: approvals.collect(),
+        break_glass: rollout.debt.is_some(),
+        cluster: cluster.unwrap_or_default(),
+        exceptions: count(Kind::Exception),
+        family: rollout.family.clone(),
+        late_joiners: count(Kind::LateJoiner),
+        left_out: count(Kind::LeftOut),
+        members: statuses.values().sum(),
+        revision: rollout.to,
+        revision_hash: hex::encode(&revision.hash),
+        rollout: rollout.id.clone(),
+        started_at: timestamp(rollout.started_ms),
+        started_by: rollout.actor.clone(),
+        statuses: statuses
+            .into_iter()
+            .map(|(status, agents)| StatusCount {
+                agents,
+                status: status.to_owned(),
+            })
+            .collect(),
+        ..Statement::default()
+    }
+}
+
+fn position(ledger: &dyn Log) -> Result<Group, Fatal> {
+    let head = ledger.chain_head()?;
+    Ok(Group {
+        audit_hash: match head.seq {
+            0 => String::new(),
+            _ => head.digest.to_hex(),
+        },
+        audit_seq: head.seq,
+        log_index: ledger.applied(),
+        name: ledger.name().to_owned(),
+    })
+}
+
+/// A line for every member of a rollout, and for every other agent that its revision selects.
+#[derive(serde::Serialize, serde::Deserialize)]
+struct Evidence {
+    rollout: store::Rollout,
+}
+
+#[derive(serde::Serialize, serde::Deserialize)]
+struct Observed {
+    lines: Vec<Line>,
+    group: Group,
+    roles: Vec<Role>,
+}
+
+partition::client::register!(Evidence, "certificate_lines");
+
+impl Query for Evidence {
+    type Reply = Result<Observed, StoreError>;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        let id = &self.rollout.id;
+        let members = partition.members(&self.rollout);
+        let program = partition.program();
+        let family = program.family(&self.rollout.family);
+        let roles = family.map_or(&[][..], |family| {
+            family.roles(RevisionNumber(self.rollout.to))
+        });
+        let columns = partition.index().read();
+        let mut lines = Vec::with_capacity(members.len());
+        for member in members {
+            let (row, role) = (
+                columns.rows.get(&member.uid),
+                roles.get(member.role as usize),
+            );
+            // `Unchanged` was decided when the rollout opened, and the agent may have reported something else since.
+            let still_runs = || {
+                row.zip(role)
+                    .is_some_and(|(row, role)| has_applied(row, role))
+            };
+            let (kind, status) = match member.bucket {
+                Bucket::Unchanged if !still_runs() => (Kind::Exception, NOT_APPLIED),
+                Bucket::Converged | Bucket::Unchanged => (Kind::Member, member.bucket.name()),
+                other => (Kind::Exception, other.name()),
+            };
+            lines.push(line(member.uid, row, role, kind, status));
+        }
+        let (listed, absent) = (columns.lists.get(id), columns.absent.get(id));
+        let others = columns.rows.values();
+        for row in others
+            .filter(|row| !row.alias && listed.is_none_or(|list| list.get(&row.uid).is_none()))
+        {
+            let Some(role) = roles.iter().find(|role| role.selector.matches(row)) else {
+                continue;
+            };
+            let is_late = |condition: &Condition| matches!(condition, Condition::Late { rollout } if rollout == id);
+            let kind = match absent.and_then(|list| list.get(&row.uid)) {
+                Some(_) if row.link == Link::Connected => Kind::LateJoiner,
+                Some(_) => Kind::Absent,
+                None if desired_of(row, None, &program)
+                    .conditions
+                    .iter()
+                    .any(is_late) =>
+                {
+                    Kind::LateJoiner
+                }
+                None => Kind::LeftOut,
+            };
+            let status = match has_applied(row, role) {
+                true => "applied",
+                false => NOT_APPLIED,
+            };
+            lines.push(line(row.uid, Some(row), Some(role), kind, status));
+        }
+        drop(columns);
+        let roles = roles.iter().map(|role| Role {
+            delivery_hash: role.delivery.to_hex(),
+            name: role.name.clone(),
+            selector: role.selector.to_string(),
+        });
+        Ok(Observed {
+            lines,
+            // After the rows, so that the position covers everything that the lines say.
+            group: position(&*partition.ledger)?,
+            roles: roles.collect(),
+        })
+    }
+}
+
+fn has_applied(row: &Row, role: &ProgramRole) -> bool {
+    row.reported == Some((role.delivery, Reported::Applied))
+}
+
+fn line(uid: Uid, row: Option<&Row>, role: Option<&ProgramRole>, kind: Kind, status: &str) -> Line {
+    let listed = Line {
+        kind,
+        role: role.map(|role| role.name.clone()).unwrap_or_default(),
+        status: status.to_owned(),
+        uid: uid.to_string(),
+        ..Line::default()
+    };
+    let Some(row) = row else {
+        return listed;
+    };
+    let delivery = row.delivery.as_ref();
+    let delivery =
+        delivery.filter(|delivery| role.is_some_and(|role| role.delivery == delivery.hash));
+    let mut name = row.name();
+    name.truncate(name.floor_char_boundary(NAME_BYTES_MAX));
+    let connection = match row.link {
+        Link::Connected => "connected",
+        Link::Lost => "lost",
+        Link::Left => "left",
+        Link::Unspecified => "",
+    };
+    Line {
+        connection: connection.to_owned(),
+        converged_at: timestamp(delivery.map_or(0, |delivery| delivery.converged_ms)),
+        healthy: row.counts_as_healthy(),
+        name,
+        reported_hash: row
+            .reported
+            .map(|(hash, _)| hash.to_hex())
+            .unwrap_or_default(),
+        seen_at: timestamp(row.last_seen_ms),
+        ..listed
+    }
+}

@@ -1,0 +1,157 @@
+//! Configs that rely on components or pipelines from the hosts' local files.
+
+use std::collections::BTreeMap;
+
+use fleet::digest::Digest;
+use fleet::family::Role;
+use fleet::host::Local;
+use fleet::selector::Selector;
+use fleet::validate::{Severity, validate};
+use fleet::value::Value;
+use proto::api::Finding;
+use proto::store::Link;
+use proto::uid::Uid;
+
+use crate::Context;
+use partition::client::Query;
+use partition::client::agents::{GetRecord, merged_effective};
+use partition::{Partition, delivered_config, merged_config};
+use state::inventory::Row;
+
+/// Distinct effective configs that are read for one role. Hosts beyond that are left to the rollout's gates.
+const CONFIGS_MAX: usize = 256;
+
+/// What the configs of these roles lack: errors, or warnings if the connected agents have it locally.
+pub fn incomplete(node: &Context, roles: &[Role]) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for role in roles {
+        let configs = [&role.config, &role.baseline]
+            .into_iter()
+            .filter(|files| !files.is_empty());
+        for config in configs.filter_map(merged_config) {
+            let mut found = validate(&config);
+            found.retain(|finding| finding.incomplete);
+            if found.is_empty() {
+                continue;
+            }
+            match on_hosts(node, role, &config) {
+                Local::Complete => {
+                    for finding in &mut found {
+                        finding.severity = Severity::Warning;
+                        finding.message = format!(
+                            "{} relies on the hosts' local config files: the connected agents have what it needs, but new hosts must too",
+                            finding.path
+                        );
+                    }
+                }
+                Local::Hidden(hidden) => found = hidden,
+                Local::Incomplete => {}
+            }
+            findings.extend(super::told(role, found));
+        }
+    }
+    findings
+}
+
+fn on_hosts(node: &Context, role: &Role, config: &Value) -> Local {
+    let mut distinct = BTreeMap::new();
+    let replies = node.gather_each(&DistinctConfigs(role.selector.clone()));
+    for (at, reply) in replies.into_iter().enumerate() {
+        for (key, row) in reply.into_iter().flatten() {
+            if distinct.len() < CONFIGS_MAX {
+                distinct.entry(key).or_insert((at, row));
+            }
+        }
+    }
+    if distinct.is_empty() {
+        return Local::Incomplete;
+    }
+    let queries: Vec<_> = distinct
+        .values()
+        .map(|(at, row)| (*at, HostConfig(row.uid)))
+        .collect();
+    distinct
+        .values()
+        .zip(node.scatter(&queries))
+        .map(|((_, row), effective)| {
+            on_host(node, row, config, effective.flatten()).unwrap_or(Local::Incomplete)
+        })
+        .find(|local| *local != Local::Complete)
+        .unwrap_or(Local::Complete)
+}
+
+/// One matching agent for each pair of effective config and delivery.
+#[derive(serde::Serialize, serde::Deserialize)]
+struct DistinctConfigs(Selector);
+
+partition::client::register!(DistinctConfigs, "distinct_configs");
+
+impl Query for DistinctConfigs {
+    type Reply = BTreeMap<(String, Option<Digest>), Row>;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        let mut distinct = BTreeMap::new();
+        let columns = partition.index().read();
+        for row in columns
+            .rows
+            .values()
+            .filter(|row| is_evidence(row) && self.0.matches(*row))
+        {
+            if distinct.len() == CONFIGS_MAX {
+                break;
+            }
+            let key = (
+                row.effective.to_string(),
+                row.delivery.as_ref().map(|d| d.hash),
+            );
+            distinct.entry(key).or_insert_with(|| row.clone());
+        }
+        distinct
+    }
+}
+
+/// Local keys can be told apart only if the remote config that the agent runs is known.
+fn is_evidence(row: &Row) -> bool {
+    let applied = row
+        .delivery
+        .as_ref()
+        .map(|d| (d.hash, fleet::offer::Reported::Applied));
+    row.link == Link::Connected && !row.effective.is_empty() && row.reported == applied
+}
+
+/// `None`: one of the configs cannot be read.
+fn on_host(node: &Context, row: &Row, config: &Value, effective: Option<Value>) -> Option<Local> {
+    let delivered = match &row.delivery {
+        None => Value::Null,
+        Some(d) => {
+            let files = delivered_config(
+                &node.control.read(),
+                &d.family,
+                &d.role,
+                d.revision,
+                &d.rollout,
+            )?;
+            merged_config(&files)?
+        }
+    };
+    Some(fleet::host::check(config, &delivered, &effective?))
+}
+
+/// An agent's merged effective config, unless another server's remote config is part of it.
+#[derive(serde::Serialize, serde::Deserialize)]
+struct HostConfig(Uid);
+
+partition::client::register!(HostConfig, "host_config");
+
+impl Query for HostConfig {
+    type Reply = Option<Value>;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        let (_, agent) = GetRecord(self.0).run(partition).ok()??;
+        // Another server's hash may have a length that the row does not keep.
+        if agent.delivery.is_none() && agent.status.is_some_and(|status| !status.hash.is_empty()) {
+            return None;
+        }
+        merged_effective(partition, &agent.effective?)
+    }
+}

@@ -1,0 +1,136 @@
+//! One request, one bounded answer. Redirects are not followed, and no proxy of the environment is used: who is asked
+//! is who was named.
+
+use std::sync::{Arc, Mutex, PoisonError};
+
+use ::http::{Request, StatusCode};
+use bytes::Bytes;
+use http_body_util::{BodyExt, Full, Limited};
+use hyper_rustls::{ConfigBuilderExt, HttpsConnector, HttpsConnectorBuilder};
+use hyper_util::client::legacy::Client as Hyper;
+use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::rt::TokioExecutor;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::{ClientConfig, RootCertStore};
+
+use super::credentials::{Credentials, read_text};
+use partition::chain;
+
+/// Connections that are kept to one host. A check is asked every few seconds, and few at once.
+const IDLE_MAX: usize = 4;
+
+type Client = Hyper<HttpsConnector<HttpConnector>, Full<Bytes>>;
+
+pub struct Http {
+    credentials: Credentials,
+    /// With the fingerprint of the certificates that it was built from.
+    client: Mutex<Option<(blake3::Hash, Client)>>,
+}
+
+impl Http {
+    pub fn new(credentials: Credentials) -> Arc<Self> {
+        Arc::new(Http {
+            credentials,
+            client: Mutex::default(),
+        })
+    }
+
+    fn client(&self) -> Result<Client, String> {
+        let fingerprint = self.credentials.tls_fingerprint()?;
+        let mut cached = self.client.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((_, client)) = cached.as_ref().filter(|(known, _)| *known == fingerprint) {
+            return Ok(client.clone());
+        }
+        let connector =
+            HttpsConnectorBuilder::new().with_tls_config(tls_config(&self.credentials)?);
+        let client = Hyper::builder(TokioExecutor::new())
+            .pool_max_idle_per_host(IDLE_MAX)
+            .build(connector.https_or_http().enable_http1().build());
+        *cached = Some((fingerprint, client.clone()));
+        Ok(client)
+    }
+
+    /// The answer, if its body is no longer than this; otherwise what went wrong, in words.
+    pub async fn ask(
+        self: &Arc<Self>,
+        request: Request<Full<Bytes>>,
+        body_bytes_max: usize,
+    ) -> Result<(StatusCode, Bytes), String> {
+        let (client, request) = self.prepare(request, self.credentials.clone()).await?;
+        let answer = client.request(request).await;
+        let (head, body) = answer.map_err(|error| chain(&error))?.into_parts();
+        let body = Limited::new(body, body_bytes_max).collect().await;
+        let body = body.map_err(|error| {
+            if error.is::<http_body_util::LengthLimitError>() {
+                format!("the response is larger than {} KiB", body_bytes_max / 1024)
+            } else {
+                chain(&*error)
+            }
+        })?;
+        Ok((head.status, body.to_bytes()))
+    }
+
+    /// Sends a notification and ignores the response body. The receiver is often a third party, so it gets only the
+    /// headers that were configured for its host.
+    pub async fn notify(
+        self: &Arc<Self>,
+        request: Request<Full<Bytes>>,
+    ) -> Result<StatusCode, String> {
+        let (client, request) = self
+            .prepare(request, self.credentials.host_scoped())
+            .await?;
+        let response = client.request(request).await;
+        Ok(response.map_err(|error| chain(&error))?.status())
+    }
+
+    async fn prepare(
+        self: &Arc<Self>,
+        mut request: Request<Full<Bytes>>,
+        credentials: Credentials,
+    ) -> Result<(Client, Request<Full<Bytes>>), String> {
+        let (http, uri) = (self.clone(), request.uri().clone());
+        let read_files = move || Ok::<_, String>((http.client()?, credentials.headers_for(&uri)?));
+        let (client, headers) = tokio::task::spawn_blocking(read_files)
+            .await
+            .map_err(|error| chain(&error))??;
+        request.headers_mut().extend(headers);
+        Ok((client, request))
+    }
+}
+
+pub(super) fn tls_config(credentials: &Credentials) -> Result<ClientConfig, String> {
+    let builder =
+        ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into())
+            .with_safe_default_protocol_versions()
+            .map_err(|error| error.to_string())?;
+    let mut roots = RootCertStore::empty();
+    let builder = match &credentials.ca {
+        Some(path) => {
+            for certificate in certificates(path)? {
+                roots.add(certificate).map_err(|error| format!("{}: {error}", path.display()))?;
+            }
+            builder.with_root_certificates(roots)
+        }
+        // Plain HTTP must still work in an image without CA certificates.
+        None => builder.clone().with_native_roots().unwrap_or_else(|error| {
+            tracing::warn!(%error, "cannot read the system's CA certificates: HTTPS checks need --prometheus-ca-file or --webhook-ca-file");
+            builder.with_root_certificates(roots)
+        }),
+    };
+    let Some(files) = &credentials.identity else {
+        return Ok(builder.with_no_client_auth());
+    };
+    let key = PrivateKeyDer::from_pem_slice(read_text(&files.key)?.as_bytes());
+    let key = key.map_err(|_| format!("{} has no PEM private key", files.key.display()))?;
+    let config = builder.with_client_auth_cert(certificates(&files.certificate)?, key);
+    config.map_err(|error| format!("{}: {error}", files.certificate.display()))
+}
+
+fn certificates(path: &std::path::Path) -> Result<Vec<CertificateDer<'static>>, String> {
+    let all: Result<Vec<_>, _> =
+        CertificateDer::pem_slice_iter(read_text(path)?.as_bytes()).collect();
+    all.ok()
+        .filter(|all| !all.is_empty())
+        .ok_or_else(|| format!("{} has no valid PEM certificate", path.display()))
+}

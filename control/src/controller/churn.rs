@@ -1,0 +1,336 @@
+//! Keeps a running rollout's member lists in step with pods that come and go. [`fleet::churn`] decides; this stores.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use fleet::bucket::Bucket;
+use fleet::churn::{Agent, Entry, Findings, Times, reconcile};
+use fleet::family::delivery_hash;
+use fleet::offer::Failure;
+use fleet::rollout::{Observed, Plan, Rollout, State, Step, WaveSpec, plan};
+use proto::store;
+use proto::uid::Uid;
+
+use super::aside;
+use crate::Context;
+use partition::Found;
+use partition::client::Info;
+use partition::client::rollouts::{ChurnAgents, CountChunks, HasChurn, WaveMatcher};
+use partition::control::{config_map, revision_settings};
+use partition::ledger::{ProposeError, act, entry, now_ms, put, table};
+use partition::runtime::Instant;
+
+/// After a pass, the next routine one waits so many times as long as it took.
+const REST: u32 = 10;
+
+/// What the controller keeps of a rollout's last pass.
+#[derive(Default)]
+pub struct Churn {
+    findings: BTreeMap<(String, u32), Findings>,
+    rests_until: Option<Instant>,
+}
+
+/// What follows from a pass.
+pub enum Next {
+    /// Go on with this plan.
+    Plan(Plan),
+    /// A wave was refilled and the rollout's document rewritten: start from that.
+    Reload,
+}
+
+/// The result of a pass over all roles.
+#[derive(Default)]
+struct Changes {
+    /// By partition, the chunks that its list had before the pass.
+    chunks: Vec<u32>,
+    /// Each with the index of its partition.
+    entries: Vec<(usize, store::Member)>,
+    excused: Vec<(String, u32)>,
+    refilled: BTreeMap<String, u32>,
+    findings: BTreeMap<(String, u32), Findings>,
+}
+
+impl Churn {
+    /// Plans the rollout's next steps. A pass runs before any step is taken, and at a limited rate otherwise.
+    pub async fn plan(
+        &mut self,
+        node: &Context,
+        (version, stored): (u64, &store::Rollout),
+        rollout: &Rollout,
+        observed: &mut Observed,
+        elapsed_ms: u64,
+    ) -> Result<Next, ProposeError> {
+        observed.churn.clone_from(&self.findings);
+        let draft = plan(rollout, observed, elapsed_ms);
+        let began = Instant::now();
+        let is_due = !draft.steps.is_empty() || self.rests_until.is_none_or(|until| until <= began);
+        // A successor excuses nothing but vanishing, so other stops do not wait for a pass.
+        let stops = draft.steps.iter().any(|step| matches!(step, Step::Stop { cause, .. } if cause.failure() != Some(Failure::Vanished)));
+        if rollout.state != State::Running || !observed.is_fresh() || !is_due || stops {
+            return Ok(Next::Plan(draft));
+        }
+        let trimmed = opening(&draft);
+        let pass = {
+            let (node, stored, rollout, opening) = (
+                node.clone(),
+                stored.clone(),
+                rollout.clone(),
+                trimmed.clone(),
+            );
+            aside(move || {
+                node.current(|| decide(&node, &stored, &rollout, &opening).unwrap_or_default())
+            })
+        };
+        let Some(changes) = pass.await else {
+            return Ok(Next::Reload); // the node stops
+        };
+        let Ok(mut changes) = changes else {
+            observed.evidence_age_ms = None;
+            return Ok(Next::Plan(plan(rollout, observed, elapsed_ms)));
+        };
+        self.rests_until = Some(Instant::now() + began.elapsed() * REST);
+        if !changes.refilled.is_empty() {
+            // First, so that no crash lets a replacement keep its predecessor's soak.
+            node.control_ledger
+                .propose(restart_soak(version, stored.clone(), &changes.refilled))
+                .await?;
+            amend(node, &stored.id, &mut changes).await?;
+            return Ok(Next::Reload);
+        }
+        amend(node, &stored.id, &mut changes).await?;
+        for (role, wave) in changes.excused {
+            if let Some(counts) = observed
+                .roles
+                .get_mut(&role)
+                .and_then(|waves| waves.get_mut(wave as usize))
+            {
+                counts.transfer(Bucket::Failed(Failure::Vanished), Bucket::PendingPickup, 1);
+            }
+        }
+        self.findings = changes.findings;
+        observed.churn.clone_from(&self.findings);
+        let mut next = plan(rollout, observed, elapsed_ms);
+        if !opening(&next).is_subset(&trimmed) {
+            next.steps.clear(); // the next pass cuts that wave to its share first
+        }
+        Ok(Next::Plan(next))
+    }
+}
+
+/// Roles of which the plan opens a wave.
+fn opening(plan: &Plan) -> BTreeSet<String> {
+    let roles = plan.steps.iter().filter_map(|step| match step {
+        Step::OpenWave { role, .. } => Some(role.clone()),
+        _ => None,
+    });
+    roles.collect()
+}
+
+/// One pass over all partitions. None if there is nothing to look at.
+fn decide(
+    node: &Context,
+    stored: &store::Rollout,
+    rollout: &Rollout,
+    opening: &BTreeSet<String>,
+) -> Option<Changes> {
+    if !node
+        .gather(&HasChurn(stored.clone()))
+        .any(|has_churn| has_churn)
+    {
+        return None;
+    }
+    let mut changes = Changes {
+        chunks: node.gather(&CountChunks(stored.id.clone())).collect(),
+        ..Changes::default()
+    };
+    let mut by_role = gather(node, stored)?;
+    let times = Times {
+        now_ms: now_ms(),
+        started_ms: stored.started_ms,
+        accepted_ms: stored.departures_since_ms,
+        lost_after_ms: node.gather(&Info).next()?.lost_after_ms,
+    };
+    let matcher = WaveMatcher::new(node);
+    let takes = |agent: &Agent, spec: &WaveSpec| {
+        Uid::from_wire(&agent.uid).is_ok_and(|uid| matcher.takes(uid, spec))
+    };
+    for role in rollout
+        .roles
+        .iter()
+        .filter(|role| !role.wave_ends.is_empty())
+    {
+        let found = by_role.remove(&role.name).unwrap_or_default().into_iter();
+        let (mut agents, rest): (Vec<_>, Vec<_>) = found
+            .map(|(partition, found)| (found.agent, (partition, found.role, found.taken_from)))
+            .unzip();
+        let outcome = reconcile(
+            rollout,
+            role,
+            &mut agents,
+            times,
+            opening.contains(&role.name),
+            takes,
+        );
+        let key = |wave| (role.name.clone(), wave);
+        changes.entries.extend(
+            outcome
+                .changed
+                .into_iter()
+                .filter_map(|at| to_store(&agents[at], rest[at].clone())),
+        );
+        changes.excused.extend(outcome.excused.into_iter().map(key));
+        changes.refilled.extend(outcome.refilled.map(key));
+        changes.findings.extend(
+            outcome
+                .waves
+                .into_iter()
+                .map(|(wave, findings)| (key(wave), findings)),
+        );
+    }
+    Some(changes)
+}
+
+/// Members and newcomers by role name, each with the index of its partition.
+fn gather(
+    node: &Context,
+    stored: &store::Rollout,
+) -> Option<BTreeMap<String, Vec<(usize, Found)>>> {
+    let (family, revision, precedence) = {
+        let documents = node.control.read();
+        let revision = &documents.revision(&stored.family, stored.to)?.value;
+        (
+            documents.families.get(&stored.family)?.value.clone(),
+            revision.clone(),
+            documents.precedence(revision),
+        )
+    };
+    let query = ChurnAgents {
+        rollout: stored.clone(),
+        revision: store::Revision::clone(&revision),
+        precedence,
+        identity: revision_settings(&family, &revision).identity,
+        deliveries: revision
+            .roles
+            .iter()
+            .map(|role| delivery_hash(&config_map(&role.config)))
+            .collect(),
+    };
+    let replies = node.gather_each(&query).into_iter().enumerate();
+    let found: Vec<(usize, Found)> = replies
+        .flat_map(|(at, found)| found.into_iter().flatten().map(move |found| (at, found)))
+        .collect();
+    // The start was approved for takeovers from these families only.
+    let members = found
+        .iter()
+        .map(|(_, found)| found)
+        .filter(|found| found.agent.entry.is_some());
+    let mut owners: BTreeSet<String> = members
+        .filter_map(|found| Some(found.taken_from.as_ref()?.family.clone()))
+        .collect();
+    owners.insert(stored.family.clone());
+    let mut by_role: Vec<Vec<(usize, Found)>> = revision.roles.iter().map(|_| vec![]).collect();
+    for (partition, found) in found {
+        if found
+            .taken_from
+            .as_ref()
+            .is_none_or(|from| owners.contains(&from.family))
+        {
+            by_role
+                .get_mut(found.role as usize)?
+                .push((partition, found));
+        }
+    }
+    Some(
+        revision
+            .roles
+            .iter()
+            .map(|role| role.name.clone())
+            .zip(by_role)
+            .collect(),
+    )
+}
+
+fn to_store(
+    agent: &Agent,
+    (partition, role, taken_from): (usize, u32, Option<store::Owner>),
+) -> Option<(usize, store::Member)> {
+    let Entry {
+        wave,
+        replaces,
+        proven,
+        departures_ms,
+        vacated,
+        retired,
+    } = agent.entry.clone()?;
+    let succession = store::Succession {
+        replaces: replaces.map(Vec::from).unwrap_or_default(),
+        proven,
+        departures_ms,
+        vacated,
+        retired,
+    };
+    let member = store::Member {
+        uid: agent.uid.to_vec(),
+        role,
+        wave,
+        taken_from,
+        succession: Some(succession),
+        ..store::Member::default()
+    };
+    Some((partition, member))
+}
+
+/// Stores replacements before the members that they replace, so that a crash in between loses no place.
+async fn amend(node: &Context, rollout: &str, changes: &mut Changes) -> Result<(), ProposeError> {
+    for vacated in [false, true] {
+        let mut lists = vec![Vec::new(); changes.chunks.len()];
+        for (partition, member) in &changes.entries {
+            if member
+                .succession
+                .as_ref()
+                .is_some_and(|s| s.vacated == vacated)
+            {
+                // A partition that was created during the pass has no list.
+                if let Some(list) = lists.get_mut(*partition) {
+                    list.push(member.clone());
+                }
+            }
+        }
+        let mut storing = Vec::new();
+        for (at, (chunks, members)) in changes.chunks.iter_mut().zip(lists).enumerate() {
+            storing.push(node.client(at).amend_members(rollout, chunks, members));
+        }
+        for outcome in futures::future::join_all(storing).await {
+            outcome?;
+        }
+    }
+    Ok(())
+}
+
+fn restart_soak(
+    version: u64,
+    mut stored: store::Rollout,
+    refilled: &BTreeMap<String, u32>,
+) -> store::Entry {
+    let mut acts = Vec::new();
+    for role in &mut stored.roles {
+        if let Some(wave) = refilled.get(&role.role) {
+            (role.soaked_ms, role.quiet_ms) = (0, 0);
+            let detail = format!(
+                "{} wave {}: its members departed; the replacements soak in full",
+                role.role,
+                wave + 1
+            );
+            acts.push(act(
+                "controller",
+                "wave.refill",
+                format!("rollout/{}", stored.id),
+                detail,
+            ));
+        }
+    }
+    stored.inconclusive_ms = 0;
+    entry(
+        vec![put(table::ROLLOUT, stored.id.as_str(), version, &stored)],
+        acts,
+    )
+}

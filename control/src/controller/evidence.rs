@@ -1,0 +1,377 @@
+//! Supplies the `flow` and `resource regression` checks with the collectors' own metrics.
+//!
+//! A wave's sample and its baselines are stored in the rollout by the entry that opens the wave, so they survive a
+//! failover. Each pass then reads only those agents, whatever the size of the rollout.
+
+mod query;
+mod view;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use fleet::evidence::{self, Agent, CONTROL_MAX, MEMBERS_MAX, Progress, Report};
+use fleet::rollout::{Answer, Check, Finding, Rollout, State};
+use fleet::telemetry::{DEFAULT_INTERVAL_MS, Telemetry};
+use prost::Message;
+use proto::{api, store};
+
+use crate::Context;
+use partition::control::settings;
+use partition::ledger::now_ms;
+use query::{Choose, Read};
+pub use view::total_cost;
+
+/// How often a wave's sample is read.
+const PASS_MS: u64 = 1_000;
+
+/// How often a wave whose sampled members departed is searched for others.
+const TOP_UP_MS: u64 = 10_000;
+
+/// Role name and wave index.
+type WaveKey = (String, u32);
+
+/// The latest evidence of open rollouts, by rollout ID.
+#[derive(Clone, Default)]
+pub struct Evidence(Arc<Mutex<BTreeMap<String, BTreeMap<WaveKey, Measured>>>>);
+
+#[derive(Clone, Default)]
+struct Measured {
+    /// Since when passes have followed each other without a pause of the rollout.
+    watched_ms: u64,
+    at_ms: u64,
+    /// Members that stand in for departed ones. They are compared with the control group.
+    extra: Vec<store::SampledAgent>,
+    topped_up_ms: u64,
+    shown: api::WaveEvidence,
+}
+
+/// The revisions' settings that matter here.
+struct Setup {
+    /// The target's role names, by their index in member lists.
+    roles: Vec<String>,
+    had_telemetry: bool,
+    telemetry: Option<Box<Telemetry>>,
+}
+
+impl Setup {
+    /// None if the rollout has no use for own metrics.
+    fn of(node: &Context, stored: &store::Rollout, rollout: &Rollout) -> Option<Setup> {
+        let documents = node.control.read();
+        let revision = |number| {
+            documents
+                .revision(&stored.family, number)
+                .filter(|_| number != 0)
+        };
+        let telemetry = |number| settings(revision(number)?.value.settings.as_ref()).telemetry;
+        let setup = Setup {
+            roles: revision(stored.to)?
+                .value
+                .roles
+                .iter()
+                .map(|role| role.name.clone())
+                .collect(),
+            had_telemetry: telemetry(stored.from).is_some(),
+            telemetry: telemetry(stored.to),
+        };
+        let mut checks = rollout.plan.waves.iter().flat_map(|wave| &wave.gate.checks);
+        (setup.is_configured() || checks.any(|spec| spec.check.uses_own_metrics())).then_some(setup)
+    }
+
+    fn is_configured(&self) -> bool {
+        self.had_telemetry || self.telemetry.is_some()
+    }
+
+    /// Without `spec.telemetry` on either side, samples can only come from a reader that the author wrote.
+    fn interval_ms(&self) -> Option<u64> {
+        let configured = self
+            .telemetry
+            .as_ref()
+            .map(|telemetry| telemetry.interval_ms);
+        configured.or((!self.had_telemetry).then_some(DEFAULT_INTERVAL_MS))
+    }
+
+    fn choose(
+        &self,
+        node: &Context,
+        stored: &store::Rollout,
+        role: &str,
+        waves: std::ops::Range<u32>,
+        limit: usize,
+    ) -> Vec<store::SampledAgent> {
+        let Some((role, _)) = (0..).zip(&self.roles).find(|(_, name)| *name == role) else {
+            return vec![];
+        };
+        let query = Choose {
+            rollout: stored.id.clone(),
+            role,
+            waves,
+            limit,
+            now_ms: now_ms(),
+        };
+        query.merge(node.gather(&query))
+    }
+}
+
+/// Samples the waves that `stored` has just opened, and drops the baselines that no gate needs any more.
+pub(super) fn resample(node: &Context, stored: &mut store::Rollout) {
+    let rollout = node.control.read().domain(stored);
+    let needed = if rollout.state.is_final() {
+        vec![]
+    } else {
+        judged(&rollout)
+    };
+    drop_baselines(stored, &needed);
+    let Some(setup) = Setup::of(node, stored, &rollout).filter(|_| rollout.state == State::Running)
+    else {
+        return;
+    };
+    for role in &rollout.roles {
+        for wave in role.judged() {
+            if find(stored, &role.name, wave).is_some() {
+                continue;
+            }
+            let choose = |waves, limit| setup.choose(node, stored, &role.name, waves, limit);
+            let later = choose(role.open_waves..u32::MAX, CONTROL_MAX);
+            let sample = store::WaveSample {
+                role: role.name.clone(),
+                wave,
+                members: choose(wave..wave + 1, MEMBERS_MAX),
+                control_updated: later.is_empty(),
+                control: match later.is_empty() {
+                    true => choose(0..role.judged().start, CONTROL_MAX),
+                    false => later,
+                },
+                ..store::WaveSample::default()
+            };
+            stored.samples.push(sample);
+        }
+    }
+}
+
+/// Empties the samples of all other waves. Their evidence stays.
+pub fn drop_baselines(stored: &mut store::Rollout, except: &[WaveKey]) {
+    for sample in stored
+        .samples
+        .iter_mut()
+        .filter(|sample| !except.contains(&key(sample)))
+    {
+        (sample.members, sample.control) = (vec![], vec![]);
+    }
+}
+
+/// Accepts the failures that are on record, as an operator does by resuming.
+pub(super) fn accept_failures(stored: &mut store::Rollout) {
+    let has_failed = |check: Option<api::CheckEvidence>| {
+        check.is_some_and(|check| check.outcome() == api::Outcome::Fail)
+    };
+    for sample in &mut stored.samples {
+        let shown = recorded(sample).unwrap_or_default();
+        sample.flow_accepted |= has_failed(shown.flow);
+        sample.resources_accepted |= has_failed(shown.resources);
+    }
+}
+
+/// The findings that this evidence amounts to.
+pub fn add_findings(
+    evidence: &BTreeMap<WaveKey, api::WaveEvidence>,
+    findings: &mut BTreeMap<WaveKey, Vec<Finding>>,
+) {
+    for (wave, evidence) in evidence {
+        for (check, evidence) in [
+            (Check::Flow, &evidence.flow),
+            (Check::Resources, &evidence.resources),
+        ] {
+            let Some(evidence) = evidence else { continue };
+            let answer = match evidence.outcome() {
+                api::Outcome::Pass => Answer::Pass,
+                api::Outcome::Fail => Answer::Fail(evidence.summary.clone()),
+                _ => Answer::Inconclusive(evidence.summary.clone()),
+            };
+            findings.entry(wave.clone()).or_default().push(Finding {
+                check,
+                answer,
+                age_ms: 0,
+            });
+        }
+    }
+}
+
+impl Evidence {
+    /// Judges the waves whose gates decide now, and returns their evidence. A rollout that is not running has none.
+    pub(super) fn pass(
+        &self,
+        node: &Context,
+        stored: &store::Rollout,
+        rollout: &Rollout,
+    ) -> BTreeMap<WaveKey, api::WaveEvidence> {
+        let setup = Setup::of(node, stored, rollout).filter(|_| rollout.state == State::Running);
+        let Some(setup) = setup else {
+            self.lock().remove(&stored.id);
+            return BTreeMap::new();
+        };
+        let mut before = self.lock().get(&stored.id).cloned().unwrap_or_default();
+        let now = now_ms();
+        let mut waves = BTreeMap::new();
+        for role in &rollout.roles {
+            for wave in role.judged() {
+                let key = (role.name.clone(), wave);
+                let mut measured = before.remove(&key).unwrap_or(Measured {
+                    watched_ms: now,
+                    ..Measured::default()
+                });
+                if now >= measured.at_ms + PASS_MS {
+                    measured.at_ms = now;
+                    let checks = rollout.wave(role, wave).gate.checks;
+                    let checks: Vec<Check> = checks.into_iter().map(|spec| spec.check).collect();
+                    measured.measure(node, &setup, stored, &key, &checks);
+                }
+                waves.insert(key, measured);
+            }
+        }
+        let shown = waves
+            .iter()
+            .map(|(key, measured)| (key.clone(), measured.shown.clone()))
+            .collect();
+        self.lock().insert(stored.id.clone(), waves);
+        shown
+    }
+
+    /// Each wave's latest evidence, for display. What the rollout has recorded fills in for the rest.
+    pub fn shown(&self, stored: &store::Rollout) -> BTreeMap<WaveKey, api::WaveEvidence> {
+        let latest = self.lock();
+        let latest = latest
+            .get(&stored.id)
+            .filter(|_| stored.state() == store::RolloutState::Running);
+        let recorded = stored
+            .samples
+            .iter()
+            .filter_map(|sample| Some((key(sample), recorded(sample)?)));
+        let latest = latest
+            .into_iter()
+            .flatten()
+            .map(|(key, measured)| (key.clone(), measured.shown.clone()));
+        recorded.chain(latest).collect()
+    }
+
+    /// Copies the latest evidence into a rollout that is about to be written.
+    pub(super) fn record(&self, stored: &mut store::Rollout) {
+        let latest = self.lock();
+        for sample in &mut stored.samples {
+            if let Some(measured) = latest
+                .get(&stored.id)
+                .and_then(|waves| waves.get(&key(sample)))
+            {
+                sample.evidence = measured.shown.encode_to_vec();
+            }
+        }
+    }
+
+    /// Has the next pass measure this rollout again, whatever the last one found.
+    pub(super) fn forget(&self, rollout: &str) {
+        self.lock().remove(rollout);
+    }
+
+    /// Forgets all other rollouts.
+    pub(super) fn keep(&self, open: &[String]) {
+        self.lock().retain(|id, _| open.contains(id));
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, BTreeMap<WaveKey, Measured>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Measured {
+    fn measure(
+        &mut self,
+        node: &Context,
+        setup: &Setup,
+        stored: &store::Rollout,
+        (role, wave): &WaveKey,
+        checks: &[Check],
+    ) {
+        // A wave that an older release opened has no sample.
+        let none = store::WaveSample::default();
+        let sample = find(stored, role, *wave).unwrap_or(&none);
+        let read = |agents: &[store::SampledAgent], wave| -> Vec<Agent> {
+            node.gather(&Read {
+                rollout: stored.clone(),
+                agents: agents.to_vec(),
+                wave,
+            })
+            .flatten()
+            .collect()
+        };
+        let mut members = read(&sample.members, Some(*wave));
+        let present = members
+            .iter()
+            .filter(|member| member.progress != Progress::Gone)
+            .count();
+        if present * 2 <= sample.members.len() {
+            if self.at_ms >= self.topped_up_ms + TOP_UP_MS || self.extra.is_empty() {
+                self.topped_up_ms = self.at_ms;
+                self.extra =
+                    setup.choose(node, stored, role, *wave..wave + 1, MEMBERS_MAX - present);
+                self.extra
+                    .retain(|agent| sample.members.iter().all(|known| known.uid != agent.uid));
+                // They may run the revision already.
+                self.extra
+                    .iter_mut()
+                    .for_each(|agent| agent.baseline = None);
+            }
+            members.extend(read(&self.extra, Some(*wave)));
+        }
+        let wave = evidence::Wave {
+            members,
+            control: read(&sample.control, None),
+            control_updated: sample.control_updated,
+            interval_ms: setup.interval_ms(),
+            may_drop: setup
+                .telemetry
+                .as_ref()
+                .map_or(0.0, |telemetry| telemetry.may_drop(role)),
+            watched_ms: self.watched_ms,
+            now_ms: self.at_ms,
+        };
+        // Otherwise a check that the plan asks for would pass although it can never be answered.
+        let has_source =
+            setup.is_configured() || sample.members.iter().any(|agent| agent.baseline.is_some());
+        let judge = |check, judge: fn(&evidence::Wave) -> Report, accepted| {
+            (has_source && checks.contains(&check)).then(|| view::check(judge(&wave), accepted))
+        };
+        self.shown = api::WaveEvidence {
+            flow: judge(Check::Flow, evidence::flow, sample.flow_accepted),
+            resources: judge(
+                Check::Resources,
+                evidence::resources,
+                sample.resources_accepted,
+            ),
+            cost: view::cost(wave.cost()),
+        };
+    }
+}
+
+fn judged(rollout: &Rollout) -> Vec<WaveKey> {
+    let waves = |role: &fleet::rollout::Role| {
+        role.judged()
+            .map(|wave| (role.name.clone(), wave))
+            .collect::<Vec<_>>()
+    };
+    rollout.roles.iter().flat_map(waves).collect()
+}
+
+fn key(sample: &store::WaveSample) -> WaveKey {
+    (sample.role.clone(), sample.wave)
+}
+
+fn find<'a>(stored: &'a store::Rollout, role: &str, wave: u32) -> Option<&'a store::WaveSample> {
+    stored
+        .samples
+        .iter()
+        .find(|sample| sample.role == role && sample.wave == wave)
+}
+
+fn recorded(sample: &store::WaveSample) -> Option<api::WaveEvidence> {
+    let bytes = Some(sample.evidence.as_slice()).filter(|bytes| !bytes.is_empty())?;
+    api::WaveEvidence::decode(bytes).ok()
+}

@@ -1,0 +1,227 @@
+//! The two reads behind gate evidence: choosing a sample, and reading its agents.
+
+use std::ops::Range;
+
+use fleet::bucket::Bucket;
+use fleet::evidence::{Agent, Baseline, Mean, Progress, running_since};
+use proto::store::{self, Link};
+use proto::uid::Uid;
+use state::partition::stand::Stand;
+
+use partition::Partition;
+use partition::client::Query;
+use partition::ledger::now_ms;
+use state::inventory::Row;
+
+/// Up to `limit` connected members of these waves, with their baselines. It walks the member list once.
+#[derive(serde::Serialize, serde::Deserialize)]
+pub(super) struct Choose {
+    pub rollout: String,
+    pub role: u32,
+    pub waves: Range<u32>,
+    pub limit: usize,
+    pub now_ms: u64,
+}
+
+/// The progress and recent usage of those of these agents that a partition has.
+#[derive(serde::Serialize, serde::Deserialize)]
+pub(super) struct Read {
+    pub rollout: store::Rollout,
+    pub agents: Vec<store::SampledAgent>,
+    /// The wave that they are members of. None for a control group.
+    pub wave: Option<u32>,
+}
+
+/// A fixed shuffle. Uids sort by age, so the first of a list would be the oldest agents.
+fn rank(uid: &[u8]) -> u64 {
+    let mix = |hash: u64, byte: &u8| {
+        (hash.rotate_left(23) ^ u64::from(*byte)).wrapping_mul(0x9e37_79b9_7f4a_7c15)
+    };
+    uid.iter().fold(0, mix)
+}
+
+/// When the agent was offered what it runs. 0 if it ran that already, so that its collector did not restart.
+fn offered_ms(row: &Row) -> u64 {
+    let delivery = row.delivery.as_ref();
+    let restarted = delivery.filter(|d| d.converged_ms == 0 || d.converged_ms > d.offered_ms);
+    restarted.map_or(0, |delivery| delivery.offered_ms)
+}
+
+fn converged_ms(row: &Row) -> u64 {
+    row.delivery
+        .as_ref()
+        .map_or(0, |delivery| delivery.converged_ms)
+}
+
+impl Choose {
+    /// Combines the partitions' replies, preferring agents that have a baseline.
+    pub fn merge(
+        &self,
+        replies: impl Iterator<Item = Vec<store::SampledAgent>>,
+    ) -> Vec<store::SampledAgent> {
+        let mut agents: Vec<_> = replies.flatten().collect();
+        agents.sort_by_key(|agent| (agent.baseline.is_none(), rank(&agent.uid)));
+        agents.truncate(self.limit);
+        agents
+    }
+}
+
+partition::client::register!(Choose, "choose_sample");
+
+impl Query for Choose {
+    type Reply = Vec<store::SampledAgent>;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        let chosen: Vec<(Uid, u64, u64)> = {
+            let columns = partition.index().read();
+            let members = columns
+                .lists
+                .get(&self.rollout)
+                .into_iter()
+                .flat_map(|list| list.iter());
+            let mut ranked: Vec<(u64, Uid)> = members
+                .filter(|(_, member)| {
+                    member.role == self.role
+                        && self.waves.contains(&member.wave)
+                        && !member.unchanged
+                })
+                .map(|(uid, _)| (rank(uid.as_bytes()), *uid))
+                .collect();
+            // Some are not connected, so look at more than are needed.
+            let candidates = 8 * self.limit;
+            if ranked.len() > candidates {
+                ranked.select_nth_unstable(candidates);
+                ranked.truncate(candidates);
+            }
+            ranked.sort_unstable();
+            let rows = ranked.iter().filter_map(|(_, uid)| columns.rows.get(uid));
+            let connected = rows.filter(|row| row.link == Link::Connected);
+            connected
+                .take(self.limit)
+                .map(|row| (row.uid, offered_ms(row), converged_ms(row)))
+                .collect()
+        };
+        let sampled = |(uid, offered_ms, converged_ms): (Uid, u64, u64)| {
+            let usage = partition.usage(uid);
+            let since_ms = running_since(&usage, offered_ms, converged_ms);
+            store::SampledAgent {
+                uid: uid.as_bytes().to_vec(),
+                baseline: Baseline::of(&usage, since_ms, self.now_ms).map(baseline_to_store),
+            }
+        };
+        chosen.into_iter().map(sampled).collect()
+    }
+}
+
+partition::client::register!(Read, "read_sample");
+
+impl Query for Read {
+    type Reply = Vec<Agent>;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        let program = partition.program();
+        let mut stand = Stand::of(&self.rollout, &program, now_ms());
+        let found: Vec<_> = {
+            let columns = partition.index().read();
+            let list = columns.lists.get(&self.rollout.id);
+            let find = |agent: &store::SampledAgent| {
+                let uid = Uid::from_wire(&agent.uid).ok()?;
+                let (member, row) = (list?.get(&uid)?, columns.rows.get(&uid));
+                let progress = row.map_or(Progress::Gone, |row| {
+                    let running = Progress::Running {
+                        offered_ms: match self.wave {
+                            Some(_) => offered_ms(row),
+                            None => running_since(
+                                &partition.usage(uid),
+                                offered_ms(row),
+                                converged_ms(row),
+                            ),
+                        },
+                        applied_ms: row
+                            .delivery
+                            .as_ref()
+                            .map_or(0, |d| d.converged_ms.max(d.offered_ms)),
+                    };
+                    match (self.wave, stand.bucket(row, member, || true)) {
+                        (None, _) => running,
+                        (Some(wave), _) if wave != member.wave => Progress::Gone,
+                        (_, Bucket::Converged | Bucket::Soaking) => running,
+                        (_, Bucket::Waiting | Bucket::PendingPickup | Bucket::Applying) => {
+                            Progress::Pending
+                        }
+                        _ => Progress::Gone,
+                    }
+                });
+                Some((uid, agent.baseline.as_ref().map(baseline), progress))
+            };
+            self.agents.iter().filter_map(find).collect()
+        };
+        let agent = |(uid, baseline, progress): (Uid, _, _)| Agent {
+            uid: *uid.as_bytes(),
+            baseline,
+            progress,
+            usage: partition.usage(uid),
+        };
+        found.into_iter().map(agent).collect()
+    }
+}
+
+fn baseline(stored: &store::Baseline) -> Baseline {
+    let store::Baseline {
+        started_ms,
+        cpu_cores,
+        rss_bytes,
+        accepted,
+        sent,
+        failed,
+        queue_fill,
+        items,
+        lag,
+        steady,
+    } = *stored;
+    let mean = Mean {
+        cpu_cores,
+        rss_bytes,
+        accepted,
+        sent,
+        failed,
+        queue_fill,
+    };
+    Baseline {
+        started_ms,
+        mean,
+        items,
+        lag,
+        steady,
+    }
+}
+
+fn baseline_to_store(baseline: Baseline) -> store::Baseline {
+    let Baseline {
+        started_ms,
+        mean,
+        items,
+        lag,
+        steady,
+    } = baseline;
+    let Mean {
+        cpu_cores,
+        rss_bytes,
+        accepted,
+        sent,
+        failed,
+        queue_fill,
+    } = mean;
+    store::Baseline {
+        started_ms,
+        cpu_cores,
+        rss_bytes,
+        accepted,
+        sent,
+        failed,
+        queue_fill,
+        items,
+        lag,
+        steady,
+    }
+}

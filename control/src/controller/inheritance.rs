@@ -1,0 +1,317 @@
+//! Passes pins, operator labels and refused hashes on to successors, with or without an open rollout.
+//!
+//! Every node indexes the agents that have something to pass on, in the regions that it has replicas in, so that its
+//! partition leaders can hold back a wrong first offer. The control leader indexes all regions, and writes the changes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use fleet::program::PinTarget;
+
+use proto::edge::notice;
+use proto::store::{self, Link};
+use proto::uid::Uid;
+use state::inheritance::{Newcomer, Predecessors, inherit, labels_evade_approvals};
+use tokio_util::sync::CancellationToken;
+
+use super::aside;
+use crate::Context;
+use partition::client::agents::GetRow;
+use partition::client::{Located, PartitionClient, Query};
+use partition::control::revision_settings;
+use partition::ledger::{act, entry, now_ms, put, table};
+use partition::runtime::Instant;
+use partition::{Error, Partition, chain, merge};
+use state::inventory::Row;
+
+/// The shortest pause between two scans.
+const PAUSE: Duration = Duration::from_millis(500);
+
+/// In a large fleet, a pause is so many times as long as the scan.
+const REST: u32 = 30;
+
+/// How long an agent can still inherit after its first offer would have stopped waiting. This covers an outage of the
+/// control group.
+const LATE_MS: u64 = 600_000;
+
+/// Successors that are written at one time, so that they share their fsyncs.
+const AT_ONCE: usize = 64;
+
+/// Scans and writes until told to stop.
+pub async fn run(node: Context, stop: CancellationToken) {
+    let mut pause = Duration::ZERO;
+    let mut bequests = Bequeathed::new();
+    while stop
+        .run_until_cancelled(partition::runtime::sleep(pause))
+        .await
+        .is_some()
+    {
+        let (began, shared) = (Instant::now(), node.clone());
+        let scanned = aside(move || (scan(&shared, &mut bequests), bequests));
+        let pairs;
+        (pairs, bequests) = scanned.await.unwrap_or_default();
+        pause = PAUSE.max(began.elapsed() * REST);
+
+        for batch in pairs.chunks(AT_ONCE) {
+            let mut writes = Vec::new();
+            for (old, new) in batch {
+                writes.push(pass_on(&node, *old, *new));
+            }
+            let outcomes = stop
+                .run_until_cancelled(futures::future::join_all(writes))
+                .await;
+            for error in outcomes.into_iter().flatten().filter_map(Result::err) {
+                tracing::warn!(error = %chain(&error), "could not store what a successor inherits; retrying");
+            }
+        }
+    }
+}
+
+/// Each partition's last reply to [`Bequests`], which stands in for it while it does not respond.
+type Bequeathed = BTreeMap<usize, Vec<(Row, u64)>>;
+
+/// Publishes the index. On the control leader, returns pairs of predecessor and successor.
+fn scan(node: &Context, bequests: &mut Bequeathed) -> Vec<(Located, Located)> {
+    let (layout, leads) = (node.layout(), node.leads());
+    let is_wanted = |region: &&state::layout::Region| {
+        leads
+            || region
+                .partitions
+                .clone()
+                .any(|at| node.client(at).is_local())
+    };
+    let regions = layout.regions().iter().filter(is_wanted);
+    let queries: Vec<_> = regions
+        .flat_map(|region| region.partitions.clone())
+        .map(|at| (at, Bequests))
+        .collect();
+    let replies = queries.iter().zip(node.scatter(&queries));
+    let kept = replies
+        .filter_map(|((at, _), reply)| Some((*at, reply.or_else(|| bequests.remove(at))?)))
+        .collect();
+    *bequests = kept;
+
+    let predecessors = Arc::new(index(node, bequests));
+    for partition in node.clients().iter().filter_map(PartitionClient::local) {
+        let before = partition.predecessors.swap(predecessors.clone());
+        if before.is_empty() {
+            continue;
+        }
+        each_newcomer(&partition, &before, |row| {
+            if row.delivery.is_none() {
+                // Its wait may be over, and an agent without heartbeats would not ask again.
+                partition.tell(row.uid, notice::Kind::Pending);
+            }
+        });
+    }
+    match leads && !predecessors.is_empty() {
+        true => pair(node, &predecessors, bequests),
+        false => vec![],
+    }
+}
+
+fn pair(
+    node: &Context,
+    predecessors: &Predecessors,
+    bequests: &Bequeathed,
+) -> Vec<(Located, Located)> {
+    let mut unclaimed = BTreeMap::new();
+    for (at, rows) in bequests {
+        unclaimed.extend(rows.iter().map(|(row, _)| (row.uid, *at)));
+    }
+    let (program, mut pairs) = (node.program(), Vec::new());
+    for (at, reply) in node.gather_each(&Newcomers).into_iter().enumerate() {
+        let (rows, lost_after_ms) = reply.unwrap_or_default();
+        for row in rows {
+            let is_free = |old: Uid| old != row.uid && unclaimed.contains_key(&old);
+            let old = predecessors.of(&newcomer(&row), lost_after_ms, &program, is_free);
+            if let Some((old, partition)) = old.and_then(|old| unclaimed.remove_entry(&old)) {
+                pairs.push(((partition, old), (at, row.uid)));
+            }
+        }
+    }
+    pairs
+}
+
+fn newcomer(row: &Row) -> Newcomer<'_> {
+    Newcomer {
+        token: &row.token,
+        facts: row,
+        arrived_ms: row.first_seen_ms,
+    }
+}
+
+/// Visits the new agents that share their identity with one of these predecessors.
+fn each_newcomer(partition: &Partition, predecessors: &Predecessors, visit: impl FnMut(&Row)) {
+    let now_ms = now_ms();
+    let is_new = |row: &&Row| {
+        row.link == Link::Connected
+            && !row.alias
+            && !row.inherited
+            && now_ms.saturating_sub(row.first_seen_ms) < partition.hold_ms() + LATE_MS
+            && predecessors.concerns(&newcomer(row))
+    };
+    partition
+        .index()
+        .read()
+        .rows
+        .values()
+        .filter(is_new)
+        .for_each(visit);
+}
+
+/// The agents that may be successors, and how long a silent agent takes to be lost.
+#[derive(serde::Serialize, serde::Deserialize)]
+struct Newcomers;
+
+partition::client::register!(Newcomers, "newcomers");
+
+impl Query for Newcomers {
+    type Reply = (Vec<Row>, u64);
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        let mut rows = Vec::new();
+        each_newcomer(partition, &partition.predecessors.load_full(), |row| {
+            rows.push(row.clone())
+        });
+        (rows, partition.lost_after_ms())
+    }
+}
+
+fn index(node: &Context, bequests: &Bequeathed) -> Predecessors {
+    let keys: BTreeMap<String, Vec<String>> = {
+        let documents = node.control.read();
+        let families = documents.families.iter().filter_map(|(name, family)| {
+            let family = &family.value;
+            let number = [family.stable, family.target]
+                .into_iter()
+                .find(|number| *number != 0)?;
+            Some((
+                name.clone(),
+                revision_settings(family, &documents.revision(name, number)?.value).identity,
+            ))
+        });
+        families.collect()
+    };
+    let mut predecessors = Predecessors::default();
+    for (row, seen_ms) in bequests.values().flatten().cloned() {
+        let keys = row.owner().and_then(|(family, _)| keys.get(family));
+        predecessors.add(keys.map_or(&[], Vec::as_slice), row, seen_ms);
+    }
+    predecessors
+}
+
+/// Agents that have something to pass on, with when each was last seen.
+#[derive(serde::Serialize, serde::Deserialize)]
+struct Bequests;
+
+partition::client::register!(Bequests, "bequests");
+
+impl Query for Bequests {
+    type Reply = Vec<(Row, u64)>;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        let program = partition.program();
+        let pinned = program.pins.iter().filter_map(|pin| match pin.target {
+            PinTarget::Agent(uid) => Uid::from_wire(&uid).ok(),
+            PinTarget::Selected(_) => None,
+        });
+        let rows: Vec<Row> = {
+            let columns = partition.index().read();
+            let inheritable = columns.watched.inheritable.iter().copied();
+            let uids: BTreeSet<Uid> = inheritable.chain(pinned).collect();
+            let rows = uids.iter().filter_map(|uid| columns.rows.get(uid));
+            rows.filter(|row| !row.alias).cloned().collect()
+        };
+        let uids: Vec<Uid> = rows.iter().map(|row| row.uid).collect();
+        rows.into_iter().zip(partition.seen_ms(&uids)).collect()
+    }
+}
+
+/// Pins move first, since writing the successor releases its first offer. The predecessor is marked last, so that a crash
+/// loses nothing.
+async fn pass_on(node: &Context, (from, old): Located, (to, new): Located) -> Result<(), Error> {
+    let (from, to) = (node.client(from), node.client(to));
+    let stored = from.record(old).await?;
+    let Some((_, mut predecessor)) = stored.filter(|(_, agent)| agent.link() != Link::Connected)
+    else {
+        return Ok(());
+    };
+    let row = from.fetch(&GetRow(old)).await;
+    let row = row.map_err(|error| Error::Read {
+        uid: old,
+        source: error.into(),
+    })?;
+    let program = node.program();
+    let mut inherited = "pins, labels and refusals";
+    if row.is_none_or(|row| labels_evade_approvals(&row, &program)) {
+        predecessor.operator_labels.clear();
+        inherited = "pins and refusals";
+    }
+    let moved = move_pins(node, old, new);
+    if !moved.writes.is_empty() {
+        node.control_ledger
+            .propose(moved)
+            .await
+            .map_err(|source| Error::Store { uid: new, source })?;
+        node.fence()
+            .await
+            .map_err(|source| Error::Store { uid: new, source })?;
+    }
+    let detail = format!("{inherited} of agent {old}");
+    let acts = vec![act(
+        "controller",
+        "agent.inherit",
+        format!("agent/{new}"),
+        detail.clone(),
+    )];
+    let inherits = |agent: &mut store::Agent| {
+        agent.predecessor.is_empty().then(|| {
+            inherit(agent, &predecessor);
+            merge::transition(now_ms(), "inherited", "", "", &detail)
+        })
+    };
+    if to.change(new, acts, inherits).await? {
+        to.wake(vec![new]).await;
+        let replaced = |agent: &mut store::Agent| {
+            agent.successor = new.as_bytes().to_vec();
+            Some(merge::transition(
+                now_ms(),
+                "replaced",
+                "",
+                "",
+                &format!("by agent {new}"),
+            ))
+        };
+        from.change(old, vec![], replaced).await?;
+    }
+    Ok(())
+}
+
+fn move_pins(node: &Context, old: Uid, new: Uid) -> store::Entry {
+    let documents = node.control.read();
+    let pins = documents
+        .pins
+        .values()
+        .filter(|pin| !pin.value.ended && pin.value.uid == old.as_bytes());
+    let (writes, acts) = pins
+        .map(|pin| {
+            let moved = store::Pin {
+                uid: new.as_bytes().to_vec(),
+                ..store::Pin::clone(&pin.value)
+            };
+            let detail = format!("from agent {old} to its successor {new}");
+            (
+                put(table::PIN, moved.name.as_str(), pin.version, &moved),
+                act(
+                    "controller",
+                    "pin.move",
+                    format!("pin/{}", moved.name),
+                    detail,
+                ),
+            )
+        })
+        .unzip();
+    entry(writes, acts)
+}

@@ -1,0 +1,351 @@
+//! Moves rollouts: observe, plan, propose. All it holds in memory can be lost and is rebuilt from the documents.
+
+pub mod ask;
+mod board;
+mod churn;
+pub mod evidence;
+pub mod inheritance;
+mod memory;
+mod missed;
+mod observe;
+pub mod prepare;
+mod quotas;
+mod steps;
+pub mod tally;
+pub mod verbs;
+pub mod window;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use fleet::program::Epoch;
+use fleet::rollout::{Observed, Plan, State, Step, Waiting};
+use proto::store::{self, RolloutState};
+use tokio_util::sync::CancellationToken;
+
+pub use board::Board;
+pub use observe::{observe, observe_at_a_pace};
+pub use steps::set_state;
+pub use verbs::{Verb, VerbError};
+
+use crate::Context;
+use crate::approvals::still_missing;
+use memory::Memory;
+use partition::client::{Info, track};
+use partition::control::{Doc, rollout_state};
+use partition::ledger::{ProposeError, act, entry, now_ms, put, table};
+use partition::runtime::Instant;
+use partition::{chain, millis};
+use steps::apply;
+
+/// How often it looks.
+const LOOK: Duration = Duration::from_millis(500);
+
+/// The controller.
+pub struct Controller {
+    node: Context,
+    memory: BTreeMap<String, Memory>,
+    divider: quotas::Divider,
+    /// In which it led last.
+    term: u64,
+    /// Judged in the look that is under way.
+    gates: tally::Gates,
+}
+
+// === impl Controller ===
+
+impl Controller {
+    /// Over this node's groups.
+    pub fn new(node: Context) -> Self {
+        Controller {
+            node,
+            memory: BTreeMap::new(),
+            divider: quotas::Divider::new(),
+            term: 0,
+            gates: tally::Gates::default(),
+        }
+    }
+
+    /// Looks and moves until told to stop.
+    pub async fn run(mut self, stop: CancellationToken) {
+        let mut pause = LOOK;
+        while stop
+            .run_until_cancelled(partition::runtime::sleep(pause))
+            .await
+            .is_some()
+        {
+            let leadership = self.node.control_ledger.leadership();
+            // Also who has just been elected: it may not have everything yet that was decided before.
+            if !leadership.leads || self.node.control_ledger.sync().await.is_err() {
+                // Whoever moves them next has it from the documents, and so has this node when it is its turn again.
+                self.memory = BTreeMap::new();
+                *self.node.waiting.rooms() = board::Rooms::default();
+                self.node.evidence.keep(&[]);
+                self.node.tally.rests();
+                pause = LOOK;
+                continue;
+            }
+            self.divider.leads_in(leadership.term);
+            if std::mem::replace(&mut self.term, leadership.term) != leadership.term {
+                missed::let_go_of_all(&self.node).await;
+            }
+            let began = Instant::now();
+            if let Err(error) = expire_pins(&self.node).await {
+                tracing::warn!(error = %chain(&error), "a pin that has expired was not ended; it is tried again");
+            }
+            let unread = self.node.look().await;
+            quotas::divide(&self.node, &mut self.divider, &unread, began).await;
+            self.gates = tally::Gates::default();
+            for id in self.open() {
+                if let Err(error) = self.step(&id).await {
+                    self.node.tally.failed();
+                    tracing::warn!(rollout = id, error = %chain(&error), "the rollout was not moved; it is tried again");
+                }
+            }
+            let took = began.elapsed();
+            self.node.tally.looked(took, &unread, self.gates);
+            pause = rest(took);
+        }
+    }
+
+    fn open(&mut self) -> Vec<String> {
+        let documents = self.node.control.read();
+        let open: Vec<_> = documents
+            .rollouts
+            .iter()
+            .filter(|(_, rollout)| !rollout_state(rollout.value.state()).is_final())
+            .map(|(id, _)| id.clone())
+            .collect();
+        drop(documents);
+        self.memory.retain(|id, _| open.contains(id));
+        self.node.waiting.keep(&open);
+        self.node.asker.keep(&open);
+        self.node.evidence.keep(&open);
+        open
+    }
+
+    async fn step(&mut self, id: &str) -> Result<(), ProposeError> {
+        let found = self.node.control.read().rollouts.get(id).cloned();
+        let Some((version, stored)) = found.map(|r| (r.version, store::Rollout::clone(&r.value)))
+        else {
+            return Ok(());
+        };
+        match stored.state() {
+            RolloutState::Planned => return prepare::prepare(&self.node, version, stored).await,
+            RolloutState::AwaitingApproval => return self.await_approval(version, stored).await,
+            // As a restore leaves it. There are no lists to be looked at.
+            RolloutState::Halted if !stored.prepared => {
+                let what = "resume, or halt to give it up".to_owned();
+                self.node.waiting.write(id, vec![Waiting::Person { what }]);
+                return Ok(());
+            }
+            _ => {}
+        }
+        let now = Instant::now();
+        let (elapsed_ms, mut rollout) = {
+            let memory = self
+                .memory
+                .entry(id.to_owned())
+                .or_insert_with(|| Memory::of(&stored, version, now));
+            memory.follow(&stored, version, now);
+            let elapsed = memory.looks(now);
+            let mut rollout = self.node.control.read().domain(&stored);
+            memory.count_in(&mut rollout);
+            // A pause of our own, e.g. a suspended machine, is no soak.
+            (millis(elapsed.min(4 * LOOK)), rollout)
+        };
+        // One that a person has stand still decides nothing: its members need not be looked at.
+        let moves = matches!(rollout.state, State::Running | State::RollingBack);
+        let mut observed = match moves || rollout.is_watched() {
+            true => {
+                let (node, stored) = (self.node.clone(), stored.clone());
+                let seen = aside(move || observe_at_a_pace(&node, &stored)).await;
+                seen.unwrap_or_default()
+            }
+            false => Observed::default(),
+        };
+        self.node.asker.look(&stored, &rollout, &observed);
+        observed.findings = self.node.asker.findings(&stored);
+        let measured = {
+            let (node, stored, rollout) = (self.node.clone(), stored.clone(), rollout.clone());
+            aside(move || node.current(|| node.evidence.pass(&node, &stored, &rollout))).await
+        };
+        match measured {
+            Some(Ok(measured)) => evidence::add_findings(&measured, &mut observed.findings),
+            // A part of a sample proves nothing.
+            _ => {
+                self.node.evidence.forget(id);
+                observed.evidence_age_ms = None;
+            }
+        }
+        // A partition that decides by an older program than this document sees its members as they were.
+        let stored_in = Epoch::new(self.node.control.read().incarnation(), version);
+        let infos = self.node.gather_each(&Info);
+        if infos
+            .iter()
+            .any(|info| info.as_ref().is_none_or(|info| info.epoch < stored_in))
+        {
+            observed.evidence_age_ms = None;
+        }
+        observed.freeze = self
+            .node
+            .control
+            .read()
+            .freeze(&stored.family, &rollout, now_ms());
+        // Put back only with a plan: after a refill, or an error in one, the remembered soak is void.
+        let Some(mut memory) = self.memory.remove(id) else {
+            return Ok(());
+        };
+        let next = memory.churn.plan(
+            &self.node,
+            (version, &stored),
+            &rollout,
+            &mut observed,
+            elapsed_ms,
+        );
+        let churn::Next::Plan(next) = next.await? else {
+            return Ok(());
+        };
+        self.memory.insert(id.to_owned(), memory);
+        self.gates.add(&next.verdicts);
+        rollout.inconclusive_ms = next.inconclusive_ms;
+        self.node.waiting.write(id, next.waiting.clone());
+        self.remember(id, version, stored, next, observed, now)
+            .await
+    }
+
+    /// Begins once there are as many approvals as are needed; shows what is missing until then.
+    async fn await_approval(
+        &self,
+        version: u64,
+        stored: store::Rollout,
+    ) -> Result<(), ProposeError> {
+        let (rejected, missing) = {
+            let documents = self.node.control.read();
+            let revision = documents.revision(&stored.family, stored.to);
+            let rejected = revision.is_some_and(|revision| !revision.value.rejected.is_empty());
+            (rejected, still_missing(&documents, &stored))
+        };
+        match missing {
+            // Of a revision that was rejected nothing is waited for: that ends it.
+            Some(missing) if !rejected => {
+                let what = missing.to_string();
+                self.node
+                    .waiting
+                    .write(&stored.id, vec![Waiting::Person { what }]);
+                Ok(())
+            }
+            _ => prepare::prepare(&self.node, version, stored).await,
+        }
+    }
+
+    async fn remember(
+        &mut self,
+        id: &str,
+        version: u64,
+        stored: store::Rollout,
+        next: Plan,
+        observed: Observed,
+        now: Instant,
+    ) -> Result<(), ProposeError> {
+        let Some(memory) = self.memory.get_mut(id) else {
+            return Ok(());
+        };
+        memory.learn(&next);
+        if next.steps.is_empty() {
+            if let Some(mut kept) = memory.to_keep(&stored, now) {
+                self.node.evidence.record(&mut kept);
+                memory.writes(&kept, now);
+                let change = entry(vec![put(table::ROLLOUT, id, version, &kept)], vec![]);
+                let version = self.node.control_ledger.propose(change).await?;
+                memory.wrote(&kept, version);
+            }
+            return Ok(());
+        }
+        let mut stored = stored;
+        memory.write_to(&mut stored);
+        let fences = next
+            .steps
+            .iter()
+            .any(|step| matches!(step, Step::Stop { .. } | Step::Pause { .. }));
+        let completes = next.steps.contains(&Step::Complete);
+        let ended = stored.clone();
+        let steps: Vec<_> = next.steps.iter().map(tally::step_name).collect();
+        let node = self.node.clone();
+        let change = aside(move || track(|| apply(&node, stored, version, &next.steps, &observed)));
+        let Some((mut change, missed)) = change.await else {
+            return Ok(()); // the node stops
+        };
+        // Only a stop or a pause may go ahead without some partition.
+        if !fences && !missed.is_empty() {
+            return Ok(());
+        }
+        if completes {
+            let certificate = crate::certificate::record(&self.node, &ended, version).await?;
+            change.writes.extend(certificate);
+        }
+        self.node.control_ledger.propose(change).await?;
+        self.node.tally.stepped(&steps);
+        self.memory.remove(id);
+        if completes {
+            missed::let_go(&self.node, &ended).await;
+            missed::let_follow(&self.node, &ended).await;
+        }
+        if fences {
+            self.node.fence().await?;
+        }
+        Ok(())
+    }
+}
+
+/// How long to rest after a pass that took so long: a large fleet must not keep a processor busy. The rest is capped,
+/// because a pass that took seconds has been waiting for a leader, and rollouts are already late.
+fn rest(looked: Duration) -> Duration {
+    LOOK.saturating_sub(looked).max(3 * looked.min(LOOK))
+}
+
+/// Looks at every agent, off the threads that answer them; none: the node stops.
+async fn aside<T: Send + 'static>(look: impl FnOnce() -> T + Send + 'static) -> Option<T> {
+    partition::runtime::unblock(look).await.ok()
+}
+
+/// Ends the pins whose time is over: the program names them no more.
+async fn expire_pins(node: &Context) -> Result<(), ProposeError> {
+    let now = now_ms();
+    let (writes, acts): (Vec<_>, Vec<_>) = {
+        let documents = node.control.read();
+        let pins = documents.pins.values();
+        let over = pins.filter(|pin| !pin.value.ended && pin.value.until_ms <= now);
+        let end = |pin: &Doc<store::Pin>| {
+            let ended = store::Pin {
+                ended: true,
+                ..store::Pin::clone(&pin.value)
+            };
+            let object = format!("pin/{}", ended.name);
+            let write = put(table::PIN, ended.name.as_str(), pin.version, &ended);
+            (
+                write,
+                act("controller", "pin.expire", object, String::new()),
+            )
+        };
+        over.map(end).unzip()
+    };
+    if writes.is_empty() {
+        return Ok(());
+    }
+    node.control_ledger
+        .propose(entry(writes, acts))
+        .await
+        .map(|_| ())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pass_that_waited_for_a_leader_is_not_followed_by_a_long_rest() {
+        let rest_ms = |pass_ms| rest(Duration::from_millis(pass_ms)).as_millis();
+        assert_eq!([10, 200, 5_000].map(rest_ms), [490, 600, 1_500]);
+    }
+}

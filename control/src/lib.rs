@@ -1,0 +1,69 @@
+//! The control leader's logic: the rollout controller, previews, and the checks and certificates that they need.
+//!
+//! It reaches the control group through [`Log`] and the agents through [`Partitions`], so it needs no storage or peers of
+//! its own, and runs in the simulator unchanged.
+
+pub mod approvals;
+pub mod certificate;
+pub mod checks;
+pub mod controller;
+pub mod drift;
+pub mod folding;
+pub mod preview;
+pub mod typed;
+
+use std::sync::Arc;
+
+use partition::client::Partitions;
+use partition::ledger::Log;
+
+use controller::{Board, ask, evidence::Evidence, tally::Tally};
+
+/// What the controller and the operator API share on one node. Cheap to clone; it dereferences to [`Partitions`].
+#[derive(Clone)]
+pub struct Context {
+    partitions: Partitions,
+    /// The control group.
+    pub control_ledger: Arc<dyn Log>,
+    /// What each open rollout waits for, as the controller saw it last.
+    pub waiting: Board,
+    /// The controller's counters.
+    pub tally: Arc<Tally>,
+    /// Runs the external checks of gates.
+    pub asker: ask::Asker,
+    /// What the collectors' own metrics show about open waves.
+    pub evidence: Evidence,
+}
+
+impl Context {
+    pub fn new(partitions: Partitions, control_ledger: Arc<dyn Log>, ask: ask::Config) -> Self {
+        Context {
+            partitions,
+            control_ledger,
+            waiting: Board::default(),
+            tally: Arc::default(),
+            asker: ask::Asker::new(ask),
+            evidence: Evidence::default(),
+        }
+    }
+
+    /// Whether this node leads the control group. Only the leader answers operators and moves rollouts.
+    pub fn leads(&self) -> bool {
+        self.control_ledger.leadership().leads
+    }
+
+    #[cfg(test)]
+    async fn in_memory() -> Self {
+        let partitions = partition::testing::partitions().await;
+        let log = partition::testing::MemoryLog::new(partitions.control.mirror());
+        Context::new(partitions, Arc::new(log), ask::Config::default())
+    }
+}
+
+impl std::ops::Deref for Context {
+    type Target = Partitions;
+
+    fn deref(&self) -> &Partitions {
+        &self.partitions
+    }
+}

@@ -1,0 +1,353 @@
+//! Who would be in which wave, and what such a rollout would be.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use fleet::family::order;
+use fleet::rollout::{Direction, HeldByPins, OutOfStep, PlanSpec, Role, Rollout, State, WaveSpec};
+use fleet::waves::{self, Assigned};
+use proto::store;
+use proto::uid::Uid;
+
+use crate::Context;
+use partition::client::Query;
+use partition::client::rollouts::WaveMatcher;
+use partition::control::{self, role};
+use partition::{Candidate, Partition};
+use state::inventory::List;
+
+/// Who is in which wave.
+pub struct Assignment {
+    /// Wave of each changed member.
+    pub placed: BTreeMap<Uid, u32>,
+    /// By role of the revision: where its waves end, and which of the plan's they are.
+    pub roles: Vec<Assigned>,
+    /// What such a rollout would be.
+    pub rollout: Rollout,
+}
+
+/// Why there is no assignment.
+#[derive(Debug, thiserror::Error)]
+pub enum Unassignable {
+    /// A role has not the agents that its waves ask for.
+    #[error("the plan does not fit role {role}")]
+    Role {
+        /// Which.
+        role: String,
+        /// Why.
+        source: waves::Error,
+    },
+    /// A wave takes nobody of any role.
+    #[error("the plan does not fit the fleet")]
+    Nobody(#[source] waves::Error),
+    /// Somebody would go before those that have to go first.
+    #[error(transparent)]
+    OutOfStep(#[from] OutOfStep),
+    /// Too many are held.
+    #[error(transparent)]
+    HeldByPins(#[from] HeldByPins),
+}
+
+/// Puts the changed members of each role into waves. The order is drawn by family and revision, so that a preview names
+/// the canaries that the rollout will have.
+pub fn assign(
+    node: &Context,
+    candidates: &[Vec<Candidate>],
+    revision: &store::Revision,
+    plan: &PlanSpec,
+    back: bool,
+) -> Result<Assignment, Unassignable> {
+    let order = {
+        let documents = node.control.read();
+        let family = documents.families.get(&revision.family).filter(|_| back);
+        let left = family.map(|family| documents.last_stable(&family.value));
+        let left = left.and_then(|left| documents.revision(&revision.family, left));
+        control::order(revision, left.map(|left| &*left.value))
+    };
+    let matcher = WaveMatcher::new(node);
+    let takes = |uid: Uid, spec: &WaveSpec| matcher.takes(uid, spec);
+    place(candidates, revision, plan, (back, order), takes)
+}
+
+/// As [`assign`]; `takes` says whether the selector and zone of a wave take an agent.
+fn place(
+    candidates: &[Vec<Candidate>],
+    revision: &store::Revision,
+    plan: &PlanSpec,
+    (back, order): (bool, BTreeMap<String, Vec<String>>),
+    takes: impl Fn(Uid, &WaveSpec) -> bool,
+) -> Result<Assignment, Unassignable> {
+    let seed = format!("{}/{}", revision.family, revision.number);
+    let may = |uid: &[u8; 16], wave: usize| {
+        Uid::from_wire(uid).is_ok_and(|uid| takes(uid, &plan.waves[wave]))
+    };
+    let mut found = vec![false; plan.waves.len()];
+    let mut placed = BTreeMap::new();
+    let mut roles = Vec::new();
+    let mut continue_at = Vec::new();
+    for (role, stored) in revision.roles.iter().enumerate() {
+        let ordered = changed(candidates, role).map(Candidate::for_waves);
+        let ordered = waves::order(ordered.collect(), &seed);
+        let assigned = waves::assign(&ordered, &plan.waves, |c, wave| may(&c.uid, wave));
+        let assigned = assigned.map_err(|source| Unassignable::Role {
+            role: stored.name.clone(),
+            source,
+        })?;
+        continue_at.push(waves::continued(&ordered, &assigned.waves));
+        for (candidate, wave) in ordered.iter().zip(&assigned.waves) {
+            if let Ok(uid) = Uid::from_wire(&candidate.uid) {
+                placed.insert(uid, *wave);
+            }
+        }
+        for (wave, found) in found.iter_mut().enumerate() {
+            *found = *found || ordered.iter().any(|c| may(&c.uid, wave));
+        }
+        roles.push(assigned);
+    }
+    waves::check_everybody(&plan.waves, &found).map_err(Unassignable::Nobody)?;
+    let rollout = planned(revision, plan, (back, order), (&roles, &continue_at));
+    rollout.check_in_step(|before, from, spec| {
+        let index = revision.roles.iter().position(|r| r.name == before.name);
+        let members = changed(candidates, index.unwrap_or(usize::MAX));
+        let later = members.filter(|c| placed.get(&c.uid).is_some_and(|w| *w as usize >= from));
+        later.filter(|c| takes(c.uid, spec)).count() as u64
+    })?;
+    rollout.check_pins(|role| {
+        let index = revision.roles.iter().position(|r| r.name == role.name);
+        let members = || of_role(candidates, index.unwrap_or(usize::MAX));
+        match members().any(|c| c.unchanged) {
+            true => 0,
+            false => members().filter(|c| c.pinned).count() as u64,
+        }
+    })?;
+    Ok(Assignment {
+        placed,
+        roles,
+        rollout,
+    })
+}
+
+/// The rollout that would have these waves, its roles in their order.
+fn planned(
+    revision: &store::Revision,
+    plan: &PlanSpec,
+    (back, mut after): (bool, BTreeMap<String, Vec<String>>),
+    (assigned, continue_at): (&[Assigned], &[u32]),
+) -> Rollout {
+    let mut roles: Vec<fleet::family::Role> = revision.roles.iter().filter_map(role).collect();
+    for role in &mut roles {
+        role.after = after.remove(&role.name).unwrap_or_default();
+    }
+    let ordered = order(&revision.family, &roles).unwrap_or_else(|_| roles.iter().collect());
+    let entered = |role: &fleet::family::Role| {
+        let index = revision.roles.iter().position(|r| r.name == role.name);
+        let assigned = index.and_then(|index| assigned.get(index));
+        let (wave_ends, wave_specs) = assigned
+            .map(|assigned| (assigned.ends.clone(), assigned.specs.clone()))
+            .unwrap_or_default();
+        let continue_at = index.and_then(|index| continue_at.get(index));
+        Role {
+            name: role.name.clone(),
+            after: role.after.clone(),
+            continue_at: continue_at.copied().unwrap_or_default(),
+            wave_ends,
+            wave_specs,
+            ..Role::default()
+        }
+    };
+    Rollout {
+        state: State::Planned,
+        direction: match back {
+            false => Direction::Forward,
+            true => Direction::Back,
+        },
+        plan: plan.clone(),
+        roles: ordered.into_iter().map(entered).collect(),
+        roll_back: None,
+        inconclusive_ms: 0,
+        held: false,
+    }
+}
+
+/// Members of a role that get something, as far as no pin holds them.
+fn changed(candidates: &[Vec<Candidate>], role: usize) -> impl Iterator<Item = &Candidate> {
+    let members = of_role(candidates, role);
+    members.filter(|c| !c.unchanged && !c.pinned)
+}
+
+fn of_role(candidates: &[Vec<Candidate>], role: usize) -> impl Iterator<Item = &Candidate> {
+    let all = candidates.iter().flatten();
+    all.filter(move |c| c.role.is_some_and(|index| index as usize == role))
+}
+
+/// Role index and wave of those that the replaced rollout has passed.
+fn passed(node: &Context, replaced: &str) -> BTreeSet<(u32, u32)> {
+    let documents = node.control.read();
+    let Some(old) = documents.rollouts.get(replaced) else {
+        return BTreeSet::new();
+    };
+    let revision = documents.revision(&old.value.family, old.value.to);
+    let roles = revision.map(|r| r.value.roles.as_slice());
+    let roles = roles.unwrap_or_default();
+    let waves = |r: &store::RoleProgress| {
+        let passed = r.open_waves - u32::from(!r.done && r.open_waves > 0);
+        let index = roles.iter().position(|role| role.name == r.role);
+        let index = index.and_then(|index| u32::try_from(index).ok());
+        let waves = index.map(|index| (0..passed).map(move |wave| (index, wave)));
+        waves.into_iter().flatten()
+    };
+    old.value.roles.iter().flat_map(waves).collect()
+}
+
+/// Who has passed in the replaced rollout comes first, so that the same agents are judged first.
+pub fn put_ahead(node: &Context, replaced: &str, candidates: &mut [Vec<Candidate>]) {
+    let passed = passed(node, replaced);
+    let replies = node.gather_each(&InWaves(replaced.to_owned(), passed));
+    for (ahead, candidates) in replies
+        .into_iter()
+        .map(Option::unwrap_or_default)
+        .zip(candidates)
+    {
+        for candidate in candidates {
+            // Who is away has nothing to be judged by at once.
+            candidate.ahead = candidate.reachable && ahead.binary_search(&candidate.uid).is_ok();
+        }
+    }
+}
+
+/// A rollout's members in these waves, by role index and wave. In uid order.
+#[derive(serde::Serialize, serde::Deserialize)]
+struct InWaves(String, BTreeSet<(u32, u32)>);
+
+partition::client::register!(InWaves, "in_waves");
+
+impl Query for InWaves {
+    type Reply = Vec<Uid>;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        let columns = partition.index().read();
+        let members = columns.lists.get(&self.0).into_iter().flat_map(List::iter);
+        let members = members.filter(|(_, member)| self.1.contains(&(member.role, member.wave)));
+        members.map(|(uid, _)| *uid).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use fleet::waves::Size;
+
+    use super::*;
+
+    fn candidate(role: u32, number: u8) -> Candidate {
+        Candidate {
+            uid: Uid::from_wire(&[number; 16]).unwrap(),
+            role: Some(role),
+            left_out: None,
+            absent_from: None,
+            joining: None,
+            lacks: None,
+            conflict: None,
+            unchanged: false,
+            reachable: true,
+            sound: true,
+            refuses: false,
+            stratum: String::new(),
+            delivery: None,
+            applied: false,
+            drifted: false,
+            effective: Arc::default(),
+            build: None,
+            owned: true,
+            ahead: false,
+            pinned: false,
+            taken_from: None,
+        }
+    }
+
+    /// Agents of the odd numbers are in zone a, the others in b; role "agent" goes after "gateway".
+    fn tried(zones: &[Option<&str>], back: bool) -> Result<Assignment, String> {
+        let stored = |name: &str, after: &[&str]| store::Role {
+            name: name.into(),
+            selector: "*".into(),
+            after: after.iter().map(|role| (*role).to_owned()).collect(),
+            ..store::Role::default()
+        };
+        let revision = store::Revision {
+            family: "web".into(),
+            number: 2,
+            roles: vec![stored("agent", &["gateway"]), stored("gateway", &[])],
+            ..store::Revision::default()
+        };
+        let wave = |(at, zone): (usize, &Option<&str>)| WaveSpec {
+            size: match at + 1 == zones.len() {
+                true => Size::Percent(waves::WHOLE),
+                false => Size::Percent(waves::WHOLE / 2),
+            },
+            zone: zone.map(str::to_owned),
+            ..WaveSpec::default()
+        };
+        let plan = PlanSpec {
+            waves: zones.iter().enumerate().map(wave).collect(),
+            interleave: true,
+            ..fleet::rollout::default_plan()
+        };
+        let takes = |uid: Uid, spec: &WaveSpec| {
+            let zone = if uid.as_bytes()[0] % 2 == 1 { "a" } else { "b" };
+            spec.zone.as_deref().is_none_or(|wanted| wanted == zone)
+        };
+        let members = (1..=4).map(|n| candidate(0, n));
+        let members = members.chain((5..=8).map(|n| candidate(1, n))).collect();
+        let placed = place(
+            &[members],
+            &revision,
+            &plan,
+            (back, control::order(&revision, None)),
+            takes,
+        );
+        placed.map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn interleaved_waves_that_would_go_before_their_gateways_are_refused() {
+        let refused = tried(&[None, None], false).err().unwrap();
+        assert!(
+            refused.contains(
+                "wave 1 of role agent would go before 2 members of role gateway that share its part of the fleet"
+            ),
+            "{refused}"
+        );
+        let back = tried(&[None, None], true).err().unwrap();
+        assert!(
+            back.contains("wave 1 of role gateway would go before 2 members of role agent"),
+            "{back}"
+        );
+        assert!(tried(&[Some("a"), Some("b")], false).is_ok());
+    }
+
+    #[test]
+    fn a_planned_rollout_has_its_roles_in_their_order_with_the_waves_that_they_got() {
+        let Ok(assignment) = tried(&[Some("a"), Some("b")], true) else {
+            panic!("it fits");
+        };
+        let rollout = assignment.rollout;
+        let roles: Vec<_> = rollout
+            .roles
+            .iter()
+            .map(|r| {
+                (
+                    r.name.as_str(),
+                    r.after.len(),
+                    &r.wave_ends[..],
+                    &r.wave_specs[..],
+                )
+            })
+            .collect();
+        let (ends, specs) = (&[2, 4][..], &[0, 1][..]);
+        assert_eq!(
+            roles,
+            [("gateway", 0, ends, specs), ("agent", 1, ends, specs)]
+        );
+        assert_eq!(rollout.direction, Direction::Back);
+    }
+}

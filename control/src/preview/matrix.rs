@@ -1,0 +1,145 @@
+//! The component matrix over the fleet: which agents could not run a revision, since their build lacks something.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use fleet::components::{self, Used};
+use fleet::family::delivery_hash;
+use proto::store;
+
+use crate::Context;
+use partition::client::agents::GetRow;
+use partition::client::{Located, Query, StoreError};
+use partition::control::{config_map, needs};
+use partition::{Candidate, Partition};
+use state::inventory::Build;
+
+const ABSENT: &str = "absent (left or lost): in no wave; an agent that returns is a late joiner";
+
+/// Everyone the revision touches, by partition, and how many of them do not report their components.
+///
+/// The component matrix is part of it: agents whose build lacks what the config needs are left out by name.
+pub fn candidates(
+    node: &Context,
+    family: &str,
+    precedence: i64,
+    revision: &store::Revision,
+) -> Result<(Vec<Vec<Candidate>>, u64), partition::ledger::Fatal> {
+    let query = Candidates {
+        family: family.to_owned(),
+        precedence,
+        revision: revision.clone(),
+    };
+    let (mut all, mut unknown) = (Vec::new(), 0);
+    for reply in node.gather_each(&query) {
+        let (candidates, unreported) = reply.transpose()?.unwrap_or_default();
+        all.push(candidates);
+        unknown += unreported;
+    }
+    Ok((all, unknown))
+}
+
+/// Leaves out the candidates that are absent or lack components. Returns how many do not report their components.
+fn leave_out(candidates: &mut [Candidate], revision: &store::Revision) -> u64 {
+    let used = |stored: &store::Role| {
+        let config = config_map(&stored.config);
+        needs(delivery_hash(&config), &config)
+    };
+    let used: Vec<Arc<Used>> = revision.roles.iter().map(used).collect();
+    let mut unknown = 0;
+
+    // By build and role: agents share few of both.
+    let mut known: BTreeMap<(*const Build, u32), Option<String>> = BTreeMap::new();
+    for candidate in candidates {
+        if !candidate.reachable {
+            candidate.absent_from = candidate.role.take();
+            candidate.conflict = None;
+            candidate.left_out.get_or_insert_with(|| ABSENT.to_owned());
+        }
+        let Some(role) = candidate.role else {
+            continue;
+        };
+        let Some(used) = used.get(role as usize) else {
+            continue;
+        };
+        let build = candidate.build.as_ref();
+        let Some((build, available)) = build.and_then(|b| Some((b, b.available()?))) else {
+            unknown += 1;
+            continue;
+        };
+        let lacks = known.entry((Arc::as_ptr(build), role));
+        let lacks = lacks.or_insert_with(|| components::lacking(used, available));
+        if let Some(names) = lacks {
+            candidate.left_out = Some(format!("its build lacks {names}"));
+            candidate.lacks = Some(names.clone());
+            candidate.role = None;
+        }
+    }
+    unknown
+}
+
+#[derive(serde::Serialize, serde::Deserialize)]
+struct Candidates {
+    family: String,
+    precedence: i64,
+    revision: store::Revision,
+}
+
+partition::client::register!(Candidates, "candidates");
+
+impl Query for Candidates {
+    type Reply = Result<(Vec<Candidate>, u64), StoreError>;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        partition.read_components()?;
+        let mut candidates =
+            partition.candidates(&self.family, self.precedence, &self.revision, |_, _| true);
+        let unknown = leave_out(&mut candidates, &self.revision);
+        Ok((candidates, unknown))
+    }
+}
+
+/// Who lacks what, as a reason not to start; none: nobody lacks anything.
+pub fn lacking(node: &Context, candidates: &[Vec<Candidate>]) -> Option<String> {
+    let mut groups: BTreeMap<&str, Vec<Located>> = BTreeMap::new();
+    for (at, candidates) in candidates.iter().enumerate() {
+        for candidate in candidates {
+            if let Some(lacks) = &candidate.lacks {
+                groups.entry(lacks).or_default().push((at, candidate.uid));
+            }
+        }
+    }
+    let name = |(at, uid): Located| {
+        let row = node.client(at).query(&GetRow(uid)).ok().flatten();
+        row.map_or_else(|| uid.to_string(), |row| row.name())
+    };
+    let groups = groups.into_iter().map(|(lacks, uids)| match uids[..] {
+        [one] => format!("1 agent lacks {lacks}: {}", name(one)),
+        _ => format!("{} agents lack {lacks}, e.g. {}", uids.len(), name(uids[0])),
+    });
+    block_text(&groups.collect::<Vec<_>>())
+}
+
+fn block_text(groups: &[String]) -> Option<String> {
+    (!groups.is_empty()).then(|| {
+        format!(
+            "{}; upgrade them, or let the family exclude them with missingComponents: exclude",
+            groups.join("; ")
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_block_names_agents_and_components_and_the_way_out() {
+        let lacks = "3 agents lack processor redaction, e.g. web-1".to_owned();
+        assert_eq!(
+            block_text(&[lacks]).unwrap(),
+            "3 agents lack processor redaction, e.g. web-1; upgrade them, or let the family exclude them with missingComponents: exclude"
+        );
+        assert_eq!(block_text(&[]), None);
+    }
+}

@@ -1,0 +1,79 @@
+//! Warns when members cannot send own metrics, or a plan's checks need metrics that the revision does not send.
+
+use std::collections::BTreeSet;
+
+use fleet::rollout::PlanSpec;
+use fleet::selector::Facts;
+use fleet::telemetry::{READY_ATTRIBUTE, Telemetry};
+use fleet::wording::plural;
+use proto::api::Finding;
+use proto::uid::Uid;
+
+use crate::Context;
+use crate::checks::warning;
+use partition::Partition;
+use partition::client::Query;
+
+/// Counts the members that send no metrics now, and do not report that they have the reader's variables.
+#[derive(serde::Serialize, serde::Deserialize)]
+struct Unprepared(BTreeSet<Uid>);
+
+partition::client::register!(Unprepared, "unprepared");
+
+impl Query for Unprepared {
+    type Reply = u64;
+
+    fn run(&self, partition: &Partition) -> u64 {
+        let unmarked: Vec<Uid> = {
+            let columns = partition.index().read();
+            let rows = columns
+                .rows
+                .values()
+                .filter(|row| row.get(READY_ATTRIBUTE).is_none());
+            rows.map(|row| row.uid)
+                .filter(|uid| self.0.contains(uid))
+                .collect()
+        };
+        unmarked
+            .into_iter()
+            .filter(|uid| partition.usage(*uid).is_empty())
+            .count() as u64
+    }
+}
+
+pub(super) fn warning_for(
+    node: &Context,
+    telemetry: Option<&Telemetry>,
+    plan: &PlanSpec,
+    members: &[BTreeSet<Uid>],
+) -> Option<Finding> {
+    let message = match telemetry {
+        None => {
+            let mut checks = plan.waves.iter().flat_map(|wave| &wave.gate.checks);
+            let spec = checks.find(|spec| spec.check.uses_own_metrics() && !spec.observe)?;
+            format!(
+                "check {} of the plan needs the collectors' own metrics: set `telemetry: true` in the family",
+                spec.check
+            )
+        }
+        Some(Telemetry {
+            endpoint: Some(_), ..
+        }) => return None,
+        Some(_) => {
+            let queries: Vec<_> = members
+                .iter()
+                .cloned()
+                .map(Unprepared)
+                .enumerate()
+                .collect();
+            let agents = Some(node.scatter(&queries).into_iter().flatten().sum::<u64>())
+                .filter(|agents| *agents > 0)?;
+            format!(
+                "{} will run this revision but may send no own metrics, as the attribute {READY_ATTRIBUTE} is missing: \
+                 generate the Supervisor config again with `muster supervisor-config`, or set `telemetry.endpoint`",
+                plural(agents, "member")
+            )
+        }
+    };
+    Some(warning("", message))
+}

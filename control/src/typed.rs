@@ -1,0 +1,294 @@
+//! Domain values as the enums and structured messages of the public API.
+
+use fleet::diff::{Change, Kind};
+use fleet::governance::actor::{Act, Role};
+use fleet::redact::redact_text;
+use fleet::rollout::{Answer, Check, CheckSpec, OnStop, State, Waiting, WaveSpec};
+use fleet::versions::Spread;
+use fleet::waves::Size;
+use proto::{api, store};
+
+/// Sizes and success rates are kept in thousandths of a percent.
+const PER_PERCENT: f64 = 1000.0;
+
+/// The value whose name is `prefix` and this state name; unspecified if there is none.
+fn by_name<E: Default>(prefix: &str, name: &str, parse: fn(&str) -> Option<E>) -> E {
+    parse(&format!(
+        "{prefix}_{}",
+        name.replace(' ', "_").to_uppercase()
+    ))
+    .unwrap_or_default()
+}
+
+/// For a result of [`partition::state_of`].
+pub fn agent_state(name: &str) -> api::AgentState {
+    by_name("AGENT_STATE", name, api::AgentState::from_str_name)
+}
+
+/// For one of [`crate::drift::KINDS`].
+pub fn drift_kind(name: &str) -> api::DriftKind {
+    by_name("DRIFT_KIND", name, api::DriftKind::from_str_name)
+}
+
+/// For a stored severity.
+pub fn severity(name: &str) -> api::Severity {
+    by_name("SEVERITY", name, api::Severity::from_str_name)
+}
+
+/// For the name of a revision's state.
+pub fn revision_state(name: &str) -> api::RevisionState {
+    by_name("REVISION_STATE", name, api::RevisionState::from_str_name)
+}
+
+/// Converts a rollout's state.
+pub fn rollout_state(state: State) -> api::RolloutState {
+    by_name(
+        "ROLLOUT_STATE",
+        state.name(),
+        api::RolloutState::from_str_name,
+    )
+}
+
+/// Converts an operator's role.
+pub fn operator_role(role: Role) -> api::OperatorRole {
+    by_name(
+        "OPERATOR_ROLE",
+        role.name(),
+        api::OperatorRole::from_str_name,
+    )
+}
+
+/// Converts an agent's presence.
+pub fn connection(link: store::Link) -> api::Connection {
+    match link {
+        store::Link::Connected => api::Connection::Connected,
+        store::Link::Lost | store::Link::Unspecified => api::Connection::Lost,
+        store::Link::Left => api::Connection::Left,
+    }
+}
+
+/// Every permission, with the action that it stands for.
+pub const PERMISSIONS: [(api::Permission, Act); 12] = [
+    (api::Permission::Read, Act::Read),
+    (api::Permission::ReadSecrets, Act::ReadSecrets),
+    (api::Permission::Edit, Act::Edit),
+    (api::Permission::MoveRollout, Act::MoveRollout),
+    (api::Permission::Approve, Act::Approve),
+    (api::Permission::ManageAgents, Act::ManageAgents),
+    (api::Permission::StopCollectors, Act::StopCollectors),
+    (api::Permission::Pin, Act::Pin),
+    (api::Permission::Freeze, Act::Freeze),
+    (api::Permission::BreakGlass, Act::BreakGlass),
+    (api::Permission::ManageTokens, Act::ManageTokens),
+    (api::Permission::ManageCluster, Act::ManageCluster),
+];
+
+/// Converts a plan's reaction to a failed gate.
+pub fn on_stop(on_stop: OnStop) -> api::OnStop {
+    match on_stop {
+        OnStop::Default => api::OnStop::Default,
+        OnStop::Hold => api::OnStop::Hold,
+        OnStop::RollBackWave => api::OnStop::RollBackWave,
+        OnStop::RollBackAll => api::OnStop::RollBackAll,
+    }
+}
+
+fn size(size: Size) -> api::Size {
+    let size = match size {
+        Size::Count(count) => api::size::Size::Count(count),
+        Size::Percent(milli) => api::size::Size::Percent(f64::from(milli) / PER_PERCENT),
+    };
+    api::Size { size: Some(size) }
+}
+
+/// Converts a wave. The default failure limit depends on whether it is the `first`.
+pub fn wave(wave: &WaveSpec, first: bool) -> api::WaveSpec {
+    let default_failures = match first {
+        true => Size::Count(1),
+        false => Size::Percent(1000),
+    };
+    api::WaveSpec {
+        size: Some(size(wave.size)),
+        selector: wave
+            .selector
+            .as_ref()
+            .map(ToString::to_string)
+            .unwrap_or_default(),
+        zone: wave.zone.clone().unwrap_or_default(),
+        soak_ms: wave.soak_ms,
+        max_in_flight: wave.max_in_flight,
+        max_unreachable: wave.max_unreachable.map(size),
+        deadline_ms: wave.deadline_ms.unwrap_or(0),
+        gate: Some(api::Gate {
+            success_percent: f64::from(wave.gate.success) / PER_PERCENT,
+            max_failures: Some(size(wave.gate.max_failures.unwrap_or(default_failures))),
+            min_sample: wave.gate.min_sample,
+            checks: wave.gate.checks.iter().map(check).collect(),
+        }),
+    }
+}
+
+/// Converts a check. Viewers see the result, so a webhook's URL is redacted.
+pub fn check(spec: &CheckSpec) -> api::Check {
+    use api::CheckKind;
+    let (kind, argument) = match &spec.check {
+        Check::Converged => (CheckKind::Converged, String::new()),
+        Check::Healthy => (CheckKind::Healthy, String::new()),
+        Check::NoRestartLoop => (CheckKind::NoRestartLoop, String::new()),
+        Check::Flow => (CheckKind::Flow, String::new()),
+        Check::Resources => (CheckKind::Resources, String::new()),
+        Check::PromQl(expression) => (CheckKind::Promql, expression.clone()),
+        Check::Webhook(url) => (CheckKind::Webhook, redact_text(url)),
+        Check::Person(who) => (CheckKind::Manual, who.clone()),
+        Check::Unknown { kind, .. } => (CheckKind::Unspecified, kind.clone()),
+    };
+    api::Check {
+        kind: kind.into(),
+        argument,
+        observe: spec.observe,
+    }
+}
+
+/// Converts the result of a check.
+pub fn verdict(answer: Answer) -> api::Verdict {
+    let (outcome, reason) = match answer {
+        Answer::Pass => (api::Outcome::Pass, String::new()),
+        Answer::Fail(why) => (api::Outcome::Fail, why),
+        Answer::Inconclusive(why) => (api::Outcome::Inconclusive, why),
+    };
+    api::Verdict {
+        outcome: outcome.into(),
+        reason,
+    }
+}
+
+/// Converts the reason for which a rollout waits.
+pub fn waiting(waiting: &Waiting) -> api::WaitingReason {
+    use api::WaitingKind as Kind;
+    let none = &String::new();
+    let (kind, role, wave, agents, left_ms) = match waiting {
+        Waiting::Role { role, .. } => (Kind::Role, role, None, 0, 0),
+        Waiting::Wave { role, wave, .. } => (Kind::Wave, role, Some(wave), 0, 0),
+        Waiting::Freeze { role, .. } => (Kind::Freeze, role, None, 0, 0),
+        Waiting::Members {
+            role,
+            wave,
+            converged,
+            needed,
+            ..
+        } => (
+            Kind::Members,
+            role,
+            Some(wave),
+            needed.saturating_sub(*converged),
+            0,
+        ),
+        Waiting::Room {
+            role,
+            wave,
+            members,
+        } => (Kind::Quota, role, Some(wave), *members, 0),
+        Waiting::Unreachable {
+            role,
+            wave,
+            members,
+            left_ms,
+        } => (Kind::Unreachable, role, Some(wave), *members, *left_ms),
+        Waiting::Soak {
+            role,
+            wave,
+            left_ms,
+        } => (Kind::Soak, role, Some(wave), 0, *left_ms),
+        // Only failed members are left, so the rollout will not finish by itself.
+        Waiting::Rest {
+            in_flight: 0,
+            failed,
+        } => (Kind::Operator, none, None, *failed, 0),
+        Waiting::Rest { in_flight, failed } => (Kind::Remainder, none, None, in_flight + failed, 0),
+        Waiting::Evidence { .. } => (Kind::Evidence, none, None, 0, 0),
+        Waiting::Returning { role, members } => (Kind::Rollback, role, None, *members, 0),
+        Waiting::Person { .. } => (Kind::Operator, none, None, 0, 0),
+    };
+    api::WaitingReason {
+        kind: kind.into(),
+        message: waiting.to_string(),
+        role: role.clone(),
+        wave: wave.map_or(0, |index| u64::from(*index) + 1),
+        agents,
+        left_ms,
+    }
+}
+
+/// Converts one change of a diff. The caller redacts it first, where that is needed.
+pub fn change(change: &Change) -> api::ConfigChange {
+    let kind = match change.kind {
+        Kind::Added => api::ChangeKind::Added,
+        Kind::Removed => api::ChangeKind::Removed,
+        Kind::Changed => api::ChangeKind::Changed,
+        Kind::NotComparable => api::ChangeKind::NotComparable,
+    };
+    // As in the text form, values that cannot be compared are not shown.
+    let text = |value: &Option<fleet::value::Value>| {
+        let shown = value
+            .as_ref()
+            .filter(|_| change.kind != Kind::NotComparable);
+        shown.map(ToString::to_string).unwrap_or_default()
+    };
+    api::ConfigChange {
+        kind: kind.into(),
+        path: change.path.to_string(),
+        before: text(&change.before),
+        after: text(&change.after),
+    }
+}
+
+/// Newest first, then the agents without a readable version.
+pub fn versions(spread: &Spread) -> Vec<api::VersionCount> {
+    let known = spread.versions().iter().rev();
+    known
+        .map(|(version, agents)| (version.to_string(), *agents))
+        .chain([(String::new(), spread.unknown())])
+        .filter(|(_, agents)| *agents > 0)
+        .map(|(version, agents)| api::VersionCount { version, agents })
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_state_name_has_an_enum_value() {
+        for state in State::ALL {
+            assert_ne!(
+                rollout_state(state),
+                api::RolloutState::Unspecified,
+                "{state:?}"
+            );
+        }
+        for kind in crate::drift::KINDS {
+            assert_ne!(drift_kind(kind), api::DriftKind::Unspecified, "{kind}");
+        }
+        for role in Role::ALL {
+            assert_ne!(
+                operator_role(role),
+                api::OperatorRole::Unspecified,
+                "{role}"
+            );
+        }
+        assert_eq!(
+            agent_state("pending pickup"),
+            api::AgentState::PendingPickup
+        );
+        assert_eq!(agent_state("something new"), api::AgentState::Unspecified);
+    }
+
+    #[test]
+    fn a_webhook_loses_its_secret() {
+        let url = "https://gate.example/check?token=0123456789abcdef";
+        let shown = check(&CheckSpec::gate(Check::Webhook(url.to_owned())));
+        assert_eq!(shown.kind(), api::CheckKind::Webhook);
+        assert!(shown.argument.starts_with("https://gate.example/check"));
+        assert!(!shown.argument.contains("0123456789abcdef"));
+    }
+}

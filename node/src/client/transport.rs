@@ -1,0 +1,160 @@
+//! Reaches partitions through this node's replicas, or over gRPC.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, mpsc};
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use partition::room::Lane;
+use partition::{Count, Counted, Partition};
+use proto::cluster::OpenRoomsRequest;
+use raft::NodeId;
+use state::layout::{Layout, partition_name};
+use tonic::Code;
+
+use super::remote::{Call, Method, Remote};
+use super::{Failure, Pending, Reply, Request, Routes, Transport, Uncounted};
+use crate::cluster::{Cluster, rooms};
+use crate::control::Control;
+use crate::ledger::Replica;
+use crate::local::{Replicas, group_of};
+
+/// A node's [`Transport`].
+pub(crate) struct Peers {
+    pub replicas: Arc<Replicas>,
+    /// None: this process is not part of a cluster.
+    pub cluster: Option<Arc<Cluster>>,
+    pub routes: Arc<Routes>,
+    pub control: Control,
+}
+
+impl Peers {
+    pub(super) fn remote(&self) -> Option<Remote> {
+        Some(Remote {
+            cluster: self.cluster.clone()?,
+            routes: self.routes.clone(),
+            epoch: self.control.read().epoch().0,
+        })
+    }
+
+    /// The other node that leads a partition.
+    async fn leader(&self, partition: usize) -> Option<(&Arc<Cluster>, NodeId)> {
+        let cluster = self.cluster.as_ref()?;
+        let leader = match self.local(partition) {
+            Some(replica) => {
+                let leadership = *replica.storage().group().leadership().borrow();
+                leadership.leader.filter(|id| *id != cluster.config.node)?
+            }
+            None => {
+                let target = self.routes.find(cluster, partition).await;
+                target.filter(|target| target.leads)?.node
+            }
+        };
+        Some((cluster, leader))
+    }
+}
+
+impl Transport for Peers {
+    fn layout(&self) -> Arc<Layout> {
+        self.replicas.layout()
+    }
+
+    fn is_standalone(&self) -> bool {
+        self.cluster.is_none()
+    }
+
+    fn local(&self, partition: usize) -> Option<Arc<Partition>> {
+        let replica = self.replicas.get(partition)?;
+        if self.is_standalone() || replica.storage().leads() {
+            return Some(replica);
+        }
+        let status = replica.storage().group().status();
+        let is_member =
+            status.voters.contains(&status.node) || status.learners.contains(&status.node);
+        (is_member && !self.routes.is_excluded(partition)).then_some(replica)
+    }
+
+    fn query(&self, request: Request) -> BoxFuture<'_, Option<Reply>> {
+        Box::pin(async { self.remote()?.query(request.into()).await })
+    }
+
+    fn start(&self, request: Request) -> Pending {
+        let (send, receive) = mpsc::channel();
+        if let Some(remote) = self.remote() {
+            tokio::spawn(async move { send.send(remote.query(request.into()).await).is_ok() });
+        }
+        // Hands the thread's other tasks to another one first.
+        Box::new(move || tokio::task::block_in_place(|| receive.recv().ok().flatten()))
+    }
+
+    fn send(&self, request: Request) {
+        if let Some(remote) = self.remote() {
+            tokio::spawn(remote.query(request.into()));
+        }
+    }
+
+    fn change(&self, partition: usize, body: Bytes) -> BoxFuture<'_, Result<Reply, Failure>> {
+        Box::pin(async move {
+            let call = Call {
+                partition,
+                method: Method::Change,
+                body,
+            };
+            let remote = self.remote().ok_or(Failure::NotLeader)?;
+            let opened = remote.to_leader(&call).await;
+            let opened = opened.map_err(|status| match status.code() {
+                Code::FailedPrecondition => Failure::NotLeader,
+                _ => Failure::Unknown,
+            })?;
+            opened.finish().await.map_err(|_| Failure::Unknown)
+        })
+    }
+
+    fn raise_floor(&self, partition: usize, epoch: u64) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async move {
+            let (cluster, leader) = self.leader(partition).await.ok_or("it has no leader")?;
+            let raised = cluster.raise_floor(leader, group_of(partition), epoch);
+            raised.await.map_err(|status| {
+                self.routes.moved(leader, partition);
+                status.message().to_owned()
+            })
+        })
+    }
+
+    fn hold_rooms(
+        &self,
+        partition: usize,
+        count: Count,
+    ) -> BoxFuture<'_, Result<Counted, Uncounted>> {
+        Box::pin(async move {
+            let (cluster, leader) = self.leader(partition).await.ok_or(Uncounted::Silent)?;
+            match cluster.hold_rooms(leader, group_of(partition), count).await {
+                Ok(held) => Ok(rooms::from_wire(held)),
+                Err(status) if status.code() == Code::Aborted => Err(Uncounted::Older),
+                Err(_) => Err(Uncounted::Silent),
+            }
+        })
+    }
+
+    fn open_rooms<'a>(
+        &'a self,
+        partition: usize,
+        count: u64,
+        quotas: &'a BTreeMap<Lane, u64>,
+    ) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            let Some((cluster, leader)) = self.leader(partition).await else {
+                return;
+            };
+            let request = OpenRoomsRequest {
+                group: group_of(partition).0,
+                quotas: rooms::numbers(quotas),
+                count,
+                ..OpenRoomsRequest::default()
+            };
+            if let Err(status) = cluster.open_rooms(leader, request).await {
+                tracing::debug!(partition = partition_name(partition), %status, "quotas were not taken");
+            }
+        })
+    }
+}

@@ -1,0 +1,198 @@
+//! Queries about the members of a rollout.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::sync::{Mutex, PoisonError};
+
+use fleet::digest::Digest;
+use fleet::rollout::{PlanSpec, WaveSpec, default_plan};
+use proto::store;
+use proto::uid::Uid;
+use state::partition::stand::verdicts::Pace;
+
+use super::Partitions;
+use super::{Info, PartitionInfo, Query};
+use crate::control::{plan_spec, plan_to_store};
+use crate::{Found, MemberCounts, MemberView, Partition, Target};
+
+/// The members that have failed, in uid order.
+#[derive(serde::Serialize, serde::Deserialize)]
+pub struct Failed(pub store::Rollout);
+
+crate::client::register!(Failed, "failed");
+
+impl Query for Failed {
+    type Reply = Vec<MemberView>;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        partition.failed(&self.0)
+    }
+}
+
+/// Counts members by role and wave. Replies with the counts and whether all are current. Local
+/// replicas share the pace.
+#[derive(serde::Serialize, serde::Deserialize)]
+pub struct Observe(pub store::Rollout, pub Mutex<Pace>);
+
+crate::client::register!(Observe, "observe");
+
+impl Query for Observe {
+    type Reply = (PartitionInfo, MemberCounts, bool);
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        let info = Info.run(partition);
+        let mut pace = self.1.lock().unwrap_or_else(PoisonError::into_inner);
+        let (counts, is_whole) = partition.count(&self.0, &mut pace);
+        (info, counts, is_whole)
+    }
+}
+
+/// Converged members with when they converged, and how many others still have to.
+#[derive(serde::Serialize, serde::Deserialize)]
+pub struct Converged(pub store::Rollout);
+
+crate::client::register!(Converged, "converged");
+
+impl Query for Converged {
+    type Reply = (Vec<(u64, Uid)>, u64);
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        partition.converged(&self.0)
+    }
+}
+
+/// How many agents joined after the rollout opened.
+#[derive(serde::Serialize, serde::Deserialize)]
+pub struct CountLate(pub String);
+
+crate::client::register!(CountLate, "count_late");
+
+impl Query for CountLate {
+    type Reply = u64;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        partition.late(&self.0)
+    }
+}
+
+/// In how many chunks a rollout's member list is stored.
+#[derive(serde::Serialize, serde::Deserialize)]
+pub struct CountChunks(pub String);
+
+crate::client::register!(CountChunks, "count_chunks");
+
+impl Query for CountChunks {
+    type Reply = u32;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        partition.chunks(&self.0)
+    }
+}
+
+/// Whether a member has departed or an agent has arrived.
+#[derive(serde::Serialize, serde::Deserialize)]
+pub struct HasChurn(pub store::Rollout);
+
+crate::client::register!(HasChurn, "has_churn");
+
+impl Query for HasChurn {
+    type Reply = bool;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        partition.has_churn(&self.0)
+    }
+}
+
+/// Members and the newcomers that could replace them.
+#[derive(serde::Serialize, serde::Deserialize)]
+pub struct ChurnAgents {
+    pub rollout: store::Rollout,
+    pub revision: store::Revision,
+    pub precedence: i64,
+    pub identity: Vec<String>,
+    pub deliveries: Vec<Digest>,
+}
+
+crate::client::register!(ChurnAgents, "churn_agents");
+
+impl Query for ChurnAgents {
+    type Reply = Vec<Found>;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        let target = Target {
+            revision: &self.revision,
+            precedence: self.precedence,
+            identity: self.identity.clone(),
+            deliveries: self.deliveries.clone(),
+        };
+        partition.churn_agents(&self.rollout, &target)
+    }
+}
+
+/// The agents that a wave's selector and zone take. It holds a plan with only that wave.
+#[derive(serde::Serialize, serde::Deserialize)]
+struct Eligible(store::Plan);
+
+crate::client::register!(Eligible, "eligible");
+
+impl Query for Eligible {
+    type Reply = Vec<Uid>;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        let waves = plan_spec(&self.0).waves;
+        let columns = partition.index().read();
+        let rows = columns
+            .rows
+            .values()
+            .filter(|row| waves.iter().any(|wave| fleet::waves::takes(wave, *row)));
+        rows.map(|row| row.uid).collect()
+    }
+}
+
+/// Tells which agents a wave takes, asking the partitions at most once for each wave.
+pub struct WaveMatcher<'a> {
+    partitions: &'a Partitions,
+    known: RefCell<Vec<(WaveSpec, BTreeSet<Uid>)>>,
+}
+
+impl<'a> WaveMatcher<'a> {
+    pub fn new(partitions: &'a Partitions) -> Self {
+        WaveMatcher {
+            partitions,
+            known: RefCell::default(),
+        }
+    }
+
+    pub fn takes(&self, uid: Uid, wave: &WaveSpec) -> bool {
+        if wave.selector.is_none() && wave.zone.is_none() {
+            return true;
+        }
+        let mut known = self.known.borrow_mut();
+        let is_same = |other: &WaveSpec| other.selector == wave.selector && other.zone == wave.zone;
+        let at = known
+            .iter()
+            .position(|(other, _)| is_same(other))
+            .unwrap_or_else(|| {
+                let plan = PlanSpec {
+                    waves: vec![wave.clone()],
+                    ..default_plan()
+                };
+                known.push((
+                    wave.clone(),
+                    self.partitions
+                        .gather(&Eligible(plan_to_store("", &plan)))
+                        .flatten()
+                        .collect(),
+                ));
+                known.len() - 1
+            });
+        known[at].1.contains(&uid)
+    }
+}
+
+impl Partitions {
+    /// Agents that have joined since this rollout's lists were made: see [`Partition::late`].
+    pub fn late(&self, rollout: &str) -> u64 {
+        self.gather(&CountLate(rollout.to_owned())).sum()
+    }
+}

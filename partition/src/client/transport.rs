@@ -1,0 +1,89 @@
+//! How a node reaches partitions: its own replicas, and other nodes.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use serde::de::DeserializeOwned;
+use state::layout::Layout;
+
+use super::{Failure, Query, Uncounted, wire};
+use crate::room::Lane;
+use crate::{Count, Counted, Partition};
+
+/// Finds partitions, and carries calls to other nodes.
+pub trait Transport: Send + Sync {
+    fn layout(&self) -> Arc<Layout>;
+    /// Whether this process is the whole cluster.
+    fn is_standalone(&self) -> bool;
+    /// This node's replica, if it is a member of the partition's group.
+    fn local(&self, partition: usize) -> Option<Arc<Partition>>;
+
+    /// Asks the leader, or else any replica on another node. None: none responded.
+    fn query(&self, request: Request) -> BoxFuture<'_, Option<Reply>>;
+    /// As [`Transport::query`], for a caller that blocks.
+    fn start(&self, request: Request) -> Pending;
+    /// As [`Transport::query`], in the background. The transport learns from the reply.
+    fn send(&self, request: Request);
+    /// Has the leader call [`super::run_command`], at most once.
+    fn change(&self, partition: usize, body: Bytes) -> BoxFuture<'_, Result<Reply, Failure>>;
+
+    /// [`Partition::raise_floor`] at a leader on another node.
+    fn raise_floor(&self, partition: usize, epoch: u64) -> BoxFuture<'_, Result<(), String>>;
+    /// [`Partition::hold_rooms`] at a leader on another node.
+    fn hold_rooms(
+        &self,
+        partition: usize,
+        count: Count,
+    ) -> BoxFuture<'_, Result<Counted, Uncounted>>;
+    /// [`Partition::open_rooms`] at a leader on another node.
+    fn open_rooms<'a>(
+        &'a self,
+        partition: usize,
+        count: u64,
+        quotas: &'a BTreeMap<Lane, u64>,
+    ) -> BoxFuture<'a, ()>;
+}
+
+/// A query that has been sent. Calling it blocks until the reply is there.
+pub type Pending = Box<dyn FnOnce() -> Option<Reply>>;
+
+/// A batch of queries of one kind for one partition.
+pub struct Request {
+    pub partition: usize,
+    /// Selects the [`wire::handler`].
+    pub name: &'static str,
+    pub body: Bytes,
+}
+
+impl Request {
+    /// None: the batch cannot be encoded.
+    pub(super) fn new<Q: Query>(partition: usize, batch: &[&Q]) -> Option<Self> {
+        Some(Request {
+            partition,
+            name: Q::NAME,
+            body: wire::encode(batch).ok()?.into(),
+        })
+    }
+}
+
+/// What another node responded.
+pub struct Reply {
+    /// The replica was not a confirmed leader.
+    pub stale: bool,
+    pub data: Vec<u8>,
+}
+
+impl Reply {
+    pub(super) fn decode<T: DeserializeOwned>(&self, query: &str) -> Option<T> {
+        let malformed = |status: &tonic::Status| {
+            tracing::warn!(
+                query,
+                error = status.message(),
+                "cannot decode a partition's reply"
+            );
+        };
+        wire::decode(&self.data).inspect_err(malformed).ok()
+    }
+}

@@ -1,0 +1,161 @@
+//! How queries and replies are encoded, and how a node finds the code for a query's name.
+
+use std::io::Read;
+
+use crate::ledger::Fatal;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use tonic::Status;
+
+use super::Query;
+use crate::{Partition, chain};
+
+/// Of a compressed request.
+pub const REQUEST_BYTES_MAX: usize = 64 << 20;
+
+/// Of a request or of one partition's reply, uncompressed.
+pub const BODY_BYTES_MAX: usize = 1 << 30;
+
+/// A query's name on the wire.
+pub trait Named {
+    const NAME: &'static str;
+}
+
+pub struct Handler {
+    pub name: &'static str,
+    pub run: fn(&Partition, &[u8]) -> Result<Vec<u8>, Status>,
+}
+
+inventory::collect!(Handler);
+
+/// Names a query, and lets other nodes send it. A released name keeps its meaning.
+#[macro_export]
+macro_rules! register {
+    ($query:ty, $name:literal) => {
+        impl $crate::client::Named for $query {
+            const NAME: &'static str = $name;
+        }
+
+        $crate::client::wire::submit!($crate::client::wire::Handler {
+            name: $name,
+            run: $crate::client::wire::run::<$query>,
+        });
+    };
+}
+#[doc(hidden)]
+pub use inventory::submit;
+
+pub fn handler(name: &str) -> Option<&'static Handler> {
+    inventory::iter::<Handler>
+        .into_iter()
+        .find(|handler| handler.name == name)
+}
+
+pub fn run<Q: Query>(partition: &Partition, body: &[u8]) -> Result<Vec<u8>, Status> {
+    let queries: Vec<Q> = decode(body)?;
+    let replies: Vec<Q::Reply> = queries.iter().map(|query| query.run(partition)).collect();
+    encode(&replies)
+}
+
+pub fn encode<T: Serialize>(items: &[T]) -> Result<Vec<u8>, Status> {
+    compress(rmp_serde::to_vec_named(items))
+}
+
+pub fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, Status> {
+    rmp_serde::from_slice(&decompress(body)?).map_err(|error| malformed(&error))
+}
+
+fn compress(plain: Result<Vec<u8>, rmp_serde::encode::Error>) -> Result<Vec<u8>, Status> {
+    let plain = plain.map_err(|error| malformed(&error))?;
+    check_size(plain.len())?;
+    zstd::bulk::compress(&plain, 1).map_err(|error| malformed(&error))
+}
+
+fn decompress(body: &[u8]) -> Result<Vec<u8>, Status> {
+    let mut plain = Vec::new();
+    zstd::Decoder::with_buffer(body)
+        .and_then(|decoder| {
+            decoder
+                .take(BODY_BYTES_MAX as u64 + 1)
+                .read_to_end(&mut plain)
+        })
+        .map_err(|error| malformed(&error))?;
+    check_size(plain.len())?;
+    Ok(plain)
+}
+
+pub fn check_size(bytes: usize) -> Result<(), Status> {
+    match bytes {
+        0..=BODY_BYTES_MAX => Ok(()),
+        _ => Err(Status::resource_exhausted(format!(
+            "a partition's query or reply exceeds {} MiB: narrow the selector, or use more partitions",
+            BODY_BYTES_MAX >> 20
+        ))),
+    }
+}
+
+fn malformed(error: &dyn std::error::Error) -> Status {
+    Status::invalid_argument(format!("malformed query or reply: {}", chain(error)))
+}
+
+/// A replica's database failed.
+#[derive(Debug, thiserror::Error, Serialize, Deserialize)]
+#[error("{0}")]
+pub struct StoreError(String);
+
+impl From<Fatal> for StoreError {
+    fn from(error: Fatal) -> Self {
+        StoreError(chain(&error))
+    }
+}
+
+impl From<StoreError> for Fatal {
+    fn from(error: StoreError) -> Self {
+        Fatal::new(error.0)
+    }
+}
+
+impl From<StoreError> for Status {
+    fn from(error: StoreError) -> Self {
+        Status::internal(error.0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::{BTreeMap, BTreeSet};
+
+    use fleet::selector::Selector;
+
+    use super::*;
+
+    #[test]
+    fn query_names_are_unique() {
+        let mut names = BTreeSet::new();
+        for handler in inventory::iter::<Handler> {
+            assert!(
+                names.insert(handler.name),
+                "{} is registered twice",
+                handler.name
+            );
+        }
+        assert!(handler("info").is_some());
+    }
+
+    #[test]
+    fn a_selector_matches_the_same_agents_after_a_round_trip() {
+        let sent = Selector::parse(r#"host = web-*, env =~ "pro.", v >= 1.2, !canary"#).unwrap();
+        let received: Vec<Selector> =
+            decode(&encode(std::slice::from_ref(&sent)).unwrap()).unwrap();
+        assert_eq!(received, [sent]);
+        let facts = [("host", "web-1"), ("env", "prod"), ("v", "1.3")];
+        let facts = BTreeMap::from(facts.map(|(key, value)| (key.to_owned(), value.to_owned())));
+        assert!(received[0].matches(&facts));
+    }
+
+    #[test]
+    fn a_truncated_body_is_an_error() {
+        let body = encode(&[7u64; 1000]).unwrap();
+        assert!(decode::<Vec<u64>>(&body[..body.len() - 1]).is_err());
+    }
+}

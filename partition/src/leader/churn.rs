@@ -1,0 +1,258 @@
+//! A partition's part in churn: its agents as [`fleet::churn`] sees them, and changes to a stored member list.
+
+use fleet::bucket::Bucket;
+use fleet::churn::{Agent, Identity};
+use fleet::digest::Digest;
+use fleet::selector::Facts;
+use proto::edge::{Notice, notice};
+use proto::store::{self, Link, MemberChunk};
+use proto::uid::Uid;
+use state::inheritance::Newcomer;
+
+use super::members::CHUNK;
+use super::{Partition, is_quiet, millis};
+use crate::ledger::{ProposeError, entry, now_ms, put, table};
+use state::inventory::{Columns, Member, Row, chunk};
+
+/// What a pass needs to know of a rollout's target revision.
+pub struct Target<'a> {
+    /// The revision itself.
+    pub revision: &'a store::Revision,
+    /// The precedence that it gives its family.
+    pub precedence: i64,
+    /// Attributes that identify a workload.
+    pub identity: Vec<String>,
+    /// Delivery hashes by role index.
+    pub deliveries: Vec<Digest>,
+}
+
+/// A member or newcomer, with the parts of a list entry that churn does not change.
+#[derive(serde::Serialize, serde::Deserialize)]
+pub struct Found {
+    /// What churn decides by.
+    pub agent: Agent,
+    /// Index into the revision's roles.
+    pub role: u32,
+    /// The owner that the rollout takes it from.
+    pub taken_from: Option<store::Owner>,
+}
+
+impl Partition {
+    /// How long an agent is silent before it is lost.
+    pub fn lost_after_ms(&self) -> u64 {
+        millis(self.config.agent_interval) * u64::from(self.config.lost_after_intervals)
+    }
+
+    /// The longest that a first offer waits for an inheritance: for the predecessor to be lost, and for the writes.
+    pub fn hold_ms(&self) -> u64 {
+        self.lost_after_ms() + 30_000
+    }
+
+    /// Must this offer wait until it is known what the agent inherits? `record` is none while it registers.
+    pub(super) fn awaits_inheritance(
+        &self,
+        record: Option<&store::Agent>,
+        token: &str,
+        facts: &dyn Facts,
+        offer: Option<Digest>,
+    ) -> bool {
+        if record.is_some_and(|agent| agent.delivery.is_some() || !agent.predecessor.is_empty()) {
+            return false;
+        }
+        let now_ms = now_ms();
+        let (token, arrived_ms) =
+            record.map_or((token, now_ms), |agent| (&agent.token, agent.first_seen_ms));
+        let new = Newcomer {
+            token,
+            facts,
+            arrived_ms,
+        };
+        now_ms.abs_diff(arrived_ms) < self.hold_ms()
+            && self
+                .predecessors
+                .load()
+                .holds_back(&new, offer, &self.program())
+    }
+
+    /// When each of these agents, in rising order, was last seen, wall clock. An open connection without heartbeats counts
+    /// as seen now.
+    pub fn seen_ms(&self, uids: &[Uid]) -> Vec<u64> {
+        let heard = self.core().heard_at(uids);
+        let (wall, monotonic) = (now_ms(), self.monotonic_ms());
+        let columns = self.index.read();
+        let seen = uids
+            .iter()
+            .zip(heard)
+            .map(|(uid, (at, open))| match columns.rows.get(uid) {
+                Some(row) if open && row.link == Link::Connected && is_quiet(row) => wall,
+                row => wall
+                    .saturating_sub(monotonic.saturating_sub(at))
+                    .max(row.map_or(0, |row| past(row.last_seen_ms, wall))),
+            });
+        seen.collect()
+    }
+
+    /// Has a member gone, or an agent arrived since just before the rollout opened? Much cheaper than a pass.
+    pub fn has_churn(&self, rollout: &store::Rollout) -> bool {
+        let since_ms = rollout.started_ms.saturating_sub(self.lost_after_ms());
+        let columns = self.index.read();
+        let mut rows = state::Rising::of(&columns.rows);
+        let mut members = columns
+            .lists
+            .get(&rollout.id)
+            .into_iter()
+            .flat_map(|list| list.iter());
+        members.any(|(uid, _)| rows.find(uid).is_none_or(|row| row.link != Link::Connected))
+            || columns
+                .rows
+                .values()
+                .any(|row| row.first_seen_ms >= since_ms)
+    }
+
+    /// The members whose config changes, and the connected agents that could become members.
+    pub fn churn_agents(&self, rollout: &store::Rollout, target: &Target<'_>) -> Vec<Found> {
+        let mut found = Vec::new();
+        let owner = |family: &str, role: &str| store::Owner {
+            family: family.to_owned(),
+            role: role.to_owned(),
+        };
+        self.each_entry(rollout, |uid, member, row, bucket| {
+            if !member.unchanged {
+                let agent = Agent {
+                    entry: Some(entry_of(member)),
+                    bucket,
+                    ..target.agent(uid, row, member.role)
+                };
+                let taken_from = member
+                    .taken_from
+                    .as_ref()
+                    .map(|from| owner(&from.0, &from.1));
+                found.push((
+                    uid,
+                    Found {
+                        agent,
+                        role: member.role,
+                        taken_from,
+                    },
+                ));
+            }
+        });
+        let is_newcomer = |columns: &Columns, row: &Row| {
+            row.link == Link::Connected
+                && columns
+                    .lists_with_absent(&rollout.id)
+                    .all(|list| list.get(&row.uid).is_none())
+        };
+        for new in self.candidates(
+            &rollout.family,
+            target.precedence,
+            target.revision,
+            is_newcomer,
+        ) {
+            let Some(role) = new.role else { continue };
+            let mut agent = target.agent(new.uid, self.index.read().rows.get(&new.uid), role);
+            agent.eligible &= !new.pinned;
+            let taken_from = new.taken_from.map(|from| owner(&from.0, &from.1));
+            found.push((
+                new.uid,
+                Found {
+                    agent,
+                    role,
+                    taken_from,
+                },
+            ));
+        }
+        found.sort_by_key(|(uid, _)| *uid);
+        let (uids, mut found): (Vec<Uid>, Vec<Found>) = found.into_iter().unzip();
+        for (found, seen_ms) in found.iter_mut().zip(self.seen_ms(&uids)) {
+            found.agent.seen_ms = seen_ms.max(found.agent.arrived_ms);
+        }
+        found
+    }
+
+    /// How many chunks a rollout's list has here.
+    pub fn chunks(&self, rollout: &str) -> u32 {
+        self.index.read().chunks.get(rollout).copied().unwrap_or(0)
+    }
+
+    /// Adds or replaces entries of a list that had `chunks` chunks when they were decided. If another controller has
+    /// amended the list since, this is a conflict.
+    pub async fn amend_list(
+        &self,
+        rollout: &str,
+        chunks: &mut u32,
+        members: &[store::Member],
+    ) -> Result<(), ProposeError> {
+        for part in members.chunks(CHUNK) {
+            let list = MemberChunk {
+                members: part.to_vec(),
+            };
+            let write = put(table::MEMBERS, chunk(rollout, *chunks), 0, &list);
+            let stored = self.ledger.propose(entry(vec![write], vec![])).await;
+            // Also after an error, since the entry may have been stored.
+            self.notify(
+                part.iter()
+                    .map(|member| Notice {
+                        instance_uid: member.uid.clone().into(),
+                        kind: notice::Kind::Pending.into(),
+                        ..Default::default()
+                    })
+                    .collect(),
+            );
+            stored?;
+            *chunks += 1;
+        }
+        Ok(())
+    }
+}
+
+impl Target<'_> {
+    /// An agent without a list entry.
+    fn agent(&self, uid: Uid, row: Option<&Row>, role: u32) -> Agent {
+        let now_ms = now_ms();
+        let hash = self.deliveries.get(role as usize);
+        let offer = row
+            .and_then(|row| row.delivery.as_ref())
+            .filter(|offer| Some(&offer.hash) == hash);
+        Agent {
+            uid: *uid.as_bytes(),
+            identity: row.and_then(|row| Identity::of(&self.identity, &row.token, row)),
+            entry: None,
+            bucket: Bucket::Waiting,
+            eligible: row
+                .zip(hash)
+                .is_some_and(|(row, hash)| row.healthy && !row.refused.contains(hash)),
+            arrived_ms: row.map_or(0, |row| past(row.first_seen_ms, now_ms)),
+            seen_ms: 0,
+            offered_ms: offer.map(|offer| past(offer.offered_ms, now_ms)),
+            converged: offer.is_some() && row.is_some_and(Row::has_converged),
+            gone_ms: row.map_or(Some(0), |row| {
+                (row.link != Link::Connected).then(|| past(row.link_since_ms, now_ms))
+            }),
+            lost: row.is_some_and(|row| row.link == Link::Lost),
+        }
+    }
+}
+
+/// A stamp of a node whose clock is ahead counts as being as old as it is ahead, so that nothing waits for it.
+fn past(stamp_ms: u64, now_ms: u64) -> u64 {
+    now_ms.saturating_sub(now_ms.abs_diff(stamp_ms))
+}
+
+fn entry_of(member: &Member) -> fleet::churn::Entry {
+    let store::Succession {
+        replaces,
+        proven,
+        departures_ms,
+        vacated,
+        retired,
+    } = member.succession.as_deref().cloned().unwrap_or_default();
+    fleet::churn::Entry {
+        wave: member.wave,
+        replaces: replaces.try_into().ok(),
+        proven,
+        departures_ms,
+        vacated,
+        retired,
+    }
+}

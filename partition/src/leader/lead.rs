@@ -1,0 +1,216 @@
+//! Leading a partition: what it rests on, the program that is decided by, and how far it may grant.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use fleet::program::Program;
+use proto::edge::{Notice, notice};
+use proto::store;
+use state::partition::{is_due, liveness, millis, room};
+
+use super::{GRANT_LIFE, LEASE, LEASE_OVER, Partition, chain};
+use crate::ledger::{ProposeError, entry, now_ms};
+use crate::runtime::Instant;
+
+/// Agents that are named in one message: a quarter of a MiB.
+const NAMED_AT_ONCE: usize = 10_000;
+
+/// A program lease: when the read was sent that confirmed it, on the partition's monotonic clock; 0: there was none.
+#[derive(Clone, Copy, Debug)]
+pub struct Lease(u64);
+
+impl Partition {
+    /// Does this node lead the partition, and is it ready to?
+    pub fn leads(&self) -> bool {
+        let leadership = self.ledger.leadership();
+        let term = self.leads_in.load(Ordering::SeqCst);
+        leadership.leads && leadership.term == term
+    }
+
+    /// Does it lead without a majority, as far as it knows? Then nobody is answered.
+    pub fn is_alone(&self) -> bool {
+        self.alone.load(Ordering::Relaxed) && self.leads()
+    }
+
+    /// Looks whether it is. Call it every second.
+    pub fn look_around(&self) {
+        let alone = self.ledger.quorum_silence() > Some(self.config.timing.quorum);
+        if alone {
+            // As if it began to lead when it is over: gateways keep from it who speaks, and offers cannot be answered.
+            let now = self.monotonic_ms();
+            self.core().may_miss(now);
+            self.led_since_ms.store(now, Ordering::SeqCst);
+        }
+        self.alone.store(alone, Ordering::Relaxed);
+    }
+
+    /// Begins to lead in this term: what was committed before is applied, agents have a right to be heard again, and
+    /// what an earlier leader has granted is waited for like grants of its own.
+    ///
+    /// # Errors
+    /// The lead was lost again, or is not sure yet.
+    pub async fn take_lead(&self, term: u64) -> Result<(), crate::ledger::ReadError> {
+        self.ledger.linearize().await?;
+        let now = self.monotonic_ms();
+        self.core().begin(now);
+        self.led_since_ms.store(now, Ordering::SeqCst);
+        if self.others {
+            // An earlier leader may still have its lease, and then hands out what it has stored; and it hears agents.
+            self.last_grant_ms
+                .fetch_max(now + millis(LEASE_OVER), Ordering::SeqCst);
+            self.core()
+                .may_miss(now + millis(self.config.timing.deposed()));
+        }
+        self.rooms.begin();
+        *self.waiting() = None;
+        self.try_read_components();
+        self.take_program();
+        self.leads_in.store(term, Ordering::SeqCst);
+        if let Err(error) = self.read_numbers().await {
+            tracing::warn!(partition = self.ledger.name(), error = %chain(&error), "written-down conversations cannot be read: agents will be asked for full state");
+        }
+        self.name_pending(&self.program());
+        Ok(())
+    }
+
+    /// How long it has led, by its monotonic clock.
+    pub(super) fn led_ms(&self) -> u64 {
+        let since = self.led_since_ms.load(Ordering::SeqCst);
+        self.monotonic_ms().saturating_sub(since)
+    }
+
+    /// Takes the control group's newest program; agents that it has something for are named to their gateways.
+    pub fn take_program(&self) {
+        let (before, program, same_policy) = {
+            let _one = self
+                .taking
+                .lock()
+                .unwrap_or_else(std::sync::PoisonError::into_inner);
+            let before = self.program();
+            // Before the program that may need it, so that nothing of it is offered without limit.
+            let limits = room::Limits::of(&self.control.read());
+            {
+                // Quotas on their way may be for a wave that is over.
+                let mut counted = self.waiting();
+                if self.rooms.follow(limits) {
+                    *counted = None;
+                }
+            }
+            let newest = self.control.read().epoch();
+            if newest <= before.epoch {
+                return;
+            }
+            let (program, re_offering) = {
+                let documents = self.control.read();
+                let program = Arc::new(crate::control::build_program(&documents));
+                (program, Arc::new(state::drift::re_offering(&documents)))
+            };
+            let policy = self.re_offering.swap(re_offering.clone());
+            self.program.store(program.clone());
+            (before, program, policy == re_offering)
+        };
+        let same = before.decides_as(&program);
+        if !(same && same_policy) && self.leads() {
+            self.name_pending(&program);
+        }
+    }
+
+    /// Tells the gateways which agents have something pending, or are to say whether they have received their offer.
+    pub fn name_pending(&self, program: &Program) {
+        let kind = notice::Kind::Pending.into();
+        let re_offering = self.re_offering.load_full();
+        let (led_ms, timeout_ms) = (self.led_ms(), millis(self.config.offer_timeout));
+        let notices: Vec<Notice> = {
+            let columns = self.index.read();
+            let rows = columns.rows.values();
+            let due = rows.filter(|row| is_due(&columns, program, &re_offering, row));
+            let late = liveness::late(&columns, now_ms(), led_ms, u64::MAX, timeout_ms);
+            let named = due.map(|row| row.uid).chain(late.asked);
+            named
+                .map(|uid| Notice {
+                    instance_uid: uid.as_bytes().to_vec().into(),
+                    kind,
+                    ..Notice::default()
+                })
+                .collect()
+        };
+        for some in notices.chunks(NAMED_AT_ONCE) {
+            self.notify(some.to_vec());
+        }
+    }
+
+    /// Renews the lease after a linearizable read of the control group that was sent at `sent`.
+    pub async fn renew_lease(&self, sent: Instant) {
+        self.try_read_components();
+        self.take_program();
+        if self.leads() {
+            match self.ledger.linearize().await {
+                Ok(()) => self.confirm(sent),
+                Err(error) => {
+                    tracing::debug!(partition = self.ledger.name(), %error, "the lead was not confirmed")
+                }
+            }
+        }
+    }
+
+    /// The program was confirmed with the control group by a read sent at `sent`.
+    pub fn confirm(&self, sent: Instant) {
+        let at = millis(sent.duration_since(self.started)).max(1);
+        self.confirmed_ms.fetch_max(at, Ordering::SeqCst);
+    }
+
+    /// May this node's leader authorise offers now?
+    pub fn has_lease(&self) -> bool {
+        self.holds(self.lease())
+    }
+
+    /// The lease that it has now, or had last. It is for the program that is taken afterwards, and for no later one: whoever
+    /// decides by a program asks for the lease first, and whether it holds still when the decision is stored.
+    pub fn lease(&self) -> Lease {
+        Lease(self.confirmed_ms.load(Ordering::SeqCst))
+    }
+
+    /// Does this lease hold still? A younger one of the same leader does not renew it.
+    pub fn holds(&self, Lease(confirmed_ms): Lease) -> bool {
+        confirmed_ms != 0 && self.monotonic_ms().saturating_sub(confirmed_ms) < millis(LEASE)
+    }
+
+    /// Answers when no offer of an older program can be written any more: new ones are refused by the group, and the
+    /// grants that are out have run out.
+    pub async fn raise_floor(&self, epoch: u64) -> Result<(), ProposeError> {
+        self.take_program();
+        let entry = store::Entry {
+            raise_floor: epoch,
+            ..entry(vec![], vec![])
+        };
+        self.ledger.propose_here(entry).await?;
+        let last = self.last_grant_ms.load(Ordering::SeqCst);
+        let over = last + millis(GRANT_LIFE);
+        let now = self.monotonic_ms();
+        if last != 0 && over > now {
+            crate::runtime::sleep(Duration::from_millis(over - now)).await;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_floor_is_raised_when_no_grant_of_before_can_be_written_any_more() {
+        let partition = testing::leader().await;
+        let epoch = partition.program().epoch.0;
+        partition.last_grant_ms.store(0, Ordering::SeqCst);
+        let begun = Instant::now();
+        partition.raise_floor(epoch).await.unwrap();
+        assert!(begun.elapsed() < GRANT_LIFE, "there was none");
+        let granted = partition.monotonic_ms();
+        partition.last_grant_ms.store(granted, Ordering::SeqCst);
+        partition.raise_floor(epoch).await.unwrap();
+        assert!(partition.monotonic_ms() >= granted + millis(GRANT_LIFE));
+    }
+}

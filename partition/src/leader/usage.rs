@@ -1,0 +1,152 @@
+//! The collectors' own metrics of one partition. Every replica keeps them in memory; they are never replicated or stored.
+
+use std::collections::BTreeMap;
+use std::sync::{PoisonError, RwLockReadGuard, RwLockWriteGuard};
+
+use fleet::usage::Usage;
+use fleet::usage::components::{Counters, Key, Kind, Layouts, Signal};
+use fleet::usage::series::{Export, Series, Totals};
+use proto::edge::{ComponentSample, Sample};
+use proto::uid::Uid;
+
+use super::Partition;
+use crate::ledger::now_ms;
+
+/// An agent's history is freed this long after its last export.
+const KEPT_MS: u64 = 3_600_000;
+
+/// Every agent's series.
+#[derive(Default)]
+pub struct Usages {
+    /// Boxed, because the map's nodes are often half empty.
+    series: BTreeMap<Uid, Box<Series>>,
+    /// When an export for this uid last came with another token, unless a valid one has come since.
+    wrong_token_ms: BTreeMap<Uid, u64>,
+    layouts: Layouts,
+    recorded: Recorded,
+}
+
+/// Samples by outcome.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Recorded {
+    pub accepted: u64,
+    pub unknown_agent: u64,
+    pub wrong_token: u64,
+}
+
+impl Usages {
+    /// None if the agent has sent nothing lately.
+    pub fn series(&self, uid: Uid) -> Option<&Series> {
+        self.series.get(&uid).map(Box::as_ref)
+    }
+
+    /// Whether the last export for this uid was refused for its token.
+    pub fn has_wrong_token(&self, uid: Uid) -> bool {
+        self.wrong_token_ms.contains_key(&uid)
+    }
+
+    /// The number of agents with a series, and the samples so far.
+    pub fn counts(&self) -> (usize, Recorded) {
+        (self.series.len(), self.recorded)
+    }
+}
+
+impl Partition {
+    /// An agent's intervals, oldest first, over about an hour. The last eight are as they were reported, and none spans
+    /// a restart.
+    pub fn usage(&self, uid: Uid) -> Vec<Usage> {
+        let usages = self.usages();
+        let series = usages.series(uid);
+        series.map_or_else(Vec::new, |series| series.history().collect())
+    }
+
+    /// For reading many agents. Take no other lock while holding it.
+    pub fn usages(&self) -> RwLockReadGuard<'_, Usages> {
+        self.usages.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// When this process began to collect usage.
+    pub fn usage_since_ms(&self) -> u64 {
+        now_ms().saturating_sub(self.monotonic_ms())
+    }
+
+    fn usages_mut(&self) -> RwLockWriteGuard<'_, Usages> {
+        self.usages.write().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Records samples, each with whether its token is still valid.
+    pub fn record_samples(&self, samples: Vec<(Uid, Sample, bool)>) {
+        let now = now_ms();
+        let columns = self.index.read();
+        let usages = &mut *self.usages_mut();
+        for (uid, sample, valid_token) in samples {
+            let Some(row) = columns.rows.get(&uid).filter(|row| !row.alias) else {
+                usages.recorded.unknown_agent += 1;
+                continue;
+            };
+            // The rule of OpAMP reports: an agent that enrolled without a token accepts any.
+            if !valid_token || !(row.token.is_empty() || *row.token == *sample.token) {
+                usages.recorded.wrong_token += 1;
+                usages.wrong_token_ms.insert(uid, now);
+                continue;
+            }
+            usages.recorded.accepted += 1;
+            usages.wrong_token_ms.remove(&uid);
+            let export = export(sample, now, row.started_ms);
+            let series = usages.series.entry(uid).or_default();
+            series.record(export, &mut usages.layouts);
+        }
+    }
+
+    /// Frees what belongs to agents that were forgotten or have stopped exporting.
+    pub(super) fn sweep_usage(&self) {
+        let since_ms = now_ms().saturating_sub(KEPT_MS);
+        let columns = self.index.read();
+        let is_kept =
+            |uid: &Uid, last_ms: u64| last_ms >= since_ms && columns.rows.contains_key(uid);
+        let usages = &mut *self.usages_mut();
+        let last_ms = |series: &Series| series.latest().map_or(0, |usage| usage.to_ms);
+        usages
+            .series
+            .retain(|uid, series| is_kept(uid, last_ms(series)));
+        usages
+            .wrong_token_ms
+            .retain(|uid, at_ms| is_kept(uid, *at_ms));
+        usages.layouts.sweep();
+    }
+}
+
+fn export(sample: Sample, now_ms: u64, reported_start_ms: u64) -> Export {
+    Export {
+        totals: Totals {
+            start_ms: sample.start_ms,
+            time_ms: sample.time_ms,
+            delta: sample.delta,
+            uptime_seconds: sample.uptime_seconds,
+            cpu_seconds: sample.cpu_seconds,
+            rss_bytes: sample.rss_bytes,
+            items: [sample.accepted, sample.refused, sample.sent, sample.failed],
+            queue_fill: sample.queue_fill,
+        },
+        components: sample.components.into_iter().filter_map(counters).collect(),
+        omitted_components: sample.omitted_components,
+        received_ms: now_ms.saturating_sub(sample.age_ms.into()),
+        reported_start_ms,
+    }
+}
+
+/// None for a kind or signal that only a newer gateway knows.
+fn counters(component: ComponentSample) -> Option<Counters> {
+    let kinds = [Kind::Receiver, Kind::Processor, Kind::Exporter];
+    let signals = [Signal::Traces, Signal::Metrics, Signal::Logs];
+    Some(Counters {
+        key: Key {
+            kind: *kinds.get(component.kind as usize)?,
+            id: component.id,
+            signal: *signals.get(component.signal as usize)?,
+        },
+        passed: component.passed,
+        other: component.other,
+        queue_fill: component.queue_fill,
+    })
+}

@@ -1,0 +1,130 @@
+//! Time, blocking work and randomness: from tokio and the system, unless the thread runs a simulation.
+
+use std::cell::Cell;
+use std::pin::pin;
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use futures::future::{BoxFuture, Either, select};
+use tokio::task::JoinError;
+use tokio_util::sync::CancellationToken;
+
+/// A single-threaded replacement for tokio's timers, the system's clocks and its entropy.
+pub trait Runtime {
+    /// Monotonic time since any fixed moment.
+    fn elapsed(&self) -> Duration;
+    /// Milliseconds since 1970.
+    fn wall_ms(&self) -> u64;
+    fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()>;
+    fn random(&self) -> u64;
+    /// Replaces the sizes given to [`batch`], so that a small fleet also needs several passes.
+    fn batch(&self) -> usize;
+}
+
+thread_local! {
+    static SIMULATED: Cell<Option<&'static dyn Runtime>> = const { Cell::new(None) };
+}
+
+/// Uses `runtime` on this thread from now on.
+pub fn simulate(runtime: &'static dyn Runtime) {
+    SIMULATED.set(Some(runtime));
+}
+
+/// A reading of the monotonic clock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Instant(Duration);
+
+impl Instant {
+    pub fn now() -> Self {
+        #[expect(clippy::disallowed_methods, reason = "this is the real clock")]
+        static ORIGIN: LazyLock<std::time::Instant> = LazyLock::new(std::time::Instant::now);
+        Instant(match SIMULATED.get() {
+            Some(runtime) => runtime.elapsed(),
+            None => ORIGIN.elapsed(),
+        })
+    }
+
+    pub fn elapsed(self) -> Duration {
+        Instant::now().duration_since(self)
+    }
+
+    /// Zero if `earlier` is later.
+    pub fn duration_since(self, earlier: Instant) -> Duration {
+        self.0.saturating_sub(earlier.0)
+    }
+}
+
+impl std::ops::Add<Duration> for Instant {
+    type Output = Instant;
+
+    fn add(self, duration: Duration) -> Instant {
+        Instant(self.0 + duration)
+    }
+}
+
+/// Wall time in milliseconds since 1970. Use it for display and for ages, never for order.
+pub fn now_ms() -> u64 {
+    SIMULATED
+        .get()
+        .map_or_else(crate::clock::now_ms, Runtime::wall_ms)
+}
+
+pub async fn sleep(duration: Duration) {
+    let simulated = SIMULATED.get().map(|runtime| runtime.sleep(duration));
+    match simulated {
+        Some(sleep) => sleep.await,
+        None => tokio::time::sleep(duration).await,
+    }
+}
+
+/// None: `work` did not finish in time.
+pub async fn timeout<F: Future + Unpin>(limit: Duration, work: F) -> Option<F::Output> {
+    match select(work, pin!(sleep(limit))).await {
+        Either::Left((output, _)) => Some(output),
+        Either::Right(_) => None,
+    }
+}
+
+/// Calls `act` once per `period` until `stop`. A call that has begun finishes, and a slow one delays the next.
+pub async fn every<T: Clone, F: Future<Output = ()> + Send>(
+    period: Duration,
+    stop: CancellationToken,
+    of: T,
+    act: impl Fn(T) -> F + Send,
+) {
+    while !stop.is_cancelled() {
+        let began = Instant::now();
+        act(of.clone()).await;
+        let rest = period.saturating_sub(began.elapsed());
+        stop.run_until_cancelled(sleep(rest)).await;
+    }
+}
+
+/// Runs `work` off the threads that serve agents. Err: it panicked, or the process is stopping.
+pub async fn unblock<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, JoinError> {
+    if SIMULATED.get().is_some() {
+        return Ok(work());
+    }
+    tokio::task::spawn_blocking(work).await
+}
+
+/// How many agents one pass of an incremental scan reads.
+pub fn batch(size: usize) -> usize {
+    SIMULATED.get().map_or(size, Runtime::batch)
+}
+
+/// Not for secrets.
+pub fn random() -> u64 {
+    SIMULATED.get().map_or_else(rand::random, Runtime::random)
+}
+
+/// A UUID of version 7.
+pub fn new_uuid() -> [u8; 16] {
+    let mut bytes = [0; 10];
+    bytes[..8].copy_from_slice(&random().to_be_bytes());
+    bytes[8..].copy_from_slice(&random().to_be_bytes()[..2]);
+    let uuid = uuid::Builder::from_unix_timestamp_millis(now_ms(), &bytes);
+    uuid.into_uuid().into_bytes()
+}

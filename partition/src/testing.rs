@@ -1,0 +1,248 @@
+//! A partition in memory, without other nodes, for unit tests.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::FutureExt;
+use futures::future::{BoxFuture, pending, ready};
+use proto::store::{ActRecord, Entry, Outcome, outcome};
+use state::inventory::{Index, IndexMirror};
+use state::layout::Layout;
+use state::ledger::{Documents, apply};
+
+use crate::client::{Failure, Partitions, Pending, Reply, Request, Transport, Uncounted};
+use crate::control::Control;
+use crate::ledger::{
+    Fatal, Leadership, Log, Mirror, ProposeError, ReadError, ReadMark, Scan, Snapshot, Stored,
+    View, audit, version_of,
+};
+use crate::room::Lane;
+use crate::runtime::Instant;
+use crate::{Config, Count, Counted, Partition};
+
+/// An empty partition that leads and holds a lease. No background task runs.
+pub async fn leader() -> Arc<Partition> {
+    let index = Index::default();
+    let log = Arc::new(MemoryLog::new(index.mirror()));
+    let notices = tokio::sync::broadcast::channel(1).0;
+    let partition = Partition::new(
+        0,
+        log,
+        index,
+        Control::default(),
+        Config::default(),
+        notices,
+        false,
+    );
+    crate::tasks::take_lead(&partition, 1).await;
+    partition.renew_lease(Instant::now()).await;
+    Arc::new(partition)
+}
+
+/// A standalone process in which every partition is the same [`leader`].
+pub async fn partitions() -> Partitions {
+    Partitions::new(Control::default(), Arc::new(Standalone(leader().await)))
+}
+
+/// A group with one voter.
+pub struct MemoryLog<M = IndexMirror>(Mutex<State<M>>);
+
+struct State<M> {
+    mirror: M,
+    applied: u64,
+    floor: u64,
+    head: audit::Head,
+    documents: Tables,
+    outcomes: BTreeMap<String, Outcome>,
+}
+
+type Tables = BTreeMap<(u8, Vec<u8>), Stored>;
+
+impl<M> MemoryLog<M> {
+    pub fn new(mirror: M) -> Self {
+        MemoryLog(Mutex::new(State {
+            mirror,
+            applied: 0,
+            floor: 0,
+            head: audit::Head::genesis("memory"),
+            documents: Tables::new(),
+            outcomes: BTreeMap::new(),
+        }))
+    }
+
+    fn state(&self) -> MutexGuard<'_, State<M>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl<M: Mirror> Log for MemoryLog<M> {
+    fn name(&self) -> &str {
+        "memory"
+    }
+
+    fn leadership(&self) -> Leadership {
+        Leadership {
+            term: 1,
+            leads: true,
+        }
+    }
+
+    fn leadership_changed(&self, _: Leadership) -> BoxFuture<'_, bool> {
+        pending().boxed()
+    }
+
+    fn applied(&self) -> u64 {
+        self.state().applied
+    }
+
+    fn is_stopped(&self) -> bool {
+        false
+    }
+
+    fn quorum_silence(&self) -> Option<Duration> {
+        Some(Duration::ZERO)
+    }
+
+    fn propose(&self, entry: Entry) -> BoxFuture<'_, Result<u64, ProposeError>> {
+        let state = &mut *self.state();
+        state.applied += 1;
+        let Ok(outcome) = apply(state.applied, entry, state);
+        state.mirror.publish();
+        ready(version_of(self.name(), outcome)).boxed()
+    }
+
+    fn propose_here(&self, entry: Entry) -> BoxFuture<'_, Result<u64, ProposeError>> {
+        self.propose(entry)
+    }
+
+    fn linearize(&self) -> BoxFuture<'_, Result<(), ReadError>> {
+        ready(Ok(())).boxed()
+    }
+
+    fn sync(&self) -> BoxFuture<'_, Result<ReadMark, ReadError>> {
+        ready(Ok(ReadMark::default())).boxed()
+    }
+
+    fn view(&self) -> Result<View, Fatal> {
+        Ok(View::new(self.state().documents.clone()))
+    }
+
+    fn has_done(&self, key: &str) -> Result<bool, Fatal> {
+        let kept = self
+            .state()
+            .outcomes
+            .get(key)
+            .and_then(|kept| kept.outcome.clone());
+        Ok(matches!(kept, Some(outcome::Outcome::Stored(_))))
+    }
+
+    fn chain_head(&self) -> Result<audit::Head, Fatal> {
+        Ok(self.state().head)
+    }
+}
+
+impl Snapshot for Tables {
+    fn get(&self, table: u8, key: &[u8]) -> Result<Option<Stored>, Fatal> {
+        Ok(BTreeMap::get(self, &(table, key.to_vec())).cloned())
+    }
+
+    fn scan(&self, table: u8, prefix: &[u8]) -> Scan<'_> {
+        let prefix = prefix.to_vec();
+        let rows = self.range((table, prefix.clone())..);
+        let rows = rows.take_while(move |((of, key), _)| *of == table && key.starts_with(&prefix));
+        Box::new(rows.map(|((_, key), stored)| Ok((key.clone(), stored.clone()))))
+    }
+}
+
+impl<M: Mirror> Documents for State<M> {
+    type Error = Infallible;
+
+    fn outcome(&self, key: &str) -> Result<Option<Outcome>, Infallible> {
+        Ok(self.outcomes.get(key).cloned())
+    }
+
+    fn remember(&mut self, key: &str, outcome: &Outcome) -> Result<(), Infallible> {
+        self.outcomes.insert(key.to_owned(), outcome.clone());
+        Ok(())
+    }
+
+    fn floor(&self) -> Result<u64, Infallible> {
+        Ok(self.floor)
+    }
+
+    fn raise_floor(&mut self, floor: u64) {
+        self.floor = floor;
+    }
+
+    fn version(&self, table: u8, key: &[u8]) -> Result<Option<u64>, Infallible> {
+        let stored = BTreeMap::get(&self.documents, &(table, key.to_vec()));
+        Ok(stored.map(|(version, _)| *version))
+    }
+
+    fn put(&mut self, table: u8, key: Vec<u8>, version: u64, value: Vec<u8>) {
+        if M::TABLES.contains(&table) {
+            self.mirror.put(table, &key, version, &value);
+        }
+        self.documents.insert((table, key), (version, value.into()));
+    }
+
+    fn delete(&mut self, table: u8, key: Vec<u8>) {
+        if M::TABLES.contains(&table) {
+            self.mirror.delete(table, &key);
+        }
+        self.documents.remove(&(table, key));
+    }
+
+    fn head(&self) -> Result<audit::Head, Infallible> {
+        Ok(self.head)
+    }
+
+    fn chain(&mut self, _: Vec<ActRecord>, head: audit::Head) {
+        self.head = head;
+    }
+}
+
+struct Standalone(Arc<Partition>);
+
+impl Transport for Standalone {
+    fn layout(&self) -> Arc<Layout> {
+        Arc::new(Layout::of(&Control::default().read(), true))
+    }
+
+    fn is_standalone(&self) -> bool {
+        true
+    }
+
+    fn local(&self, _: usize) -> Option<Arc<Partition>> {
+        Some(self.0.clone())
+    }
+
+    fn query(&self, _: Request) -> BoxFuture<'_, Option<Reply>> {
+        ready(None).boxed()
+    }
+
+    fn start(&self, _: Request) -> Pending {
+        Box::new(|| None)
+    }
+
+    fn send(&self, _: Request) {}
+
+    fn change(&self, _: usize, _: Bytes) -> BoxFuture<'_, Result<Reply, Failure>> {
+        ready(Err(Failure::NotLeader)).boxed()
+    }
+
+    fn raise_floor(&self, _: usize, _: u64) -> BoxFuture<'_, Result<(), String>> {
+        ready(Err("there is no other node".to_owned())).boxed()
+    }
+
+    fn hold_rooms(&self, _: usize, _: Count) -> BoxFuture<'_, Result<Counted, Uncounted>> {
+        ready(Err(Uncounted::Silent)).boxed()
+    }
+
+    fn open_rooms<'a>(&'a self, _: usize, _: u64, _: &'a BTreeMap<Lane, u64>) -> BoxFuture<'a, ()> {
+        ready(()).boxed()
+    }
+}
