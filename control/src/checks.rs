@@ -281,12 +281,12 @@ pub fn conditional(roles: &[Role], census: &Census<'_>) -> Vec<Finding> {
 }
 
 /// The fleet as it is now. Scans every agent, if there is anything to ask of them.
-pub fn census<'a>(node: &Context, roles: &'a [Role], policies: &'a [Policy]) -> Census<'a> {
+pub fn census<'a>(cx: &Context, roles: &'a [Role], policies: &'a [Policy]) -> Census<'a> {
     let mut census = Census::of(roles, policies);
     if !census.asks() {
         return census;
     }
-    for seen in node.gather(&TakeCensus(roles.to_vec(), policies.to_vec())) {
+    for seen in cx.gather(&TakeCensus(roles.to_vec(), policies.to_vec())) {
         census.merge(seen);
     }
     census

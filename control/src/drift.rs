@@ -30,11 +30,11 @@ pub struct FamilyDrift {
 }
 
 /// What every family says.
-pub fn norms(node: &Context) -> Norms {
-    let mut norms = Norms::of(&node.control.read());
+pub fn norms(cx: &Context) -> Norms {
+    let mut norms = Norms::of(&cx.control.read());
     let mut by_family = None;
     for family in norms.limiting() {
-        let by_family = by_family.get_or_insert_with(|| tallies_by_family(node));
+        let by_family = by_family.get_or_insert_with(|| tallies_by_family(cx));
         norms.measure(
             &family,
             spread(&by_family.remove(&family).unwrap_or_default()),
@@ -44,14 +44,14 @@ pub fn norms(node: &Context) -> Norms {
 }
 
 /// What one family says, with what its agents run.
-pub fn norms_of(node: &Context, family: &str) -> Norms {
-    measured(node, family, &tallies(node, family))
+pub fn norms_of(cx: &Context, family: &str) -> Norms {
+    measured(cx, family, &tallies(cx, family))
 }
 
 /// Every family's agents by status, in one round trip.
-pub fn tallies_by_family(node: &Context) -> BTreeMap<String, Vec<Tally>> {
+pub fn tallies_by_family(cx: &Context) -> BTreeMap<String, Vec<Tally>> {
     let mut by_family: BTreeMap<String, Vec<Tally>> = BTreeMap::new();
-    for tally in node.gather(&Tallies { family: None }).flatten() {
+    for tally in cx.gather(&Tallies { family: None }).flatten() {
         by_family
             .entry(tally.status.family().to_owned())
             .or_default()
@@ -61,23 +61,23 @@ pub fn tallies_by_family(node: &Context) -> BTreeMap<String, Vec<Tally>> {
 }
 
 /// A family's agents by status.
-pub fn tallies(node: &Context, family: &str) -> Vec<Tally> {
-    node.gather(&Tallies {
+pub fn tallies(cx: &Context, family: &str) -> Vec<Tally> {
+    cx.gather(&Tallies {
         family: Some(family.to_owned()),
     })
     .flatten()
     .collect()
 }
 
-fn measured(node: &Context, family: &str, tallies: &[Tally]) -> Norms {
-    let mut norms = Norms::of(&node.control.read()).only(family);
+fn measured(cx: &Context, family: &str, tallies: &[Tally]) -> Norms {
+    let mut norms = Norms::of(&cx.control.read()).only(family);
     norms.measure(family, spread(tallies));
     norms
 }
 
 /// A family's agents by version and by drift.
-pub fn of_family(node: &Context, family: &str, tallies: &[Tally]) -> FamilyDrift {
-    let norms = measured(node, family, tallies);
+pub fn of_family(cx: &Context, family: &str, tallies: &[Tally]) -> FamilyDrift {
+    let norms = measured(cx, family, tallies);
     let mut counts: BTreeMap<&str, u64> = BTreeMap::new();
     for tally in tallies {
         for kind in tally.status.drift(&norms) {
@@ -98,13 +98,13 @@ pub fn of_family(node: &Context, family: &str, tallies: &[Tally]) -> FamilyDrift
 }
 
 /// For a preview: the collectors' versions of these agents, newest first.
-pub fn versions(node: &Context, members: &[BTreeSet<Uid>]) -> Spread {
-    spread_of(&by_version(node, members, None))
+pub fn versions(cx: &Context, members: &[BTreeSet<Uid>]) -> Spread {
+    spread_of(&by_version(cx, members, None))
 }
 
 /// For a preview: which of these agents are outside of the version policy that the revision has.
 pub fn outside(
-    node: &Context,
+    cx: &Context,
     family: &str,
     policy: &versions::Policy,
     members: &[BTreeSet<Uid>],
@@ -113,10 +113,10 @@ pub fn outside(
         return vec![];
     }
     // How far one is behind is told by those that are to come, too: a new family has none yet.
-    let spread = spread_of(&by_version(node, members, Some(family)));
+    let spread = spread_of(&by_version(cx, members, Some(family)));
     // How many are outside for one reason, and the name of one of them.
     let mut reasons: BTreeMap<String, (u64, String)> = BTreeMap::new();
-    for (version, (agents, example)) in by_version(node, members, None) {
+    for (version, (agents, example)) in by_version(cx, members, None) {
         if let Some(violation) = policy.violation(&version, &spread) {
             reasons
                 .entry(violation.to_string())
@@ -191,13 +191,13 @@ fn spread_of(versions: &[(String, (u64, String))]) -> Spread {
 }
 
 fn by_version(
-    node: &Context,
+    cx: &Context,
     members: &[BTreeSet<Uid>],
     family: Option<&str>,
 ) -> Vec<(String, (u64, String))> {
     let query = |members: &BTreeSet<Uid>| ByVersion(members.clone(), family.map(str::to_owned));
     let queries: Vec<_> = members.iter().map(query).enumerate().collect();
-    node.scatter(&queries)
+    cx.scatter(&queries)
         .into_iter()
         .flatten()
         .flatten()

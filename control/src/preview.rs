@@ -115,24 +115,24 @@ pub fn plan_of(documents: &Documents, name: &str) -> Result<PlanSpec, Error> {
 }
 
 /// Makes a preview; revision 0 is the latest, an empty plan the default one. `back`: its roles go against their order.
-pub fn make(node: &Context, asked: &api::PreviewRequest) -> Result<Preview, Error> {
-    let plan = plan_of(&node.control.read(), &asked.plan)?;
-    make_with(node, asked, plan)
+pub fn make(cx: &Context, asked: &api::PreviewRequest) -> Result<Preview, Error> {
+    let plan = plan_of(&cx.control.read(), &asked.plan)?;
+    make_with(cx, asked, plan)
 }
 
 /// Makes a preview with this plan.
 pub fn make_with(
-    node: &Context,
+    cx: &Context,
     asked: &api::PreviewRequest,
     plan: PlanSpec,
 ) -> Result<Preview, Error> {
-    node.complete(|| compute(node, asked, plan))?
+    cx.complete(|| compute(cx, asked, plan))?
 }
 
-fn compute(node: &Context, asked: &api::PreviewRequest, plan: PlanSpec) -> Result<Preview, Error> {
+fn compute(cx: &Context, asked: &api::PreviewRequest, plan: PlanSpec) -> Result<Preview, Error> {
     let (family, revision, back) = (asked.family.as_str(), asked.revision, asked.back);
     let (stored, precedence, before, settings, continued) = {
-        let documents = node.control.read();
+        let documents = cx.control.read();
         let stored = documents
             .families
             .get(family)
@@ -160,19 +160,19 @@ fn compute(node: &Context, asked: &api::PreviewRequest, plan: PlanSpec) -> Resul
         &[&plan_to_store("", &plan).encode_to_vec()],
     );
     let plan_hash = plan_hash.as_bytes().to_vec();
-    let (mut candidates, unknown) = node
-        .complete(|| candidates(node, family, precedence, &stored))?
+    let (mut candidates, unknown) = cx
+        .complete(|| candidates(cx, family, precedence, &stored))?
         .map_err(Error::Read)?;
     if let Some(continued) = continued {
-        put_ahead(node, &continued, &mut candidates);
+        put_ahead(cx, &continued, &mut candidates);
     }
-    let failed = failed_before(&node.control.read(), &stored);
+    let failed = failed_before(&cx.control.read(), &stored);
     for candidate in candidates.iter_mut().flatten() {
         candidate.sound &= !failed.contains(candidate.uid.as_bytes().as_slice());
     }
     let roles: Vec<Role> = stored.roles.iter().filter_map(role).collect();
     let mut maker = Maker {
-        node,
+        cx,
         roles: &roles,
         shown: api::PreviewResponse::default(),
     };
@@ -189,13 +189,13 @@ fn compute(node: &Context, asked: &api::PreviewRequest, plan: PlanSpec) -> Resul
             .collect()
     };
     let members: Vec<BTreeSet<Uid>> = candidates.iter().map(uids).collect();
-    let versions = crate::drift::versions(node, &members);
+    let versions = crate::drift::versions(cx, &members);
     maker.shown.versions = versions.to_string();
     maker.shown.version_counts = typed::versions(&versions);
-    let outside = crate::drift::outside(node, family, &settings.versions, &members);
+    let outside = crate::drift::outside(cx, family, &settings.versions, &members);
     maker.shown.findings.extend(outside);
     // What a family with approvals says counts as `ask`.
-    let asks = stored.approvals > 0 || node.control.read().asked_for(family) > 0;
+    let asks = stored.approvals > 0 || cx.control.read().asked_for(family) > 0;
     let in_force = |settings: &Settings| match asks {
         true => Settings {
             owner_change: OwnerChange::Ask,
@@ -208,12 +208,12 @@ fn compute(node: &Context, asked: &api::PreviewRequest, plan: PlanSpec) -> Resul
         let message = format!("once it is complete, the family has {change}");
         maker.shown.findings.push(checks::warning("", message));
     }
-    maker.shown.findings.extend(unanswerable(node, &plan));
+    maker.shown.findings.extend(unanswerable(cx, &plan));
     let own_metrics = settings.telemetry.as_deref();
     maker
         .shown
         .findings
-        .extend(telemetry::warning_for(node, own_metrics, &plan, &members));
+        .extend(telemetry::warning_for(cx, own_metrics, &plan, &members));
     let plan = match own_metrics {
         Some(_) => plan.with_flow(back),
         None => plan,
@@ -237,7 +237,7 @@ fn compute(node: &Context, asked: &api::PreviewRequest, plan: PlanSpec) -> Resul
         // What its checks have found, these rules among it.
         _ if is_draft(&stored) => checks::found(&stored),
         [] => vec![],
-        some => checks::conditional(&roles, &checks::census(node, &roles, some)),
+        some => checks::conditional(&roles, &checks::census(cx, &roles, some)),
     };
     // What is wrong with a draft is said once.
     let against = match is_draft(&stored) {
@@ -249,15 +249,15 @@ fn compute(node: &Context, asked: &api::PreviewRequest, plan: PlanSpec) -> Resul
         .shown
         .findings
         .extend(baseline::warnings(&roles, &candidates));
-    let assignment = assign(node, &candidates, &stored, &plan, back)?;
+    let assignment = assign(cx, &candidates, &stored, &plan, back)?;
     maker.roles(&candidates, &plan, &assignment);
-    maker.shown.groups = Comparer::new(node).groups(&roles, &candidates)?;
+    maker.shown.groups = Comparer::new(cx).groups(&roles, &candidates)?;
     maker.left_out(&candidates);
     maker.sums(&candidates);
     let takeovers = takeovers(&candidates);
     let blocked = match settings.missing {
         components::Policy::Exclude => None,
-        components::Policy::Block => lacking(node, &candidates),
+        components::Policy::Block => lacking(cx, &candidates),
     };
     let mut shown = maker.shown;
     let taken = takeovers.iter();
@@ -269,7 +269,7 @@ fn compute(node: &Context, asked: &api::PreviewRequest, plan: PlanSpec) -> Resul
             family: from.clone(),
             agents: *agents,
         });
-        if !node.control.read().families.contains_key(from) {
+        if !cx.control.read().families.contains_key(from) {
             let message = format!(
                 "family {from} is deleted, and with it what {} ran there: a rollback gives them the baseline of their role",
                 plural(*agents, "agent")
@@ -278,7 +278,7 @@ fn compute(node: &Context, asked: &api::PreviewRequest, plan: PlanSpec) -> Resul
         }
     }
     let kept = match back {
-        true => without_role(node, family, &roles),
+        true => without_role(cx, family, &roles),
         false => 0,
     };
     if kept > 0 {
@@ -317,7 +317,7 @@ fn compute(node: &Context, asked: &api::PreviewRequest, plan: PlanSpec) -> Resul
         takeovers: takeovers
             .iter()
             .map(|(family, _)| {
-                let taken = workloads_taken(node, &candidates, family, &settings.identity);
+                let taken = workloads_taken(cx, &candidates, family, &settings.identity);
                 format!("{family} {taken}")
             })
             .collect(),
@@ -351,8 +351,8 @@ fn failed_before(documents: &Documents, revision: &store::Revision) -> BTreeSet<
 }
 
 /// Agents of the family that no role among these matches.
-fn without_role(node: &Context, family: &str, roles: &[Role]) -> usize {
-    node.gather(&WithoutRole(family.to_owned(), roles.to_vec()))
+fn without_role(cx: &Context, family: &str, roles: &[Role]) -> usize {
+    cx.gather(&WithoutRole(family.to_owned(), roles.to_vec()))
         .sum()
 }
 
@@ -390,7 +390,7 @@ fn takeovers(candidates: &[Vec<Candidate>]) -> Vec<(String, u64)> {
 
 /// How many present workloads are taken from this family. A pod and its replacement count once.
 fn workloads_taken(
-    node: &Context,
+    cx: &Context,
     candidates: &[Vec<Candidate>],
     family: &str,
     identity: &[String],
@@ -402,7 +402,7 @@ fn workloads_taken(
         let uids: Vec<Uid> = taken.map(|c| c.uid).collect();
         queries.push((at, Workloads(uids, identity.to_vec())));
     }
-    let workloads: BTreeSet<_> = node
+    let workloads: BTreeSet<_> = cx
         .scatter(&queries)
         .into_iter()
         .flatten()
@@ -432,7 +432,7 @@ impl Query for Workloads {
 }
 
 struct Maker<'a> {
-    node: &'a Context,
+    cx: &'a Context,
     roles: &'a [Role],
     shown: api::PreviewResponse,
 }
@@ -492,12 +492,7 @@ impl Maker<'_> {
         let Some((at, member)) = located(candidates, i).next() else {
             return String::new();
         };
-        let row = self
-            .node
-            .client(at)
-            .query(&GetRow(member.uid))
-            .ok()
-            .flatten();
+        let row = self.cx.client(at).query(&GetRow(member.uid)).ok().flatten();
         row.map(|row| format!("{}: {}", row.name(), role.selector.explain(&row)))
             .unwrap_or_default()
     }
@@ -588,11 +583,11 @@ pub fn gate_text(wave: &fleet::rollout::WaveSpec, first: bool) -> String {
 }
 
 /// Checks of a plan that can never pass here, each once.
-fn unanswerable(node: &Context, plan: &PlanSpec) -> Vec<api::Finding> {
+fn unanswerable(cx: &Context, plan: &PlanSpec) -> Vec<api::Finding> {
     let checks = plan.waves.iter().flat_map(|wave| &wave.gate.checks);
     let checks = checks.filter(|spec| !spec.observe);
     let why = |check: &Check| {
-        let why = node.asker.cannot_ask(check)?;
+        let why = cx.asker.cannot_ask(check)?;
         Some(format!(
             "check {check} of the plan never passes here: {why}"
         ))
@@ -612,6 +607,8 @@ pub fn short_id() -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use super::*;
     use partition::control::Doc;
 

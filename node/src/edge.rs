@@ -485,7 +485,7 @@ impl Node {
     pub fn routes(&self, region: &str) -> Routes {
         let is_alone = |status: &raft::GroupStatus| {
             let partition = self.of_group(status.group);
-            partition.is_some_and(|partition| partition.is_alone())
+            partition.is_some_and(|partition| partition.lacks_quorum())
         };
         let route = |status: raft::GroupStatus| Route {
             alone: is_alone(&status),

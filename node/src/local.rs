@@ -436,7 +436,7 @@ impl Node {
         let partitions = self.hosted();
         // Among others whoever leads next was told by the gateways.
         if self.cluster.is_none() {
-            futures::future::join_all(partitions.iter().map(|p| p.write_numbers())).await;
+            futures::future::join_all(partitions.iter().map(|p| p.save_sessions())).await;
         }
         for partition in partitions {
             partition.storage().group().shutdown().await;

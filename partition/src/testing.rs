@@ -239,7 +239,7 @@ impl Transport for Standalone {
     }
 
     fn hold_rooms(&self, _: usize, _: Count) -> BoxFuture<'_, Result<Counted, Uncounted>> {
-        ready(Err(Uncounted::Silent)).boxed()
+        ready(Err(Uncounted::Unreachable)).boxed()
     }
 
     fn open_rooms<'a>(&'a self, _: usize, _: u64, _: &'a BTreeMap<Lane, u64>) -> BoxFuture<'a, ()> {

@@ -26,23 +26,19 @@ const NOT_APPLIED: &str = "not applied";
 /// Stores the agent lines of a rollout at this version, and returns the writes that publish its certificate. They belong
 /// in the entry that completes the rollout.
 pub async fn record(
-    node: &Context,
+    cx: &Context,
     rollout: &store::Rollout,
     version: u64,
 ) -> Result<Vec<Write>, ProposeError> {
     let prepared = partition::runtime::unblock({
-        let (node, rollout) = (node.clone(), rollout.clone());
+        let (cx, rollout) = (cx.clone(), rollout.clone());
         move || {
-            let (certificate, chunks) = node.current(|| observe(&node, &rollout))??;
-            let removals = removals(
-                &node.control_ledger.view()?,
-                &rollout.id,
-                certificate.agents,
-            )?;
+            let (certificate, chunks) = cx.current(|| observe(&cx, &rollout))??;
+            let removals = removals(&cx.control_ledger.view()?, &rollout.id, certificate.agents)?;
             Ok::<_, Fatal>((certificate, chunks, removals))
         }
     });
-    let ledger = &node.control_ledger;
+    let ledger = &cx.control_ledger;
     let (certificate, chunks, mut writes) = prepared
         .await
         .unwrap_or_else(|error| Err(Fatal::because("record a certificate", error)))
@@ -95,12 +91,12 @@ fn removals(view: &View, rollout: &str, new_lines: u64) -> Result<Vec<Write>, Fa
 }
 
 fn observe(
-    node: &Context,
+    cx: &Context,
     rollout: &store::Rollout,
 ) -> Result<(store::Certificate, Vec<store::CertificateLines>), Fatal> {
-    let (mut lines, mut groups) = (Vec::new(), vec![position(&*node.control_ledger)?]);
+    let (mut lines, mut groups) = (Vec::new(), vec![position(&*cx.control_ledger)?]);
     let mut roles = Vec::new();
-    for reply in node.gather(&Evidence {
+    for reply in cx.gather(&Evidence {
         rollout: rollout.clone(),
     }) {
         let reply = reply?;
@@ -114,7 +110,7 @@ fn observe(
         groups,
         roles,
         observed_at: timestamp(observed_ms),
-        ..statement(node, rollout, &lines)
+        ..statement(cx, rollout, &lines)
     };
     let unencodable = |error| Fatal::because("encode a certificate", error);
     let (mut leaves, mut chunks) = (Vec::with_capacity(lines.len()), Vec::new());
@@ -141,7 +137,7 @@ fn observe(
     Ok((certificate, chunks))
 }
 
-fn statement(node: &Context, rollout: &store::Rollout, lines: &[Line]) -> Statement {
+fn statement(cx: &Context, rollout: &store::Rollout, lines: &[Line]) -> Statement {
     let count = |kind| lines.iter().filter(|line| line.kind == kind).count() as u64;
     let mut statuses: BTreeMap<&str, u64> = BTreeMap::new();
     for line in lines {
@@ -150,7 +146,7 @@ fn statement(node: &Context, rollout: &store::Rollout, lines: &[Line]) -> Statem
         }
     }
     let (revision, cluster) = {
-        let documents = node.control.read();
+        let documents = cx.control.read();
         let revision = documents.revision(&rollout.family, rollout.to);
         let identity = documents.identity.values().next();
         (

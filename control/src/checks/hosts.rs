@@ -22,7 +22,7 @@ use state::inventory::Row;
 const CONFIGS_MAX: usize = 256;
 
 /// What the configs of these roles lack: errors, or warnings if the connected agents have it locally.
-pub fn incomplete(node: &Context, roles: &[Role]) -> Vec<Finding> {
+pub fn incomplete(cx: &Context, roles: &[Role]) -> Vec<Finding> {
     let mut findings = Vec::new();
     for role in roles {
         let configs = [&role.config, &role.baseline]
@@ -34,7 +34,7 @@ pub fn incomplete(node: &Context, roles: &[Role]) -> Vec<Finding> {
             if found.is_empty() {
                 continue;
             }
-            match on_hosts(node, role, &config) {
+            match on_hosts(cx, role, &config) {
                 Local::Complete => {
                     for finding in &mut found {
                         finding.severity = Severity::Warning;
@@ -53,9 +53,9 @@ pub fn incomplete(node: &Context, roles: &[Role]) -> Vec<Finding> {
     findings
 }
 
-fn on_hosts(node: &Context, role: &Role, config: &Value) -> Local {
+fn on_hosts(cx: &Context, role: &Role, config: &Value) -> Local {
     let mut distinct = BTreeMap::new();
-    let replies = node.gather_each(&DistinctConfigs(role.selector.clone()));
+    let replies = cx.gather_each(&DistinctConfigs(role.selector.clone()));
     for (at, reply) in replies.into_iter().enumerate() {
         for (key, row) in reply.into_iter().flatten() {
             if distinct.len() < CONFIGS_MAX {
@@ -72,9 +72,9 @@ fn on_hosts(node: &Context, role: &Role, config: &Value) -> Local {
         .collect();
     distinct
         .values()
-        .zip(node.scatter(&queries))
+        .zip(cx.scatter(&queries))
         .map(|((_, row), effective)| {
-            on_host(node, row, config, effective.flatten()).unwrap_or(Local::Incomplete)
+            on_host(cx, row, config, effective.flatten()).unwrap_or(Local::Incomplete)
         })
         .find(|local| *local != Local::Complete)
         .unwrap_or(Local::Complete)
@@ -120,12 +120,12 @@ fn is_evidence(row: &Row) -> bool {
 }
 
 /// `None`: one of the configs cannot be read.
-fn on_host(node: &Context, row: &Row, config: &Value, effective: Option<Value>) -> Option<Local> {
+fn on_host(cx: &Context, row: &Row, config: &Value, effective: Option<Value>) -> Option<Local> {
     let delivered = match &row.delivery {
         None => Value::Null,
         Some(d) => {
             let files = delivered_config(
-                &node.control.read(),
+                &cx.control.read(),
                 &d.family,
                 &d.role,
                 d.revision,

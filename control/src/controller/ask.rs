@@ -34,9 +34,9 @@ use partition::runtime::Instant;
 const PAUSE: Duration = Duration::from_secs(15);
 
 /// What takes longer has no answer.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Asks under way at once; others wait for their turn within [`PATIENCE`].
+/// Asks under way at once; others wait for their turn within [`TIMEOUT`].
 const ASKS_MAX: usize = 64;
 
 /// Kept of a reason that came from outside.
@@ -265,11 +265,11 @@ impl Asker {
 
 impl Inner {
     async fn ask_in_time(&self, question: &Question, permits: &Semaphore) -> Answer {
-        let answer = tokio::time::timeout(PATIENCE, async {
+        let answer = tokio::time::timeout(TIMEOUT, async {
             let _permit = permits.acquire().await;
             self.ask(question).await
         });
-        let late = || Answer::Inconclusive(format!("no response within {} s", PATIENCE.as_secs()));
+        let late = || Answer::Inconclusive(format!("no response within {} s", TIMEOUT.as_secs()));
         shortened(answer.await.unwrap_or_else(|_| late()))
     }
 

@@ -53,7 +53,7 @@ impl Churn {
     /// Plans the rollout's next steps. A pass runs before any step is taken, and at a limited rate otherwise.
     pub async fn plan(
         &mut self,
-        node: &Context,
+        cx: &Context,
         (version, stored): (u64, &store::Rollout),
         rollout: &Rollout,
         observed: &mut Observed,
@@ -70,14 +70,10 @@ impl Churn {
         }
         let trimmed = opening(&draft);
         let pass = {
-            let (node, stored, rollout, opening) = (
-                node.clone(),
-                stored.clone(),
-                rollout.clone(),
-                trimmed.clone(),
-            );
+            let (cx, stored, rollout, opening) =
+                (cx.clone(), stored.clone(), rollout.clone(), trimmed.clone());
             aside(move || {
-                node.current(|| decide(&node, &stored, &rollout, &opening).unwrap_or_default())
+                cx.current(|| decide(&cx, &stored, &rollout, &opening).unwrap_or_default())
             })
         };
         let Some(changes) = pass.await else {
@@ -90,13 +86,13 @@ impl Churn {
         self.rests_until = Some(Instant::now() + began.elapsed() * REST);
         if !changes.refilled.is_empty() {
             // First, so that no crash lets a replacement keep its predecessor's soak.
-            node.control_ledger
+            cx.control_ledger
                 .propose(restart_soak(version, stored.clone(), &changes.refilled))
                 .await?;
-            amend(node, &stored.id, &mut changes).await?;
+            amend(cx, &stored.id, &mut changes).await?;
             return Ok(Next::Reload);
         }
-        amend(node, &stored.id, &mut changes).await?;
+        amend(cx, &stored.id, &mut changes).await?;
         for (role, wave) in changes.excused {
             if let Some(counts) = observed
                 .roles
@@ -127,29 +123,29 @@ fn opening(plan: &Plan) -> BTreeSet<String> {
 
 /// One pass over all partitions. None if there is nothing to look at.
 fn decide(
-    node: &Context,
+    cx: &Context,
     stored: &store::Rollout,
     rollout: &Rollout,
     opening: &BTreeSet<String>,
 ) -> Option<Changes> {
-    if !node
+    if !cx
         .gather(&HasChurn(stored.clone()))
         .any(|has_churn| has_churn)
     {
         return None;
     }
     let mut changes = Changes {
-        chunks: node.gather(&CountChunks(stored.id.clone())).collect(),
+        chunks: cx.gather(&CountChunks(stored.id.clone())).collect(),
         ..Changes::default()
     };
-    let mut by_role = gather(node, stored)?;
+    let mut by_role = gather(cx, stored)?;
     let times = Times {
         now_ms: now_ms(),
         started_ms: stored.started_ms,
         accepted_ms: stored.departures_since_ms,
-        lost_after_ms: node.gather(&Info).next()?.lost_after_ms,
+        lost_after_ms: cx.gather(&Info).next()?.lost_after_ms,
     };
-    let matcher = WaveMatcher::new(node);
+    let matcher = WaveMatcher::new(cx);
     let takes = |agent: &Agent, spec: &WaveSpec| {
         Uid::from_wire(&agent.uid).is_ok_and(|uid| matcher.takes(uid, spec))
     };
@@ -190,12 +186,9 @@ fn decide(
 }
 
 /// Members and newcomers by role name, each with the index of its partition.
-fn gather(
-    node: &Context,
-    stored: &store::Rollout,
-) -> Option<BTreeMap<String, Vec<(usize, Found)>>> {
+fn gather(cx: &Context, stored: &store::Rollout) -> Option<BTreeMap<String, Vec<(usize, Found)>>> {
     let (family, revision, precedence) = {
-        let documents = node.control.read();
+        let documents = cx.control.read();
         let revision = &documents.revision(&stored.family, stored.to)?.value;
         (
             documents.families.get(&stored.family)?.value.clone(),
@@ -214,7 +207,7 @@ fn gather(
             .map(|role| delivery_hash(&config_map(&role.config)))
             .collect(),
     };
-    let replies = node.gather_each(&query).into_iter().enumerate();
+    let replies = cx.gather_each(&query).into_iter().enumerate();
     let found: Vec<(usize, Found)> = replies
         .flat_map(|(at, found)| found.into_iter().flatten().map(move |found| (at, found)))
         .collect();
@@ -280,7 +273,7 @@ fn to_store(
 }
 
 /// Stores replacements before the members that they replace, so that a crash in between loses no place.
-async fn amend(node: &Context, rollout: &str, changes: &mut Changes) -> Result<(), ProposeError> {
+async fn amend(cx: &Context, rollout: &str, changes: &mut Changes) -> Result<(), ProposeError> {
     for vacated in [false, true] {
         let mut lists = vec![Vec::new(); changes.chunks.len()];
         for (partition, member) in &changes.entries {
@@ -297,7 +290,7 @@ async fn amend(node: &Context, rollout: &str, changes: &mut Changes) -> Result<(
         }
         let mut storing = Vec::new();
         for (at, (chunks, members)) in changes.chunks.iter_mut().zip(lists).enumerate() {
-            storing.push(node.client(at).amend_members(rollout, chunks, members));
+            storing.push(cx.client(at).amend_members(rollout, chunks, members));
         }
         for outcome in futures::future::join_all(storing).await {
             outcome?;

@@ -55,8 +55,8 @@ struct Setup {
 
 impl Setup {
     /// None if the rollout has no use for own metrics.
-    fn of(node: &Context, stored: &store::Rollout, rollout: &Rollout) -> Option<Setup> {
-        let documents = node.control.read();
+    fn of(cx: &Context, stored: &store::Rollout, rollout: &Rollout) -> Option<Setup> {
+        let documents = cx.control.read();
         let revision = |number| {
             documents
                 .revision(&stored.family, number)
@@ -92,7 +92,7 @@ impl Setup {
 
     fn choose(
         &self,
-        node: &Context,
+        cx: &Context,
         stored: &store::Rollout,
         role: &str,
         waves: std::ops::Range<u32>,
@@ -108,20 +108,20 @@ impl Setup {
             limit,
             now_ms: now_ms(),
         };
-        query.merge(node.gather(&query))
+        query.merge(cx.gather(&query))
     }
 }
 
 /// Samples the waves that `stored` has just opened, and drops the baselines that no gate needs any more.
-pub(super) fn resample(node: &Context, stored: &mut store::Rollout) {
-    let rollout = node.control.read().domain(stored);
+pub(super) fn resample(cx: &Context, stored: &mut store::Rollout) {
+    let rollout = cx.control.read().domain(stored);
     let needed = if rollout.state.is_final() {
         vec![]
     } else {
         judged(&rollout)
     };
     drop_baselines(stored, &needed);
-    let Some(setup) = Setup::of(node, stored, &rollout).filter(|_| rollout.state == State::Running)
+    let Some(setup) = Setup::of(cx, stored, &rollout).filter(|_| rollout.state == State::Running)
     else {
         return;
     };
@@ -130,7 +130,7 @@ pub(super) fn resample(node: &Context, stored: &mut store::Rollout) {
             if find(stored, &role.name, wave).is_some() {
                 continue;
             }
-            let choose = |waves, limit| setup.choose(node, stored, &role.name, waves, limit);
+            let choose = |waves, limit| setup.choose(cx, stored, &role.name, waves, limit);
             let later = choose(role.open_waves..u32::MAX, CONTROL_MAX);
             let sample = store::WaveSample {
                 role: role.name.clone(),
@@ -200,11 +200,11 @@ impl Evidence {
     /// Judges the waves whose gates decide now, and returns their evidence. A rollout that is not running has none.
     pub(super) fn pass(
         &self,
-        node: &Context,
+        cx: &Context,
         stored: &store::Rollout,
         rollout: &Rollout,
     ) -> BTreeMap<WaveKey, api::WaveEvidence> {
-        let setup = Setup::of(node, stored, rollout).filter(|_| rollout.state == State::Running);
+        let setup = Setup::of(cx, stored, rollout).filter(|_| rollout.state == State::Running);
         let Some(setup) = setup else {
             self.lock().remove(&stored.id);
             return BTreeMap::new();
@@ -223,7 +223,7 @@ impl Evidence {
                     measured.at_ms = now;
                     let checks = rollout.wave(role, wave).gate.checks;
                     let checks: Vec<Check> = checks.into_iter().map(|spec| spec.check).collect();
-                    measured.measure(node, &setup, stored, &key, &checks);
+                    measured.measure(cx, &setup, stored, &key, &checks);
                 }
                 waves.insert(key, measured);
             }
@@ -284,7 +284,7 @@ impl Evidence {
 impl Measured {
     fn measure(
         &mut self,
-        node: &Context,
+        cx: &Context,
         setup: &Setup,
         stored: &store::Rollout,
         (role, wave): &WaveKey,
@@ -294,7 +294,7 @@ impl Measured {
         let none = store::WaveSample::default();
         let sample = find(stored, role, *wave).unwrap_or(&none);
         let read = |agents: &[store::SampledAgent], wave| -> Vec<Agent> {
-            node.gather(&Read {
+            cx.gather(&Read {
                 rollout: stored.clone(),
                 agents: agents.to_vec(),
                 wave,
@@ -310,8 +310,7 @@ impl Measured {
         if present * 2 <= sample.members.len() {
             if self.at_ms >= self.topped_up_ms + TOP_UP_MS || self.extra.is_empty() {
                 self.topped_up_ms = self.at_ms;
-                self.extra =
-                    setup.choose(node, stored, role, *wave..wave + 1, MEMBERS_MAX - present);
+                self.extra = setup.choose(cx, stored, role, *wave..wave + 1, MEMBERS_MAX - present);
                 self.extra
                     .retain(|agent| sample.members.iter().all(|known| known.uid != agent.uid));
                 // They may run the revision already.

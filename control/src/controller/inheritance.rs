@@ -39,7 +39,7 @@ const LATE_MS: u64 = 600_000;
 const AT_ONCE: usize = 64;
 
 /// Scans and writes until told to stop.
-pub async fn run(node: Context, stop: CancellationToken) {
+pub async fn run(cx: Context, stop: CancellationToken) {
     let mut pause = Duration::ZERO;
     let mut bequests = Bequeathed::new();
     while stop
@@ -47,7 +47,7 @@ pub async fn run(node: Context, stop: CancellationToken) {
         .await
         .is_some()
     {
-        let (began, shared) = (Instant::now(), node.clone());
+        let (began, shared) = (Instant::now(), cx.clone());
         let scanned = aside(move || (scan(&shared, &mut bequests), bequests));
         let pairs;
         (pairs, bequests) = scanned.await.unwrap_or_default();
@@ -56,7 +56,7 @@ pub async fn run(node: Context, stop: CancellationToken) {
         for batch in pairs.chunks(AT_ONCE) {
             let mut writes = Vec::new();
             for (old, new) in batch {
-                writes.push(pass_on(&node, *old, *new));
+                writes.push(pass_on(&cx, *old, *new));
             }
             let outcomes = stop
                 .run_until_cancelled(futures::future::join_all(writes))
@@ -72,28 +72,24 @@ pub async fn run(node: Context, stop: CancellationToken) {
 type Bequeathed = BTreeMap<usize, Vec<(Row, u64)>>;
 
 /// Publishes the index. On the control leader, returns pairs of predecessor and successor.
-fn scan(node: &Context, bequests: &mut Bequeathed) -> Vec<(Located, Located)> {
-    let (layout, leads) = (node.layout(), node.leads());
+fn scan(cx: &Context, bequests: &mut Bequeathed) -> Vec<(Located, Located)> {
+    let (layout, leads) = (cx.layout(), cx.leads());
     let is_wanted = |region: &&state::layout::Region| {
-        leads
-            || region
-                .partitions
-                .clone()
-                .any(|at| node.client(at).is_local())
+        leads || region.partitions.clone().any(|at| cx.client(at).is_local())
     };
     let regions = layout.regions().iter().filter(is_wanted);
     let queries: Vec<_> = regions
         .flat_map(|region| region.partitions.clone())
         .map(|at| (at, Bequests))
         .collect();
-    let replies = queries.iter().zip(node.scatter(&queries));
+    let replies = queries.iter().zip(cx.scatter(&queries));
     let kept = replies
         .filter_map(|((at, _), reply)| Some((*at, reply.or_else(|| bequests.remove(at))?)))
         .collect();
     *bequests = kept;
 
-    let predecessors = Arc::new(index(node, bequests));
-    for partition in node.clients().iter().filter_map(PartitionClient::local) {
+    let predecessors = Arc::new(index(cx, bequests));
+    for partition in cx.clients().iter().filter_map(PartitionClient::local) {
         let before = partition.predecessors.swap(predecessors.clone());
         if before.is_empty() {
             continue;
@@ -106,13 +102,13 @@ fn scan(node: &Context, bequests: &mut Bequeathed) -> Vec<(Located, Located)> {
         });
     }
     match leads && !predecessors.is_empty() {
-        true => pair(node, &predecessors, bequests),
+        true => pair(cx, &predecessors, bequests),
         false => vec![],
     }
 }
 
 fn pair(
-    node: &Context,
+    cx: &Context,
     predecessors: &Predecessors,
     bequests: &Bequeathed,
 ) -> Vec<(Located, Located)> {
@@ -120,8 +116,8 @@ fn pair(
     for (at, rows) in bequests {
         unclaimed.extend(rows.iter().map(|(row, _)| (row.uid, *at)));
     }
-    let (program, mut pairs) = (node.program(), Vec::new());
-    for (at, reply) in node.gather_each(&Newcomers).into_iter().enumerate() {
+    let (program, mut pairs) = (cx.program(), Vec::new());
+    for (at, reply) in cx.gather_each(&Newcomers).into_iter().enumerate() {
         let (rows, lost_after_ms) = reply.unwrap_or_default();
         for row in rows {
             let is_free = |old: Uid| old != row.uid && unclaimed.contains_key(&old);
@@ -179,9 +175,9 @@ impl Query for Newcomers {
     }
 }
 
-fn index(node: &Context, bequests: &Bequeathed) -> Predecessors {
+fn index(cx: &Context, bequests: &Bequeathed) -> Predecessors {
     let keys: BTreeMap<String, Vec<String>> = {
-        let documents = node.control.read();
+        let documents = cx.control.read();
         let families = documents.families.iter().filter_map(|(name, family)| {
             let family = &family.value;
             let number = [family.stable, family.target]
@@ -231,8 +227,8 @@ impl Query for Bequests {
 
 /// Pins move first, since writing the successor releases its first offer. The predecessor is marked last, so that a crash
 /// loses nothing.
-async fn pass_on(node: &Context, (from, old): Located, (to, new): Located) -> Result<(), Error> {
-    let (from, to) = (node.client(from), node.client(to));
+async fn pass_on(cx: &Context, (from, old): Located, (to, new): Located) -> Result<(), Error> {
+    let (from, to) = (cx.client(from), cx.client(to));
     let stored = from.record(old).await?;
     let Some((_, mut predecessor)) = stored.filter(|(_, agent)| agent.link() != Link::Connected)
     else {
@@ -243,19 +239,19 @@ async fn pass_on(node: &Context, (from, old): Located, (to, new): Located) -> Re
         uid: old,
         source: error.into(),
     })?;
-    let program = node.program();
+    let program = cx.program();
     let mut inherited = "pins, labels and refusals";
     if row.is_none_or(|row| labels_evade_approvals(&row, &program)) {
         predecessor.operator_labels.clear();
         inherited = "pins and refusals";
     }
-    let moved = move_pins(node, old, new);
+    let moved = move_pins(cx, old, new);
     if !moved.writes.is_empty() {
-        node.control_ledger
+        cx.control_ledger
             .propose(moved)
             .await
             .map_err(|source| Error::Store { uid: new, source })?;
-        node.fence()
+        cx.fence()
             .await
             .map_err(|source| Error::Store { uid: new, source })?;
     }
@@ -289,8 +285,8 @@ async fn pass_on(node: &Context, (from, old): Located, (to, new): Located) -> Re
     Ok(())
 }
 
-fn move_pins(node: &Context, old: Uid, new: Uid) -> store::Entry {
-    let documents = node.control.read();
+fn move_pins(cx: &Context, old: Uid, new: Uid) -> store::Entry {
+    let documents = cx.control.read();
     let pins = documents
         .pins
         .values()

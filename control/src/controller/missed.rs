@@ -31,16 +31,16 @@ struct Missed {
 
 /// Once a rollout is complete, its list decides no more. Its start has named how many agents it takes over, so that nobody
 /// has to say it again for each that was away: it is let go to who claims it.
-pub async fn let_go(node: &Context, stored: &store::Rollout) {
-    let_go_where(node, stored, &Sleepers(stored.id.clone()), "it was away in").await;
+pub async fn let_go(cx: &Context, stored: &store::Rollout) {
+    let_go_where(cx, stored, &Sleepers(stored.id.clone()), "it was away in").await;
 }
 
 /// Who is on no list, as it joined late, stays in its role, also where the revision gives that to others now; and with the
 /// family that had a stable revision to give it, also where this one claims it above that. This moment tells it from who is
 /// relabelled afterwards.
-pub async fn let_follow(node: &Context, stored: &store::Rollout) {
+pub async fn let_follow(cx: &Context, stored: &store::Rollout) {
     let roles = |revision| -> Vec<Role> {
-        let documents = node.control.read();
+        let documents = cx.control.read();
         let revision = documents.revision(&stored.family, revision);
         let roles = revision.iter().flat_map(|revision| &revision.value.roles);
         roles.filter_map(role).collect()
@@ -53,7 +53,7 @@ pub async fn let_follow(node: &Context, stored: &store::Rollout) {
     });
     let narrowed: Vec<Role> = narrowed.collect();
     let lower: BTreeSet<String> = {
-        let documents = node.control.read();
+        let documents = cx.control.read();
         let precedence = |name: &str| documents.families.get(name).map(|f| f.value.precedence);
         let own = precedence(&stored.family);
         let names = documents.families.keys().cloned();
@@ -68,7 +68,7 @@ pub async fn let_follow(node: &Context, stored: &store::Rollout) {
         now,
         lower,
     };
-    let_go_where(node, stored, &moved, "it joined late in").await;
+    let_go_where(cx, stored, &moved, "it joined late in").await;
 }
 
 /// Late joiners that the completed rollout's revision gives to another role or family.
@@ -128,23 +128,23 @@ fn named(roles: &[Role], name: &str) -> Option<usize> {
 }
 
 async fn let_go_where(
-    node: &Context,
+    cx: &Context,
     stored: &store::Rollout,
     missed: &impl Query<Reply = Vec<Missed>>,
     why: &str,
 ) {
     let roles: Vec<String> = {
-        let documents = node.control.read();
+        let documents = cx.control.read();
         let revision = documents.revision(&stored.family, stored.to);
         let roles = revision.iter().flat_map(|revision| &revision.value.roles);
         roles.map(|role| role.name.clone()).collect()
     };
-    let (replies, unread) = track(|| node.gather_each(missed));
+    let (replies, unread) = track(|| cx.gather_each(missed));
     if !unread.missing.is_empty() {
-        let error = Unreadable::of(node, unread.missing);
+        let error = Unreadable::of(cx, unread.missing);
         tracing::warn!(rollout = stored.id, %error, "agents that the rollout missed there keep their owner until the next control leader checks them");
     }
-    let epoch = node.control.read().epoch().0;
+    let epoch = cx.control.read().epoch().0;
     let mut found = Vec::new();
     for (at, reply) in replies.into_iter().enumerate() {
         found.extend(reply.into_iter().flatten().map(|missed| (at, missed)));
@@ -176,7 +176,7 @@ async fn let_go_where(
                 &detail,
             ))
         };
-        match node.client(at).change(missed.uid, vec![], goes).await {
+        match cx.client(at).change(missed.uid, vec![], goes).await {
             // It may be there, and say nothing new for long.
             Ok(_) => Some((at, missed.uid)),
             Err(error) => {
@@ -189,14 +189,14 @@ async fn let_go_where(
     let changes = futures::stream::iter(found).map(change);
     let changed: Vec<Option<Located>> = changes.buffer_unordered(AT_ONCE).collect().await;
     let changed: Vec<Located> = changed.into_iter().flatten().collect();
-    node.wake(&changed).await;
+    cx.wake(&changed).await;
 }
 
 /// The same for the last rollout of each family: who led before may have died before it was done. Whoever was relabelled long
 /// after its end did not join late in it.
-pub async fn let_go_of_all(node: &Context) {
+pub async fn let_go_of_all(cx: &Context) {
     let mut last: BTreeMap<String, Arc<store::Rollout>> = BTreeMap::new();
-    for rollout in node.control.read().rollouts.values() {
+    for rollout in cx.control.read().rollouts.values() {
         let found = last.entry(rollout.value.family.clone());
         let found = found.or_insert_with(|| rollout.value.clone());
         if found.opening_epoch < rollout.value.opening_epoch {
@@ -207,9 +207,9 @@ pub async fn let_go_of_all(node: &Context) {
         if rollout.state() != store::RolloutState::Completed {
             continue;
         }
-        let_go(node, rollout).await;
+        let_go(cx, rollout).await;
         if now_ms().saturating_sub(rollout.ended_ms) < JUST_ENDED_MS {
-            let_follow(node, rollout).await;
+            let_follow(cx, rollout).await;
         }
     }
 }

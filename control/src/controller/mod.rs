@@ -24,7 +24,7 @@ use proto::store::{self, RolloutState};
 use tokio_util::sync::CancellationToken;
 
 pub use board::Board;
-pub use observe::{observe, observe_at_a_pace};
+pub use observe::{observe, observe_paced};
 pub use steps::set_state;
 pub use verbs::{Verb, VerbError};
 
@@ -39,11 +39,11 @@ use partition::{chain, millis};
 use steps::apply;
 
 /// How often it looks.
-const LOOK: Duration = Duration::from_millis(500);
+const PASS_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The controller.
 pub struct Controller {
-    node: Context,
+    cx: Context,
     memory: BTreeMap<String, Memory>,
     divider: quotas::Divider,
     /// In which it led last.
@@ -56,9 +56,9 @@ pub struct Controller {
 
 impl Controller {
     /// Over this node's groups.
-    pub fn new(node: Context) -> Self {
+    pub fn new(cx: Context) -> Self {
         Controller {
-            node,
+            cx,
             memory: BTreeMap::new(),
             divider: quotas::Divider::new(),
             term: 0,
@@ -68,48 +68,48 @@ impl Controller {
 
     /// Looks and moves until told to stop.
     pub async fn run(mut self, stop: CancellationToken) {
-        let mut pause = LOOK;
+        let mut pause = PASS_INTERVAL;
         while stop
             .run_until_cancelled(partition::runtime::sleep(pause))
             .await
             .is_some()
         {
-            let leadership = self.node.control_ledger.leadership();
+            let leadership = self.cx.control_ledger.leadership();
             // Also who has just been elected: it may not have everything yet that was decided before.
-            if !leadership.leads || self.node.control_ledger.sync().await.is_err() {
+            if !leadership.leads || self.cx.control_ledger.sync().await.is_err() {
                 // Whoever moves them next has it from the documents, and so has this node when it is its turn again.
                 self.memory = BTreeMap::new();
-                *self.node.waiting.rooms() = board::Rooms::default();
-                self.node.evidence.keep(&[]);
-                self.node.tally.rests();
-                pause = LOOK;
+                *self.cx.waiting.rooms() = board::Rooms::default();
+                self.cx.evidence.keep(&[]);
+                self.cx.tally.rests();
+                pause = PASS_INTERVAL;
                 continue;
             }
             self.divider.leads_in(leadership.term);
             if std::mem::replace(&mut self.term, leadership.term) != leadership.term {
-                missed::let_go_of_all(&self.node).await;
+                missed::let_go_of_all(&self.cx).await;
             }
             let began = Instant::now();
-            if let Err(error) = expire_pins(&self.node).await {
+            if let Err(error) = expire_pins(&self.cx).await {
                 tracing::warn!(error = %chain(&error), "a pin that has expired was not ended; it is tried again");
             }
-            let unread = self.node.look().await;
-            quotas::divide(&self.node, &mut self.divider, &unread, began).await;
+            let unread = self.cx.sync_all().await;
+            quotas::divide(&self.cx, &mut self.divider, &unread, began).await;
             self.gates = tally::Gates::default();
             for id in self.open() {
                 if let Err(error) = self.step(&id).await {
-                    self.node.tally.failed();
+                    self.cx.tally.failed();
                     tracing::warn!(rollout = id, error = %chain(&error), "the rollout was not moved; it is tried again");
                 }
             }
             let took = began.elapsed();
-            self.node.tally.looked(took, &unread, self.gates);
+            self.cx.tally.looked(took, &unread, self.gates);
             pause = rest(took);
         }
     }
 
     fn open(&mut self) -> Vec<String> {
-        let documents = self.node.control.read();
+        let documents = self.cx.control.read();
         let open: Vec<_> = documents
             .rollouts
             .iter()
@@ -118,25 +118,25 @@ impl Controller {
             .collect();
         drop(documents);
         self.memory.retain(|id, _| open.contains(id));
-        self.node.waiting.keep(&open);
-        self.node.asker.keep(&open);
-        self.node.evidence.keep(&open);
+        self.cx.waiting.keep(&open);
+        self.cx.asker.keep(&open);
+        self.cx.evidence.keep(&open);
         open
     }
 
     async fn step(&mut self, id: &str) -> Result<(), ProposeError> {
-        let found = self.node.control.read().rollouts.get(id).cloned();
+        let found = self.cx.control.read().rollouts.get(id).cloned();
         let Some((version, stored)) = found.map(|r| (r.version, store::Rollout::clone(&r.value)))
         else {
             return Ok(());
         };
         match stored.state() {
-            RolloutState::Planned => return prepare::prepare(&self.node, version, stored).await,
+            RolloutState::Planned => return prepare::prepare(&self.cx, version, stored).await,
             RolloutState::AwaitingApproval => return self.await_approval(version, stored).await,
             // As a restore leaves it. There are no lists to be looked at.
             RolloutState::Halted if !stored.prepared => {
                 let what = "resume, or halt to give it up".to_owned();
-                self.node.waiting.write(id, vec![Waiting::Person { what }]);
+                self.cx.waiting.write(id, vec![Waiting::Person { what }]);
                 return Ok(());
             }
             _ => {}
@@ -149,38 +149,38 @@ impl Controller {
                 .or_insert_with(|| Memory::of(&stored, version, now));
             memory.follow(&stored, version, now);
             let elapsed = memory.looks(now);
-            let mut rollout = self.node.control.read().domain(&stored);
+            let mut rollout = self.cx.control.read().domain(&stored);
             memory.count_in(&mut rollout);
             // A pause of our own, e.g. a suspended machine, is no soak.
-            (millis(elapsed.min(4 * LOOK)), rollout)
+            (millis(elapsed.min(4 * PASS_INTERVAL)), rollout)
         };
         // One that a person has stand still decides nothing: its members need not be looked at.
         let moves = matches!(rollout.state, State::Running | State::RollingBack);
         let mut observed = match moves || rollout.is_watched() {
             true => {
-                let (node, stored) = (self.node.clone(), stored.clone());
-                let seen = aside(move || observe_at_a_pace(&node, &stored)).await;
+                let (cx, stored) = (self.cx.clone(), stored.clone());
+                let seen = aside(move || observe_paced(&cx, &stored)).await;
                 seen.unwrap_or_default()
             }
             false => Observed::default(),
         };
-        self.node.asker.look(&stored, &rollout, &observed);
-        observed.findings = self.node.asker.findings(&stored);
+        self.cx.asker.look(&stored, &rollout, &observed);
+        observed.findings = self.cx.asker.findings(&stored);
         let measured = {
-            let (node, stored, rollout) = (self.node.clone(), stored.clone(), rollout.clone());
-            aside(move || node.current(|| node.evidence.pass(&node, &stored, &rollout))).await
+            let (cx, stored, rollout) = (self.cx.clone(), stored.clone(), rollout.clone());
+            aside(move || cx.current(|| cx.evidence.pass(&cx, &stored, &rollout))).await
         };
         match measured {
             Some(Ok(measured)) => evidence::add_findings(&measured, &mut observed.findings),
             // A part of a sample proves nothing.
             _ => {
-                self.node.evidence.forget(id);
+                self.cx.evidence.forget(id);
                 observed.evidence_age_ms = None;
             }
         }
         // A partition that decides by an older program than this document sees its members as they were.
-        let stored_in = Epoch::new(self.node.control.read().incarnation(), version);
-        let infos = self.node.gather_each(&Info);
+        let stored_in = Epoch::new(self.cx.control.read().incarnation(), version);
+        let infos = self.cx.gather_each(&Info);
         if infos
             .iter()
             .any(|info| info.as_ref().is_none_or(|info| info.epoch < stored_in))
@@ -188,7 +188,7 @@ impl Controller {
             observed.evidence_age_ms = None;
         }
         observed.freeze = self
-            .node
+            .cx
             .control
             .read()
             .freeze(&stored.family, &rollout, now_ms());
@@ -197,7 +197,7 @@ impl Controller {
             return Ok(());
         };
         let next = memory.churn.plan(
-            &self.node,
+            &self.cx,
             (version, &stored),
             &rollout,
             &mut observed,
@@ -209,7 +209,7 @@ impl Controller {
         self.memory.insert(id.to_owned(), memory);
         self.gates.add(&next.verdicts);
         rollout.inconclusive_ms = next.inconclusive_ms;
-        self.node.waiting.write(id, next.waiting.clone());
+        self.cx.waiting.write(id, next.waiting.clone());
         self.remember(id, version, stored, next, observed, now)
             .await
     }
@@ -221,7 +221,7 @@ impl Controller {
         stored: store::Rollout,
     ) -> Result<(), ProposeError> {
         let (rejected, missing) = {
-            let documents = self.node.control.read();
+            let documents = self.cx.control.read();
             let revision = documents.revision(&stored.family, stored.to);
             let rejected = revision.is_some_and(|revision| !revision.value.rejected.is_empty());
             (rejected, still_missing(&documents, &stored))
@@ -230,12 +230,12 @@ impl Controller {
             // Of a revision that was rejected nothing is waited for: that ends it.
             Some(missing) if !rejected => {
                 let what = missing.to_string();
-                self.node
+                self.cx
                     .waiting
                     .write(&stored.id, vec![Waiting::Person { what }]);
                 Ok(())
             }
-            _ => prepare::prepare(&self.node, version, stored).await,
+            _ => prepare::prepare(&self.cx, version, stored).await,
         }
     }
 
@@ -254,10 +254,10 @@ impl Controller {
         memory.learn(&next);
         if next.steps.is_empty() {
             if let Some(mut kept) = memory.to_keep(&stored, now) {
-                self.node.evidence.record(&mut kept);
+                self.cx.evidence.record(&mut kept);
                 memory.writes(&kept, now);
                 let change = entry(vec![put(table::ROLLOUT, id, version, &kept)], vec![]);
-                let version = self.node.control_ledger.propose(change).await?;
+                let version = self.cx.control_ledger.propose(change).await?;
                 memory.wrote(&kept, version);
             }
             return Ok(());
@@ -271,8 +271,8 @@ impl Controller {
         let completes = next.steps.contains(&Step::Complete);
         let ended = stored.clone();
         let steps: Vec<_> = next.steps.iter().map(tally::step_name).collect();
-        let node = self.node.clone();
-        let change = aside(move || track(|| apply(&node, stored, version, &next.steps, &observed)));
+        let cx = self.cx.clone();
+        let change = aside(move || track(|| apply(&cx, stored, version, &next.steps, &observed)));
         let Some((mut change, missed)) = change.await else {
             return Ok(()); // the node stops
         };
@@ -281,18 +281,18 @@ impl Controller {
             return Ok(());
         }
         if completes {
-            let certificate = crate::certificate::record(&self.node, &ended, version).await?;
+            let certificate = crate::certificate::record(&self.cx, &ended, version).await?;
             change.writes.extend(certificate);
         }
-        self.node.control_ledger.propose(change).await?;
-        self.node.tally.stepped(&steps);
+        self.cx.control_ledger.propose(change).await?;
+        self.cx.tally.stepped(&steps);
         self.memory.remove(id);
         if completes {
-            missed::let_go(&self.node, &ended).await;
-            missed::let_follow(&self.node, &ended).await;
+            missed::let_go(&self.cx, &ended).await;
+            missed::let_follow(&self.cx, &ended).await;
         }
         if fences {
-            self.node.fence().await?;
+            self.cx.fence().await?;
         }
         Ok(())
     }
@@ -301,7 +301,9 @@ impl Controller {
 /// How long to rest after a pass that took so long: a large fleet must not keep a processor busy. The rest is capped,
 /// because a pass that took seconds has been waiting for a leader, and rollouts are already late.
 fn rest(looked: Duration) -> Duration {
-    LOOK.saturating_sub(looked).max(3 * looked.min(LOOK))
+    PASS_INTERVAL
+        .saturating_sub(looked)
+        .max(3 * looked.min(PASS_INTERVAL))
 }
 
 /// Looks at every agent, off the threads that answer them; none: the node stops.
@@ -310,10 +312,10 @@ async fn aside<T: Send + 'static>(look: impl FnOnce() -> T + Send + 'static) -> 
 }
 
 /// Ends the pins whose time is over: the program names them no more.
-async fn expire_pins(node: &Context) -> Result<(), ProposeError> {
+async fn expire_pins(cx: &Context) -> Result<(), ProposeError> {
     let now = now_ms();
     let (writes, acts): (Vec<_>, Vec<_>) = {
-        let documents = node.control.read();
+        let documents = cx.control.read();
         let pins = documents.pins.values();
         let over = pins.filter(|pin| !pin.value.ended && pin.value.until_ms <= now);
         let end = |pin: &Doc<store::Pin>| {
@@ -333,7 +335,7 @@ async fn expire_pins(node: &Context) -> Result<(), ProposeError> {
     if writes.is_empty() {
         return Ok(());
     }
-    node.control_ledger
+    cx.control_ledger
         .propose(entry(writes, acts))
         .await
         .map(|_| ())

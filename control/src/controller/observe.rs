@@ -15,21 +15,21 @@ use partition::runtime::Instant;
 
 /// Members of whom one look finds anew where they stand, once what all of them rest on has changed: a million after the
 /// opening of a wave are eight looks, and none of them holds up the other rollouts for long.
-const ANEW_MAX: usize = 125_000;
+const RECOUNT_MAX: usize = 125_000;
 
 /// What the partitions see of the members, by role name and wave.
-pub fn observe(node: &Context, stored: &store::Rollout) -> Observed {
-    counted(node, stored, Pace::whole())
+pub fn observe(cx: &Context, stored: &store::Rollout) -> Observed {
+    counted(cx, stored, Pace::whole())
 }
 
 /// As [`observe`], with the work of a large rollout spread over several looks. Before the last of them there is no
 /// evidence, so that nothing is decided.
-pub fn observe_at_a_pace(node: &Context, stored: &store::Rollout) -> Observed {
-    counted(node, stored, Pace::of(partition::runtime::batch(ANEW_MAX)))
+pub fn observe_paced(cx: &Context, stored: &store::Rollout) -> Observed {
+    counted(cx, stored, Pace::of(partition::runtime::batch(RECOUNT_MAX)))
 }
 
-fn counted(node: &Context, stored: &store::Rollout, pace: Pace) -> Observed {
-    let revision = node
+fn counted(cx: &Context, stored: &store::Rollout, pace: Pace) -> Observed {
+    let revision = cx
         .control
         .read()
         .revision(&stored.family, stored.to)
@@ -56,11 +56,11 @@ fn counted(node: &Context, stored: &store::Rollout, pace: Pace) -> Observed {
         );
     }
     let (asked, query) = (Instant::now(), Observe(stored.clone(), pace.into()));
-    let (replies, missed) = track(|| node.gather_each(&query));
+    let (replies, missed) = track(|| cx.gather_each(&query));
     let took_ms = partition::millis(asked.elapsed());
     let mut evidence_age_ms = missed.is_empty().then_some(0);
     let (mut offer_open_ms, mut members) = (0, 0);
-    for (client, reply) in node.clients().into_iter().zip(replies) {
+    for (client, reply) in cx.clients().into_iter().zip(replies) {
         let Some((info, counted, is_whole)) = reply else {
             continue;
         };
@@ -115,7 +115,7 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn members_whose_list_has_not_come_yet_are_no_evidence() {
-        let node = Context::in_memory().await;
+        let cx = Context::in_memory().await;
         let rollout = |members| store::Rollout {
             id: "ro-1".into(),
             roles: vec![store::RoleProgress {
@@ -124,7 +124,7 @@ mod tests {
             }],
             ..store::Rollout::default()
         };
-        let evidence = |members| observe(&node, &rollout(members)).evidence_age_ms;
+        let evidence = |members| observe(&cx, &rollout(members)).evidence_age_ms;
         assert!(evidence(0).is_some());
         assert_eq!(evidence(2), None);
     }

@@ -15,7 +15,7 @@ use proto::store::{self, Member};
 use proto::uid::Uid;
 
 use super::steps::{ended_counts, number, set_state};
-use super::verbs::{abort, is_halted_on_its_way_back};
+use super::verbs::{abort, is_halted_in_rollback};
 use super::{aside, observe, window};
 use crate::Context;
 use crate::preview::{self, Assignment};
@@ -33,53 +33,53 @@ use state::inventory::Columns;
 const BOUND_MS: u64 = 5_000;
 
 pub(super) async fn prepare(
-    node: &Context,
+    cx: &Context,
     version: u64,
     mut stored: store::Rollout,
 ) -> Result<(), ProposeError> {
     let found = {
-        let documents = node.control.read();
+        let documents = cx.control.read();
         let family = documents.families.get(&stored.family).cloned();
         let revision = documents.revision(&stored.family, stored.to);
         family.zip(revision.map(|r| r.value.clone()))
     };
     let Some((family, revision)) = found else {
         let why = "its family or its revision is gone";
-        return abort(node, version, stored, "controller", why, "").await;
+        return abort(cx, version, stored, "controller", why, "").await;
     };
     if !revision.rejected.is_empty() {
         let why = format!("revision {} was rejected {}", stored.to, revision.rejected);
-        return abort(node, version, stored, "controller", &why, "").await;
+        return abort(cx, version, stored, "controller", &why, "").await;
     }
-    match is_unbound(node, &stored).await {
+    match is_unbound(cx, &stored).await {
         Ok(None) => {}
-        Ok(Some(why)) => return abort(node, version, stored, "controller", &why, "").await,
-        Err(unreadable) => return wait_for(node, &stored.id, &unreadable),
+        Ok(Some(why)) => return abort(cx, version, stored, "controller", &why, "").await,
+        Err(unreadable) => return wait_for(cx, &stored.id, &unreadable),
     }
-    if is_going_back(node, &stored) {
+    if replaces_a_rollback(cx, &stored) {
         return Ok(()); // what it replaces is rolling back: afterwards
     }
-    if !can_read_all(node, &stored.id).await {
+    if !can_read_all(cx, &stored.id).await {
         return Ok(()); // its members would be missing from the list
     }
     // Whatever a person has said of whose an agent is since the rollout was started is younger than its lists, however
     // long they take, or approvals: nobody can tell when exactly they are made.
-    let opening = Epoch::new(node.control.read().incarnation(), version);
-    let words = match node.current(|| words(node)) {
-        Ok(words) => words,
-        Err(unreadable) => return wait_for(node, &stored.id, &unreadable),
+    let opening = Epoch::new(cx.control.read().incarnation(), version);
+    let overrides = match cx.current(|| overrides(cx)) {
+        Ok(overrides) => overrides,
+        Err(unreadable) => return wait_for(cx, &stored.id, &unreadable),
     };
-    let families = node.control.read().families.clone();
+    let families = cx.control.read().families.clone();
     let drawn = aside({
-        let (node, stored) = (node.clone(), stored.clone());
+        let (cx, stored) = (cx.clone(), stored.clone());
         let (family, revision) = (family.value.clone(), revision.clone());
-        move || node.current(|| draw(&node, &stored, &family, &revision))
+        move || cx.current(|| draw(&cx, &stored, &family, &revision))
     });
     let drawn = match drawn.await {
         Some(Ok(Ok(drawn))) => drawn,
-        Some(Err(unreadable)) => return wait_for(node, &stored.id, &unreadable),
+        Some(Err(unreadable)) => return wait_for(cx, &stored.id, &unreadable),
         Some(Ok(Err(NotDrawn::Unfit(why)))) => {
-            return abort(node, version, stored, "controller", &why, "").await;
+            return abort(cx, version, stored, "controller", &why, "").await;
         }
         Some(Ok(Err(NotDrawn::Unreadable(error)))) => {
             tracing::warn!(rollout = stored.id, error = %partition::chain(&error), "the inventory cannot be read; tried again");
@@ -87,20 +87,20 @@ pub(super) async fn prepare(
         }
         None => return Ok(()), // the node stops
     };
-    let as_drawn = lenders(&drawn.lists, &stored.family, &families);
+    let as_drawn = previous_owners(&drawn.lists, &stored.family, &families);
     enter(&mut stored, &revision, &drawn);
     // All at once: one after the other they take so long over slow links that some lead has moved, and it begins anew.
     let mut storing = Vec::new();
     for (at, members) in drawn.lists.into_iter().enumerate() {
-        storing.push(node.client(at).store_members(&stored.id, members));
+        storing.push(cx.client(at).store_members(&stored.id, members));
     }
     for outcome in futures::future::join_all(storing).await {
         outcome?;
     }
     // Once more, now that they are complete: who owes an agent a way back was told by what a person had said of it.
-    if !can_read_all(node, &stored.id).await
-        || node
-            .current(|| any_taken_back(node, &words))
+    if !can_read_all(cx, &stored.id).await
+        || cx
+            .current(|| any_taken_back(cx, &overrides))
             .unwrap_or(true)
     {
         return Ok(()); // they are drawn again
@@ -109,16 +109,16 @@ pub(super) async fn prepare(
     stored.started_ms = now_ms();
     set_state(&mut stored, State::Running, "its lists are complete");
     // What it replaces may have been completed while this one waited for its approvals.
-    stored.from = node.control.read().last_stable(&family.value);
+    stored.from = cx.control.read().last_stable(&family.value);
     let figures = {
-        let (node, replaced) = (node.clone(), stored.supersedes.clone());
-        aside(move || node.complete(|| last_figures(&node, &replaced))).await
+        let (cx, replaced) = (cx.clone(), stored.supersedes.clone());
+        aside(move || cx.complete(|| final_counts(&cx, &replaced))).await
     };
     let Some(Ok(figures)) = figures else {
         return Ok(()); // the node stops, or the next pass tries again
     };
     let (writes, mut acts) = {
-        let documents = node.control.read();
+        let documents = cx.control.read();
         stored.opening_epoch = opening.0;
         let next = store::Family {
             rollout: stored.id.clone(),
@@ -175,11 +175,11 @@ pub(super) async fn prepare(
         format!("its lists are complete: {}", number(members, "member")),
     ));
     let change = entry(writes, acts);
-    node.control_ledger.propose(change).await?;
+    cx.control_ledger.propose(change).await?;
     if replaces {
-        node.fence().await?;
+        cx.fence().await?;
     }
-    drop_old_lists(node, &stored).await
+    drop_old_lists(cx, &stored).await
 }
 
 /// Ends an open rollout in favour of another one.
@@ -206,7 +206,7 @@ pub fn supersede_with(
 
 /// See [`supersede::way_back`].
 pub fn led_to(last: &store::Rollout, to: u64) -> Option<RevisionNumber> {
-    let state = match is_halted_on_its_way_back(last) {
+    let state = match is_halted_in_rollback(last) {
         true => State::RolledBack, // as good as
         false => rollout_state(last.state()),
     };
@@ -240,14 +240,14 @@ fn kept(
 /// The families from which agents are taken, as they were when the lists were drawn. They are stored as they are, so that
 /// neither this nor a deactivation that has not seen the lists goes through after the other: a family that is deactivated
 /// has nothing to give back.
-fn lenders(
+fn previous_owners(
     lists: &[Vec<Member>],
     own: &str,
     families: &BTreeMap<String, Doc<store::Family>>,
 ) -> Vec<store::Write> {
     let taken = lists.iter().flatten().filter_map(|m| m.taken_from.as_ref());
-    let lenders: BTreeSet<&str> = taken.map(|owner| owner.family.as_str()).collect();
-    let foreign = lenders.into_iter().filter(|name| *name != own);
+    let previous_owners: BTreeSet<&str> = taken.map(|owner| owner.family.as_str()).collect();
+    let foreign = previous_owners.into_iter().filter(|name| *name != own);
     let as_it_is = |name: &str| {
         let family = families.get(name)?;
         Some(put(table::FAMILY, name, family.version, &*family.value))
@@ -255,8 +255,8 @@ fn lenders(
     foreign.filter_map(as_it_is).collect()
 }
 
-fn wait_for(node: &Context, rollout: &str, unreadable: &Unreadable) -> Result<(), ProposeError> {
-    node.waiting.write(
+fn wait_for(cx: &Context, rollout: &str, unreadable: &Unreadable) -> Result<(), ProposeError> {
+    cx.waiting.write(
         rollout,
         vec![Waiting::Evidence {
             why: unreadable.to_string(),
@@ -266,18 +266,18 @@ fn wait_for(node: &Context, rollout: &str, unreadable: &Unreadable) -> Result<()
 }
 
 /// Are all partitions here as their leaders have them? If not, that is what the rollout waits for.
-async fn can_read_all(node: &Context, rollout: &str) -> bool {
-    let unreadable = node.look().await;
+async fn can_read_all(cx: &Context, rollout: &str) -> bool {
+    let unreadable = cx.sync_all().await;
     if !unreadable.is_empty() {
         let why = format!("{} cannot be read at the moment", unreadable.join(", "));
-        node.waiting.write(rollout, vec![Waiting::Evidence { why }]);
+        cx.waiting.write(rollout, vec![Waiting::Evidence { why }]);
     }
     unreadable.is_empty()
 }
 
 /// Agents of which a person has said whose they are, and has not taken it back; by partition.
-fn words(node: &Context) -> Vec<BTreeSet<Uid>> {
-    node.gather(&Overridden).collect()
+fn overrides(cx: &Context) -> Vec<BTreeSet<Uid>> {
+    cx.gather(&Overridden).collect()
 }
 
 /// Agents with an ownership override.
@@ -290,19 +290,19 @@ impl Query for Overridden {
     type Reply = BTreeSet<Uid>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
-        spoken_of(&partition.index().read())
+        overridden(&partition.index().read())
     }
 }
 
-fn spoken_of(columns: &Columns) -> BTreeSet<Uid> {
-    let spoken_of = columns.rows.values().filter(|row| row.resolved != 0);
-    spoken_of.map(|row| row.uid).collect()
+fn overridden(columns: &Columns) -> BTreeSet<Uid> {
+    let overridden = columns.rows.values().filter(|row| row.resolved != 0);
+    overridden.map(|row| row.uid).collect()
 }
 
 /// Has anything been taken back of what had been said? A list that was drawn before that lacks the way back that the agent
 /// is owed again. What is said anew needs no other list: it goes before any.
-fn any_taken_back(node: &Context, before: &[BTreeSet<Uid>]) -> bool {
-    let now = words(node);
+fn any_taken_back(cx: &Context, before: &[BTreeSet<Uid>]) -> bool {
+    let now = overrides(cx);
     before
         .iter()
         .zip(&now)
@@ -329,42 +329,37 @@ enum NotDrawn {
 
 /// Who is a member, and in which wave. Looks at every agent.
 fn draw(
-    node: &Context,
+    cx: &Context,
     stored: &store::Rollout,
     family: &store::Family,
     revision: &store::Revision,
 ) -> Result<Drawn, NotDrawn> {
-    let precedence = node.control.read().precedence(revision);
-    let found = preview::candidates(node, &stored.family, precedence, revision);
+    let precedence = cx.control.read().precedence(revision);
+    let found = preview::candidates(cx, &stored.family, precedence, revision);
     let (mut candidates, _) = found.map_err(NotDrawn::Unreadable)?;
     let missing = revision_settings(family, revision).missing;
     if missing == components::Policy::Block
         && !stored.back
-        && let Some(lacking) = preview::lacking(node, &candidates)
+        && let Some(lacking) = preview::lacking(cx, &candidates)
     {
         return Err(NotDrawn::Unfit(lacking));
     }
     // What has ended while this one waited for its approvals is not continued.
-    let replaced = node
-        .control
-        .read()
-        .rollouts
-        .get(&stored.supersedes)
-        .cloned();
+    let replaced = cx.control.read().rollouts.get(&stored.supersedes).cloned();
     let is_open = replaced.is_some_and(|r| !rollout_state(r.value.state()).is_final());
     if stored.continues && is_open {
-        preview::put_ahead(node, &stored.supersedes, &mut candidates);
+        preview::put_ahead(cx, &stored.supersedes, &mut candidates);
     }
     let plan = stored
         .plan
         .as_ref()
         .map_or_else(fleet::rollout::default_plan, plan_spec);
     let assignment =
-        preview::assign(node, &candidates, revision, &plan, stored.back).map_err(|error| {
+        preview::assign(cx, &candidates, revision, &plan, stored.back).map_err(|error| {
             let why = format!("the fleet has changed: {}", partition::chain(&error));
             NotDrawn::Unfit(why)
         })?;
-    let versions = versions(node, &candidates);
+    let versions = versions(cx, &candidates);
     let list = |of: Vec<Candidate>| of.iter().filter_map(|c| member(c, &assignment)).collect();
     let lists: Vec<Vec<Member>> = candidates.into_iter().map(list).collect();
     Ok(Drawn {
@@ -375,18 +370,18 @@ fn draw(
 }
 
 /// Is the rollout that this one replaces on its way back?
-fn is_going_back(node: &Context, stored: &store::Rollout) -> bool {
-    let documents = node.control.read();
+fn replaces_a_rollback(cx: &Context, stored: &store::Rollout) -> bool {
+    let documents = cx.control.read();
     let replaced = documents.rollouts.get(&stored.supersedes);
     replaced.is_some_and(|r| rollout_state(r.value.state()) == State::RollingBack)
 }
 
 /// What is different from the preview that the start was bound to; none: nothing, or it was bound just now.
-async fn is_unbound(node: &Context, stored: &store::Rollout) -> Result<Option<String>, Unreadable> {
+async fn is_unbound(cx: &Context, stored: &store::Rollout) -> Result<Option<String>, Unreadable> {
     if now_ms().saturating_sub(stored.created_ms) < BOUND_MS {
         return Ok(None);
     }
-    let before = preview::kept(&node.control.read(), &stored.preview);
+    let before = preview::kept(&cx.control.read(), &stored.preview);
     let Some(before) = before else {
         return Ok(Some(format!("its preview {} is gone", stored.preview)));
     };
@@ -396,7 +391,7 @@ async fn is_unbound(node: &Context, stored: &store::Rollout) -> Result<Option<St
         back: stored.back,
         ..api::PreviewRequest::default()
     };
-    let shared = node.clone();
+    let shared = cx.clone();
     let plan = stored.plan.clone().unwrap_or_default();
     let made =
         partition::runtime::unblock(move || preview::make_with(&shared, &asked, plan_spec(&plan)));
@@ -440,10 +435,10 @@ fn enter(stored: &mut store::Rollout, revision: &store::Revision, drawn: &Drawn)
 }
 
 /// Where the members of the replaced rollout stand, and how long they took.
-fn last_figures(node: &Context, replaced: &str) -> Option<(Vec<store::WaveCounts>, store::Window)> {
-    let old = node.control.read().rollouts.get(replaced).cloned()?;
-    let counts = ended_counts(&observe(node, &old.value));
-    Some((counts, window::of(node, &old.value)))
+fn final_counts(cx: &Context, replaced: &str) -> Option<(Vec<store::WaveCounts>, store::Window)> {
+    let old = cx.control.read().rollouts.get(replaced).cloned()?;
+    let counts = ended_counts(&observe(cx, &old.value));
+    Some((counts, window::of(cx, &old.value)))
 }
 
 /// The revision with the versions of the collectors that it was checked against. None: it was rejected meanwhile, or is
@@ -471,7 +466,7 @@ fn validated(
 }
 
 /// Versions of those members whose build was held against the config.
-fn versions(node: &Context, candidates: &[Vec<Candidate>]) -> BTreeSet<String> {
+fn versions(cx: &Context, candidates: &[Vec<Candidate>]) -> BTreeSet<String> {
     let query = |candidates: &Vec<Candidate>| {
         Versions(
             candidates
@@ -482,7 +477,7 @@ fn versions(node: &Context, candidates: &[Vec<Candidate>]) -> BTreeSet<String> {
         )
     };
     let queries: Vec<_> = candidates.iter().map(query).enumerate().collect();
-    node.scatter(&queries)
+    cx.scatter(&queries)
         .into_iter()
         .flatten()
         .flatten()
@@ -510,15 +505,15 @@ impl Query for Versions {
 }
 
 /// The family's earlier lists have told where their members stand until now; the new one decides for them.
-async fn drop_old_lists(node: &Context, stored: &store::Rollout) -> Result<(), ProposeError> {
+async fn drop_old_lists(cx: &Context, stored: &store::Rollout) -> Result<(), ProposeError> {
     let old: Vec<String> = {
-        let documents = node.control.read();
+        let documents = cx.control.read();
         let all = documents.rollouts.values().map(|r| &r.value);
         let old = all.filter(|r| r.family == stored.family && r.id != stored.id);
         old.map(|r| r.id.clone()).collect()
     };
     let mut dropping = Vec::new();
-    for client in node.clients() {
+    for client in cx.clients() {
         dropping.push(client.drop_members(old.clone()));
     }
     futures::future::join_all(dropping)
@@ -573,7 +568,7 @@ mod tests {
                 mirror.put(table::AGENT, &[*number; 16], 1, &agent.encode_to_vec());
             }
             mirror.publish();
-            spoken_of(&index.read())
+            overridden(&index.read())
         };
         let before = said(&[(1, 7), (2, 0), (3, 9)]);
         let more = said(&[(1, 7), (2, 11), (3, 12)]);

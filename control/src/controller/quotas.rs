@@ -52,17 +52,17 @@ impl Divider {
 }
 
 /// Counts, divides, and lets go. `unread`: partitions, by name, whose stored offers are not known here up to `read`.
-pub async fn divide(node: &Context, divider: &mut Divider, unread: &[String], read: Instant) {
-    let infos: Vec<_> = node.gather(&Info).collect();
+pub async fn divide(cx: &Context, divider: &mut Divider, unread: &[String], read: Instant) {
+    let infos: Vec<_> = cx.gather(&Info).collect();
     let limited = infos.iter().any(|info| info.has_quotas);
     if !limited {
-        *node.waiting.rooms() = Rooms::default();
+        *cx.waiting.rooms() = Rooms::default();
         return;
     }
-    let rules = rules(node);
+    let rules = rules(cx);
     // From here to the new quotas nothing is granted.
     let count = divider.given.count();
-    let counting = (0..node.clients().len()).map(|at| node.hold_rooms(at, count));
+    let counting = (0..cx.clients().len()).map(|at| cx.hold_rooms(at, count));
     let counted = futures::future::join_all(counting).await;
     // Somebody else divides by now, and has counted all of them or will.
     if counted.iter().any(|c| matches!(c, Err(Uncounted::Older))) {
@@ -84,19 +84,19 @@ pub async fn divide(node: &Context, divider: &mut Divider, unread: &[String], re
         }
         // If it could be read a moment ago, it is busy and not cut off, and what it has offered is stored. Otherwise
         // another node may have begun to lead it, and open offers had their time again.
-        let offers_live_ms = if unread.contains(&node.client(at).name()) {
+        let offers_live_ms = if unread.contains(&cx.client(at).name()) {
             2 * offer_open_ms
         } else {
             0
         };
         let Some(quotas) = divider.given.to(at, offers_live_ms, divider.ms(read)) else {
             // Nothing that is limited is offered until that is known.
-            *node.waiting.rooms() = Rooms::default();
+            *cx.waiting.rooms() = Rooms::default();
             return;
         };
         silent.push((at, StoredOffers(quotas)));
     }
-    let Some(unanswered) = estimate(node, divider, silent).await else {
+    let Some(unanswered) = estimate(cx, divider, silent).await else {
         return;
     };
     let mut unanswered = unanswered.into_iter();
@@ -111,7 +111,7 @@ pub async fn divide(node: &Context, divider: &mut Divider, unread: &[String], re
     let (occupied, bounds): (Vec<_>, Vec<_>) =
         seen.into_iter().map(|c| (c.occupancy, c.bounds)).unzip();
     let quotas = quotas(&rules, &occupied, &bounds);
-    *node.waiting.rooms() = Rooms {
+    *cx.waiting.rooms() = Rooms {
         crowded: crowded(&occupied, &bounds, &quotas),
         loads: Some(loads(&occupied, &bounds)),
     };
@@ -120,7 +120,7 @@ pub async fn divide(node: &Context, divider: &mut Divider, unread: &[String], re
     let opening = answered.iter().enumerate().zip(&quotas);
     let opening = opening.filter_map(|((at, answered), quotas)| {
         let count = (*answered)?;
-        Some(node.open_rooms(at, count, quotas))
+        Some(cx.open_rooms(at, count, quotas))
     });
     futures::future::join_all(opening).await;
 }
@@ -128,15 +128,15 @@ pub async fn divide(node: &Context, divider: &mut Divider, unread: &[String], re
 /// What partitions whose leaders do not answer may have in flight, by any replica or else by their last count. They ask
 /// for nothing. None: the node stops.
 async fn estimate(
-    node: &Context,
+    cx: &Context,
     divider: &Divider,
     silent: Vec<(usize, StoredOffers)>,
 ) -> Option<Vec<Counted>> {
     if silent.is_empty() {
         return Some(vec![]);
     }
-    let node = node.clone();
-    let (stored, silent) = super::aside(move || (node.scatter(&silent), silent)).await?;
+    let cx = cx.clone();
+    let (stored, silent) = super::aside(move || (cx.scatter(&silent), silent)).await?;
     let estimate = |(stored, (at, quotas)): (Option<Counted>, (usize, StoredOffers))| {
         stored.unwrap_or_else(|| {
             let LastCount { domains, bounds } = divider.last.get(&at).cloned().unwrap_or_default();
@@ -187,8 +187,8 @@ fn crowded(
     crowded
 }
 
-fn rules(node: &Context) -> Rules {
-    let documents = node.control.read();
+fn rules(cx: &Context) -> Rules {
+    let documents = cx.control.read();
     let open = || {
         let all = documents.rollouts.values().map(|r| &*r.value);
         all.filter(|r| !rollout_state(r.state()).is_final())

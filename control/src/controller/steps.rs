@@ -16,7 +16,7 @@ use partition::ledger::{act, entry, now_ms, put, table};
 
 /// The entry that performs these steps. A step that ends something looks at every member once more.
 pub fn apply(
-    node: &Context,
+    cx: &Context,
     mut stored: store::Rollout,
     version: u64,
     steps: &[Step],
@@ -26,21 +26,21 @@ pub fn apply(
     let mut acts = Vec::new();
     let object = format!("rollout/{}", stored.id);
     if steps.iter().any(|step| matches!(step, Step::Stop { .. })) {
-        let members: Vec<_> = node.gather(&Failed(stored.clone())).flatten().collect();
+        let members: Vec<_> = cx.gather(&Failed(stored.clone())).flatten().collect();
         stored.stopped_errors = crate::folding::error_groups(&members);
     }
     for step in steps {
         let (action, detail) = perform(&mut stored, step);
         acts.push(act("controller", action, object.clone(), detail));
     }
-    node.evidence.record(&mut stored);
-    evidence::resample(node, &mut stored);
+    cx.evidence.record(&mut stored);
+    evidence::resample(cx, &mut stored);
     let state = rollout_state(stored.state());
     if state.is_final() {
-        stored.window = Some(window::of(node, &stored));
-        stored.late = node.late(&stored.id);
+        stored.window = Some(window::of(cx, &stored));
+        stored.late = cx.late(&stored.id);
     }
-    let documents = node.control.read();
+    let documents = cx.control.read();
     if let Some(family) = documents.families.get(&stored.family)
         && state.is_final()
     {

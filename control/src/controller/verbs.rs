@@ -61,7 +61,7 @@ impl Verb {
     fn next(self, documents: &Documents, stored: &store::Rollout) -> State {
         match self {
             Verb::Pause => State::Paused,
-            Verb::Resume if is_halted_on_its_way_back(stored) => State::RollingBack,
+            Verb::Resume if is_halted_in_rollback(stored) => State::RollingBack,
             Verb::Resume => {
                 let needs_approval = || still_missing(documents, stored).is_some();
                 State::resumed(stored.prepared, !stored.prepared && needs_approval())
@@ -92,7 +92,7 @@ impl Verb {
 
 /// Performs the order. `id` is a rollout's, or a family's name for its newest.
 pub async fn order(
-    node: &Context,
+    cx: &Context,
     id: &str,
     verb: Verb,
     actor: &str,
@@ -102,11 +102,11 @@ pub async fn order(
     let mut tries = 0;
     loop {
         tries += 1;
-        if let Some(id) = done_to(node, id, verb.action(), key)? {
-            break fence(node, id).await; // its answer was lost, perhaps before it had fenced
+        if let Some(id) = done_to(cx, id, verb.action(), key)? {
+            break fence(cx, id).await; // its answer was lost, perhaps before it had fenced
         }
         let (version, mut stored, next) = {
-            let documents = node.control.read();
+            let documents = cx.control.read();
             let found = documents
                 .find_rollout(id)
                 .ok_or_else(|| VerbError::Unknown(id.to_owned()))?;
@@ -118,7 +118,7 @@ pub async fn order(
         let nothing_offered = !stored.prepared && !state.is_final();
         if nothing_offered && matches!(verb, Verb::Halt | Verb::RollBack) {
             let id = stored.id.clone();
-            let aborted = abort(node, version, stored, actor, reason, &key).await;
+            let aborted = abort(cx, version, stored, actor, reason, &key).await;
             return match aborted {
                 Ok(()) => Ok(id),
                 // It has begun meanwhile.
@@ -136,13 +136,13 @@ pub async fn order(
                 idempotency_key: key,
                 ..entry(vec![], vec![])
             };
-            if let Err(source) = node.control_ledger.propose(nothing).await {
+            if let Err(source) = cx.control_ledger.propose(nothing).await {
                 return Err(VerbError::Store {
                     id: stored.id,
                     source,
                 });
             }
-            break fence(node, stored.id).await; // the first may have failed to fence
+            break fence(cx, stored.id).await; // the first may have failed to fence
         }
         if state != next && !state.can_move_to(next) || (verb == Verb::RollBack && !stored.prepared)
         {
@@ -155,13 +155,13 @@ pub async fn order(
         }
         let observed = match verb {
             Verb::Resume if next != State::RollingBack => {
-                let domain = node.control.read().domain(&stored);
-                match domain.accepts(&look(node, &stored).await) {
+                let domain = cx.control.read().domain(&stored);
+                match domain.accepts(&look(cx, &stored).await) {
                     true => {
                         // What has failed until now, by this program, is accepted: who would have to be offered it once more
                         // refuses it. Before the look, so that nobody is forgiven who does not count any more.
-                        stored.failures_since = node.control.read().epoch().next().0;
-                        Some(look(node, &stored).await)
+                        stored.failures_since = cx.control.read().epoch().next().0;
+                        Some(look(cx, &stored).await)
                     }
                     false => None,
                 }
@@ -169,7 +169,7 @@ pub async fn order(
             _ => None,
         };
         let seen = observed.as_ref();
-        change(node, &mut stored, (verb, next), seen, actor, reason);
+        change(cx, &mut stored, (verb, next), seen, actor, reason);
         let detail = if reason.is_empty() {
             stored.cause.clone()
         } else {
@@ -188,10 +188,10 @@ pub async fn order(
                 vec![act],
             )
         };
-        match node.control_ledger.propose(change).await {
+        match cx.control_ledger.propose(change).await {
             Ok(_) => {
-                node.waiting.clear(&stored.id);
-                break fence(node, stored.id).await;
+                cx.waiting.clear(&stored.id);
+                break fence(cx, stored.id).await;
             }
             // The controller moved it meanwhile.
             Err(ProposeError::Conflict(_)) if tries < 10 => {}
@@ -207,22 +207,22 @@ pub async fn order(
 
 /// The rollout that this was done to under the caller's key; none: it was not. `id` may be a family's name, which means
 /// another rollout by the time that a call is repeated.
-pub fn done_to(node: &Context, id: &str, action: &str, key: &str) -> Result<Option<String>, Fatal> {
+pub fn done_to(cx: &Context, id: &str, action: &str, key: &str) -> Result<Option<String>, Fatal> {
     let meant: Vec<String> = {
-        let documents = node.control.read();
+        let documents = cx.control.read();
         let meant = documents.of_family(id).chain(documents.rollouts.get(id));
         meant.map(|rollout| rollout.value.id.clone()).collect()
     };
     for id in meant {
-        if node.control_ledger.has_done(&once(action, &id, key))? {
+        if cx.control_ledger.has_done(&once(action, &id, key))? {
             return Ok(Some(id));
         }
     }
     Ok(None)
 }
 
-async fn fence(node: &Context, id: String) -> Result<String, VerbError> {
-    match node.fence().await {
+async fn fence(cx: &Context, id: String) -> Result<String, VerbError> {
+    match cx.fence().await {
         Ok(()) => Ok(id),
         Err(source) => Err(VerbError::Store { id, source }),
     }
@@ -230,7 +230,7 @@ async fn fence(node: &Context, id: String) -> Result<String, VerbError> {
 
 /// Nothing has been offered: there is nothing to stop or to give back.
 pub(super) async fn abort(
-    node: &Context,
+    cx: &Context,
     version: u64,
     mut stored: store::Rollout,
     actor: &str,
@@ -251,7 +251,7 @@ pub(super) async fn abort(
     );
     let mut writes = vec![put(table::ROLLOUT, stored.id.as_str(), version, &stored)];
     {
-        let documents = node.control.read();
+        let documents = cx.control.read();
         let family = documents.families.get(&stored.family);
         writes.extend(family.map(|family| {
             let next = store::Family {
@@ -266,7 +266,7 @@ pub(super) async fn abort(
         idempotency_key: key.to_owned(),
         ..entry(writes, vec![act])
     };
-    node.control_ledger.propose(change).await.map(|_| ())
+    cx.control_ledger.propose(change).await.map(|_| ())
 }
 
 /// What a person may do instead.
@@ -288,20 +288,20 @@ fn way_out(verb: Verb, state: State, stored: &store::Rollout) -> String {
 }
 
 /// Has a person or a restore stopped it while it gave members back what they had?
-pub(super) fn is_halted_on_its_way_back(stored: &store::Rollout) -> bool {
+pub(super) fn is_halted_in_rollback(stored: &store::Rollout) -> bool {
     stored.roll_back.as_ref().is_some_and(|back| back.halted)
 }
 
 /// What is seen of its members now; nothing where the node stops: then nothing will be stored, either.
-async fn look(node: &Context, stored: &store::Rollout) -> Observed {
-    let (node, stored) = (node.clone(), stored.clone());
-    let seen = aside(move || observe(&node, &stored)).await;
+async fn look(cx: &Context, stored: &store::Rollout) -> Observed {
+    let (cx, stored) = (cx.clone(), stored.clone());
+    let seen = aside(move || observe(&cx, &stored)).await;
     seen.unwrap_or_default()
 }
 
 /// What the order makes of the rollout. A resumption forgives the failures that were seen.
 fn change(
-    node: &Context,
+    cx: &Context,
     stored: &mut store::Rollout,
     (verb, next): (Verb, State),
     seen: Option<&Observed>,
@@ -312,13 +312,13 @@ fn change(
     if !reason.is_empty() {
         cause = format!("{cause}: {reason}");
     }
-    node.evidence.record(stored);
+    cx.evidence.record(stored);
     match verb {
         Verb::Pause | Verb::Halt => stored.held_by_person = true,
         // It goes on with giving back: nothing is accepted.
         Verb::Resume if next == State::RollingBack => stored.held_by_person = false,
         Verb::Resume => {
-            node.asker.forget(&stored.id);
+            cx.asker.forget(&stored.id);
             if seen.is_some() {
                 stored.departures_since_ms = partition::ledger::now_ms();
             }
@@ -326,7 +326,7 @@ fn change(
             if seen.is_some() && stored.roll_back.is_none() {
                 super::evidence::accept_failures(stored);
             }
-            node.evidence.forget(&stored.id);
+            cx.evidence.forget(&stored.id);
             stored.held_by_person = false;
             for role in &mut stored.roles {
                 if let Some(seen) = seen {
@@ -430,13 +430,13 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn what_a_gate_has_stopped_is_a_persons_once_he_says_so() {
-        let node = Context::in_memory().await;
+        let cx = Context::in_memory().await;
         for (verb, state) in [(Verb::Halt, State::Halted), (Verb::Pause, State::Paused)] {
             let mut stored = store::Rollout {
                 state: partition::control::stored_rollout_state(state).into(),
                 ..store::Rollout::default()
             };
-            change(&node, &mut stored, (verb, state), None, "ana", "");
+            change(&cx, &mut stored, (verb, state), None, "ana", "");
             assert!(stored.held_by_person);
             assert_eq!(rollout_state(stored.state()), state);
             assert_eq!(stored.cause, format!("{} by ana", verb.past()));

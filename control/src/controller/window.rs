@@ -8,14 +8,14 @@ use crate::Context;
 use partition::client::rollouts::Converged;
 
 /// How long the members of this rollout took until now. Reads every member.
-pub fn of(node: &Context, stored: &store::Rollout) -> store::Window {
-    let (converged, open) = converged(node, stored);
+pub fn of(cx: &Context, stored: &store::Rollout) -> store::Window {
+    let (converged, open) = converged(cx, stored);
     window(stored.started_ms, &converged, open)
 }
 
 /// How many members had converged at each time. Reads every member.
-pub fn curve(node: &Context, stored: &store::Rollout) -> Vec<api::ConvergencePoint> {
-    let (converged, _) = converged(node, stored);
+pub fn curve(cx: &Context, stored: &store::Rollout) -> Vec<api::ConvergencePoint> {
+    let (converged, _) = converged(cx, stored);
     points(
         converged
             .iter()
@@ -44,10 +44,10 @@ fn points(mut elapsed_ms: Vec<u64>) -> Vec<api::ConvergencePoint> {
         .collect()
 }
 
-fn converged(node: &Context, stored: &store::Rollout) -> (Vec<(u64, Uid)>, u64) {
+fn converged(cx: &Context, stored: &store::Rollout) -> (Vec<(u64, Uid)>, u64) {
     let mut converged = Vec::new();
     let mut open = 0;
-    for (done, rest) in node.gather(&Converged(stored.clone())) {
+    for (done, rest) in cx.gather(&Converged(stored.clone())) {
         converged.extend(done);
         open += rest;
     }
@@ -55,7 +55,7 @@ fn converged(node: &Context, stored: &store::Rollout) -> (Vec<(u64, Uid)>, u64) 
 }
 
 /// For people: as it was stored when the rollout ended, else as it is now.
-pub fn view(node: &Context, stored: &store::Rollout) -> api::Window {
+pub fn view(cx: &Context, stored: &store::Rollout) -> api::Window {
     let window = stored.window.clone();
     let store::Window {
         p50_ms,
@@ -64,7 +64,7 @@ pub fn view(node: &Context, stored: &store::Rollout) -> api::Window {
         converged,
         open,
         last,
-    } = window.unwrap_or_else(|| of(node, stored));
+    } = window.unwrap_or_else(|| of(cx, stored));
     api::Window {
         p50_ms,
         p99_ms,

@@ -50,20 +50,20 @@ pub enum Unassignable {
 /// Puts the changed members of each role into waves. The order is drawn by family and revision, so that a preview names
 /// the canaries that the rollout will have.
 pub fn assign(
-    node: &Context,
+    cx: &Context,
     candidates: &[Vec<Candidate>],
     revision: &store::Revision,
     plan: &PlanSpec,
     back: bool,
 ) -> Result<Assignment, Unassignable> {
     let order = {
-        let documents = node.control.read();
+        let documents = cx.control.read();
         let family = documents.families.get(&revision.family).filter(|_| back);
         let left = family.map(|family| documents.last_stable(&family.value));
         let left = left.and_then(|left| documents.revision(&revision.family, left));
         control::order(revision, left.map(|left| &*left.value))
     };
-    let matcher = WaveMatcher::new(node);
+    let matcher = WaveMatcher::new(cx);
     let takes = |uid: Uid, spec: &WaveSpec| matcher.takes(uid, spec);
     place(candidates, revision, plan, (back, order), takes)
 }
@@ -180,8 +180,8 @@ fn of_role(candidates: &[Vec<Candidate>], role: usize) -> impl Iterator<Item = &
 }
 
 /// Role index and wave of those that the replaced rollout has passed.
-fn passed(node: &Context, replaced: &str) -> BTreeSet<(u32, u32)> {
-    let documents = node.control.read();
+fn passed(cx: &Context, replaced: &str) -> BTreeSet<(u32, u32)> {
+    let documents = cx.control.read();
     let Some(old) = documents.rollouts.get(replaced) else {
         return BTreeSet::new();
     };
@@ -199,9 +199,9 @@ fn passed(node: &Context, replaced: &str) -> BTreeSet<(u32, u32)> {
 }
 
 /// Who has passed in the replaced rollout comes first, so that the same agents are judged first.
-pub fn put_ahead(node: &Context, replaced: &str, candidates: &mut [Vec<Candidate>]) {
-    let passed = passed(node, replaced);
-    let replies = node.gather_each(&InWaves(replaced.to_owned(), passed));
+pub fn put_ahead(cx: &Context, replaced: &str, candidates: &mut [Vec<Candidate>]) {
+    let passed = passed(cx, replaced);
+    let replies = cx.gather_each(&InWaves(replaced.to_owned(), passed));
     for (ahead, candidates) in replies
         .into_iter()
         .map(Option::unwrap_or_default)

@@ -100,7 +100,7 @@ fn delivered(
 
 /// Compares what members run with what they would get.
 pub(super) struct Comparer<'a> {
-    node: &'a Context,
+    cx: &'a Context,
     /// What agents run that report these bodies and have not applied the second, which came after the first.
     unapplied: BTreeMap<(Reported, [Option<Delivered>; 2]), Option<Delivered>>,
     /// Every delivery that there is a revision of, once somebody asks.
@@ -139,9 +139,9 @@ fn unread(error: StoreError) -> Error {
 }
 
 impl<'a> Comparer<'a> {
-    pub(super) fn new(node: &'a Context) -> Self {
+    pub(super) fn new(cx: &'a Context) -> Self {
         Comparer {
-            node,
+            cx,
             unapplied: BTreeMap::new(),
             deliveries: OnceCell::new(),
             earlier: BTreeMap::new(),
@@ -165,17 +165,17 @@ impl<'a> Comparer<'a> {
                     reported.insert(&*member.effective);
                 }
             }
-            if !self.node.client(at).is_local() {
+            if !self.cx.client(at).is_local() {
                 let distinct: BTreeSet<Vec<u8>> =
                     reported.into_iter().flat_map(addresses).collect();
                 bodies.extend(distinct.into_iter().map(|address| (at, GetBody(address))));
             }
         }
-        for (reply, (at, query)) in self.node.scatter(&unapplied).into_iter().zip(unapplied) {
+        for (reply, (at, query)) in self.cx.scatter(&unapplied).into_iter().zip(unapplied) {
             let hash = reply.transpose().map_err(unread)?.flatten();
             self.earlier.extend(hash.map(|hash| ((at, query.0), hash)));
         }
-        for (reply, (at, query)) in self.node.scatter(&bodies).into_iter().zip(bodies) {
+        for (reply, (at, query)) in self.cx.scatter(&bodies).into_iter().zip(bodies) {
             self.fetched
                 .insert((at, query.0), reply.transpose().map_err(unread)?.flatten());
         }
@@ -312,7 +312,7 @@ impl<'a> Comparer<'a> {
         let before = self.earlier.get(&agent)?;
         // Everybody waits for who holds the documents: they are hashed without.
         let all = || {
-            let revisions = self.node.control.read().revisions.clone();
+            let revisions = self.cx.control.read().revisions.clone();
             delivered(&revisions)
         };
         self.deliveries.get_or_init(all).get(before).cloned()
@@ -376,7 +376,7 @@ impl<'a> Comparer<'a> {
             let bytes = match self.fetched.get(&(*partition, address.clone())) {
                 Some(bytes) => bytes.clone(),
                 None => self
-                    .node
+                    .cx
                     .client(*partition)
                     .query(&GetBody(address))?
                     .map_err(unread)?,
@@ -393,7 +393,7 @@ impl<'a> Comparer<'a> {
     /// The merged config of a delivery; none: it is not known any more.
     fn config(&self, key: &Delivered) -> Option<Value> {
         let (family, role_name, revision, rollout) = key;
-        let documents = self.node.control.read();
+        let documents = self.cx.control.read();
         let (number, baseline) = if *revision == 0 {
             (documents.rollouts.get(rollout)?.value.to, true)
         } else {

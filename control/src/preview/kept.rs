@@ -60,9 +60,9 @@ fn weight(preview: &store::Preview) -> usize {
 }
 
 /// Keeps a preview so that an activation can be bound to it; old ones go.
-pub async fn keep(node: &Context, preview: &store::Preview) -> Result<(), Error> {
+pub async fn keep(cx: &Context, preview: &store::Preview) -> Result<(), Error> {
     let old: Vec<store::Write> = {
-        let documents = node.control.read();
+        let documents = cx.control.read();
         let mut newest: Vec<_> = documents.previews.values().map(|p| &p.value).collect();
         newest.sort_by_key(|p| std::cmp::Reverse(p.created_ms));
         let mut members = weight(preview);
@@ -95,7 +95,7 @@ pub async fn keep(node: &Context, preview: &store::Preview) -> Result<(), Error>
     let mut writes = old;
     for document in documents {
         writes.push(put(table::PREVIEW, document.id.as_str(), 0, &document));
-        node.control_ledger
+        cx.control_ledger
             .propose(entry(std::mem::take(&mut writes), vec![]))
             .await
             .map_err(Error::Store)?;

@@ -20,7 +20,7 @@ const ABSENT: &str = "absent (left or lost): in no wave; an agent that returns i
 ///
 /// The component matrix is part of it: agents whose build lacks what the config needs are left out by name.
 pub fn candidates(
-    node: &Context,
+    cx: &Context,
     family: &str,
     precedence: i64,
     revision: &store::Revision,
@@ -31,7 +31,7 @@ pub fn candidates(
         revision: revision.clone(),
     };
     let (mut all, mut unknown) = (Vec::new(), 0);
-    for reply in node.gather_each(&query) {
+    for reply in cx.gather_each(&query) {
         let (candidates, unreported) = reply.transpose()?.unwrap_or_default();
         all.push(candidates);
         unknown += unreported;
@@ -100,7 +100,7 @@ impl Query for Candidates {
 }
 
 /// Who lacks what, as a reason not to start; none: nobody lacks anything.
-pub fn lacking(node: &Context, candidates: &[Vec<Candidate>]) -> Option<String> {
+pub fn lacking(cx: &Context, candidates: &[Vec<Candidate>]) -> Option<String> {
     let mut groups: BTreeMap<&str, Vec<Located>> = BTreeMap::new();
     for (at, candidates) in candidates.iter().enumerate() {
         for candidate in candidates {
@@ -110,7 +110,7 @@ pub fn lacking(node: &Context, candidates: &[Vec<Candidate>]) -> Option<String> 
         }
     }
     let name = |(at, uid): Located| {
-        let row = node.client(at).query(&GetRow(uid)).ok().flatten();
+        let row = cx.client(at).query(&GetRow(uid)).ok().flatten();
         row.map_or_else(|| uid.to_string(), |row| row.name())
     };
     let groups = groups.into_iter().map(|(lacks, uids)| match uids[..] {

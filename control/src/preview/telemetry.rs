@@ -42,7 +42,7 @@ impl Query for Unprepared {
 }
 
 pub(super) fn warning_for(
-    node: &Context,
+    cx: &Context,
     telemetry: Option<&Telemetry>,
     plan: &PlanSpec,
     members: &[BTreeSet<Uid>],
@@ -66,7 +66,7 @@ pub(super) fn warning_for(
                 .map(Unprepared)
                 .enumerate()
                 .collect();
-            let agents = Some(node.scatter(&queries).into_iter().flatten().sum::<u64>())
+            let agents = Some(cx.scatter(&queries).into_iter().flatten().sum::<u64>())
                 .filter(|agents| *agents > 0)?;
             format!(
                 "{} will run this revision but may send no own metrics, as the attribute {READY_ATTRIBUTE} is missing: \

@@ -54,7 +54,7 @@ async fn prepare(
     } else {
         CONFIRM_WITHOUT_LEASE
     };
-    let applied = match replica.storage().leads() && !replica.is_alone() {
+    let applied = match replica.storage().leads() && !replica.lacks_quorum() {
         true => tokio::time::timeout(patience, confirmed)
             .await
             .ok()

@@ -127,11 +127,11 @@ impl Transport for Peers {
         count: Count,
     ) -> BoxFuture<'_, Result<Counted, Uncounted>> {
         Box::pin(async move {
-            let (cluster, leader) = self.leader(partition).await.ok_or(Uncounted::Silent)?;
+            let (cluster, leader) = self.leader(partition).await.ok_or(Uncounted::Unreachable)?;
             match cluster.hold_rooms(leader, group_of(partition), count).await {
                 Ok(held) => Ok(rooms::from_wire(held)),
                 Err(status) if status.code() == Code::Aborted => Err(Uncounted::Older),
-                Err(_) => Err(Uncounted::Silent),
+                Err(_) => Err(Uncounted::Unreachable),
             }
         })
     }

@@ -157,7 +157,7 @@ async fn name_anew(node: Arc<Node>, stop: CancellationToken) {
         for partition in node.hosted().iter().filter(|p| p.leads()) {
             let partition = partition.clone();
             let named =
-                tokio::task::spawn_blocking(move || partition.name_pending(&partition.program()));
+                tokio::task::spawn_blocking(move || partition.notify_pending(&partition.program()));
             if let Err(error) = named.await {
                 tracing::warn!(%error, "what is pending was not named");
             }

@@ -116,8 +116,8 @@ impl Command {
                 key,
             } => Box::pin(partition.remove(uid, (version, *agent), event, key)).await?,
             Command::StoreMembers { rollout, members } => {
-                partition.drop_list(&rollout).await?;
-                partition.store_list(&rollout, members).await?;
+                partition.drop_members(&rollout).await?;
+                partition.store_members(&rollout, members).await?;
             }
             Command::AmendMembers {
                 rollout,
@@ -125,13 +125,13 @@ impl Command {
                 members,
             } => {
                 partition
-                    .amend_list(&rollout, &mut chunks, &members)
+                    .amend_members(&rollout, &mut chunks, &members)
                     .await?;
                 return Ok(chunks);
             }
             Command::DropMembers { rollouts } => {
                 for rollout in rollouts {
-                    partition.drop_list(&rollout).await?;
+                    partition.drop_members(&rollout).await?;
                 }
             }
             Command::Wake { uids } => uids

@@ -16,7 +16,7 @@ const RETRY: Duration = Duration::from_millis(100);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Uncounted {
     /// It does not answer, or has no leader.
-    Silent,
+    Unreachable,
     /// It has begun a newer count: somebody else divides.
     Older,
 }
@@ -98,7 +98,7 @@ impl Partitions {
             return self.transport.hold_rooms(at, count).await;
         };
         let counted = unblock(move || partition.hold_rooms(count));
-        let counted = counted.await.map_err(|_| Uncounted::Silent)?;
+        let counted = counted.await.map_err(|_| Uncounted::Unreachable)?;
         counted.map_err(|_| Uncounted::Older)
     }
 
@@ -111,17 +111,17 @@ impl Partitions {
         }
     }
 
-    /// As [`Partitions::look`], after every partition has taken the newest desired state.
+    /// As [`Partitions::sync_all`], after every partition has taken the newest desired state.
     pub async fn catch_up(&self) -> Vec<String> {
         for partition in self.clients().iter().filter_map(PartitionClient::local) {
             partition.take_program();
         }
-        self.look().await
+        self.sync_all().await
     }
 
     /// Syncs this node's replicas and checks the other partitions' leaders, so that what is counted next is evidence.
     /// Returns the names of the partitions for which that failed.
-    pub async fn look(&self) -> Vec<String> {
+    pub async fn sync_all(&self) -> Vec<String> {
         let clients = self.clients();
         let mut syncing = Vec::new();
         for client in &clients {
@@ -145,7 +145,7 @@ impl Partitions {
         let sent = Instant::now();
         match partition.ledger.sync().await {
             Ok(mark) => {
-                partition.has_looked(sent, mark.looked_ms);
+                partition.record_remote_scan(sent, mark.looked_ms);
                 true
             }
             Err(error) => {

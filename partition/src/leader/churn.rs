@@ -177,7 +177,7 @@ impl Partition {
 
     /// Adds or replaces entries of a list that had `chunks` chunks when they were decided. If another controller has
     /// amended the list since, this is a conflict.
-    pub async fn amend_list(
+    pub async fn amend_members(
         &self,
         rollout: &str,
         chunks: &mut u32,

@@ -14,7 +14,7 @@ use crate::ledger::{ProposeError, entry, now_ms};
 use crate::runtime::Instant;
 
 /// Agents that are named in one message: a quarter of a MiB.
-const NAMED_AT_ONCE: usize = 10_000;
+const NOTICES_PER_BATCH: usize = 10_000;
 
 /// A program lease: when the read was sent that confirmed it, on the partition's monotonic clock; 0: there was none.
 #[derive(Clone, Copy, Debug)]
@@ -29,20 +29,20 @@ impl Partition {
     }
 
     /// Does it lead without a majority, as far as it knows? Then nobody is answered.
-    pub fn is_alone(&self) -> bool {
-        self.alone.load(Ordering::Relaxed) && self.leads()
+    pub fn lacks_quorum(&self) -> bool {
+        self.without_quorum.load(Ordering::Relaxed) && self.leads()
     }
 
     /// Looks whether it is. Call it every second.
-    pub fn look_around(&self) {
-        let alone = self.ledger.quorum_silence() > Some(self.config.timing.quorum);
-        if alone {
+    pub fn check_quorum(&self) {
+        let without_quorum = self.ledger.quorum_silence() > Some(self.config.timing.quorum);
+        if without_quorum {
             // As if it began to lead when it is over: gateways keep from it who speaks, and offers cannot be answered.
             let now = self.monotonic_ms();
             self.core().may_miss(now);
             self.led_since_ms.store(now, Ordering::SeqCst);
         }
-        self.alone.store(alone, Ordering::Relaxed);
+        self.without_quorum.store(without_quorum, Ordering::Relaxed);
     }
 
     /// Begins to lead in this term: what was committed before is applied, agents have a right to be heard again, and
@@ -67,10 +67,10 @@ impl Partition {
         self.try_read_components();
         self.take_program();
         self.leads_in.store(term, Ordering::SeqCst);
-        if let Err(error) = self.read_numbers().await {
+        if let Err(error) = self.load_sessions().await {
             tracing::warn!(partition = self.ledger.name(), error = %chain(&error), "written-down conversations cannot be read: agents will be asked for full state");
         }
-        self.name_pending(&self.program());
+        self.notify_pending(&self.program());
         Ok(())
     }
 
@@ -112,12 +112,12 @@ impl Partition {
         };
         let same = before.decides_as(&program);
         if !(same && same_policy) && self.leads() {
-            self.name_pending(&program);
+            self.notify_pending(&program);
         }
     }
 
     /// Tells the gateways which agents have something pending, or are to say whether they have received their offer.
-    pub fn name_pending(&self, program: &Program) {
+    pub fn notify_pending(&self, program: &Program) {
         let kind = notice::Kind::Pending.into();
         let re_offering = self.re_offering.load_full();
         let (led_ms, timeout_ms) = (self.led_ms(), millis(self.config.offer_timeout));
@@ -135,7 +135,7 @@ impl Partition {
                 })
                 .collect()
         };
-        for some in notices.chunks(NAMED_AT_ONCE) {
+        for some in notices.chunks(NOTICES_PER_BATCH) {
             self.notify(some.to_vec());
         }
     }

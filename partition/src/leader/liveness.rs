@@ -17,7 +17,7 @@ use crate::ledger::now_ms;
 use crate::runtime::Instant;
 
 /// Agents whose records are changed at once because time has passed.
-const TOGETHER: usize = 256;
+const CONCURRENCY: usize = 256;
 
 /// Offers whose time has passed between two looks are asked about by one of them at least: better by both than by none.
 const TWICE_MS: u64 = 500;
@@ -82,7 +82,7 @@ impl Partition {
     pub async fn note(&self, signs: impl IntoIterator<Item = (Uid, Sign)>) {
         let last: BTreeMap<Uid, Sign> = signs.into_iter().collect();
         futures::stream::iter(last)
-            .for_each_concurrent(TOGETHER, |(uid, sign)| async move {
+            .for_each_concurrent(CONCURRENCY, |(uid, sign)| async move {
                 match sign {
                     Sign::Back => self.link(uid, Link::Connected, "heard again").await,
                     Sign::Left { connection } => {
@@ -117,7 +117,7 @@ impl Partition {
     /// Looks for silent agents and for offers whose time has passed. Call it every second.
     pub async fn tick(&self) {
         let now = self.monotonic_ms();
-        let before = self.looked_ms.load(Ordering::SeqCst);
+        let before = self.scanned_ms.load(Ordering::SeqCst);
         {
             let mut core = self.core();
             core.rest(now);
@@ -126,13 +126,13 @@ impl Partition {
         let (lost, late) = self.overdue();
         self.link_all(lost, Link::Lost, "silent").await;
         let now = self.monotonic_ms();
-        self.looked_ms.store(now, Ordering::SeqCst);
+        self.scanned_ms.store(now, Ordering::SeqCst);
         for uid in late.asked {
             self.tell(uid, notice::Kind::Pending);
         }
         // Many at a time, so that they share their fsyncs.
         futures::stream::iter(late.over)
-            .for_each_concurrent(TOGETHER, |uid| self.close_late(uid))
+            .for_each_concurrent(CONCURRENCY, |uid| self.close_late(uid))
             .await;
     }
 
@@ -161,7 +161,7 @@ impl Partition {
 
     /// An offer's time has passed: it has no answer.
     async fn close_late(&self, uid: Uid) {
-        let _turn = self.turn(uid).lock().await;
+        let _lock = self.agent_lock(uid).lock().await;
         let report = Report {
             instance_uid: uid.as_bytes().to_vec().into(),
             ..Report::default()
@@ -181,7 +181,7 @@ impl Partition {
     /// Many at a time, so that they share their fsyncs.
     async fn link_all(&self, uids: Vec<Uid>, link: Link, detail: &str) {
         futures::stream::iter(uids)
-            .for_each_concurrent(TOGETHER, |uid| self.link(uid, link, detail))
+            .for_each_concurrent(CONCURRENCY, |uid| self.link(uid, link, detail))
             .await;
     }
 
@@ -225,17 +225,17 @@ impl Partition {
     }
 
     /// Those of another node's: its leader looked so long before the question, which was sent at `sent`, reached it.
-    pub fn has_looked(&self, sent: Instant, looked_ms: u64) {
+    pub fn record_remote_scan(&self, sent: Instant, scanned_ms: u64) {
         let sent = millis(sent.duration_since(self.started));
-        self.told_ms
-            .fetch_max(sent.saturating_sub(looked_ms), Ordering::SeqCst);
+        self.remote_scan_ms
+            .fetch_max(sent.saturating_sub(scanned_ms), Ordering::SeqCst);
     }
 
     /// How long ago this partition looked at its agents last: what it says of them is no younger. Who was cut off believes
     /// that it leads until it hears otherwise, so that its looks count, then and later, only as far as a quorum has confirmed
     /// the lead.
     pub fn evidence_age_ms(&self) -> u64 {
-        let [looked, sure, told] = [&self.looked_ms, &self.confirmed_ms, &self.told_ms]
+        let [looked, sure, told] = [&self.scanned_ms, &self.confirmed_ms, &self.remote_scan_ms]
             .map(|at| at.load(Ordering::SeqCst));
         self.monotonic_ms()
             .saturating_sub(looked.min(sure).max(told))
@@ -318,10 +318,10 @@ mod tests {
         let confirmed = partition.confirmed_ms.load(Ordering::SeqCst);
         tokio::time::sleep(Duration::from_millis(300)).await;
         let now = partition.monotonic_ms();
-        partition.looked_ms.store(now, Ordering::SeqCst);
+        partition.scanned_ms.store(now, Ordering::SeqCst);
         assert!(partition.evidence_age_ms() >= now - confirmed);
         // Whoever leads has looked just now.
-        partition.has_looked(Instant::now(), 0);
+        partition.record_remote_scan(Instant::now(), 0);
         assert!(partition.evidence_age_ms() < now - confirmed);
     }
 

@@ -154,7 +154,7 @@ impl Partition {
     }
 
     /// Stores this partition's list of a rollout. Idempotent: the same list replaces itself.
-    pub async fn store_list(
+    pub async fn store_members(
         &self,
         rollout: &str,
         mut members: Vec<Member>,
@@ -173,7 +173,7 @@ impl Partition {
     }
 
     /// Removes this partition's list of a rollout.
-    pub async fn drop_list(&self, rollout: &str) -> Result<(), ProposeError> {
+    pub async fn drop_members(&self, rollout: &str) -> Result<(), ProposeError> {
         let Some(chunks) = self.index.read().chunks.get(rollout).copied() else {
             return Ok(());
         };
@@ -252,11 +252,11 @@ impl Partition {
     fn each_member(
         &self,
         rollout: &store::Rollout,
-        mut look: impl FnMut(Uid, &state::inventory::Member, Option<&Row>, Bucket),
+        mut visit: impl FnMut(Uid, &state::inventory::Member, Option<&Row>, Bucket),
     ) {
         self.each_entry(rollout, |uid, member, row, bucket| {
             if member.is_counted(row) {
-                look(uid, member, row, bucket);
+                visit(uid, member, row, bucket);
             }
         });
     }
@@ -265,7 +265,7 @@ impl Partition {
     pub(super) fn each_entry(
         &self,
         rollout: &store::Rollout,
-        mut look: impl FnMut(Uid, &state::inventory::Member, Option<&Row>, Bucket),
+        mut visit: impl FnMut(Uid, &state::inventory::Member, Option<&Row>, Bucket),
     ) {
         let program = self.program();
         let uids: Vec<Uid> = {
@@ -288,7 +288,7 @@ impl Partition {
             while silent.next_if(|other| *other < uid).is_some() {}
             let is_fresh = || silent.peek().is_none_or(|other| *other != uid);
             let bucket = row.map_or(Bucket::Deleted, |row| stand.bucket(row, member, is_fresh));
-            look(*uid, member, row, bucket);
+            visit(*uid, member, row, bucket);
         }
     }
 

@@ -58,7 +58,7 @@ use crate::runtime::Instant;
 use state::inventory::Index;
 
 /// Messages of one agent take turns; agents share so many queues.
-const TURNS: usize = 1024;
+const AGENT_LOCKS: usize = 1024;
 
 /// Tries after a conflicting change. More than three writers of one agent at once do not exist.
 const TRIES: usize = 5;
@@ -182,16 +182,16 @@ pub struct Partition {
     /// Since when it leads, on its monotonic clock.
     led_since_ms: AtomicU64,
     /// It leads, and has heard no majority of the voters for the quorum timeout.
-    alone: AtomicBool,
+    without_quorum: AtomicBool,
     /// When the program, and this node's lead, were last confirmed; in milliseconds since `started`, 0 = never.
     confirmed_ms: AtomicU64,
     last_grant_ms: AtomicU64,
     /// When this node last looked for silence and overdue offers.
-    looked_ms: AtomicU64,
+    scanned_ms: AtomicU64,
     /// When it last began to look for offers whose time has passed.
     late_from_ms: AtomicU64,
     /// When a leader elsewhere last did, as far as it has been asked.
-    told_ms: AtomicU64,
+    remote_scan_ms: AtomicU64,
     bodies: bodies::Cache,
     admission: admission::Admission,
     rooms: room::Rooms,
@@ -218,7 +218,7 @@ pub struct Partition {
     notices: broadcast::Sender<Arc<Vec<Notice>>>,
     /// Are there other nodes that may have led it before?
     others: bool,
-    turns: Box<[tokio::sync::Mutex<()>]>,
+    agent_locks: Box<[tokio::sync::Mutex<()>]>,
     /// Wakes whoever waits for a gateway's word.
     told: tokio::sync::Notify,
     /// A leaf lock: it may be taken under any other, and no other is taken under it.
@@ -258,12 +258,12 @@ impl Partition {
             taking: Mutex::default(),
             leads_in: 0.into(),
             led_since_ms: 0.into(),
-            alone: false.into(),
+            without_quorum: false.into(),
             confirmed_ms: 0.into(),
             last_grant_ms: 0.into(),
-            looked_ms: 0.into(),
+            scanned_ms: 0.into(),
             late_from_ms: 0.into(),
-            told_ms: 0.into(),
+            remote_scan_ms: 0.into(),
             bodies: bodies::Cache::default(),
             admission: admission::Admission::default(),
             rooms: room::Rooms::default(),
@@ -280,7 +280,9 @@ impl Partition {
             recalls_unanswered: 0.into(),
             notices,
             others,
-            turns: (0..TURNS).map(|_| tokio::sync::Mutex::new(())).collect(),
+            agent_locks: (0..AGENT_LOCKS)
+                .map(|_| tokio::sync::Mutex::new(()))
+                .collect(),
             told: tokio::sync::Notify::new(),
             usages: RwLock::default(),
         }
@@ -336,9 +338,9 @@ impl Partition {
         millis(self.started.elapsed())
     }
 
-    fn turn(&self, uid: Uid) -> &tokio::sync::Mutex<()> {
+    fn agent_lock(&self, uid: Uid) -> &tokio::sync::Mutex<()> {
         let bytes = uid.as_bytes();
-        &self.turns[usize::from(u16::from_be_bytes([bytes[12], bytes[13]])) % TURNS]
+        &self.agent_locks[usize::from(u16::from_be_bytes([bytes[12], bytes[13]])) % AGENT_LOCKS]
     }
 
     /// After so long an unanswered offer is *no answer* at the latest.

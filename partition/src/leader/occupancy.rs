@@ -56,7 +56,7 @@ impl Partition {
             Count::UNNUMBERED => self.counts.fetch_add(1, Ordering::SeqCst),
             Count(number) => number,
         };
-        let occupancy = self.look(&mut counting.counter);
+        let occupancy = self.scan_occupancy(&mut counting.counter);
         let wanted = occupancy.waiting.values().map(|(wanted, _)| wanted).sum();
         self.wanted.store(wanted, Ordering::Relaxed);
         let mut counted = Counted {
@@ -73,7 +73,7 @@ impl Partition {
     /// to these quotas meanwhile. Nobody in it waits for anything.
     pub fn seen_here(&self, quotas: &BTreeMap<Lane, u64>) -> Counted {
         let mut counting = self.counting();
-        let occupancy = self.look(&mut counting.counter);
+        let occupancy = self.scan_occupancy(&mut counting.counter);
         Counted::unanswered(occupancy, self.rooms.hold(), quotas)
     }
 
@@ -141,10 +141,10 @@ impl Partition {
 
     /// Looks at every agent, and asks those that have changed, as many as one count asks at most.
     pub fn occupancy(&self) -> Occupancy {
-        self.look(&mut self.counting().counter)
+        self.scan_occupancy(&mut self.counting().counter)
     }
 
-    fn look(&self, counter: &mut Counter) -> Occupancy {
+    fn scan_occupancy(&self, counter: &mut Counter) -> Occupancy {
         let limits = self.rooms.limits();
         let program = self.program();
         let re_offering = self.re_offering.load_full();

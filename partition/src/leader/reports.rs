@@ -31,8 +31,8 @@ impl Partition {
     pub async fn report(&self, mut report: Report) -> Result<Answer, Error> {
         let uid = Uid::from_wire(&report.instance_uid)?;
         let _admitted = self.admit(uid, &report)?;
-        let _turn = self.turn(uid).lock().await;
-        if !self.leads() || self.is_alone() {
+        let _lock = self.agent_lock(uid).lock().await;
+        if !self.leads() || self.lacks_quorum() {
             return Err(Error::NotLeader { uid });
         }
         // Known to its gateway, as the leader before may have seen it.

@@ -22,7 +22,7 @@ const RETRY: Duration = Duration::from_millis(100);
 /// Tasks for the caller to spawn. They end after `stop`.
 pub fn of(partition: &Arc<Partition>, stop: &CancellationToken) -> [BoxFuture<'static, ()>; 4] {
     // Separate from the tick, which hangs in a proposal while there is no quorum.
-    let check_quorum = |partition: Arc<Partition>| async move { partition.look_around() };
+    let check_quorum = |partition: Arc<Partition>| async move { partition.check_quorum() };
     let tick = |partition: Arc<Partition>| async move {
         if partition.leads() {
             partition.tick().await;

@@ -20,7 +20,7 @@ const PRUNED: usize = 200_000;
 
 impl Partition {
     /// Writes down where each conversation stands.
-    pub async fn write_numbers(&self) {
+    pub async fn save_sessions(&self) {
         let now = self.monotonic_ms();
         let wall = now_ms();
         let numbers: Vec<store::Number> = self
@@ -50,7 +50,7 @@ impl Partition {
     }
 
     /// Reads what a clean stop wrote down, and removes it: it is true once.
-    pub async fn read_numbers(&self) -> Result<(), crate::ledger::Fatal> {
+    pub async fn load_sessions(&self) -> Result<(), crate::ledger::Fatal> {
         let found: Vec<(Vec<u8>, u64, store::Numbers)> = self
             .ledger
             .view()?

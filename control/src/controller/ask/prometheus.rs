@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use super::http::Http;
 use super::promql::{Assertion, Sample};
-use super::{PATIENCE, Wave};
+use super::{TIMEOUT, Wave};
 
 /// Of an answer: some thousand series. An expression that gives more wants an aggregation.
 const ANSWER_BYTES_MAX: usize = 1 << 20;
@@ -189,7 +189,7 @@ impl Prometheus {
                 }
             }
         }
-        let _ = write!(url, "&timeout={}s", PATIENCE.as_secs());
+        let _ = write!(url, "&timeout={}s", TIMEOUT.as_secs());
         if let Some(time) = time {
             let _ = write!(url, "&time={time}");
         }
