@@ -29,7 +29,7 @@ pub struct StoreConfig {
     pub io_queue_bytes: usize,
     /// Memory of all memtables in bytes. Default 128 MiB.
     pub memtable_bytes: usize,
-    /// Block cache in bytes. Default 128 MiB.
+    /// Block cache in bytes, including indexes and filters. Default 128 MiB.
     pub cache_bytes: usize,
     /// Write-ahead log that may be kept before memtables are flushed, in bytes. Default 256 MiB.
     pub wal_bytes: u64,

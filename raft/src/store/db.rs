@@ -8,7 +8,7 @@ use std::sync::{Arc, OnceLock};
 
 use rocksdb::{
     BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, DB, DBCompressionType,
-    DBRawIterator, DBRecoveryMode, Options, ReadOptions, Snapshot,
+    DBRawIterator, DBRecoveryMode, LruCacheOptions, Options, ReadOptions, Snapshot,
 };
 
 use super::keys;
@@ -20,6 +20,11 @@ use crate::{Fatal, GroupId, StoreConfig};
 const INFO_LOG_BYTES: usize = 16 << 20;
 const INFO_LOG_FILES: usize = 4;
 
+/// Few shards, because a table's whole index or filter has to fit into one.
+const CACHE_SHARD_BITS: i32 = 3;
+/// Enough for 256 GiB of tables.
+const OPEN_FILES: i32 = 4096;
+
 /// One open database.
 pub(crate) struct Db {
     pub(crate) engine: DB,
@@ -29,7 +34,10 @@ pub(crate) struct Db {
 
 impl Db {
     pub(crate) fn open(path: &Path, config: &StoreConfig) -> Result<Self, rocksdb::Error> {
-        let cache = Cache::new_lru_cache(config.cache_bytes);
+        let mut cache = LruCacheOptions::default();
+        cache.set_capacity(config.cache_bytes);
+        cache.set_num_shard_bits(CACHE_SHARD_BITS);
+        let cache = Cache::new_lru_cache_opts(&cache);
         let families = [
             ColumnFamilyDescriptor::new("default", family(&cache)),
             ColumnFamilyDescriptor::new(keys::RAFT_LOG, log_family(&cache)),
@@ -172,22 +180,29 @@ fn options(config: &StoreConfig) -> Options {
     options.set_ratelimiter(rate, 100_000, 10);
     options.set_max_log_file_size(INFO_LOG_BYTES);
     options.set_keep_log_file_num(INFO_LOG_FILES);
+    options.set_max_open_files(OPEN_FILES);
     options
+}
+
+/// Indexes and filters grow with the data, so they count against the cache.
+fn cached_table(cache: &Cache) -> BlockBasedOptions {
+    let mut table = BlockBasedOptions::default();
+    table.set_block_cache(cache);
+    table.set_cache_index_and_filter_blocks(true);
+    table.set_pin_l0_filter_and_index_blocks_in_cache(true);
+    table
 }
 
 fn family(cache: &Cache) -> Options {
     let mut options = Options::default();
-    let mut table = BlockBasedOptions::default();
-    table.set_block_cache(cache);
-    options.set_block_based_table_factory(&table);
+    options.set_block_based_table_factory(&cached_table(cache));
     options
 }
 
 /// Entries are written once, read near the end and dropped in ranges: large blocks, no bloom.
 fn log_family(cache: &Cache) -> Options {
     let mut options = Options::default();
-    let mut table = BlockBasedOptions::default();
-    table.set_block_cache(cache);
+    let mut table = cached_table(cache);
     table.set_block_size(64 << 10);
     options.set_block_based_table_factory(&table);
     options.set_compression_type(DBCompressionType::Lz4);
@@ -199,8 +214,7 @@ fn log_family(cache: &Cache) -> Options {
 /// the last level, which makes zstd too costly even there.
 fn state_family(cache: &Cache) -> Options {
     let mut options = Options::default();
-    let mut table = BlockBasedOptions::default();
-    table.set_block_cache(cache);
+    let mut table = cached_table(cache);
     table.set_bloom_filter(10.0, false);
     options.set_block_based_table_factory(&table);
     options.set_compression_type(DBCompressionType::Lz4);
