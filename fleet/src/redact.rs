@@ -45,6 +45,9 @@ pub(crate) const FOREIGN_MARKER: &str = "<secret>";
 /// Passes until a text has to be stable. Two are usual: one that changes it, one that finds nothing.
 const PASSES_MAX: usize = 8;
 
+/// `kubectl apply` copies a whole resource into this annotation as one string, where the rules that need structure fail.
+const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
+
 /// Settings of the `redaction` processor that hold rules.
 const RULE_KEYS: [&str; 10] = [
     "allowed_keys",
@@ -138,6 +141,8 @@ fn walk_map(map: &Map, place: &Place) -> Value {
     let under = |key: &str, value: &Value| {
         if place.is_redaction_processor() && RULE_KEYS.contains(&key) {
             value.clone()
+        } else if key == LAST_APPLIED && value.as_str().is_some() {
+            Value::from(REDACTED)
         } else if let Some(name) = named.filter(|_| is_value_key(key)) {
             walk(value, &place.key_named(key, name))
         } else {
