@@ -29,6 +29,8 @@ fn main() -> ExitCode {
         command,
     } = Cli::from_arg_matches(&ignore_empty_env(Cli::command()).get_matches())
         .unwrap_or_else(|error| error.exit());
+    // reqwest takes the process-wide provider. An error only means that one is installed already.
+    let _installed = rustls::crypto::ring::default_provider().install_default();
     let ended = match command {
         Command::Demo(args) => run_server(demo::run(args)),
         Command::Manual(args) => manual::run(&args),
@@ -55,8 +57,10 @@ fn ignore_empty_env(command: clap::Command) -> clap::Command {
     command.mut_subcommands(ignore_empty_env)
 }
 
-fn run_server(server: impl Future<Output = anyhow::Result<()>>) -> Result<(), Failure> {
-    runtime(true).and_then(|runtime| runtime.block_on(server).map_err(Failure::from))
+fn run_server<E: Into<Failure>>(
+    server: impl Future<Output = Result<(), E>>,
+) -> Result<(), Failure> {
+    runtime(true).and_then(|runtime| runtime.block_on(server).map_err(Into::into))
 }
 
 /// Many threads for the server; one is enough for a command.

@@ -1,13 +1,14 @@
 //! What the server shows of itself: structured logs, and traces and metrics over OTLP when an endpoint is given.
 
 pub mod figures;
+mod otlp;
+mod settings;
 
 use std::io::IsTerminal;
 
 use anyhow::Context;
 use opentelemetry::trace::TracerProvider;
 use opentelemetry::{KeyValue, global};
-use opentelemetry_otlp::WithExportConfig;
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::metrics::SdkMeterProvider;
 use opentelemetry_sdk::resource::{EnvResourceDetector, TelemetryResourceDetector};
@@ -19,6 +20,8 @@ use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer};
 
 use crate::operator::output::colours_on;
+
+use settings::{Environment, Export, Signal};
 
 /// How log lines look.
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
@@ -49,25 +52,18 @@ pub fn start(format: Format, otlp: Option<&str>) -> anyhow::Result<Telemetry> {
             .json()
             .with_writer(std::io::stderr)
     });
-    // Without an instance the processes of a cluster would write the same series. The environment may name a better one.
-    let resource = Resource::builder_empty()
-        .with_attribute(KeyValue::new(
-            "service.instance.id",
-            uuid::Uuid::new_v4().to_string(),
-        ))
-        .with_detectors(&[
-            Box::new(TelemetryResourceDetector),
-            Box::new(EnvResourceDetector::new()),
-        ])
-        .with_service_name("muster")
-        .with_attribute(KeyValue::new("service.version", env!("CARGO_PKG_VERSION")))
-        .build();
-    let traces = otlp
-        .map(|endpoint| traces(endpoint, resource.clone()))
-        .transpose()?;
-    let metrics = otlp
-        .map(|endpoint| metrics(endpoint, resource))
-        .transpose()?;
+    let mut environment = Environment::new(|name: &str| std::env::var(name).ok());
+    let resource = resource(environment.get("OTEL_SERVICE_NAME").map(|name| name.value));
+    let flag = otlp.filter(|endpoint| !endpoint.is_empty());
+    if let Some(Err(why)) = flag.map(|endpoint| settings::parse_endpoint(endpoint, false)) {
+        anyhow::bail!("--otlp-endpoint {why}");
+    }
+    let traces = provider(&mut environment, Signal::Traces, flag, |export| {
+        otlp::traces(export, resource.clone())
+    });
+    let metrics = provider(&mut environment, Signal::Metrics, flag, |export| {
+        otlp::metrics(export, resource)
+    });
     let spans = traces
         .as_ref()
         .map(|provider| tracing_opentelemetry::layer().with_tracer(provider.tracer("muster")));
@@ -81,34 +77,41 @@ pub fn start(format: Format, otlp: Option<&str>) -> anyhow::Result<Telemetry> {
         .with(layers.collect::<Vec<_>>())
         .try_init()
         .context("logs")?;
+    for warning in &environment.warnings {
+        tracing::warn!("{warning}");
+    }
     if let Some(provider) = &metrics {
         global::set_meter_provider(provider.clone());
     }
     Ok(Telemetry { traces, metrics })
 }
 
-fn traces(endpoint: &str, resource: Resource) -> anyhow::Result<SdkTracerProvider> {
-    let exporter = opentelemetry_otlp::SpanExporter::builder()
-        .with_tonic()
-        .with_endpoint(endpoint)
+/// Later attributes override earlier ones.
+fn resource(service_name: Option<String>) -> Resource {
+    // Without an instance ID, the processes of a cluster would write the same series.
+    let instance = KeyValue::new("service.instance.id", uuid::Uuid::new_v4().to_string());
+    Resource::builder_empty()
+        .with_attribute(instance)
+        .with_service_name("muster")
+        .with_detectors(&[
+            Box::new(TelemetryResourceDetector),
+            Box::new(EnvResourceDetector::new()),
+        ])
+        .with_attributes(service_name.map(|name| KeyValue::new("service.name", name)))
+        .with_attribute(KeyValue::new("service.version", env!("CARGO_PKG_VERSION")))
         .build()
-        .with_context(|| format!("cannot send traces to {endpoint}"))?;
-    Ok(SdkTracerProvider::builder()
-        .with_batch_exporter(exporter)
-        .with_resource(resource)
-        .build())
 }
 
-fn metrics(endpoint: &str, resource: Resource) -> anyhow::Result<SdkMeterProvider> {
-    let exporter = opentelemetry_otlp::MetricExporter::builder()
-        .with_tonic()
-        .with_endpoint(endpoint)
-        .build()
-        .with_context(|| format!("cannot send metrics to {endpoint}"))?;
-    Ok(SdkMeterProvider::builder()
-        .with_periodic_exporter(exporter)
-        .with_resource(resource)
-        .build())
+/// None if the signal is not exported. A failure becomes a warning.
+fn provider<P>(
+    environment: &mut Environment<impl Fn(&str) -> Option<String>>,
+    signal: Signal,
+    flag: Option<&str>,
+    build: impl FnOnce(&Export) -> anyhow::Result<P>,
+) -> Option<P> {
+    let built = build(&environment.export(signal, flag)?);
+    let warn = |error| environment.warn(format!("{} are not exported: {error:#}", signal.name()));
+    built.map_err(warn).ok()
 }
 
 // === impl Telemetry ===

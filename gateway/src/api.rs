@@ -19,14 +19,11 @@ use crate::limits::Limits;
 use crate::link::{Access, Operator, Role};
 use crate::listen::{Connection, Shared, Socket};
 use crate::metrics::Metrics;
-use crate::{json, revocation};
+use crate::{exposition, json, revocation};
 
 /// Names the person where no tokens are needed.
 const USER_HEADER: &str = "muster-user";
 const USER_LENGTH_MAX: usize = 64;
-
-/// What `/metrics` is, by its content type.
-pub const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 /// What the operators' listener serves.
 pub struct Services {
@@ -131,10 +128,10 @@ impl<A: Access> Api<A> {
             );
         }
         let mut request = request.map(Body::new);
+        let (api, peer) = (self.clone(), connection.client(request.headers()));
         request
             .extensions_mut()
-            .insert(axum::extract::ConnectInfo(connection.peer));
-        let (api, peer) = (self.clone(), connection.peer);
+            .insert(axum::extract::ConnectInfo(peer));
         let inner = tower::service_fn(move |request| {
             let api = api.clone();
             async move { Ok::<_, std::convert::Infallible>(api.admitted(peer, request).await) }
@@ -168,7 +165,7 @@ impl<A: Access> Api<A> {
             }
         }
         if request.method() == Method::GET && request.uri().path() == "/metrics" {
-            return self.metrics();
+            return exposition::respond(&self.services.registry, request.headers());
         }
         let (api, headers) = (self.clone(), request.headers().clone());
         let is_watched =
@@ -227,20 +224,6 @@ impl<A: Access> Api<A> {
                 format!("not ready: {waits_for}\n"),
             ),
         }
-    }
-
-    fn metrics(&self) -> Response<Body> {
-        let mut text = String::new();
-        if prometheus_client::encoding::text::encode(&mut text, &self.services.registry).is_err() {
-            return plain(
-                StatusCode::INTERNAL_SERVER_ERROR,
-                "metrics cannot be printed\n",
-            );
-        }
-        let mut answer = plain(StatusCode::OK, text);
-        let kind = HeaderValue::from_static(OPEN_METRICS);
-        answer.headers_mut().insert(header::CONTENT_TYPE, kind);
-        answer
     }
 }
 

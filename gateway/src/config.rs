@@ -3,6 +3,7 @@
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 
+use crate::forwarded::TrustedProxies;
 use crate::limits::Limits;
 
 /// The port that the specification recommends.
@@ -34,6 +35,8 @@ pub struct Listener {
     pub insecure_public: bool,
     /// Browser origins that are let in besides loopback ones, as `https://console.example`.
     pub origins: Vec<String>,
+    /// Proxies that may name a request's client.
+    pub trusted_proxies: TrustedProxies,
 }
 
 /// Why a listener did not start.
@@ -120,6 +123,7 @@ impl Listener {
             tls: None,
             insecure_public: false,
             origins: Vec::new(),
+            trusted_proxies: TrustedProxies::default(),
         }
     }
 

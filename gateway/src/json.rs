@@ -23,7 +23,7 @@ const JSON_LINES: &str = "application/x-ndjson";
 /// As for gRPC: manifests with their files.
 const REQUEST_BYTES_MAX: usize = 32 << 20;
 
-static DESCRIPTORS: LazyLock<DescriptorPool> = LazyLock::new(|| {
+pub static DESCRIPTORS: LazyLock<DescriptorPool> = LazyLock::new(|| {
     DescriptorPool::decode(proto::DESCRIPTORS).expect("the build compiled these descriptors")
 });
 

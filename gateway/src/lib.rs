@@ -5,13 +5,16 @@
 
 mod accept;
 pub mod api;
+pub mod api_metrics;
 pub mod cluster;
 pub mod config;
+pub mod exposition;
 pub mod limits;
 pub mod link;
 pub mod metrics;
 
 mod budget;
+mod forwarded;
 mod gateway;
 mod guard;
 mod json;
@@ -37,7 +40,9 @@ pub mod sessions {
 
 pub use ::tls::Files as TlsFiles;
 pub use config::{Config, Listener, StartError};
+pub use forwarded::TrustedProxies;
 pub use gateway::{Bound, Gateway};
+pub use ipnet::IpNet;
 pub use limits::{Described, LimitError, Limits};
 pub use link::{Access, Denied, Link, LinkError, Operator, Role};
 pub use metrics::Metrics;

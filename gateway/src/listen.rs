@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt;
-use http::{Request, Response};
+use http::{HeaderMap, Request, Response};
 use hyper::body::{Body, Incoming};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
@@ -23,6 +23,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::accept::Acceptor;
 use crate::config::{Listener, StartError};
+use crate::forwarded::TrustedProxies;
 use crate::limits::Limits;
 use crate::metrics::Metrics;
 use crate::stream::{Transport, Watch, Watched};
@@ -41,6 +42,7 @@ pub struct Socket {
     listener: Acceptor,
     pub address: SocketAddr,
     pub tls: Option<Arc<Tls>>,
+    proxies: TrustedProxies,
 }
 
 /// What all connections of a listener share.
@@ -59,12 +61,13 @@ pub struct Shared {
     pub shut: CancellationToken,
     /// Stop now.
     pub kill: CancellationToken,
+    proxies: TrustedProxies,
 }
 
 /// One connection.
 pub struct Connection {
     pub number: u64,
-    pub peer: SocketAddr,
+    peer: SocketAddr,
     pub watch: Arc<Watch>,
     /// Over the limit, or accepted while draining: every request is answered 503.
     pub refused: bool,
@@ -101,12 +104,14 @@ impl Socket {
         // Accepted sockets inherit it.
         socket.set_nodelay(true).map_err(failed)?;
         socket.bind(listener.address).map_err(failed)?;
+        let proxies = listener.trusted_proxies.clone();
         let listener = socket.listen(BACKLOG).map_err(failed)?;
         let address = listener.local_addr().map_err(failed)?;
         Ok(Socket {
             listener: Acceptor::new(listener).map_err(failed)?,
             address,
             tls,
+            proxies,
         })
     }
 
@@ -119,9 +124,12 @@ impl Socket {
         B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
     {
         let Socket {
-            mut listener, tls, ..
+            mut listener,
+            tls,
+            proxies,
+            ..
         } = self;
-        let shared = Arc::new(shared);
+        let shared = Arc::new(Shared { proxies, ..shared });
         if let Some(tls) = tls.clone() {
             let (kill, every) = (shared.kill.clone(), shared.limits.certificate_poll);
             tokio::spawn(async move { kill.run_until_cancelled(tls.watch(every)).await });
@@ -166,6 +174,7 @@ impl Shared {
             drain: CancellationToken::new(),
             shut: CancellationToken::new(),
             kill: CancellationToken::new(),
+            proxies: TrustedProxies::default(),
         }
     }
 
@@ -224,6 +233,11 @@ impl Connection {
             _place: place,
             kept: OnceLock::new(),
         })
+    }
+
+    /// Where a request came from: the peer, or the client that a trusted proxy names.
+    pub fn client(&self, request: &HeaderMap) -> SocketAddr {
+        self.shared.proxies.client(self.peer, request)
     }
 
     /// The connection speaks WebSocket from now on.

@@ -1,9 +1,12 @@
 //! What the gateway counts. Each counter is one atomic, looked up by nobody on the hot path.
 
+use latency::Latency;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
+
+use crate::api_metrics::ApiMetrics;
 
 type Labels = [(&'static str, &'static str); 1];
 
@@ -55,6 +58,10 @@ pub struct Metrics {
     pub accepting_paused: Counter,
     /// Collectors' own metrics.
     pub exports: Exports,
+    /// Round trips to leaders. Check-ins answered from memory are not timed.
+    pub report_duration: Latency,
+    /// Operator calls.
+    pub api: ApiMetrics,
 }
 
 /// Requests to `/v1/metrics`. Each has exactly one of the first six outcomes.
@@ -149,8 +156,10 @@ impl Refused {
 // === impl Metrics ===
 
 impl Metrics {
-    /// Registers everything under `muster_gateway_`.
+    /// Registers everything, under `muster_gateway_` and `muster_api_`.
     pub fn register(&self, registry: &mut Registry) {
+        self.api.register(registry);
+        self.report_duration.register(registry);
         let registry = registry.sub_registry_with_prefix("muster_gateway");
         registry.register(
             "check_ins",
@@ -282,6 +291,11 @@ impl Default for Metrics {
             slow: Counter::default(),
             accepting_paused: Counter::default(),
             exports: Exports::default(),
+            report_duration: Latency::new(
+                "muster_gateway_report_duration_seconds",
+                "Time from sending a report to its partition leader until the response or failure",
+            ),
+            api: ApiMetrics::default(),
             check_ins,
             refusals,
             connections,

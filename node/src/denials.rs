@@ -4,6 +4,7 @@ use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use fleet::governance::denials::Window;
+use prometheus_client::metrics::counter::Counter;
 use proto::store::Act;
 
 use crate::ledger::{act, entry};
@@ -18,9 +19,17 @@ const ACTION: &str = "access.denied";
 const UNAUTHENTICATED: &str = "(unauthenticated)";
 const DETAIL_BYTES_MAX: usize = 300;
 
+/// Denied requests since the start, including those that the audit log only summarises.
+#[derive(Clone, Default)]
+pub(crate) struct Totals {
+    pub forbidden: Counter,
+    pub unauthenticated: Counter,
+}
+
 impl Node {
     /// Records that an operator lacked the permission for an API method.
     pub async fn audit_forbidden(&self, actor: &str, method: &str, reason: &str) {
+        self.denied.forbidden.inc();
         if let Some(event) = self.denial(actor, format!("api/{method}"), reason, 1) {
             self.append_denials(vec![event]).await;
         }
@@ -28,6 +37,7 @@ impl Node {
 
     /// Records requests without a valid token, in the background.
     pub fn audit_unauthenticated(self: &Arc<Self>, listener: &str, peer: &str, count: u64) {
+        self.denied.unauthenticated.inc_by(count);
         let reason = format!("missing, unknown, expired or revoked token from {peer}");
         if let Some(event) = self.denial(
             UNAUTHENTICATED,

@@ -24,6 +24,7 @@ pub mod api;
 pub mod backup;
 pub mod coverage;
 mod denials;
+pub mod memory;
 pub mod metrics;
 pub mod notifications;
 mod retention;

@@ -129,6 +129,7 @@ pub struct Node {
     /// One plan of the cluster at a time.
     pub(crate) arranging: Arc<tokio::sync::Semaphore>,
     pub(crate) denials: std::sync::Mutex<fleet::governance::denials::Window>,
+    pub(crate) denied: crate::denials::Totals,
     keep_absent: Option<Duration>,
     retention: partition::Retention,
     started: Instant,
@@ -156,10 +157,19 @@ pub async fn open(dir: &Path, replicated: bool) -> Result<Store, StartError> {
 pub(crate) async fn open_any(dir: PathBuf, replicated: bool) -> Result<Store, StartError> {
     let opened = tokio::task::spawn_blocking({
         let dir = dir.clone();
+        let (limit, default) = (crate::memory::limit(), StoreConfig::default());
         let config = StoreConfig {
             replicated,
-            ..StoreConfig::default()
+            cache_bytes: crate::memory::share(limit, 16, default.cache_bytes),
+            memtable_bytes: crate::memory::share(limit, 16, default.memtable_bytes),
+            ..default
         };
+        tracing::info!(
+            memory_limit = limit,
+            config.cache_bytes,
+            config.memtable_bytes,
+            "opening the store"
+        );
         move || Store::open(&dir, config)
     });
     let opened = opened
@@ -232,6 +242,7 @@ impl Node {
             context,
             otelcol: Otelcol::new(config.otelcol),
             denials: Default::default(),
+            denied: Default::default(),
             keep_absent: config.keep_absent,
             retention,
             control_ledger,
@@ -342,9 +353,14 @@ impl Node {
 
     /// What waits for the disk; nothing once the store is closed.
     pub fn disk_use(&self) -> DiskUse {
-        let store = self.store.lock();
-        let store = store.unwrap_or_else(std::sync::PoisonError::into_inner);
+        let store = self.open_store();
         store.as_ref().map(Store::disk_use).unwrap_or_default()
+    }
+
+    /// None once the store is closed.
+    pub(crate) fn open_store(&self) -> Option<Store> {
+        let store = self.store.lock();
+        (store.unwrap_or_else(std::sync::PoisonError::into_inner)).clone()
     }
 
     /// Batches of notices that the slowest gateway has yet to take.

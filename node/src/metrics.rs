@@ -1,8 +1,11 @@
 //! What a node measures, under the names that docs/reference/metrics.md lists.
 //!
-//! Nothing is counted for this that is not there anyway: values are read from memory when somebody asks. Only what takes
+//! Apart from the latency histograms, values are read from memory when somebody asks. Only what takes
 //! a look at every agent is read beforehand, by [`Metrics::refresh`]. Labels are groups, nodes and words of our own,
 //! never what an agent or an operator has named.
+
+mod governance;
+mod latencies;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -27,6 +30,9 @@ use crate::edge::Streams;
 use crate::local::Node;
 use crate::partition::{Partition, Recorded, Room};
 
+use governance::Governance;
+use latencies::Latencies;
+
 /// A member that was heard within this answers: a leader speaks to each of them four times a second.
 const LATELY: Duration = Duration::from_secs(5);
 
@@ -34,6 +40,7 @@ const LATELY: Duration = Duration::from_secs(5);
 #[derive(Clone, Default)]
 pub struct Metrics {
     known: Arc<Mutex<Known>>,
+    latencies: Latencies,
     /// Connections of other nodes and of gateways; whoever accepts them counts.
     pub connections: Gauge,
 }
@@ -44,6 +51,7 @@ struct Known {
     node: Weak<Node>,
     agents: BTreeMap<&'static str, u64>,
     rollouts: BTreeMap<&'static str, u64>,
+    governance: Governance,
 }
 
 /// Everything at one moment.
@@ -51,6 +59,8 @@ struct Known {
 struct Seen {
     agents: BTreeMap<&'static str, u64>,
     rollouts: BTreeMap<&'static str, u64>,
+    governance: Governance,
+    denied: crate::denials::Totals,
     waiting: BTreeMap<&'static str, u64>,
     groups: Vec<OneGroup>,
     partitions: Vec<OnePartition>,
@@ -92,6 +102,7 @@ impl Metrics {
     pub fn register(registry: &mut Registry) -> Metrics {
         let metrics = Metrics::default();
         registry.register_collector(Box::new(metrics.clone()));
+        metrics.latencies.register(registry);
         registry.register(
             "muster_node_connections",
             "Connections from other nodes and gateways",
@@ -102,6 +113,7 @@ impl Metrics {
 
     /// Counts the agents and rollouts of the node, and shows this node from now on. Call it every few seconds.
     pub fn refresh(&self, node: &Arc<Node>) {
+        self.latencies.attach(node);
         let mut agents = BTreeMap::from(["connected", "lost", "left"].map(|link| (link, 0)));
         // The control leader counts the fleet, and any other node the agents that it stores.
         let counts: Vec<[u64; 3]> = match node.leads() {
@@ -122,10 +134,12 @@ impl Metrics {
             let state = crate::control::rollout_state(rollout.value.state());
             *rollouts.entry(state.name()).or_default() += 1;
         }
+        let governance = Governance::of(&node.control.read(), crate::ledger::now_ms());
         *self.known() = Known {
             node: Arc::downgrade(node),
             agents,
             rollouts,
+            governance,
         };
     }
 
@@ -134,16 +148,18 @@ impl Metrics {
     }
 
     fn look(&self) -> Seen {
-        let (node, agents, rollouts) = {
+        let (node, agents, rollouts, governance) = {
             let known = self.known();
             let (agents, rollouts) = (known.agents.clone(), known.rollouts.clone());
-            (known.node.upgrade(), agents, rollouts)
+            let governance = known.governance.clone();
+            (known.node.upgrade(), agents, rollouts, governance)
         };
         // After its end the last look at the fleet still stands: what is exported last must not say that nobody is there.
         let Some(node) = node else {
             return Seen {
                 agents,
                 rollouts,
+                governance,
                 ..Seen::default()
             };
         };
@@ -154,6 +170,8 @@ impl Metrics {
         Seen {
             agents,
             rollouts,
+            governance,
+            denied: node.denied.clone(),
             // Of another node's rollouts this one may remember what they waited for once.
             waiting: match node.leads() {
                 true => node.waiting.kinds(),
@@ -186,6 +204,8 @@ impl Collector for Metrics {
         let mut print = Printer(encoder);
         let seen = self.look();
         seen.fleet(&mut print)?;
+        seen.governance.print(&mut print)?;
+        seen.denials(&mut print)?;
         seen.groups(&mut print)?;
         seen.snapshots(&mut print)?;
         seen.disk(&mut print)?;
@@ -256,6 +276,18 @@ impl Seen {
             "muster_rollouts_waiting",
             "Open rollouts by wait reason, on the control leader",
             self.waiting.iter().map(|(what, n)| ([("for", *what)], *n)),
+        )
+    }
+
+    fn denials(&self, print: &mut Printer<'_>) -> fmt::Result {
+        let reasons = [
+            ("forbidden", &self.denied.forbidden),
+            ("unauthenticated", &self.denied.unauthenticated),
+        ];
+        print.counters(
+            "muster_requests_denied",
+            "Requests of agents and operators that lacked a valid token or a permission",
+            reasons.map(|(reason, count)| ([("reason", reason)], count.get())),
         )
     }
 

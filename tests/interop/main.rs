@@ -2,6 +2,7 @@
 //! Python OpAMP client. The README beside this file says which versions they have and what they can and cannot do.
 #![allow(clippy::unwrap_used, reason = "the helpers of a test may fail it, too")]
 
+mod daemon;
 mod fleet;
 mod logs;
 mod peers;
@@ -9,9 +10,11 @@ mod site;
 
 mod adoption;
 mod age;
+mod dashboards;
 mod fallback;
 mod flow;
 mod forms;
+mod own_telemetry;
 mod port;
 mod prometheus;
 mod python;
@@ -19,6 +22,7 @@ mod quickstart;
 mod recovery;
 mod redaction;
 mod restarts;
+mod s3;
 mod secure;
 mod stopped;
 mod trouble;

@@ -60,6 +60,8 @@ def main(filters: list[str]) -> int:
         world = World(directory, built, network, Kubelet(api, network, built, directory))
         if not all(list(pool.map(lambda test: passes(test, world), tests))):
             return 1
+    # The kubelet still runs, and fails once its files are gone.
+    threading.excepthook = lambda _: None
     shutil.rmtree(directory, ignore_errors=True)
     return 0
 

@@ -1,12 +1,14 @@
 """The Muster chart, installed and upgraded."""
 
+import json
 import os
 import secrets
 import time
 from pathlib import Path
 
-from common import Json, assert_refused, eventually, run
+from common import DEPLOY, MUSTER, Json, assert_refused, attempt, eventually, run
 from containers import request
+from storage import Storage
 from world import Namespace, World
 
 
@@ -59,6 +61,70 @@ def test_a_single_server_is_upgraded_backed_up_and_restored_as_a_cluster(world: 
     assert {tuple(group) for group in voters(status)} == {(1, 2, 3)}, status
     assert "made-before-the-upgrade" in admin.run("tokens", "list")
     run("helm", "-n", namespace.name, "uninstall", "muster")
+
+
+def test_a_server_is_backed_up_to_s3_and_restored_from_it(world: World) -> None:
+    namespace = Namespace(world, "s3")
+    storage = Storage(namespace.directory)
+    literals = [f"--from-literal={name}={value}" for name, value in storage.credentials.items()]
+    namespace.kubectl("create", "secret", "generic", "s3", *literals, f"--from-file=ca.crt={storage.authority}")
+    namespace.kubectl("create", "secret", "generic", "backup-key", f"--from-literal=key={secrets.token_hex(32)}")
+    s3 = {"url": "s3://backups/prod", "endpoint": storage.endpoint, "credentialsSecret": "s3", "caSecret": "s3"}
+    backup = {"enabled": True, "keep": 1, "keySecret": "backup-key", "schedule": "0 0 29 2 *", "s3": s3}
+    namespace.install("muster", {"backup": backup}, "--wait")
+    admin = namespace.admin()
+    admin.run("tokens", "create", "made-before-the-backup")
+
+    made = []
+    for job in ("first", "second"):
+        namespace.kubectl("create", "job", job, "--from=cronjob/muster-backup")
+        namespace.kubectl("wait", "--for=condition=complete", "--timeout=90s", f"job/{job}")
+        log = namespace.pods("muster", "backup")[-1].log.read_text()
+        made.append(log.split("stored as s3://backups/prod/")[1].split()[0])
+        time.sleep(1)
+    env = {**storage.credentials, "AWS_ENDPOINT_URL": storage.endpoint, "AWS_CA_BUNDLE": str(storage.authority)}
+    assert attempt(MUSTER, "backup", "verify", f"s3://backups/prod/{made[0]}", env=env).returncode == 3
+    assert [claim["metadata"]["name"] for claim in namespace.get("pvc")["items"]] == ["data-muster-1"]
+
+    run("helm", "-n", namespace.name, "uninstall", "muster")
+    namespace.kubectl("delete", "pvc", "data-muster-1", "--timeout=60s")
+    namespace.install("muster", {"backup": backup, "restore": {"file": made[1]}})
+    namespace.kubectl("wait", "--for=condition=complete", "--timeout=60s", "job/muster-restore")
+    namespace.upgrade("muster", "restore.file=", "--wait")
+    admin.wait_until_healthy()
+    assert "made-before-the-backup" in admin.run("tokens", "list")
+    run("helm", "-n", namespace.name, "uninstall", "muster")
+
+
+def test_the_api_server_accepts_the_monitoring_objects(world: World) -> None:
+    namespace = Namespace(world, "monitoring")
+    for kind in ("podmonitors", "prometheusrules"):
+        definition = Path(os.environ["PROMETHEUS_CRDS"], f"monitoring.coreos.com_{kind}.yaml")
+        namespace.kubectl("create", "-f", str(definition))
+        namespace.kubectl("wait", "--for=condition=established", f"crd/{kind}.monitoring.coreos.com")
+    alerts = {"enabled": True, "disabled": ["MusterAgentsLost"], "repositoryUrl": "https://git.example.com/muster/"}
+    monitoring = {"podMonitor": {"enabled": True}, "alerts": alerts, "dashboards": {"enabled": True}}
+    namespace.install("muster", {"monitoring": monitoring, "server": {"nodeSelector": {"pool": "none"}}})
+
+    monitor = namespace.get("podmonitor", "muster")["spec"]
+    selector = ",".join(f"{key}={value}" for key, value in monitor["selector"]["matchLabels"].items())
+    (pod,) = eventually("the pod", lambda: namespace.get("pods", "-l", selector)["items"])
+    ports = [port["name"] for port in pod["spec"]["containers"][0]["ports"]]
+    assert monitor["podMetricsEndpoints"][0]["port"] in ports
+
+    spec = namespace.get("prometheusrule", "muster")["spec"]
+    (namespace.directory / "rules.yaml").write_text(json.dumps(spec))
+    run("promtool", "check", "rules", namespace.directory / "rules.yaml")
+    rules = {rule["alert"]: rule for group in spec["groups"] for rule in group["rules"]}
+    assert len(rules) == (DEPLOY / "monitoring/alerts.yaml").read_text().count("- alert:") - 1
+    assert all('job="monitoring/muster"' in rule["expr"] and "job=~" not in rule["expr"] for rule in rules.values())
+    runbook = "https://git.example.com/muster/docs/operate/runbooks.md#musternoleader"
+    assert rules["MusterNoLeader"]["annotations"]["runbook_url"] == runbook
+    assert_refused(namespace.attempt_upgrade("muster", "monitoring.alerts.disabled={Other}"), "no such alert: Other")
+    assert_refused(namespace.attempt_upgrade("muster", "monitoring.podMonitor.enabled=false"), "would match no metrics")
+
+    shipped = {f"muster-{path.name}": path.read_text() for path in (DEPLOY / "monitoring/dashboards").iterdir()}
+    assert namespace.get("configmap", "muster-dashboards")["data"] == shipped
 
 
 def test_a_cluster_replaces_a_lost_volume_and_grows_without_restarts(world: World) -> None:

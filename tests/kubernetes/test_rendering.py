@@ -23,6 +23,13 @@ REFUSED = {
         ("certificates.source=cert-manager", "not installed"),
         ("ingress.api.host=a.example.com", "ingress.api.tlsSecret is not set"),
         ("backup.keep=0", "/backup/keep"),
+        ("backup.s3.url=a/b", "/backup/s3/url"),
+        ("backup.s3.url=s3://a/b", "backup.s3 has no credentials"),
+        ("backup.s3.credentialsSecret=a", "set backup.s3.url"),
+        ("backup.s3.url=s3://a,backup.existingClaim=a", "keep one"),
+        ("backup.s3.url=s3://a,backup.s3.credentialsSecret=a,backup.s3.endpoint=http://a", "backup.s3.allowHttp"),
+        ("monitoring.podMonitor.enabled=true", "need the Prometheus Operator"),
+        ("trustedProxies={proxy}", "/trustedProxies/0"),
         ("restore.file=../a", "/restore/file"),
         ("mode=cluster,cluster.initialMembers=2", "/cluster/initialMembers"),
         ("mode=cluster,cluster.initialMembers=5", "cluster.initialMembers exceeds"),
@@ -68,11 +75,19 @@ def test_rendering_passes_placement_flags_only_when_they_are_set(_: World) -> No
         return set(workload["spec"]["template"]["spec"]["containers"][0]["args"])
 
     settings = ",cluster.region=eu,cluster.zone=eu-a,cluster.partitions=16,cluster.replicationFactor=3"
+    settings += ",trustedProxies={10.0.0.0/8}"
     for kind, name, flags in [
         ("StatefulSet", "muster", {"--region=eu", "--zone=eu-a", "--partitions=16", "--replication-factor=3"}),
-        ("Deployment", "muster-gateway", {"--region=eu"}),
+        ("Deployment", "muster-gateway", {"--region=eu", "--trusted-proxy=10.0.0.0/8"}),
     ]:
         assert arguments(settings, kind, name) - arguments("", kind, name) == flags
+
+
+def test_rendering_gives_the_s3_jobs_their_service_account(_: World) -> None:
+    settings = "backup.enabled=true,backup.s3.url=s3://a,backup.s3.serviceAccountName=writer"
+    backup = render("muster", settings, "CronJob", "muster-backup")["spec"]["jobTemplate"]
+    restore = render("muster", f"{settings},restore.file=b", "Job", "muster-restore")
+    assert [job["spec"]["template"]["spec"]["serviceAccountName"] for job in (backup, restore)] == ["writer"] * 2
 
 
 def test_rendering_agrees_with_supervisor_config(_: World) -> None:

@@ -24,6 +24,13 @@ impl Exposed {
         of_name.map(|(_, _, value)| value).sum()
     }
 
+    /// The value of one series, written as it is exposed: `name{label="value"}`.
+    pub fn value(&self, series: &str) -> Option<f64> {
+        let mut samples = self.0.lines().filter_map(|line| line.rsplit_once(' '));
+        let (_, value) = samples.find(|(found, _)| *found == series)?;
+        value.parse().ok()
+    }
+
     /// The number of series of this name.
     pub fn series(&self, name: &str) -> usize {
         self.samples().filter(|(found, ..)| *found == name).count()
@@ -32,10 +39,9 @@ impl Exposed {
     /// Samples that docs/reference/metrics.md does not have under this name with these labels.
     pub fn unlisted(&self) -> BTreeSet<String> {
         let listed = listed();
-        let unlisted = self.samples().filter(|(name, labels, _)| {
-            let row = listed.get(*name);
-            row.is_none_or(|row| row.labels != *labels)
-        });
+        let unlisted = self
+            .samples()
+            .filter(|(name, labels, _)| labels_of(&listed, name).as_ref() != Some(labels));
         unlisted
             .map(|(name, labels, _)| format!("{name}{labels:?}"))
             .collect()
@@ -62,6 +68,21 @@ pub fn labels(series: &str) -> (&str, BTreeSet<String>) {
         .filter_map(|part| part.rsplit(',').next());
     let keys = keys.filter(|key| !key.is_empty()).map(str::to_owned);
     (name, keys.collect())
+}
+
+/// The labels that the manual gives the samples of this name, which may be part of a histogram.
+pub fn labels_of(listed: &BTreeMap<String, Listed>, name: &str) -> Option<BTreeSet<String>> {
+    if let Some(row) = listed.get(name) {
+        return Some(row.labels.clone());
+    }
+    let (family, part) = name.rsplit_once('_')?;
+    let histogram = listed.get(family).filter(|row| row.kind == "histogram")?;
+    let labels = histogram.labels.iter().cloned();
+    match part {
+        "bucket" => Some(labels.chain(["le".to_owned()]).collect()),
+        "sum" | "count" => Some(labels.collect()),
+        _ => None,
+    }
 }
 
 /// What the manual says of a metric.

@@ -103,6 +103,7 @@ pub struct Server {
     pub data: PathBuf,
     directory: Option<tempfile::TempDir>,
     options: Vec<String>,
+    environment: Vec<(String, String)>,
     program: PathBuf,
     process: Guard,
 }
@@ -117,6 +118,16 @@ impl Server {
 
     /// As [`Server::start`], with another program than the one under test.
     pub fn start_as(program: &Path, options: &[&str]) -> Self {
+        Server::launch(program, options, &[])
+    }
+
+    /// As [`Server::start`], with these environment variables.
+    pub fn start_in(environment: &[(&str, &str)], options: &[&str]) -> Self {
+        Server::launch(&binary(), options, environment)
+    }
+
+    fn launch(program: &Path, options: &[&str], environment: &[(&str, &str)]) -> Self {
+        let owned = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
         let directory = tempfile::Builder::new()
             .prefix("muster-test-")
             .tempdir()
@@ -127,6 +138,7 @@ impl Server {
             data: directory.path().join("data"),
             directory: Some(directory),
             options: options.iter().map(|option| (*option).to_owned()).collect(),
+            environment: environment.iter().map(owned).collect(),
             program: program.to_owned(),
             process: Guard(None),
         };
@@ -161,6 +173,7 @@ impl Server {
             .args(&self.options)
             .env_remove("MUSTER_TOKEN")
             .env_remove("OTEL_EXPORTER_OTLP_ENDPOINT")
+            .envs(self.environment.iter().cloned())
             .stdin(Stdio::null())
             .stdout(log.try_clone().unwrap())
             .stderr(log)

@@ -3,6 +3,7 @@
 
 mod api;
 mod backup;
+mod bridge;
 mod budgets;
 mod clock;
 mod cluster;
@@ -19,6 +20,7 @@ mod links;
 mod manual;
 mod membership;
 mod metrics;
+mod monitoring;
 mod notifications;
 mod overload;
 mod ownership;

@@ -5,10 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use gateway::cluster::{Cluster, Config};
 use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;
-use system_tests::metrics::{labels, listed};
+use system_tests::metrics::{labels, labels_of, listed};
 use tokio_util::sync::CancellationToken;
 
-const MANUAL: &str = include_str!("../../docs/operate/monitoring.md");
+fn read(path: &str) -> String {
+    std::fs::read_to_string(format!("{}/../{path}", env!("CARGO_MANIFEST_DIR"))).unwrap()
+}
 
 /// What a registry prints, as every process has it before its first agent.
 fn exposed() -> String {
@@ -56,21 +58,42 @@ async fn the_manual_lists_the_labels_of_every_metric() {
     for line in text.lines().filter(|line| !line.starts_with('#')) {
         let (series, _) = line.rsplit_once(' ').unwrap();
         let (name, labels) = labels(series);
-        assert_eq!(listed[name].labels, labels, "{line}");
+        assert_eq!(labels_of(&listed, name), Some(labels), "{line}");
     }
 }
 
 #[test]
-fn alarms_are_made_of_metrics_that_exist() {
+fn alerts_dashboards_and_runbooks_use_metrics_that_exist() {
     let listed = listed();
-    let is_word = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_';
-    let words = MANUAL.split(|c| !is_word(c));
-    let named: BTreeSet<&str> = words.filter(|word| word.starts_with("muster_")).collect();
-    assert!(named.len() > 10, "the manual has alarms: {named:?}");
-    for name in named {
-        assert!(
-            listed.contains_key(name),
-            "docs/operate/monitoring.md names {name}"
-        );
+    for path in [
+        "deploy/monitoring/alerts.yaml",
+        "deploy/monitoring/dashboards/fleet.json",
+        "deploy/monitoring/dashboards/control-plane.json",
+        "docs/operate/runbooks.md",
+    ] {
+        let text = read(path);
+        let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
+        let named: BTreeSet<&str> = words.filter(|word| word.starts_with("muster_")).collect();
+        assert!(named.len() > 3, "{path} names only {named:?}");
+        for name in named {
+            assert!(labels_of(&listed, name).is_some(), "{path} names {name}");
+        }
     }
+}
+
+#[test]
+fn every_alert_has_a_runbook_and_a_test_that_fires_it() {
+    let after = |path: &str, prefix: &str| -> BTreeSet<String> {
+        let text = read(path);
+        let lines = text.lines().map(str::trim);
+        let rest = lines.filter_map(|line| line.strip_prefix(prefix));
+        rest.map(str::to_lowercase).collect()
+    };
+    let rules = "deploy/monitoring/alerts.yaml";
+    let alerts = after(rules, "- alert: ");
+    assert!(alerts.len() > 10, "{alerts:?}");
+    assert_eq!(alerts, after(rules, "runbook: docs/operate/runbooks.md#"));
+    assert_eq!(alerts, after("docs/operate/runbooks.md", "### "));
+    let tests = "deploy/monitoring/alerts.test.yaml";
+    assert_eq!(alerts, after(tests, "- name: fires "));
 }

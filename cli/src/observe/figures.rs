@@ -59,10 +59,7 @@ impl Figures {
             match kind {
                 "gauge" => gauge(&self.meter, name, &self.scrape),
                 "counter" => counter(&self.meter, &format!("{name}_total"), &self.scrape),
-                "histogram" => {
-                    counter(&self.meter, &format!("{name}_count"), &self.scrape);
-                    counter(&self.meter, &format!("{name}_sum"), &self.scrape);
-                }
+                // Histograms record to OTLP themselves.
                 _ => {}
             }
         }

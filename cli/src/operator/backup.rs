@@ -1,5 +1,7 @@
 //! `muster backup`: everything that a server or cluster keeps, in one file, while it runs.
 
+mod s3;
+
 use std::fs::File;
 use std::io::BufWriter;
 use std::os::unix::fs::OpenOptionsExt;
@@ -19,18 +21,22 @@ use crate::operator::output::{Output, talk};
 use crate::render::backup as render;
 use crate::render::text::thousands;
 
+use s3::{Location, Staged};
+
 /// A backup during which a rollout began is made again, at most so often in all.
 const TRIES: usize = 3;
 
 const EXAMPLES: &str = "\
 A backup contains all configs, agent records, the audit log and token hashes, so protect it like the
 data directory. An encrypted backup is an age file and cannot be read without its key. The backup is
-written to a temporary file, verified and then renamed.
+written to a temporary file, verified and then renamed or uploaded. S3 is configured by the AWS_*
+environment variables.
 
 Examples:
   muster backup /backups/muster-$(date +%F).bak
   openssl rand -hex 32 > backup.key && muster backup muster.bak --key-file backup.key
   muster backup muster.bak --recipient \"$(age-keygen -y identity.txt)\"
+  muster backup s3://backups/muster/ --keep 7 --key-file backup.key
   muster backup verify muster.bak --key-file backup.key
   muster restore muster.bak --data-dir /var/lib/muster --key-file backup.key";
 
@@ -47,9 +53,12 @@ Examples:
 pub struct BackupArgs {
     #[command(subcommand)]
     pub command: Option<Command>,
-    /// Backup file to create; must not already exist
+    /// File or s3://BUCKET/KEY to create; must not already exist. In s3://BUCKET/DIRECTORY/, the name is muster-TIME.bak
     #[arg(required = true)]
     file: Option<PathBuf>,
+    /// After a backup to an S3 directory, delete all but the newest N objects named muster-TIME.bak in it
+    #[arg(long, value_name = "N")]
+    keep: Option<std::num::NonZeroUsize>,
     /// Encrypt the backup with the key in this file: 32 random bytes, raw or as 64 hex digits
     #[arg(long, value_name = "FILE")]
     key_file: Option<PathBuf>,
@@ -83,7 +92,7 @@ pub enum Command {
     /// Verify a backup's integrity and summarize its contents (offline)
     #[command(after_help = VERIFY_EXAMPLES)]
     Verify {
-        /// File created by `muster backup`
+        /// File or s3://BUCKET/KEY created by `muster backup`
         file: PathBuf,
         #[command(flatten)]
         key: KeyArgs,
@@ -107,6 +116,9 @@ pub struct Made {
     pub bytes: u64,
     /// Can it be read with a key only?
     pub encrypted: bool,
+    /// Where it was uploaded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub url: Option<String>,
     /// Every group in it.
     pub groups: Vec<Group>,
 }
@@ -127,37 +139,80 @@ pub async fn run(args: BackupArgs, client: &Client, out: Output) -> Result<(), F
     let file = args
         .file
         .ok_or_else(|| Failure::usage("no backup file was specified"))?;
-    if file.exists() {
-        let what = format!("{} already exists", file.display());
-        return Err(Failure::new(Code::Conflict, what)
-            .hint("choose another file name: backups never overwrite files"));
+    let location = Location::parse(&file)?;
+    if args.keep.is_some() && !location.as_ref().is_some_and(|at| at.is_directory) {
+        return Err(Failure::usage("--keep needs an S3 directory")
+            .hint("end the URL with a slash: s3://BUCKET/DIRECTORY/"));
     }
     let key = match args.recipient.as_slice() {
         [] => args.key_file.as_deref().map(Key::read),
         recipients => Some(Key::for_recipients(recipients)),
     };
     let key = key.transpose().map_err(|error| failure(&error))?;
-    let partial = beside(&file);
-    let made = make(&partial, key.as_ref(), client).await;
+    let object = location.map(Location::for_writing).transpose()?;
+    let made = match &object {
+        Some(object) => to_object(object, key.as_ref(), client).await?,
+        None => to_file(&file, key.as_ref(), client).await?,
+    };
+    if key.is_none() && !out.for_programs() {
+        talk("not encrypted: protect this file like the data directory");
+    }
+    let shown = out.show(&made, render::made);
+    if let Some((object, keep)) = object.zip(args.keep) {
+        for name in object.prune(keep.get()).await? {
+            talk(format!("deleted {name}"));
+        }
+    }
+    shown
+}
+
+/// Says what a backup is of. Needs no server.
+pub async fn verify(file: &Path, key: &KeyArgs, out: Output) -> Result<(), Failure> {
+    let key = key.read()?;
+    let staged = download(file).await?;
+    let file = staged.as_ref().map_or(file, |staged| &staged.path);
+    out.show(&check(file, key.as_ref())?, render::made)
+}
+
+/// A temporary copy of the backup at an S3 URL, or none for a local path.
+pub async fn download(file: &Path) -> Result<Option<Staged>, Failure> {
+    match Location::parse(file)? {
+        Some(location) => Box::pin(location.download()).await.map(Some),
+        None => Ok(None),
+    }
+}
+
+async fn to_file(file: &Path, key: Option<&Key>, client: &Client) -> Result<Made, Failure> {
+    if file.exists() {
+        let what = format!("{} already exists", file.display());
+        return Err(Failure::new(Code::Conflict, what)
+            .hint("choose another file name: backups never overwrite files"));
+    }
+    let partial = beside(file);
+    let made = make(&partial, key, client).await;
     let placed = made.and_then(|made| {
-        name(&partial, &file).map_err(|error| unwritable(&file, &error))?;
-        sync_parent(&file).map_err(|error| unwritable(&file, &error))?;
+        name(&partial, file).map_err(|error| unwritable(file, &error))?;
+        sync_parent(file).map_err(|error| unwritable(file, &error))?;
         Ok(made)
     });
     if placed.is_err() {
         // Nobody takes half a backup for one.
         let _gone = std::fs::remove_file(&partial);
     }
-    let made = placed?;
-    if key.is_none() && !out.for_programs() {
-        talk("not encrypted: protect this file like the data directory");
-    }
-    out.show(&made, render::made)
+    placed
 }
 
-/// Says what a backup is of. Needs no server.
-pub fn verify(file: &Path, key: &KeyArgs, out: Output) -> Result<(), Failure> {
-    out.show(&check(file, key.read()?.as_ref())?, render::made)
+async fn to_object(
+    object: &s3::Object,
+    key: Option<&Key>,
+    client: &Client,
+) -> Result<Made, Failure> {
+    object.check_absent().await?;
+    let staged = Staged::new()?;
+    let made = make(&staged.path, key, client).await?;
+    object.upload(&staged).await?;
+    let url = Some(object.url());
+    Ok(Made { url, ..made })
 }
 
 async fn make(partial: &Path, key: Option<&Key>, client: &Client) -> Result<Made, Failure> {
@@ -255,6 +310,7 @@ fn check(file: &Path, key: Option<&Key>) -> Result<Made, Failure> {
         version: header.version,
         bytes,
         encrypted: key.is_some(),
+        url: None,
         groups: groups.into_iter().map(group).collect(),
     })
 }

@@ -217,7 +217,7 @@ pub async fn run(command: Operator, connection: &Connection) -> Result<(), Failu
         Operator::Backup(backup::BackupArgs {
             command: Some(backup::Command::Verify { file, key }),
             ..
-        }) => backup::verify(&file, &key, out),
+        }) => backup::verify(&file, &key, out).await,
         Operator::Backup(args) => backup::run(args, &Client::connect(connection).await?, out).await,
         Operator::Audit(audit::Command::Check { files }) => audit::check::run(&files, out),
         Operator::Audit(command) => {

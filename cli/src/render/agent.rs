@@ -76,6 +76,7 @@ pub fn whole(answer: &api::AgentDetail, usage: &str, look: &Look) -> String {
             .map(|claim| format!("{}\n", clean(claim)))
             .collect(),
     );
+    section("Collectors", super::bridge::collectors(&answer.collectors));
     section("Config", config(answer, look));
     section("Drift", answer.drift.iter().map(drift).collect());
     section(

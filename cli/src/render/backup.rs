@@ -22,8 +22,9 @@ pub fn made(made: &Made, _: &Look) -> String {
             thousands(group.rows),
         ]
     });
+    let stored = (made.url.as_ref()).map_or(String::new(), |url| format!("\nstored as {url}"));
     format!(
-        "backup of cluster {of}, made {} by version {}{restored}\n{}, {} bytes, {}\n\n{}",
+        "backup of cluster {of}, made {} by version {}{restored}\n{}, {} bytes, {}{stored}\n\n{}",
         timestamp(made.at_ms),
         clean(&made.version),
         plural(made.groups.len() as u64, "group"),
@@ -52,6 +53,7 @@ mod tests {
                 version: "0.1.0".into(),
                 bytes: 12_345,
                 encrypted: true,
+                url: None,
                 groups: vec![Group {
                     name: "control".into(),
                     applied: 1_234,

@@ -8,6 +8,7 @@ pub mod at;
 pub mod audit;
 pub mod backup;
 pub mod beside;
+mod bridge;
 pub mod budget;
 pub mod catalog;
 pub mod certificate;

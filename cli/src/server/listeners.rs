@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
+use axum::middleware::from_fn_with_state;
 use futures::FutureExt;
+use gateway::api_metrics::ApiMetrics;
 use gateway::{Access, Gateway, Link};
 use prometheus_client::registry::Registry;
 use tokio_util::sync::CancellationToken;
@@ -73,12 +75,13 @@ pub async fn listen<L: Link, A: Access + Clone>(
                 .build_v1alpha()
                 .context("the API's descriptors")?,
         );
+    let measure = from_fn_with_state(bound.metrics().api, ApiMetrics::measure);
     let services = gateway::api::Services {
         router: own
             .prepare()
             .into_axum_router()
             .merge(muster_console::router())
-            .fallback_service(behind.api),
+            .fallback_service(behind.api.layer(measure)),
         open_paths: muster_console::paths(),
         registry,
         ready: behind.ready,

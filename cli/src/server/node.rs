@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::Context;
 use axum::body::Body;
 use axum::extract::Request;
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use futures::{Stream, StreamExt};
 use node::Node;
 use node::api::{Actor, Role};
@@ -420,18 +420,8 @@ fn routes(door: &Door, registry: Arc<Registry>) -> axum::Router {
         )
         .route(
             "/metrics",
-            axum::routing::get(move || async move {
-                let mut text = String::new();
-                match prometheus_client::encoding::text::encode(&mut text, &registry) {
-                    Ok(()) => {
-                        let kind = (axum::http::header::CONTENT_TYPE, gateway::api::OPEN_METRICS);
-                        ([kind], text).into_response()
-                    }
-                    Err(_) => {
-                        let failed = axum::http::StatusCode::INTERNAL_SERVER_ERROR;
-                        (failed, "metrics cannot be printed\n").into_response()
-                    }
-                }
+            axum::routing::get(move |headers: axum::http::HeaderMap| async move {
+                gateway::exposition::respond(&registry, &headers)
             }),
         )
         .fallback(move |request| {

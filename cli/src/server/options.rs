@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context;
-use gateway::{Limits, Listener, TlsFiles};
+use gateway::{IpNet, Limits, Listener, TlsFiles, TrustedProxies};
 use node::cluster::Cluster;
-use node::{Config, otelcol, partition};
+use node::{Config, memory, otelcol, partition};
 
 use crate::observe;
 
@@ -29,6 +29,9 @@ pub struct State {
     #[command(flatten)]
     timers: TimingArgs,
 }
+
+/// Approximate memory of one gateway session.
+const SESSION_BYTES: usize = 150;
 
 /// With less everybody would be late.
 const LEAST: Duration = Duration::from_millis(100);
@@ -139,6 +142,10 @@ pub struct Edge {
     #[arg(long, value_name = "ORIGIN")]
     pub allow_origin: Vec<String>,
 
+    /// Take client addresses from X-Forwarded-For if the peer is in this address or CIDR range (repeatable)
+    #[arg(long, env = "MUSTER_TRUSTED_PROXIES", value_delimiter = ',', value_name = "CIDR", value_parser = TrustedProxies::parse_range)]
+    pub trusted_proxy: Vec<IpNet>,
+
     /// Maximum size of an agent message in MiB, before and after decompression
     #[arg(long, default_value_t = 64, value_name = "MIB", value_parser = clap::value_parser!(u32).range(1..=1024))]
     pub max_message_mib: u32,
@@ -200,8 +207,9 @@ impl Certificates {
 /// What the process shows of itself.
 #[derive(clap::Args, Clone, Debug)]
 pub struct Log {
-    /// Export Muster's own traces and metrics to this OTLP/gRPC endpoint
-    #[arg(long, env = "OTEL_EXPORTER_OTLP_ENDPOINT", value_name = "URL")]
+    /// Export Muster's own traces and metrics to this OTLP endpoint, instead of OTEL_EXPORTER_OTLP_ENDPOINT. The other
+    /// standard OTEL_* variables apply to both
+    #[arg(long, value_name = "URL")]
     pub otlp_endpoint: Option<String>,
 
     /// Log format
@@ -280,14 +288,22 @@ impl Edge {
             tls: tls.map(|(certificate, key)| TlsFiles { certificate, key }),
             insecure_public: self.insecure_public,
             origins: self.allow_origin.clone(),
+            trusted_proxies: TrustedProxies::new(&self.trusted_proxy),
         }
     }
 
     /// The limits as they were set.
     pub fn limits(&self) -> anyhow::Result<Limits> {
+        let (limit, default) = (memory::limit(), Limits::default());
+        let receive_bytes = self.max_message_mib as usize * 1024 * 1024;
+        // The largest message has to fit, before and after decompression.
+        let in_flight_bytes = memory::share(limit, 4, default.in_flight_bytes)
+            .max(default.in_flight_bytes.min(2 * receive_bytes));
         let mut limits = Limits {
-            receive_bytes: self.max_message_mib as usize * 1024 * 1024,
-            ..Limits::default()
+            receive_bytes,
+            in_flight_bytes,
+            sessions: memory::share(limit, 8 * SESSION_BYTES, default.sessions),
+            ..default
         };
         for (name, value) in &self.limit {
             limits.set(name, value)?;

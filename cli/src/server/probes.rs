@@ -36,7 +36,7 @@ impl Probes {
             address,
             tls: None,
             insecure_public: true,
-            origins: Vec::new(),
+            ..Listener::loopback(0)
         };
         let limits = Limits {
             connections: CONNECTIONS,

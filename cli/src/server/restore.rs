@@ -6,7 +6,8 @@ use anyhow::Context;
 use raft::NodeId;
 
 use super::options::private_dir;
-use crate::operator::backup::KeyArgs;
+use crate::exit::Failure;
+use crate::operator::backup::{KeyArgs, download};
 use crate::operator::output::talk;
 use crate::render::text::{plural, timestamp};
 
@@ -19,6 +20,7 @@ Examples:
   muster restore muster.bak --data-dir /var/lib/muster
   muster restore muster.bak --data-dir /var/lib/muster --key-file backup.key
   muster restore muster.bak --data-dir /var/lib/muster --identity identity.txt
+  muster restore s3://backups/muster/muster-20300131T021700Z.bak --data-dir /var/lib/muster
 Start a single server on the restored data:
   muster serve --data-dir /var/lib/muster
 Or start the first node of a cluster; other nodes --join with empty data directories:
@@ -31,7 +33,7 @@ Then check for halted rollouts and conflicts:
 #[derive(clap::Args, Debug)]
 #[command(after_help = EXAMPLES)]
 pub struct RestoreArgs {
-    /// File created by `muster backup`
+    /// File or s3://BUCKET/KEY created by `muster backup`
     file: PathBuf,
     /// Where to restore to: empty, or not there yet
     #[arg(long, env = "MUSTER_DATA_DIR", value_name = "DIR")]
@@ -41,14 +43,13 @@ pub struct RestoreArgs {
 }
 
 /// Restores, and says what to do next.
-pub async fn run(args: RestoreArgs) -> anyhow::Result<()> {
-    let key = args
-        .key
-        .read()
-        .map_err(|failure| anyhow::anyhow!("{failure}"))?;
+pub async fn run(args: RestoreArgs) -> Result<(), Failure> {
+    let key = args.key.read()?;
+    let staged = download(&args.file).await?;
+    let file = staged.as_ref().map_or(&args.file, |staged| &staged.path);
     private_dir(&args.data_dir)?;
     // One process is node 1, and so is who founds a cluster of it.
-    let restoring = ::node::backup::restore(&args.file, &args.data_dir, key, NodeId(1));
+    let restoring = ::node::backup::restore(file, &args.data_dir, key, NodeId(1));
     let restored = Box::pin(restoring).await.with_context(|| {
         format!(
             "cannot restore {} from {}",

@@ -1,14 +1,17 @@
 //! What the controller counts of its own looks, for whoever watches it. Nothing is decided by it.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use fleet::rollout::{Step, Verdict, Waiting};
 
 /// Shared with who shows it. It is written twice a second.
 #[derive(Default)]
-pub struct Tally(Mutex<Counts>);
+pub struct Tally {
+    counts: Mutex<Counts>,
+    observer: OnceLock<Box<dyn Fn(Duration) + Send + Sync>>,
+}
 
 /// Since this node runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -46,8 +49,16 @@ impl Tally {
         self.state().clone()
     }
 
+    /// Calls `observer` with the duration of each reconcile pass. Only the first observer is kept.
+    pub fn on_pass(&self, observer: impl Fn(Duration) + Send + Sync + 'static) {
+        self.observer.get_or_init(|| Box::new(observer));
+    }
+
     /// A look has ended.
     pub(super) fn looked(&self, took: Duration, unread: &[String], gates: Gates) {
+        if let Some(observer) = self.observer.get() {
+            observer(took);
+        }
         let mut counts = self.state();
         counts.looks += 1;
         counts.looking += took;
@@ -76,7 +87,7 @@ impl Tally {
     }
 
     fn state(&self) -> MutexGuard<'_, Counts> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.counts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

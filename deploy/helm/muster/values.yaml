@@ -101,6 +101,9 @@ ingress:
   opamp: {host: "", tlsSecret: "", annotations: {}}
   api: {host: "", tlsSecret: "", annotations: {}}
 
+# Addresses or CIDR ranges of the proxies, such as Ingress controllers, whose X-Forwarded-For names the client.
+trustedProxies: []
+
 # The peer port accepts only this release's pods. Each list holds NetworkPolicy peers; an empty one allows everyone.
 networkPolicy:
   enabled: true
@@ -118,12 +121,45 @@ backup:
   # Default: the chart creates a claim, which outlives the release.
   existingClaim: ""
   storage:
+    # With S3, this limits the temporary copy that a Job keeps on its host.
     size: 20Gi
     className: ""
+  s3:
+    # s3://BUCKET/DIRECTORY, used by this release alone. Backups go there instead of to a claim.
+    url: ""
+    # Default: AWS.
+    endpoint: ""
+    region: us-east-1
+    allowHttp: false
+    # A Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+    credentialsSecret: ""
+    # Or your service account for the backup and restore Jobs, with IRSA or EKS Pod Identity.
+    serviceAccountName: ""
+    # A Secret whose key `ca.crt` verifies the endpoint.
+    caSecret: ""
 
 restore:
-  # A file on the backup volume. While this is set, a Job restores it and no server runs.
+  # A file on the backup volume, or in backup.s3.url. While this is set, a Job restores it and no server runs.
   file: ""
+
+monitoring:
+  # For the PodMonitor and the PrometheusRule, if your Prometheus selects them by label.
+  labels: {}
+  podMonitor:
+    enabled: false
+    interval: 15s
+  alerts:
+    enabled: false
+    # The job that scrapes this release. Default: the PodMonitor's.
+    job: ""
+    # Names of alerts to leave out.
+    disabled: []
+    # Where your copy of this repository can be browsed. Adds a runbook_url to each alert.
+    repositoryUrl: ""
+  # A ConfigMap for Grafana's dashboard sidecar.
+  dashboards:
+    enabled: false
+    labels: {grafana_dashboard: "1"}
 
 # The backup, restore and rebalance Jobs. A restore uses server.resources.
 jobs:

@@ -98,7 +98,8 @@ async fn route<L: Link, A: Access>(
             return draining();
         }
         edge.exchange.metrics.refused.unauthorised.inc();
-        edge.access.denied("opamp", connection.peer.ip());
+        edge.access
+            .denied("opamp", connection.client(request.headers()).ip());
         return unauthorised();
     };
     if !negotiate::is_protobuf(request.headers()) {
@@ -129,7 +130,7 @@ async fn post<L: Link, A: Access>(
         };
     let source = Source {
         connection: connection.number,
-        peer: connection.peer,
+        peer: connection.client(request.headers()),
         token,
         holder: None,
     };

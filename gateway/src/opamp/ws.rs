@@ -70,9 +70,17 @@ pub fn upgrade<L: Link, A: Access>(
         return text(StatusCode::BAD_REQUEST, "bad Sec-WebSocket-Key\n");
     };
     let revoked = edge.revocations.watch(guard::bearer(request.headers()));
+    let peer = connection.client(request.headers());
     let upgraded = hyper::upgrade::on(request);
     let tasks = connection.shared().tasks.clone();
-    tasks.spawn(serve(edge.clone(), connection, token, revoked, upgraded));
+    tasks.spawn(serve(
+        edge.clone(),
+        connection,
+        peer,
+        token,
+        revoked,
+        upgraded,
+    ));
     let mut answer = Response::new(Full::default());
     *answer.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
     let headers = answer.headers_mut();
@@ -135,6 +143,7 @@ fn is_version_13(headers: &HeaderMap) -> bool {
 async fn serve<L: Link, A: Access>(
     edge: Arc<Edge<L, A>>,
     connection: Arc<Connection>,
+    peer: std::net::SocketAddr,
     token: String,
     revoked: CancellationToken,
     upgraded: OnUpgrade,
@@ -150,7 +159,7 @@ async fn serve<L: Link, A: Access>(
     };
     let source = Source {
         connection: connection.number,
-        peer: connection.peer,
+        peer,
         token,
         holder: Some(holder),
     };

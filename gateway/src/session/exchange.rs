@@ -305,6 +305,7 @@ impl<L: Link> Exchange<L> {
     async fn report(&self, report: edge::Report) -> Result<(Instant, edge::Answer), Refusal> {
         let asked = Instant::now();
         let answer = timeout(self.limits.report_timeout, self.link.report(report)).await;
+        self.metrics.report_duration.record(asked.elapsed());
         match answer {
             Ok(answer) => Ok((asked, answer)),
             Err(LinkError::Unavailable { retry_after }) => {

@@ -114,8 +114,8 @@ impl<M: StateMachine> Group<M> {
     pub async fn propose(&self, entry: Bytes) -> Result<Vec<u8>, ProposeError> {
         check_size(&entry)?;
         let _under_way = UnderWay::new(&self.shared.counters.proposals, 1);
-        let answer = tokio::time::timeout(self.shared.propose_timeout, self.gather(entry));
-        answer.await.unwrap_or(Err(ProposeError::Unknown))
+        let began = tokio::time::Instant::now();
+        self.committed(began, self.gather(entry)).await
     }
 
     /// Replicates entries in order. One answer each, same order.
@@ -123,7 +123,7 @@ impl<M: StateMachine> Group<M> {
     /// Not as one: whatever becomes of an entry, also that it is too large, the others go ahead.
     pub async fn propose_many(&self, entries: Vec<Bytes>) -> Vec<Result<Vec<u8>, ProposeError>> {
         let _under_way = UnderWay::new(&self.shared.counters.proposals, entries.len());
-        let deadline = tokio::time::Instant::now() + self.shared.propose_timeout;
+        let began = tokio::time::Instant::now();
         let proposed: Vec<_> = entries
             .into_iter()
             .map(|entry| check_size(&entry).map(|()| self.gather(entry)))
@@ -131,14 +131,25 @@ impl<M: StateMachine> Group<M> {
         let mut answers = Vec::with_capacity(proposed.len());
         for one in proposed {
             answers.push(match one {
-                Ok(answer) => {
-                    let answer = tokio::time::timeout_at(deadline, answer).await;
-                    answer.unwrap_or(Err(ProposeError::Unknown))
-                }
+                Ok(answer) => self.committed(began, answer).await,
                 Err(too_large) => Err(too_large),
             });
         }
         answers
+    }
+
+    /// Waits for the result of a proposal made at `began`, and reports how long a successful one took.
+    async fn committed(
+        &self,
+        began: tokio::time::Instant,
+        answer: impl Future<Output = gather::Answer>,
+    ) -> gather::Answer {
+        let answer = tokio::time::timeout_at(began + self.shared.propose_timeout, answer).await;
+        let answer = answer.unwrap_or(Err(ProposeError::Unknown))?;
+        if let Some(observer) = self.shared.store.commit_observer.get() {
+            observer(self.shared.group, began.elapsed());
+        }
+        Ok(answer)
     }
 
     /// It is in the queue when this returns; its answer is waited for.

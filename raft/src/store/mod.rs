@@ -17,7 +17,7 @@ mod syncs;
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -69,6 +69,8 @@ pub struct DiskUse {
     pub is_slow: bool,
 }
 
+type CommitObserver = Box<dyn Fn(GroupId, Duration) + Send + Sync>;
+
 /// Closes the store when the last handle goes, whatever groups still hold of it.
 struct Owner(Arc<Shared>);
 
@@ -84,6 +86,8 @@ pub(crate) struct Shared {
     pub queue: Arc<Queue>,
     pub stop: Arc<FailStop>,
     pub snapshots: PathBuf,
+    /// See [`Store::on_commit`].
+    pub commit_observer: OnceLock<CommitObserver>,
     id: StoreId,
     incoming: Scratch,
     /// Groups that run, so that none does twice.
@@ -144,6 +148,7 @@ impl Store {
             .map_err(in_file(dir))?,
         ];
         let shared = Shared {
+            commit_observer: OnceLock::new(),
             db,
             queue,
             stop,
@@ -187,6 +192,18 @@ impl Store {
             sync_time,
             is_slow,
         }
+    }
+
+    /// Calls `observer` with the duration of each fsync of the log. Only the first observer is kept.
+    pub fn on_log_sync(&self, observer: impl Fn(Duration) + Send + Sync + 'static) {
+        let slot = &self.shared.stop.syncs.observer;
+        slot.get_or_init(|| Box::new(observer));
+    }
+
+    /// Calls `observer` with the time that each successful proposal took. Only the first observer is kept.
+    pub fn on_commit(&self, observer: impl Fn(GroupId, Duration) + Send + Sync + 'static) {
+        let slot = &self.shared.commit_observer;
+        slot.get_or_init(|| Box::new(observer));
     }
 
     /// Directory of files being received, within the store's own; emptied at open.

@@ -1,7 +1,7 @@
 //! How long fsyncs of the log take, and whether the disk is fit for a leader.
 
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 /// Followers take a leader for gone after a few seconds. One of whose log a single fsync takes so long answers too late for
@@ -31,6 +31,8 @@ pub(crate) struct Syncs {
     in_doubt: AtomicBool,
     /// Since the store was opened; 0: it never was.
     unfit_until_ms: AtomicU64,
+    /// See [`crate::Store::on_log_sync`].
+    pub(crate) observer: OnceLock<Box<dyn Fn(Duration) + Send + Sync>>,
 }
 
 impl Syncs {
@@ -44,6 +46,7 @@ impl Syncs {
             slow_ms: AtomicU64::new(0),
             in_doubt: AtomicBool::new(false),
             unfit_until_ms: AtomicU64::new(0),
+            observer: OnceLock::new(),
         }
     }
 
@@ -103,6 +106,9 @@ impl Syncs {
         let micros = u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
         self.count.fetch_add(1, Ordering::Relaxed);
         self.micros.fetch_add(micros, Ordering::Relaxed);
+        if let Some(observer) = self.observer.get() {
+            observer(time);
+        }
         if time < SLOW {
             self.slow_in_a_row.store(0, Ordering::Relaxed);
             self.in_doubt.store(false, Ordering::Relaxed);

@@ -83,6 +83,9 @@ topologySpreadConstraints:
 - --api-listen={{ .Values.bindAddress }}:4321
 - --tls-cert=/etc/muster/tls/tls.crt
 - --tls-key=/etc/muster/tls/tls.key
+{{- range .Values.trustedProxies }}
+- {{ printf "--trusted-proxy=%s" . | quote }}
+{{- end }}
 {{- end }}
 
 {{- define "muster.edgePorts" -}}
@@ -111,4 +114,60 @@ topologySpreadConstraints:
       - secret:
           name: {{ include "muster.adminSecret" . | quote }}
           items: [{key: token, path: token}]
+{{- end }}
+
+{{/* The next four give the backup and restore Jobs their storage: a bucket, or the backup claim. */}}
+{{- define "muster.backupPod" -}}
+{{- with .Values.backup.s3.serviceAccountName -}}
+serviceAccountName: {{ quote . }}
+{{- end }}
+{{- end }}
+
+{{- define "muster.s3Env" -}}
+{{- with .Values.backup.s3 -}}
+- {name: TMPDIR, value: /backups}
+- {name: AWS_REGION, value: {{ quote .region }}}
+{{- with .endpoint }}
+- {name: AWS_ENDPOINT_URL, value: {{ quote . }}}
+{{- end }}
+{{- if .allowHttp }}
+- {name: AWS_ALLOW_HTTP, value: "true"}
+{{- end }}
+{{- if .caSecret }}
+- {name: AWS_CA_BUNDLE, value: /etc/muster/s3/ca.crt}
+{{- end }}
+{{- with $secret := .credentialsSecret }}
+{{- range list "AWS_ACCESS_KEY_ID" "AWS_SECRET_ACCESS_KEY" }}
+- name: {{ . }}
+  valueFrom: {secretKeyRef: {name: {{ quote $secret }}, key: {{ . }}}}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Takes (list $ READ_ONLY), which applies to the claim. */}}
+{{- define "muster.backupMounts" -}}
+{{- $backup := (first .).Values.backup -}}
+- {name: backups, mountPath: /backups, readOnly: {{ and (last .) (not $backup.s3.url) }}}
+{{- if $backup.keySecret }}
+- {name: key, mountPath: /etc/muster/backup, readOnly: true}
+{{- end }}
+{{- if $backup.s3.caSecret }}
+- {name: s3-ca, mountPath: /etc/muster/s3, readOnly: true}
+{{- end }}
+{{- end }}
+
+{{- define "muster.backupVolumes" -}}
+{{- $backup := .Values.backup -}}
+{{- if $backup.s3.url -}}
+- {name: backups, emptyDir: {sizeLimit: {{ quote $backup.storage.size }}}}
+{{- else -}}
+- {name: backups, persistentVolumeClaim: {claimName: {{ include "muster.backupClaim" . | quote }}}}
+{{- end }}
+{{- with $backup.keySecret }}
+- {name: key, secret: {secretName: {{ quote . }}}}
+{{- end }}
+{{- with $backup.s3.caSecret }}
+- {name: s3-ca, secret: {secretName: {{ quote . }}, items: [{key: ca.crt, path: ca.crt}]}}
+{{- end }}
 {{- end }}

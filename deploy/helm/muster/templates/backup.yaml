@@ -1,6 +1,6 @@
 {{- $name := include "muster.name" . }}
 {{- $backup := .Values.backup }}
-{{- if and $backup.enabled (not $backup.existingClaim) }}
+{{- if and $backup.enabled (not $backup.existingClaim) (not $backup.s3.url) }}
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
@@ -26,10 +26,20 @@ spec:
           labels: {{- include "muster.labels" (list . "backup") | nindent 12 }}
         spec:
           {{- include "muster.pod" (list . .Values.jobs) | nindent 10 }}
+          {{- include "muster.backupPod" . | nindent 10 }}
           restartPolicy: Never
           containers:
             - name: backup
               {{- include "muster.container" (list . .Values.jobs) | nindent 14 }}
+              {{- if $backup.s3.url }}
+              args:
+                - backup
+                - {{ printf "%s/" (trimSuffix "/" $backup.s3.url) | quote }}
+                - --keep={{ $backup.keep }}
+                {{- if $backup.keySecret }}
+                - --key-file=/etc/muster/backup/key
+                {{- end }}
+              {{- else }}
               command:
                 - /bin/sh
                 - -c
@@ -38,20 +48,19 @@ spec:
               {{- if $backup.keySecret }}
               args: [--key-file=/etc/muster/backup/key]
               {{- end }}
+              {{- end }}
               env:
                 {{- include "muster.clientEnv" . | nindent 16 }}
+                {{- if $backup.s3.url }}
+                {{- include "muster.s3Env" . | nindent 16 }}
+                {{- else }}
                 - {name: PREFIX, value: {{ quote $name }}}
                 - {name: KEEP, value: {{ quote $backup.keep }}}
+                {{- end }}
               volumeMounts:
                 {{- include "muster.clientMount" . | nindent 16 }}
-                - {name: backups, mountPath: /backups}
-                {{- if $backup.keySecret }}
-                - {name: key, mountPath: /etc/muster/backup, readOnly: true}
-                {{- end }}
+                {{- include "muster.backupMounts" (list . false) | nindent 16 }}
           volumes:
             {{- include "muster.clientVolume" . | nindent 12 }}
-            - {name: backups, persistentVolumeClaim: {claimName: {{ include "muster.backupClaim" . | quote }}}}
-            {{- with $backup.keySecret }}
-            - {name: key, secret: {secretName: {{ quote . }}}}
-            {{- end }}
+            {{- include "muster.backupVolumes" . | nindent 12 }}
 {{- end }}

@@ -22,6 +22,31 @@
 {{- end }}
 {{- end }}
 
+{{- with .Values.backup.s3 }}
+{{- if not .url }}
+{{- range $key, $value := omit . "region" }}
+{{- if $value }}
+{{- fail (printf "backup.s3.%s has no effect: set backup.s3.url" $key) }}
+{{- end }}
+{{- end }}
+{{- else if $.Values.backup.existingClaim }}
+{{- fail "backup.s3.url and backup.existingClaim are both set: keep one" }}
+{{- else if not (or .credentialsSecret .serviceAccountName) }}
+{{- fail "backup.s3 has no credentials: set backup.s3.credentialsSecret or backup.s3.serviceAccountName" }}
+{{- else if and (hasPrefix "http:" .endpoint) (not .allowHttp) }}
+{{- fail "backup.s3.endpoint is not encrypted: use https, or set backup.s3.allowHttp" }}
+{{- end }}
+{{- end }}
+
+{{- with .Values.monitoring }}
+{{- if and (or .podMonitor.enabled .alerts.enabled) (not ($.Capabilities.APIVersions.Has "monitoring.coreos.com/v1")) }}
+{{- fail "monitoring.podMonitor and monitoring.alerts need the Prometheus Operator: install it, or pass `--api-versions monitoring.coreos.com/v1` to `helm template`" }}
+{{- end }}
+{{- if and .alerts.enabled (not .podMonitor.enabled) (not .alerts.job) }}
+{{- fail "monitoring.alerts would match no metrics: set monitoring.podMonitor.enabled, or name your scrape job in monitoring.alerts.job" }}
+{{- end }}
+{{- end }}
+
 {{- if $isCluster }}
 {{- if gt (int $cluster.initialMembers) (int $cluster.nodes) }}
 {{- fail "cluster.initialMembers exceeds cluster.nodes: bootstrap needs all initial members, so raise cluster.nodes" }}

@@ -20,27 +20,25 @@ spec:
       labels: {{- include "muster.labels" (list . "restore") | nindent 8 }}
     spec:
       {{- include "muster.pod" (list . .Values.server) | nindent 6 }}
+      {{- include "muster.backupPod" . | nindent 6 }}
       restartPolicy: Never
       containers:
         - name: restore
           {{- include "muster.container" (list . .Values.server) | nindent 10 }}
           args:
             - restore
-            - /backups/{{ .Values.restore.file }}
+            - {{ printf "%s/%s" (trimSuffix "/" .Values.backup.s3.url | default "/backups") .Values.restore.file | quote }}
             - --data-dir=/var/lib/muster/data
             {{- if .Values.backup.keySecret }}
             - --key-file=/etc/muster/backup/key
             {{- end }}
+          {{- if .Values.backup.s3.url }}
+          env: {{- include "muster.s3Env" . | nindent 12 }}
+          {{- end }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/muster}
-            - {name: backups, mountPath: /backups, readOnly: true}
-            {{- if .Values.backup.keySecret }}
-            - {name: key, mountPath: /etc/muster/backup, readOnly: true}
-            {{- end }}
+            {{- include "muster.backupMounts" (list . true) | nindent 12 }}
       volumes:
         - {name: data, persistentVolumeClaim: {claimName: {{ $claim }}}}
-        - {name: backups, persistentVolumeClaim: {claimName: {{ include "muster.backupClaim" . | quote }}}}
-        {{- with .Values.backup.keySecret }}
-        - {name: key, secret: {secretName: {{ quote . }}}}
-        {{- end }}
+        {{- include "muster.backupVolumes" . | nindent 8 }}
 {{- end }}

@@ -1,5 +1,6 @@
 //! The fleet as it is: questions about it, and what a person may do to an agent.
 
+mod bridge;
 mod counts;
 mod drifted;
 mod filter;

@@ -226,6 +226,9 @@ impl Api {
         detail.first_seen_ms = agent.first_seen_ms;
         detail.number = agent.number;
         self.bodies(client, agent, &mut detail)?;
+        if row.many_collectors() {
+            detail.collectors = super::bridge::collectors(&detail);
+        }
         detail.drift = self.drift(&row, &desired, &detail.effective);
         let mut shown = api::Agent {
             drift: detail.drift.iter().map(|d| d.kind.clone()).collect(),

@@ -1,0 +1,32 @@
+//! The collectors behind an opamp-bridge.
+
+use proto::api;
+
+use crate::render::table::table;
+use crate::render::text::{clean, or_dash};
+
+/// One row for each, or nothing for an agent that is not a bridge.
+pub fn collectors(collectors: &[api::BridgedCollector]) -> String {
+    if collectors.is_empty() {
+        return String::new();
+    }
+    let row = |collector: &api::BridgedCollector| {
+        let label = match (collector.has_config, collector.managed) {
+            (false, _) => "-",
+            (true, true) => "managed",
+            (true, false) => "reporting",
+        };
+        vec![
+            clean(&collector.namespace),
+            clean(&collector.name),
+            or_dash(&collector.mode),
+            or_dash(&collector.version),
+            format!("{}/{}", collector.running_pods, collector.pods),
+            label.to_owned(),
+        ]
+    };
+    table(
+        &["NAMESPACE", "NAME", "MODE", "VERSION", "RUNNING", "LABEL"],
+        collectors.iter().map(row),
+    )
+}
