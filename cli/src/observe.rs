@@ -70,7 +70,8 @@ pub fn start(format: Format, otlp: Option<&str>) -> anyhow::Result<Telemetry> {
     // Each report has three spans: logs do not put them into words, and how much is logged says nothing of traces.
     let is_event = filter_fn(|what| !what.is_span()).with_max_level_hint(Level::TRACE);
     let logs = Layer::and_then(text, json).with_filter(is_event.and(filter));
-    let ours = Targets::new().with_targets([("gateway", Level::INFO), ("node", Level::INFO)]);
+    let crates = ["gateway", "node", "partition", "control"];
+    let ours = Targets::new().with_targets(crates.map(|name| (name, Level::INFO)));
     let layers =
         std::iter::once(logs.boxed()).chain(spans.map(|spans| spans.with_filter(ours).boxed()));
     tracing_subscriber::registry()
