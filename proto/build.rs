@@ -5,7 +5,7 @@ use prost_types::field_descriptor_proto::{Label, Type};
 use prost_types::{DescriptorProto, FileDescriptorSet};
 use tonic_prost_build::Builder;
 
-const FILES: [&str; 18] = [
+const FILES: [&str; 19] = [
     "opamp/v1/opamp.proto",
     "muster/edge/v1/edge.proto",
     "muster/cluster/v1/cluster.proto",
@@ -13,6 +13,7 @@ const FILES: [&str; 18] = [
     "muster/store/v1/store.proto",
     "muster/store/v1/oversight.proto",
     "muster/store/v1/retention.proto",
+    "muster/store/v1/enrolment.proto",
     "muster/v1/types.proto",
     "muster/v1/agents.proto",
     "muster/v1/families.proto",

@@ -10,7 +10,7 @@ import './styles/index.css'
 
 applyTheme(storedTheme())
 // Every page waits for the caller, so request it while the page's module downloads. `App` shows a failure.
-queryClient.query(apiQuery(rpc.getCaller, {})).catch(() => undefined)
+if (location.pathname !== '/signin') queryClient.query(apiQuery(rpc.getCaller, {})).catch(() => undefined)
 
 const root = document.getElementById('root')
 if (!root) throw new Error('index.html has no #root element')

@@ -11,6 +11,7 @@ const page = (path: string, load: () => Promise<{ default: ComponentType }>) => 
 
 // The server returns index.html only for known prefixes, so a new top-level path must be added there too.
 export const router = createBrowserRouter([
+  { ...page('/signin', () => import('./shell/SignInCallback')), HydrateFallback: Skeleton, ErrorBoundary: RouteError },
   {
     Component: App,
     HydrateFallback: Skeleton,

@@ -25,6 +25,8 @@ use crate::{exposition, json, revocation};
 const USER_HEADER: &str = "muster-user";
 const USER_LENGTH_MAX: usize = 64;
 
+const NO_TOKEN: &str = "a valid operator token is needed: authorization: Bearer <token>";
+
 /// What the operators' listener serves.
 pub struct Services {
     /// gRPC services and pages. Handlers find the `Operator` among the request's extensions.
@@ -160,11 +162,27 @@ impl<A: Access> Api<A> {
             None if self.is_open(request.uri().path()) => {}
             None if !self.access.is_known() => return unknown(request.headers(), is_json),
             None => {
-                self.access.denied("api", peer.ip());
-                return unauthenticated(request.headers(), is_json);
+                let bearer = guard::bearer(request.headers()).map(str::to_owned);
+                let refusal = match self.access.reconsider(bearer.as_deref()).await {
+                    Some(Ok(operator)) => {
+                        request.extensions_mut().insert(operator);
+                        None
+                    }
+                    Some(Err(refusal)) => Some(refusal),
+                    None => Some(tonic::Status::unauthenticated(NO_TOKEN)),
+                };
+                if let Some(refusal) = refusal {
+                    self.access.denied("api", peer.ip());
+                    return unauthenticated(request.headers(), is_json, &refusal);
+                }
             }
         }
         if request.method() == Method::GET && request.uri().path() == "/metrics" {
+            let operator = request.extensions().get::<Operator>();
+            if operator.is_some_and(|operator| !operator.reads_fleet()) {
+                let why = "metrics need a role that is not limited to a team\n";
+                return plain(StatusCode::FORBIDDEN, why);
+            }
             return exposition::respond(&self.services.registry, request.headers());
         }
         let (api, headers) = (self.clone(), request.headers().clone());
@@ -203,6 +221,7 @@ impl<A: Access> Api<A> {
         Some(Operator {
             name: format!("local/{}", sanitised(user)),
             role: Role::Admin,
+            grants: None,
         })
     }
 
@@ -285,14 +304,17 @@ fn as_grpc(headers: &HeaderMap, status: tonic::Status) -> Option<Response<Body>>
 }
 
 /// gRPC clients read their status, all others read 401.
-fn unauthenticated(headers: &HeaderMap, is_json: bool) -> Response<Body> {
-    const WHY: &str = "a valid operator token is needed: authorization: Bearer <token>";
-    if let Some(answer) = as_grpc(headers, tonic::Status::unauthenticated(WHY)) {
+fn unauthenticated(headers: &HeaderMap, is_json: bool, refusal: &tonic::Status) -> Response<Body> {
+    if let Some(answer) = as_grpc(headers, refusal.clone()) {
         return answer;
     }
+    let status = match refusal.code() {
+        tonic::Code::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
+        _ => StatusCode::UNAUTHORIZED,
+    };
     let mut answer = match is_json {
-        true => json::error(&tonic::Status::unauthenticated(WHY)),
-        false => plain(StatusCode::UNAUTHORIZED, format!("{WHY}\n")),
+        true => json::error(refusal),
+        false => plain(status, format!("{}\n", refusal.message())),
     };
     answer.headers_mut().insert(
         header::WWW_AUTHENTICATE,

@@ -31,6 +31,8 @@ pub struct Listener {
     pub address: SocketAddr,
     /// Certificate and key; none: plain text.
     pub tls: Option<tls::Files>,
+    /// With `tls`: the authorities of the certificates that clients must show; none: no client certificates.
+    pub client_ca: Option<std::path::PathBuf>,
     /// Allows a public address without TLS or tokens. `--insecure-public` on the command line.
     pub insecure_public: bool,
     /// Browser origins that are let in besides loopback ones, as `https://console.example`.
@@ -121,6 +123,7 @@ impl Listener {
         Listener {
             address: SocketAddr::from((Ipv4Addr::LOCALHOST, port)),
             tls: None,
+            client_ca: None,
             insecure_public: false,
             origins: Vec::new(),
             trusted_proxies: TrustedProxies::default(),

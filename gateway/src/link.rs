@@ -87,6 +87,16 @@ pub trait Access: Send + Sync + 'static {
     /// The operator behind a token.
     fn operator(&self, bearer: Option<&str>) -> Result<Operator, Denied>;
 
+    /// A slower second opinion on a token that [`Access::operator`] refused, which may fetch an issuer's keys and says
+    /// why it refuses. None: there is nothing to add.
+    fn reconsider(
+        &self,
+        bearer: Option<&str>,
+    ) -> impl Future<Output = Option<Result<Operator, tonic::Status>>> + Send {
+        let _ = bearer;
+        std::future::ready(None)
+    }
+
     /// Are tokens asked for at all?
     fn tokens_required(&self) -> bool;
 
@@ -106,8 +116,42 @@ pub trait Access: Send + Sync + 'static {
 pub struct Operator {
     /// Name of the token, or `local/<user>` where none is needed.
     pub name: String,
-    /// What the operator may do.
+    /// What the operator may do, unless it has `grants`.
     pub role: Role,
+    /// The roles of a signed-in caller or of a token of a newer kind, such as `viewer,editor@payments`.
+    pub grants: Option<String>,
+}
+
+impl Operator {
+    /// With these roles, which only the node interprets.
+    pub fn granted(name: String, grants: String) -> Self {
+        Operator {
+            name,
+            role: Role::Viewer,
+            grants: Some(grants),
+        }
+    }
+
+    /// The holder of a stored token, if its kind may call the API.
+    pub fn of_token(name: &str, kind: &str, role: &str) -> Result<Self, Denied> {
+        use proto::token::{ENROLMENT, OPERATOR, SCOPED_OPERATOR};
+        match kind {
+            OPERATOR => Ok(Operator {
+                name: name.to_owned(),
+                role: Role::named(role),
+                grants: None,
+            }),
+            SCOPED_OPERATOR | ENROLMENT => Ok(Operator::granted(name.to_owned(), role.to_owned())),
+            _ => Err(Denied),
+        }
+    }
+
+    /// Whether it has a role that is not limited to a team.
+    pub fn reads_fleet(&self) -> bool {
+        let is_unlimited = |grant: &str| !grant.is_empty() && !grant.contains('@');
+        let grants = self.grants.as_ref();
+        grants.is_none_or(|grants| grants.split(',').any(is_unlimited))
+    }
 }
 
 /// What an operator may do; each includes those before it.

@@ -87,7 +87,7 @@ impl Socket {
         let tls = listener
             .tls
             .clone()
-            .map(Tls::load)
+            .map(|files| Tls::load(files, listener.client_ca.clone()))
             .transpose()?
             .map(Arc::new);
         let failed = |source| StartError::Listen {

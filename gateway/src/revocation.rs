@@ -1,7 +1,7 @@
 //! Ends WebSockets and gRPC streams whose token stopped being valid after they were opened.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use axum::body::Body;
@@ -9,6 +9,7 @@ use futures::StreamExt;
 use http::{HeaderMap, Response};
 use http_body_util::{BodyStream, StreamBody};
 use hyper::body::Frame;
+use proto::credential::is_credential;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
@@ -16,40 +17,70 @@ use crate::link::Access;
 
 /// How often tokens in use are checked again.
 const RECHECK: Duration = Duration::from_secs(1);
+/// Agent credentials are checked only every so many times, since there is one for each connection.
+const CREDENTIAL_RECHECKS: u32 = 10;
 
 /// Sent to the client as its connection or stream ends.
 pub const REASON: &str = "the token was revoked or has expired";
 
-/// One entry for each valid secret that has opened a WebSocket, so checks do not grow with the number of connections.
+/// The secrets that have opened a WebSocket.
 #[derive(Default)]
-pub struct Revocations(Mutex<HashMap<Option<String>, CancellationToken>>);
+pub struct Revocations {
+    /// One entry for each valid token, so checks do not grow with the number of connections.
+    tokens: Mutex<HashMap<Option<String>, CancellationToken>>,
+    /// One entry for each connection with an agent credential, until the first check after it has closed.
+    credentials: Mutex<Vec<(Box<str>, Weak<CancellationToken>)>>,
+}
 
 impl Revocations {
     /// Cancelled once this secret, or the lack of one, is no longer accepted.
-    pub fn watch(&self, bearer: Option<&str>) -> CancellationToken {
-        self.secrets()
-            .entry(bearer.map(str::to_owned))
-            .or_default()
-            .child_token()
+    pub fn watch(&self, bearer: Option<&str>) -> Arc<CancellationToken> {
+        if let Some(secret) = bearer.filter(|bearer| is_credential(bearer)) {
+            let revoked = Arc::default();
+            lock(&self.credentials).push((secret.into(), Arc::downgrade(&revoked)));
+            return revoked;
+        }
+        let mut tokens = lock(&self.tokens);
+        let shared = tokens.entry(bearer.map(str::to_owned)).or_default();
+        Arc::new(shared.child_token())
     }
 
     /// Checks the watched secrets until dropped.
     pub async fn run(&self, access: &impl Access) {
         loop {
-            tokio::time::sleep(RECHECK).await;
-            let invalid: Vec<_> = self
-                .secrets()
-                .extract_if(|bearer, _| access.agent(bearer.as_deref()).is_err())
-                .collect();
-            for (_, connections) in invalid {
-                connections.cancel();
+            for _ in 0..CREDENTIAL_RECHECKS {
+                tokio::time::sleep(RECHECK).await;
+                let invalid: Vec<_> = lock(&self.tokens)
+                    .extract_if(|bearer, _| access.agent(bearer.as_deref()).is_err())
+                    .collect();
+                for (_, connections) in invalid {
+                    connections.cancel();
+                }
             }
+            self.check_credentials(access).await;
         }
     }
 
-    fn secrets(&self) -> MutexGuard<'_, HashMap<Option<String>, CancellationToken>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Outside the lock and in small steps, so that a large fleet delays no handshake.
+    async fn check_credentials(&self, access: &impl Access) {
+        let watched = std::mem::take(&mut *lock(&self.credentials));
+        let mut valid = Vec::with_capacity(watched.len());
+        for (secret, connection) in watched {
+            match connection.upgrade() {
+                Some(_) if access.agent(Some(&secret)).is_ok() => valid.push((secret, connection)),
+                Some(revoked) => revoked.cancel(),
+                None => {}
+            }
+            tokio::task::coop::consume_budget().await;
+        }
+        let mut credentials = lock(&self.credentials);
+        valid.append(&mut credentials);
+        *credentials = valid;
     }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Ends a gRPC response with UNAUTHENTICATED once `is_valid` returns false.

@@ -1,5 +1,6 @@
 //! TLS of a listener, with a certificate that is replaced without restart.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,11 +17,12 @@ pub struct Tls(Arc<Reloaded<ServerConfig>>);
 
 impl Tls {
     /// Reads the files; at start they must be good.
-    pub fn load(files: Files) -> Result<Self, StartError> {
-        let watched = vec![files.certificate.clone(), files.key.clone()];
+    pub fn load(files: Files, client_ca: Option<PathBuf>) -> Result<Self, StartError> {
+        let mut watched = vec![files.certificate.clone(), files.key.clone()];
+        watched.extend(client_ca.clone());
         let (certificate, key) = (&files.certificate, &files.key);
         let (certificate, key) = (certificate.display().to_string(), key.display().to_string());
-        let loaded = Reloaded::load(watched, move || tls::server(&files));
+        let loaded = Reloaded::load(watched, move || tls::server(&files, client_ca.as_deref()));
         let loaded = loaded.map_err(|error| StartError::Certificate {
             certificate,
             key,

@@ -1,8 +1,11 @@
 //! Token checks on the node, which hold whatever a gateway's flags or version.
 
 use fleet::governance::actor::Role;
+use fleet::governance::grants::{Grants, is_signed_in, via_token};
 use proto::cluster_id::ClusterId;
+use proto::credential::Credential;
 use proto::edge;
+use proto::token::{OPERATOR, SCOPED_OPERATOR};
 use state::control::tokens;
 
 use crate::api::Actor;
@@ -28,10 +31,17 @@ impl Node {
             _ if report.unsent.is_some() => true,
             "" => !self.requires_tokens(&documents),
             // An unknown name means that this replica lags; the partition then has the gateway retry an enrolment.
-            name => documents
-                .tokens
-                .get(name)
-                .is_none_or(|token| tokens::is_valid(&token.value, now_ms())),
+            name => match Credential::named(name) {
+                Some(credential) => {
+                    !documents.tokens.contains_key(credential.token)
+                        || tokens::enrolment(&documents, credential.token)
+                            .is_some_and(|found| !credential.is_in(&found.value.revoked))
+                }
+                None => documents
+                    .tokens
+                    .get(name)
+                    .is_none_or(|token| tokens::is_valid(&token.value, now_ms())),
+            },
         };
         admitted
             .then_some(())
@@ -46,7 +56,28 @@ impl Node {
         }
         let token = &documents.tokens.get(&claimed.name)?.value;
         let role = Role::parse(&token.role)?;
-        tokens::is_valid(token, now_ms()).then_some(Actor { role, ..claimed })
+        let is_valid = token.kind == OPERATOR && tokens::is_valid(token, now_ms());
+        is_valid.then(|| Actor::new(claimed.name, role))
+    }
+
+    /// An operator that a gateway names with all its roles. The gateway has verified a signed-in caller; a token's roles
+    /// and person are those stored.
+    pub fn admit_granted(&self, name: String, grants: &str) -> Option<Actor> {
+        if is_signed_in(&name) {
+            return Some(Actor::granted(name, Grants::parse(grants)));
+        }
+        let documents = self.control.read();
+        let token = &documents.tokens.get(&name)?.value;
+        let name = match token.kind.as_str() {
+            SCOPED_OPERATOR => via_token(&token.created_by, &name),
+            _ => name,
+        };
+        tokens::is_valid(token, now_ms()).then(|| Actor::granted(name, Grants::parse(&token.role)))
+    }
+
+    /// The name of the agent credential that has this secret.
+    pub fn agent_credential(&self, secret: &str) -> Option<String> {
+        tokens::credential(&self.control.read(), secret).map(|credential| credential.name())
     }
 
     /// Whether any admin token is valid.
@@ -70,16 +101,25 @@ impl Node {
                 expires_ms,
             })
         });
-        // Neither kind of document is deleted within an incarnation, so the newest version dates the list.
+        let enrolments = tokens::enrolments(&documents).map(|(token, found)| edge::Enrolment {
+            token: token.to_owned(),
+            key: found.value.key.clone().into(),
+            revoked: found.value.revoked.clone().into(),
+        });
+        // None of these documents is deleted within an incarnation, so the newest version dates the list.
         let versions = documents.tokens.values().map(|token| token.version);
         let changed = versions
             .chain(documents.nodes.values().map(|node| node.version))
+            .chain(documents.enrolments.values().map(|found| found.version))
             .max();
         edge::Tokens {
             tokens: secrets.collect(),
             changed: Some(changed.unwrap_or(0)),
             incarnation: documents.cluster_id().map_or(0, ClusterId::incarnation),
             required: Some(self.requires_tokens(&documents)),
+            enrolments: Some(edge::Enrolments {
+                enrolments: enrolments.collect(),
+            }),
         }
     }
 }

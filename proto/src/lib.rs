@@ -44,6 +44,9 @@ pub mod edge {
     pub const ACTOR_HEADER: &str = "muster-actor";
     /// Of such a call: the operator's role.
     pub const ROLE_HEADER: &str = "muster-role";
+    /// Instead of [`ROLE_HEADER`], for a signed-in caller or a token that older nodes must refuse: all its roles. A node
+    /// reads it only without that header, which an older gateway always sends, so a client cannot pass it through one.
+    pub const GRANTS_HEADER: &str = "muster-grants";
     /// Of an answer: the node does not lead the control group, and nothing has happened.
     pub const NOT_LEADER_HEADER: &str = "muster-not-leader";
     /// Of a call that a gateway cannot bring to its node itself: the number of that node. Whoever gets it passes it on.
@@ -84,6 +87,7 @@ pub use fleet::telemetry;
 
 pub mod batch;
 pub mod cluster_id;
+pub mod credential;
 mod enums;
 pub mod protocol;
 pub mod sequence;

@@ -11,6 +11,7 @@ mod site;
 mod adoption;
 mod age;
 mod dashboards;
+mod enrolment;
 mod fallback;
 mod flow;
 mod forms;

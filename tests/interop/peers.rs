@@ -155,7 +155,14 @@ impl Supervisor {
             home,
             "--set=service.telemetry.metrics.level=none",
             false,
+            None,
         )
+    }
+
+    /// As [`Supervisor::start`], with the config that `muster enroll` writes. The token is an enrolment token for `api`.
+    pub fn enroll(setup: Setup<'_>, home: &Home, api: &str) -> Self {
+        let metrics_off = "--set=service.telemetry.metrics.level=none";
+        Self::start_with(setup, home, metrics_off, false, Some(api))
     }
 
     /// As [`Supervisor::start`], but own metrics are off only until [`Supervisor::allow_own_metrics`]. `outdated` removes
@@ -168,6 +175,7 @@ impl Supervisor {
             home,
             &format!("--config={}", switch.display()),
             outdated,
+            None,
         )
     }
 
@@ -176,7 +184,13 @@ impl Supervisor {
         std::fs::write(self.directory.join(METRICS_SWITCH), "{}").unwrap();
     }
 
-    fn start_with(setup: Setup<'_>, home: &Home, metrics_off: &str, outdated: bool) -> Self {
+    fn start_with(
+        setup: Setup<'_>,
+        home: &Home,
+        metrics_off: &str,
+        outdated: bool,
+        enroll_at: Option<&str>,
+    ) -> Self {
         let directory = home.directory(setup.name);
         let otlp = free_address();
         let mut env = setup.env;
@@ -185,7 +199,7 @@ impl Supervisor {
         let mut print = Command::new(binary());
         print
             .args([
-                "supervisor-config",
+                enroll_at.map_or("supervisor-config", |_| "enroll"),
                 "--version",
                 COLLECTOR,
                 "--endpoint",
@@ -200,7 +214,12 @@ impl Supervisor {
             // Otherwise every collector on this machine wants port 8888.
             .arg(format!("--collector-arg={metrics_off}"))
             .args(setup.options);
-        if let Some(token) = setup.token {
+        let file = directory.join("supervisor.yaml");
+        if let Some((api, token)) = enroll_at.zip(setup.token) {
+            print
+                .args(["--server", api, "--token", token, "--out"])
+                .arg(&file);
+        } else if let Some(token) = setup.token {
             print.arg("--token-env=AGENT_TOKEN");
             env.push(("AGENT_TOKEN", token.to_owned()));
         }
@@ -219,7 +238,9 @@ impl Supervisor {
             .split_inclusive('\n')
             .filter(|line| !(outdated && is_new(line)))
             .collect();
-        std::fs::write(directory.join("supervisor.yaml"), config).unwrap();
+        if enroll_at.is_none() {
+            std::fs::write(file, config).unwrap();
+        }
         let mut supervisor = Supervisor {
             name: setup.name.to_owned(),
             otlp,

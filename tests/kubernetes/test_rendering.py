@@ -16,6 +16,7 @@ REFUSED = {
     "muster": [
         ("image.repository=", "image.repository is not set"),
         ("mode=ha", "/mode"),
+        ("sso.issuers[0].name=corp", "/sso/issuers/0"),
         ("cluster.node=3", "'node' not allowed"),
         ("fullnameOverride=1st", "set fullnameOverride"),
         ("cluster.region=eu", "cluster.region has no effect"),
@@ -88,6 +89,21 @@ def test_rendering_gives_the_s3_jobs_their_service_account(_: World) -> None:
     backup = render("muster", settings, "CronJob", "muster-backup")["spec"]["jobTemplate"]
     restore = render("muster", f"{settings},restore.file=b", "Job", "muster-restore")
     assert [job["spec"]["template"]["spec"]["serviceAccountName"] for job in (backup, restore)] == ["writer"] * 2
+
+
+def test_rendering_gives_the_sso_file_to_the_listeners_and_restarts_them_when_it_changes(_: World) -> None:
+    issuer = {"name": "corp", "url": "https://id.example", "clientId": "muster"}
+    settings = ",".join(f"sso.issuers[0].{key}={value}" for key, value in issuer.items())
+    settings += ",sso.issuers[0].roles[0].group=sre,sso.issuers[0].roles[0].role="
+    text = render("muster", f"{settings}admin", "ConfigMap", "muster-sso")["data"]["config.yaml"]
+    assert yaml.safe_load(text) == {"issuers": [{**issuer, "roles": [{"group": "sre", "role": "admin"}]}]}
+    for mode, kind, name in [("single", "StatefulSet", "muster"), ("cluster", "Deployment", "muster-gateway")]:
+        admin, viewer = (
+            render("muster", f"mode={mode},{settings}{role}", kind, name)["spec"]["template"]["spec"]
+            for role in ["admin", "viewer"]
+        )
+        assert "--sso-config=/etc/muster/sso/config.yaml" in admin["containers"][0]["args"]
+        assert admin["volumes"] != viewer["volumes"]
 
 
 def test_rendering_agrees_with_supervisor_config(_: World) -> None:

@@ -14,6 +14,7 @@ mod faults;
 mod fuzz_corpus;
 mod governance;
 mod guards;
+mod identity;
 mod input;
 mod linearizable;
 mod links;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use arc_swap::ArcSwap;
+use rustls::server::WebPkiClientVerifier;
 use rustls::{RootCertStore, ServerConfig};
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
@@ -50,13 +51,25 @@ impl Files {
     }
 }
 
-/// A listener that asks its clients for no certificate, for HTTP/2 and HTTP/1.1.
-pub fn server(files: &Files) -> Result<ServerConfig, TlsError> {
+/// A listener for HTTP/2 and HTTP/1.1. With `client_ca`, it requires a client certificate of one of those authorities.
+pub fn server(files: &Files, client_ca: Option<&Path>) -> Result<ServerConfig, TlsError> {
     let (chain, key) = files.read()?;
     let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let clients = match client_ca {
+        Some(file) => {
+            WebPkiClientVerifier::builder_with_provider(roots(file)?.into(), provider.clone())
+                .build()
+                .map_err(|error| TlsError::of(file, error))?
+        }
+        None => WebPkiClientVerifier::no_client_auth(),
+    };
     let config = ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
-        .and_then(|builder| builder.with_no_client_auth().with_single_cert(chain, key));
+        .and_then(|builder| {
+            builder
+                .with_client_cert_verifier(clients)
+                .with_single_cert(chain, key)
+        });
     let mut config = config.map_err(|error| TlsError::of(&files.certificate, error))?;
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     Ok(config)

@@ -50,7 +50,8 @@ pub fn endpoint(connection: &Connection) -> Result<Endpoint, Failure> {
     }
 }
 
-fn roots(ca_file: Option<&Path>) -> Result<String, Failure> {
+/// The PEM certificates that verify an https server.
+pub fn roots(ca_file: Option<&Path>) -> Result<String, Failure> {
     let from_environment = std::env::var_os("MUSTER_CA_FILE").filter(|path| !path.is_empty());
     if let Some(path) = ca_file
         .map(Path::to_owned)

@@ -3,6 +3,7 @@
 //! Every change carries an idempotency key, so a call the server was unable to answer is made again with the same key.
 
 use std::pin::pin;
+use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
 use proto::api::{
@@ -13,6 +14,7 @@ use proto::api::{
     proof_service_client::ProofServiceClient, rollout_service_client::RolloutServiceClient,
     usage_service_client::UsageServiceClient,
 };
+use sso::device::Session;
 use tonic::codec::CompressionEncoding;
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::service::{Interceptor, interceptor::InterceptedService};
@@ -23,6 +25,7 @@ use crate::args::Connection;
 use crate::exit::Failure;
 use crate::operator::address::{endpoint, is_loopback, read};
 use crate::operator::output::talk;
+use crate::operator::session::{Saved, until_refresh};
 use crate::operator::trouble::{refused, unreachable};
 
 /// Waits before a call is made again; about the time in which a partition finds a new leader.
@@ -44,13 +47,14 @@ pub struct Client {
     server: String,
     channel: Channel,
     credentials: Credentials,
+    signed_in: bool,
 }
 
 /// Who asks.
 #[derive(Clone)]
 pub struct Credentials {
     user: Option<MetadataValue<Ascii>>,
-    authorization: Option<MetadataValue<Ascii>>,
+    authorization: Arc<RwLock<Option<MetadataValue<Ascii>>>>,
 }
 
 // === impl Client ===
@@ -60,7 +64,18 @@ impl Client {
     pub async fn connect(connection: &Connection) -> Result<Self, Failure> {
         let credentials = Credentials::read(connection)?;
         let endpoint = endpoint(connection)?;
-        if credentials.authorization.is_some()
+        // A token that was asked for and is empty must not become the person's own sign-in.
+        let has_token = connection.token.is_some() || connection.token_file.is_some();
+        let saved = Saved::of(&connection.server).filter(|saved| !has_token && saved.exists());
+        let signed_in = saved.is_some();
+        if let Some(saved) = saved {
+            let session = saved.current().await?;
+            credentials.sign_in(&session);
+            let credentials = credentials.clone();
+            // Not a task: the command's only thread blocks while it waits for a confirmation.
+            std::thread::spawn(move || credentials.renew(&saved, session));
+        }
+        if credentials.authorization().is_some()
             && endpoint.uri().scheme_str() == Some("http")
             && !is_loopback(&endpoint)
         {
@@ -74,7 +89,13 @@ impl Client {
             server: connection.server.clone(),
             channel,
             credentials,
+            signed_in,
         })
+    }
+
+    /// Whether it uses the sign-in of `muster login`, whose ID token is replaced while it runs.
+    pub fn is_signed_in(&self) -> bool {
+        self.signed_in
     }
 
     /// Makes a call, again while the server is for a moment unable to answer. `doing` completes "cannot …".
@@ -101,7 +122,23 @@ impl Client {
 
     /// What the server answered while this client tried to `doing`.
     pub fn failure(&self, doing: &str, status: &Status) -> Failure {
-        let with_token = self.credentials.authorization.is_some();
+        let authorization = self.credentials.authorization();
+        let bearer = authorization.as_ref().and_then(|value| value.to_str().ok());
+        if bearer.is_some_and(|bearer| sso::is_jwt(bearer.trim_start_matches("Bearer "))) {
+            // The usual hints are about Muster's own tokens.
+            let failure = Failure::from_status(doing, status);
+            match status.code() {
+                tonic::Code::Unauthenticated if self.is_signed_in() => {
+                    return failure.hint("run `muster login`");
+                }
+                tonic::Code::Unauthenticated => return failure,
+                tonic::Code::PermissionDenied => {
+                    return failure.hint("`muster whoami` shows your roles");
+                }
+                _ => {}
+            }
+        }
+        let with_token = authorization.is_some();
         refused(doing, status, &self.server, with_token)
     }
 
@@ -188,8 +225,30 @@ impl Credentials {
             .and_then(|user| user.parse().ok());
         Ok(Credentials {
             user,
-            authorization,
+            authorization: Arc::new(RwLock::new(authorization)),
         })
+    }
+
+    fn authorization(&self) -> Option<MetadataValue<Ascii>> {
+        let current = self.authorization.read();
+        current.unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    fn sign_in(&self, session: &Session) {
+        let current = self.authorization.write();
+        *current.unwrap_or_else(PoisonError::into_inner) =
+            format!("Bearer {}", session.id_token).parse().ok();
+    }
+
+    /// Runs until the process ends. If the sign-in cannot be renewed, the server refuses the next call and says why.
+    fn renew(&self, saved: &Saved, mut session: Session) {
+        loop {
+            std::thread::sleep(until_refresh(&session));
+            if let Ok(renewed) = crate::runtime(false).and_then(|it| it.block_on(saved.current())) {
+                self.sign_in(&renewed);
+                session = renewed;
+            }
+        }
     }
 }
 
@@ -198,10 +257,10 @@ impl Interceptor for Credentials {
         if let Some(user) = &self.user {
             request.metadata_mut().insert("muster-user", user.clone());
         }
-        if let Some(authorization) = &self.authorization {
+        if let Some(authorization) = self.authorization() {
             request
                 .metadata_mut()
-                .insert("authorization", authorization.clone());
+                .insert("authorization", authorization);
         }
         Ok(request)
     }
@@ -251,7 +310,7 @@ mod tests {
         assert_eq!(
             Credentials::read(&connection)
                 .unwrap()
-                .authorization
+                .authorization()
                 .unwrap(),
             "Bearer from-file"
         );

@@ -15,10 +15,12 @@ pub mod certs;
 pub mod client;
 pub mod cluster;
 pub mod coverage;
+pub mod enroll;
 pub mod families;
 pub mod files;
 pub mod freeze;
 pub mod judge;
+pub mod login;
 pub mod manifests;
 pub mod moment;
 pub mod names;
@@ -28,6 +30,7 @@ pub mod pin;
 pub mod plans;
 pub mod preview;
 pub mod rollout;
+pub mod session;
 pub mod sources;
 pub mod start;
 pub mod supervisor;
@@ -120,6 +123,18 @@ pub enum Operator {
         after_help = "Examples:\n  muster notifications add chat --url-file slack-url --format slack\n  muster notifications deliveries"
     )]
     Notifications(notifications::Command),
+    /// Sign in to the server with its identity provider
+    #[command(after_help = "Example:\n  muster login --server https://muster.example:4321")]
+    Login,
+    /// Delete the saved sign-in and revoke its refresh token
+    #[command(after_help = "Example:\n  muster logout")]
+    Logout,
+    /// Show your name and roles, as the server sees them
+    #[command(after_help = "Example:\n  muster whoami")]
+    Whoami,
+    /// Trade an enrolment token for this host's own credential, and write the Supervisor config
+    #[command(after_help = enroll::EXAMPLES)]
+    Enroll(Box<enroll::EnrollArgs>),
     /// Create, list and revoke agent and operator tokens
     #[command(
         subcommand,
@@ -161,6 +176,10 @@ pub async fn run(command: Operator, connection: &Connection) -> Result<(), Failu
     let out = Output::new(connection.output);
     match command {
         Operator::SupervisorConfig(args) => out.text(&supervisor::config(&args)),
+        Operator::Login => login::login(connection, out).await,
+        Operator::Logout => login::logout(connection).await,
+        Operator::Whoami => login::whoami(&Client::connect(connection).await?, out).await,
+        Operator::Enroll(args) => enroll::run(*args, connection, out).await,
         Operator::Completion { shell } => completion(shell, out),
         Operator::Certs(command) => certs::run(command, out),
         Operator::Agents(command) => {

@@ -58,6 +58,15 @@ pub struct SupervisorArgs {
     /// Path on the agent's host of the CA certificates (PEM) that verify the server
     #[arg(long, value_name = "PATH")]
     pub ca_file: Option<PathBuf>,
+    /// Path on the agent's host of its client certificate (PEM), for a server with --agent-client-ca
+    #[arg(long, value_name = "PATH", requires = "client_key")]
+    pub client_cert: Option<PathBuf>,
+    /// Path on the agent's host of the private key (PEM) for --client-cert
+    #[arg(long, value_name = "PATH", requires = "client_cert")]
+    pub client_key: Option<PathBuf>,
+    /// The secret that `muster enroll` writes into the config.
+    #[arg(skip)]
+    pub credential: Option<String>,
     /// Attribute that the agent reports, for selectors (repeatable)
     #[arg(long, value_name = "KEY=VALUE", value_parser = attribute)]
     pub attribute: Vec<(String, String)>,
@@ -125,11 +134,24 @@ pub fn config(args: &SupervisorArgs) -> String {
             "  headers:\n    # Read from the Supervisor's environment at start.\n    Authorization: [\"Bearer ${{env:{name}}}\"]\n"
         );
     }
-    if let Some(path) = &args.ca_file {
+    if let Some(secret) = &args.credential {
         text += &format!(
-            "  tls:\n    ca_file: {}\n",
-            quoted(&path.display().to_string())
+            "  headers:\n    # This host's own credential: keep the file private, and out of images.\n    Authorization: [{}]\n",
+            quoted(&format!("Bearer {secret}"))
         );
+    }
+    let files = [
+        ("ca_file", &args.ca_file),
+        ("cert_file", &args.client_cert),
+        ("key_file", &args.client_key),
+    ];
+    if files.iter().any(|(_, path)| path.is_some()) {
+        text += "  tls:\n";
+    }
+    for (key, path) in files {
+        if let Some(path) = path {
+            text += &format!("    {key}: {}\n", quoted(&path.display().to_string()));
+        }
     }
     text += &agent(args);
     text += &capabilities(args.release);
@@ -213,7 +235,9 @@ fn metrics_variables(args: &SupervisorArgs, endpoint: &str) -> String {
             AUTHORIZATION_VARIABLE,
             args.token_env
                 .as_ref()
-                .map(|name| format!("Bearer ${{env:{name}}}")),
+                .map(|name| format!("${{env:{name}}}"))
+                .or_else(|| args.credential.clone())
+                .map(|secret| format!("Bearer {secret}")),
         ),
         (
             CA_FILE_VARIABLE,
@@ -294,6 +318,9 @@ mod tests {
             storage: "/var/lib/s".into(),
             token_env: Some("TOKEN".into()),
             ca_file: Some("/etc/ca.pem".into()),
+            client_cert: None,
+            client_key: None,
+            credential: None,
             attribute: vec![],
             config_file: vec![],
             collector_arg: vec![],

@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::{Subcommand, ValueEnum};
 use proto::api;
 
-use crate::exit::Failure;
+use crate::exit::{Code, Failure};
 use crate::operator::client::{Client, idempotency_key};
 use crate::operator::output::{Output, talk};
 use crate::render::admin as render;
@@ -16,7 +16,9 @@ Only the secret is printed to stdout. The server stores its hash and cannot show
 
 Examples:
   muster tokens create prod-edge --label env=prod --label role=agent --expires-in 90d > token
-  muster tokens create ci --kind operator --role editor";
+  muster tokens create prod-hosts --kind enrolment --label env=prod --expires-in 1d > enrolment.token
+  muster tokens create ci --kind operator --role editor
+  muster tokens create web-ci --kind operator --role editor --team web";
 
 #[derive(Subcommand)]
 pub enum Command {
@@ -25,7 +27,7 @@ pub enum Command {
     Create {
         /// Name of the token
         name: String,
-        /// Whether the token authenticates agents or an operator
+        /// Whether the token authenticates agents or an operator, or is traded for agent credentials by `muster enroll`
         #[arg(long, value_enum, default_value_t = Kind::Agent)]
         kind: Kind,
         /// Label to set on every agent that enrols with this token (repeatable)
@@ -37,6 +39,9 @@ pub enum Command {
         /// Role of an operator token (required with --kind operator)
         #[arg(long, value_enum, required_if_eq("kind", "operator"))]
         role: Option<Role>,
+        /// Limit the role to this team's families and agents
+        #[arg(long, requires = "role", value_name = "TEAM")]
+        team: Option<String>,
     },
     /// List tokens, without their secrets
     #[command(visible_alias = "ls", after_help = "Example:\n  muster tokens list")]
@@ -61,12 +66,26 @@ pub enum Command {
         /// Name of the token
         name: String,
     },
+    /// Revoke the credential that one host got from `muster enroll`
+    #[command(
+        after_help = "Examples:\n  muster tokens revoke-credential --agent web-1\n  muster tokens revoke-credential prod-hosts/5f0c1e9a7b3d2c48"
+    )]
+    RevokeCredential {
+        /// Name of the credential, as `muster enroll` and the audit log show it
+        #[arg(required_unless_present = "agent", value_name = "TOKEN/ID")]
+        credential: Option<String>,
+        /// UID or name of an agent that uses the credential
+        #[arg(long, conflicts_with = "credential")]
+        agent: Option<String>,
+    },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Kind {
     Agent,
     Operator,
+    #[value(alias = "enrollment")]
+    Enrolment,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -86,14 +105,28 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
             labels,
             expires_in,
             role,
+            team,
         } => {
-            let request = request(name, kind, labels, expires_in, role)?;
+            let mut request = request(name, kind, labels, expires_in, role)?;
+            if let Some(team) = &team {
+                request.team_role = format!("{}@{team}", std::mem::take(&mut request.role));
+            }
             let doing = format!("create token {}", request.name);
             let answer = client
                 .call(&doing, async || {
                     client.admin().create_token(request.clone()).await
                 })
                 .await?;
+            if team.is_some() && answer.token.as_ref().is_none_or(|it| it.team.is_empty()) {
+                let name = &request.name;
+                let what = format!(
+                    "the server is too old for teams, and created {name} as a viewer of the fleet"
+                );
+                let hint = format!(
+                    "its secret is not shown; run `muster tokens revoke {name}` and finish the upgrade"
+                );
+                return Err(Failure::new(Code::Failed, what).hint(hint));
+            }
             talk(format_args!(
                 "token {} created; its secret is not shown again",
                 request.name
@@ -139,6 +172,17 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
             }
             out.show(&answer, |answer, _| answer.secret.clone())
         }
+        Command::RevokeCredential { credential, agent } => {
+            let request = api::RevokeCredentialRequest {
+                agent: agent.unwrap_or_default(),
+                credential: credential.unwrap_or_default(),
+            };
+            let revoke = async || client.admin().revoke_credential(request.clone()).await;
+            let answer = client.call("revoke the credential", revoke).await?;
+            out.show(&answer, |answer, _| {
+                format!("credential {} revoked", answer.credential)
+            })
+        }
         Command::Revoke { name } => {
             let doing = format!("revoke token {name}");
             let request = api::RevokeTokenRequest {
@@ -170,7 +214,7 @@ fn request(
     if kind == Kind::Operator && !labels.is_empty() {
         return Err(Failure::usage("--label applies only to agent tokens"));
     }
-    if kind == Kind::Agent && role.is_some() {
+    if kind != Kind::Operator && role.is_some() {
         return Err(
             Failure::usage("--role applies only to operator tokens").hint("give --kind operator")
         );
@@ -183,6 +227,7 @@ fn request(
         expires_in_s: expires_in.map_or(0, |expires| expires.as_secs().max(1)),
         idempotency_key: idempotency_key(),
         role: role.map(word).unwrap_or_default(),
+        team_role: String::new(),
     })
 }
 

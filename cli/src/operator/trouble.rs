@@ -108,7 +108,7 @@ pub fn refused(doing: &str, status: &Status, server: &str, with_token: bool) -> 
              tokens create NAME --kind operator --role ROLE",
         ),
         tonic::Code::Unauthenticated => failure.hint(
-            "give a token: --token-file FILE, MUSTER_TOKEN_FILE or MUSTER_TOKEN\nthe first admin token is in \
+            "give a token: --token-file FILE, MUSTER_TOKEN_FILE or MUSTER_TOKEN; with single sign-on, run `muster login`\nthe first admin token is in \
              admin.token in the server's data directory",
         ),
         tonic::Code::PermissionDenied => failure.hint(

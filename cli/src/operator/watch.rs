@@ -72,6 +72,14 @@ async fn follow(
                         Ok(None) => {
                             break tonic::Status::unavailable("the server closed the watch");
                         }
+                        // The stream outlived its ID token, which has been renewed since.
+                        Err(status)
+                            if status.code() == tonic::Code::Unauthenticated
+                                && client.is_signed_in() =>
+                        {
+                            answered = Instant::now();
+                            break tonic::Status::unavailable(status.message());
+                        }
                         Err(status) => break status,
                     }
                 }

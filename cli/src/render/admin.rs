@@ -25,7 +25,10 @@ pub fn tokens(answer: &api::ListTokensResponse, look: &Look) -> String {
             vec![
                 clean(&token.name).into(),
                 clean(&token.kind).into(),
-                or_dash(&token.role).into(),
+                match token.team.as_str() {
+                    "" => or_dash(&token.role).into(),
+                    team => clean(&format!("{}@{team}", token.role)).into(),
+                },
                 or_dash(&labels.join(",")).into(),
                 look.cell(tone, &state),
                 timestamp(token.expires_ms).into(),

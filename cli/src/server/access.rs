@@ -6,11 +6,13 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::Context;
+use axum::extract::{Request, State};
 use gateway::{Access, Denied, Operator, Role};
 use node::Node;
 use node::api::admin::new_secret;
 use node::api::{Actor, Role as Allowed};
 use node::ledger::{act, entry, now_ms, put, table};
+use proto::credential::is_credential;
 use proto::store;
 use proto::token::secret_hash;
 
@@ -30,20 +32,23 @@ impl Tokens {
         Tokens { node, required }
     }
 
-    fn find(&self, kind: &str, bearer: &str) -> Option<Arc<store::Token>> {
+    fn find(&self, bearer: &str) -> Option<Arc<store::Token>> {
         let hash = secret_hash(bearer);
         let documents = self.node.control.read();
         // The hash of a secret is no secret to the one who knows the secret; comparing it leaks nothing of another.
-        let token = documents.secrets.find(&hash, now_ms())?;
-        (token.kind == kind).then(|| token.clone())
+        documents.secrets.find(&hash, now_ms()).cloned()
     }
 }
 
 impl Access for Tokens {
     fn agent(&self, bearer: Option<&str>) -> Result<String, Denied> {
         match bearer {
+            Some(bearer) if is_credential(bearer) => {
+                self.node.agent_credential(bearer).ok_or(Denied)
+            }
             Some(bearer) => self
-                .find("agent", bearer)
+                .find(bearer)
+                .filter(|token| token.kind == "agent")
                 .map(|t| t.name.clone())
                 .ok_or(Denied),
             None if self.required => Err(Denied),
@@ -52,13 +57,8 @@ impl Access for Tokens {
     }
 
     fn operator(&self, bearer: Option<&str>) -> Result<Operator, Denied> {
-        let token = bearer
-            .and_then(|bearer| self.find("operator", bearer))
-            .ok_or(Denied)?;
-        Ok(Operator {
-            name: token.name.clone(),
-            role: Role::named(&token.role),
-        })
+        let token = bearer.and_then(|bearer| self.find(bearer)).ok_or(Denied)?;
+        Operator::of_token(&token.name, &token.kind, &token.role)
     }
 
     fn tokens_required(&self) -> bool {
@@ -72,7 +72,7 @@ impl Access for Tokens {
 }
 
 /// Tells the services who calls, in their words.
-pub async fn name_actor(mut request: axum::extract::Request) -> axum::extract::Request {
+pub async fn name_actor(State(node): State<Arc<Node>>, mut request: Request) -> Request {
     if let Some(operator) = request.extensions().get::<Operator>().cloned() {
         let role = match operator.role {
             Role::Viewer => Allowed::Viewer,
@@ -80,10 +80,13 @@ pub async fn name_actor(mut request: axum::extract::Request) -> axum::extract::R
             Role::Approver => Allowed::Approver,
             Role::Admin => Allowed::Admin,
         };
-        request.extensions_mut().insert(Actor {
-            name: operator.name,
-            role,
-        });
+        let actor = match &operator.grants {
+            Some(grants) => node.admit_granted(operator.name, grants),
+            None => Some(Actor::new(operator.name, role)),
+        };
+        if let Some(actor) = actor {
+            request.extensions_mut().insert(actor);
+        }
     }
     request
 }

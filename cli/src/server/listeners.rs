@@ -47,13 +47,19 @@ pub async fn listen<L: Link, A: Access + Clone>(
     stop: CancellationToken,
 ) -> anyhow::Result<()> {
     let limits = options.limits()?;
+    let access = options.sso.start(behind.access.clone(), stop.clone());
+    let access = access.await?;
+    let (pages, open_paths) = access.pages();
     let opamp = gateway::Config {
         name: behind.name,
-        listener: options.listener(options.opamp_listen),
+        listener: gateway::Listener {
+            client_ca: options.agent_client_ca.clone(),
+            ..options.listener(options.opamp_listen)
+        },
         path: options.opamp_path.clone(),
         limits: limits.clone(),
     };
-    let bound = Gateway::bind(opamp, behind.link, behind.access.clone())?;
+    let bound = Gateway::bind(opamp, behind.link, behind.access)?;
     if let Some(backend) = options.forwarding.backend()? {
         let forwarding = super::forward::run(backend, bound.forwards(), bound.metrics().exports);
         tokio::spawn(stop.clone().run_until_cancelled_owned(forwarding));
@@ -80,14 +86,14 @@ pub async fn listen<L: Link, A: Access + Clone>(
         router: own
             .prepare()
             .into_axum_router()
-            .merge(muster_console::router())
+            .merge(pages)
             .fallback_service(behind.api.layer(measure)),
-        open_paths: muster_console::paths(),
+        open_paths,
         registry,
         ready: behind.ready,
     };
     let listener = options.listener(options.api_listen);
-    let api = gateway::api::bind(&listener, limits, Arc::new(behind.access), services)?;
+    let api = gateway::api::bind(&listener, limits, Arc::new(access), services)?;
     tracing::info!(opamp = %bound.address(), api = %api.address(), "muster is ready");
     if !options.require_tokens {
         tracing::warn!(

@@ -1,13 +1,13 @@
-//! Runs around every operator call: binds idempotency keys and audits denials.
+//! Runs around every operator call: chooses the role, binds idempotency keys and audits denials.
 
 use std::sync::Arc;
 
-use axum::body::Body;
+use axum::body::{Body, Bytes};
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
 use node::Node;
-use node::api::{Actor, REQUEST_BYTES_MAX, Role, idempotency};
+use node::api::{Actor, Api, REQUEST_BYTES_MAX, Role, idempotency, teams};
 use tonic::{Code, Status};
 
 /// The compression flag and length before a gRPC message.
@@ -30,6 +30,39 @@ pub async fn audit_denials(
     response
 }
 
+/// Chooses the caller's role for this call, and keeps a team's role to its team.
+pub async fn authorize(State(node): State<Arc<Node>>, request: Request, next: Next) -> Response {
+    match authorized(node, request).await {
+        Ok(request) => next.run(request).await,
+        Err(status) => status.into_http(),
+    }
+}
+
+async fn authorized(node: Arc<Node>, request: Request) -> Result<Request, Status> {
+    // The handlers refuse a call without a caller.
+    let (Some(caller), method) = caller_and_method(&request) else {
+        return Ok(request);
+    };
+    let (mut parts, mut body) = request.into_parts();
+    let mut message = Bytes::new();
+    if teams::reads_message(&caller, &method) {
+        let framed = read_body(body).await?;
+        message = framed.slice(PREFIX_BYTES.min(framed.len())..);
+        if !framed.starts_with(&prefix(&message)) {
+            let why = "the request must be one uncompressed message";
+            return Err(Status::invalid_argument(why));
+        }
+        body = Body::from(framed);
+    }
+    let authorized = Api::new(node).authorize(&caller, &method, &message)?;
+    if let Some(message) = authorized.message {
+        parts.headers.remove(axum::http::header::CONTENT_LENGTH);
+        body = Body::from([&prefix(&message)[..], &message].concat());
+    }
+    parts.extensions.insert(authorized.actor);
+    Ok(Request::from_parts(parts, body))
+}
+
 /// Refuses a request whose idempotency key belongs to another one.
 pub async fn bind_keys(State(node): State<Arc<Node>>, request: Request, next: Next) -> Response {
     run_bound(&node, request, next)
@@ -45,13 +78,7 @@ async fn run_bound(node: &Node, request: Request, next: Next) -> Result<Response
         return Ok(next.run(request).await);
     };
     let (parts, body) = request.into_parts();
-    let body = axum::body::to_bytes(body, PREFIX_BYTES + REQUEST_BYTES_MAX)
-        .await
-        .map_err(|error| {
-            Status::out_of_range(format!(
-                "cannot read the request: {error}; send at most {REQUEST_BYTES_MAX} bytes"
-            ))
-        })?;
+    let body = read_body(body).await?;
     let message = body.clone();
     let keyed = tokio::task::spawn_blocking(move || read(message.get(PREFIX_BYTES..)?)).await;
     let binding = match keyed.map_err(|error| Status::internal(error.to_string()))? {
@@ -63,6 +90,21 @@ async fn run_bound(node: &Node, request: Request, next: Next) -> Result<Response
         binding.finish(node, status.code()).await;
     }
     Ok(response)
+}
+
+async fn read_body(body: Body) -> Result<Bytes, Status> {
+    let read = axum::body::to_bytes(body, PREFIX_BYTES + REQUEST_BYTES_MAX);
+    read.await.map_err(|error| {
+        Status::out_of_range(format!(
+            "cannot read the request: {error}; send at most {REQUEST_BYTES_MAX} bytes"
+        ))
+    })
+}
+
+fn prefix(message: &[u8]) -> [u8; PREFIX_BYTES] {
+    let length = u32::try_from(message.len()).unwrap_or(u32::MAX);
+    let [a, b, c, d] = length.to_be_bytes();
+    [0, a, b, c, d]
 }
 
 fn caller_and_method(request: &Request) -> (Option<Actor>, String) {

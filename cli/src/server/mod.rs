@@ -18,6 +18,7 @@ mod places;
 mod probes;
 pub mod restore;
 pub mod serve;
+mod single_sign_on;
 
 use std::sync::Arc;
 
@@ -75,6 +76,7 @@ fn operators(node: &Arc<Node>) -> axum::Router {
         .prepare()
         .into_axum_router()
         .layer(from_fn_with_state(node.clone(), middleware::bind_keys))
+        .layer(from_fn_with_state(node.clone(), middleware::authorize))
         .layer(from_fn_with_state(node.clone(), middleware::audit_denials))
         .layer(axum::middleware::map_response(finish_error))
 }

@@ -16,7 +16,7 @@ use node::cluster::{Cluster, Config, Door, Identity, RESUME_ABOVE, join, may_fou
 use node::edge::{AGE, EdgeDoor};
 use prometheus_client::registry::Registry;
 use proto::edge::{
-    ACTOR_HEADER, ANSWERED_BY_ALL, NOT_LEADER_HEADER, ROLE_HEADER, is_regional_read,
+    ACTOR_HEADER, ANSWERED_BY_ALL, GRANTS_HEADER, NOT_LEADER_HEADER, ROLE_HEADER, is_regional_read,
 };
 use raft::NodeId;
 use tokio_util::sync::CancellationToken;
@@ -490,14 +490,19 @@ fn name_actor(node: &Arc<Node>, mut request: Request) -> Request {
             .ok()
             .map(str::to_owned)
     };
-    if let (Some(name), Some(role)) = (text(ACTOR_HEADER), text(ROLE_HEADER)) {
-        let role = Role::parse(&role).unwrap_or(Role::Viewer);
-        match node.admit_operator(Actor { name, role }) {
-            Some(actor) => {
-                request.extensions_mut().insert(actor);
-            }
-            None => node.audit_unauthenticated("api", "a gateway", 1),
+    let admitted = match (text(ACTOR_HEADER), text(ROLE_HEADER), text(GRANTS_HEADER)) {
+        (Some(name), Some(role), _) => {
+            let role = Role::parse(&role).unwrap_or(Role::Viewer);
+            node.admit_operator(Actor::new(name, role))
         }
+        (Some(name), None, Some(grants)) => node.admit_granted(name, &grants),
+        _ => return request,
+    };
+    match admitted {
+        Some(actor) => {
+            request.extensions_mut().insert(actor);
+        }
+        None => node.audit_unauthenticated("api", "a gateway", 1),
     }
     request
 }

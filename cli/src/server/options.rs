@@ -129,6 +129,18 @@ pub struct Edge {
     #[arg(long, requires = "tls_cert", value_name = "FILE")]
     pub tls_key: Option<PathBuf>,
 
+    /// Require agents to show a client certificate from one of these CAs (PEM); reloaded when the file changes
+    #[arg(
+        long,
+        env = "MUSTER_AGENT_CLIENT_CA",
+        requires = "tls_cert",
+        value_name = "FILE"
+    )]
+    pub agent_client_ca: Option<PathBuf>,
+
+    #[command(flatten)]
+    pub sso: super::single_sign_on::SsoArgs,
+
     /// Require a token from every agent and operator. The first admin token is in admin.token in the data directory of
     /// the server or of one node
     #[arg(long)]
@@ -277,6 +289,7 @@ impl Edge {
         for address in [self.opamp_listen, self.api_listen] {
             self.listener(address).check(self.require_tokens)?;
         }
+        self.sso.read()?;
         self.forwarding.backend().map(drop)
     }
 
@@ -286,6 +299,7 @@ impl Edge {
         Listener {
             address,
             tls: tls.map(|(certificate, key)| TlsFiles { certificate, key }),
+            client_ca: None,
             insecure_public: self.insecure_public,
             origins: self.allow_origin.clone(),
             trusted_proxies: TrustedProxies::new(&self.trusted_proxy),

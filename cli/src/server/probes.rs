@@ -35,6 +35,7 @@ impl Probes {
         let listener = Listener {
             address,
             tls: None,
+            client_ca: None,
             insecure_public: true,
             ..Listener::loopback(0)
         };

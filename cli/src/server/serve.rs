@@ -67,7 +67,10 @@ async fn serve(args: ServeArgs, stop: CancellationToken) -> anyhow::Result<()> {
         name: NAME.to_owned(),
         link: Arc::new(link::Embedded::new(node.clone())),
         access: access::Tokens::new(node.clone(), required),
-        api: operators(&node).layer(axum::middleware::map_request(access::name_actor)),
+        api: operators(&node).layer(axum::middleware::map_request_with_state(
+            node.clone(),
+            access::name_actor,
+        )),
         registry,
         ready: ready(node.clone()),
     };

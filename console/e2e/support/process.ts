@@ -26,6 +26,8 @@ export function start(name: 'muster' | 'muster-loadtest', args: string[], env: R
   return {
     output: () => output,
     running: () => running,
+    /** Waits for the end, and returns the output. */
+    ended: () => closed.then(() => output),
     async stop(signal: NodeJS.Signals = 'SIGKILL') {
       child.kill(signal)
       await closed

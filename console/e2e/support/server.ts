@@ -32,7 +32,7 @@ export async function freePort(from: number): Promise<number> {
 export class Server {
   adminToken = ''
   private process?: Process
-  private readonly fleets: Process[] = []
+  private readonly others: Process[] = []
 
   private constructor(
     private readonly directory: string,
@@ -60,22 +60,29 @@ export class Server {
   }
 
   get log() {
-    return [this.process, ...this.fleets].map((child) => child?.output()).join('\n')
+    return [this.process, ...this.others].map((child) => child?.output()).join('\n')
   }
 
-  async start() {
+  /** `sso` is the content of `--sso-config`. A cluster has one node behind one gateway. */
+  async start({ sso, clustered = false }: { sso?: object; clustered?: boolean } = {}) {
     const data = join(this.directory, 'data')
-    const server = start('muster', [
-      'serve',
-      `--data-dir=${data}`,
-      `--api-listen=${this.apiAddress}`,
-      `--opamp-listen=${this.opampAddress}`,
-      // No agent counts as lost during a test, however slow the machine is.
-      '--agent-interval=1s',
-      '--lost-after=100',
-      '--webhook-hosts=127.0.0.1',
-      ...(this.requireTokens ? ['--require-tokens'] : []),
-    ])
+    const tokens = this.requireTokens ? ['--require-tokens'] : []
+    // No agent counts as lost during a test, however slow the machine is.
+    const state = [`--data-dir=${data}`, '--agent-interval=1s', '--lost-after=100', '--webhook-hosts=127.0.0.1']
+    const edge = [`--api-listen=${this.apiAddress}`, `--opamp-listen=${this.opampAddress}`, ...tokens]
+    if (sso) {
+      const file = join(this.directory, 'sso.json')
+      await writeFile(file, JSON.stringify(sso))
+      edge.push(`--sso-config=${file}`)
+    }
+    let command = ['serve', ...state]
+    if (clustered) {
+      const address = `127.0.0.1:${await freePort(12_000)}`
+      const node = ['node', '--cluster=test', '--id=1', `--listen=${address}`, `--founders=1=${address}`]
+      this.others.push(start('muster', [...node, ...state, ...tokens]))
+      command = ['gateway', '--cluster=test', `--nodes=${address}`]
+    }
+    const server = start('muster', [...command, ...edge])
     this.process = server
     const ready = async () => {
       if (!server.running()) throw new Error(`The server exited:\n${server.output()}`)
@@ -95,7 +102,7 @@ export class Server {
   }
 
   async dispose() {
-    await Promise.all([this.kill(), ...this.fleets.map((fleet) => fleet.stop())])
+    await Promise.all([this.kill(), ...this.others.map((other) => other.stop())])
     await rm(this.directory, { recursive: true, force: true })
   }
 
@@ -124,7 +131,7 @@ export class Server {
     const counts = Object.entries(roles).map((role) => role.join('='))
     const args = ['run', `--server=${this.opampUrl}`, `--roles=${counts.join()}`, `--script=${scriptFile}`]
     const timing = ['--transport=ws', '--interval=1s', '--ramp=100ms', '--apply-timeout=1s', '--duration=10m']
-    this.fleets.push(
+    this.others.push(
       start('muster-loadtest', [...args, ...timing], token ? { MUSTER_LOADTEST_TOKEN: token.secret } : {}),
     )
 

@@ -2,8 +2,9 @@ import { test as base, expect } from '@playwright/test'
 import { Server } from './server'
 
 /** Each test gets its own server, and fails on a script error, a CSP violation or a request to another host. */
-export const test = base.extend<{ requireTokens: boolean; server: Server }>({
+export const test = base.extend<{ requireTokens: boolean; server: Server; otherOrigins: string[] }>({
   requireTokens: [false, { option: true }],
+  otherOrigins: [[], { option: true }],
 
   server: async ({ requireTokens }, use, testInfo) => {
     const server = await Server.create(requireTokens)
@@ -18,12 +19,13 @@ export const test = base.extend<{ requireTokens: boolean; server: Server }>({
 
   baseURL: ({ server }, use) => use(server.url),
 
-  page: async ({ page, server }, use) => {
+  page: async ({ page, server, otherOrigins }, use) => {
     const violations: string[] = []
     page.on('pageerror', (error) => violations.push(`script error: ${error.message}`))
     page.on('request', (request) => {
       const { protocol, origin } = new URL(request.url())
-      if (protocol !== 'data:' && origin !== server.url) violations.push(`request to ${request.url()}`)
+      if (protocol !== 'data:' && ![server.url, ...otherOrigins].includes(origin))
+        violations.push(`request to ${request.url()}`)
     })
     page.on('console', (message) => {
       if (message.text().includes('Content Security Policy')) violations.push(message.text())

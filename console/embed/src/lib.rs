@@ -21,7 +21,7 @@ static COMPRESSED: [OnceLock<Option<Vec<u8>>>; FILES.len()] =
     [const { OnceLock::new() }; FILES.len()];
 
 /// The console's top-level routes. The browser resolves what is below them.
-const SECTIONS: [&str; 15] = [
+const SECTIONS: [&str; 16] = [
     "agents",
     "usage",
     "coverage",
@@ -37,6 +37,7 @@ const SECTIONS: [&str; 15] = [
     "tokens",
     "cluster",
     "connect",
+    "signin",
 ];
 
 const INDEX: &str = "index.html";
@@ -52,8 +53,9 @@ pub fn paths() -> Vec<String> {
         .collect()
 }
 
-/// Serves the console.
-pub fn router() -> Router {
+/// Serves the console. `origins` are those of the identity provider, which its pages may call.
+pub fn router(origins: impl Fn() -> Vec<String> + Clone + Send + Sync + 'static) -> Router {
+    let page = move || page(origins());
     let pages = SECTIONS.iter().flat_map(|name| {
         [
             format!("/{name}"),
@@ -62,7 +64,9 @@ pub fn router() -> Router {
         ]
     });
     pages
-        .fold(Router::new(), |router, path| router.route(&path, get(page)))
+        .fold(Router::new(), |router, path| {
+            router.route(&path, get(page.clone()))
+        })
         .route("/", get(page))
         .route("/assets/{name}", get(asset))
 }
@@ -71,16 +75,17 @@ fn find(name: &str) -> Option<usize> {
     FILES.iter().position(|(file, _)| *file == name)
 }
 
-async fn page() -> Response {
+async fn page(origins: Vec<String>) -> Response {
     let Some(index) = find(INDEX) else {
         let why = "This binary was built without the web console. Install Node.js and build it again without MUSTER_CONSOLE=skip.\n";
         return (StatusCode::NOT_FOUND, why).into_response();
     };
     // The code editor adds style elements, which the nonce allows. Scripts come only from files.
     let nonce = hex::encode(rand::random::<[u8; 16]>());
+    let connect = [vec!["'self'".to_owned()], origins].concat().join(" ");
     let policy = format!(
         "default-src 'none'; script-src 'self'; style-src 'self' 'nonce-{nonce}'; img-src 'self' data:; \
-         font-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+         font-src 'self'; connect-src {connect}; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
     );
     let headers = [
         (header::CONTENT_SECURITY_POLICY, policy.as_str()),

@@ -15,8 +15,8 @@ import { session } from './session'
 
 const TIMEOUT_MS = 60_000
 
-const authenticate: Interceptor = (next) => (request) => {
-  const token = session.token()
+const authenticate: Interceptor = (next) => async (request) => {
+  const token = session.token() ?? (session.provider() && (await (await import('./oidc')).idToken()))
   if (token) request.header.set('authorization', `Bearer ${token}`)
   else request.header.set('muster-user', session.user())
   return next(request)

@@ -48,11 +48,11 @@ export default function TokensPage() {
     { header: 'Kind', cell: ({ kind }) => kind },
     {
       header: 'Role or labels',
-      cell: ({ operatorRole, labels }) =>
+      cell: ({ operatorRole, team, labels }) =>
         operatorRole === OperatorRole.UNSPECIFIED ? (
           <LabelChips labels={labels} />
         ) : (
-          enumLabel(OperatorRole, operatorRole)
+          enumLabel(OperatorRole, operatorRole) + (team && `@${team}`)
         ),
     },
     { header: 'Created', cell: ({ createdMs }) => <Time ms={createdMs} /> },

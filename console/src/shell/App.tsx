@@ -1,5 +1,5 @@
 import { Code } from '@connectrpc/connect'
-import { Outlet, ScrollRestoration, useLocation, useNavigation } from 'react-router'
+import { Navigate, Outlet, ScrollRestoration, useLocation, useNavigation } from 'react-router'
 import { CallerContext } from '../api/caller'
 import { rpc } from '../api/client'
 import { errorMessage, hasCode } from '../api/errors'
@@ -15,13 +15,18 @@ export function App() {
   const { pathname } = useLocation()
   const navigating = useNavigation().state !== 'idle'
 
-  if (hasCode(caller.error, Code.Unauthenticated)) return <SignIn />
+  if (hasCode(caller.error, Code.Unauthenticated)) return <SignIn refusal={errorMessage(caller.error)} />
   if (!caller.data) {
     return (
       <main className="centered">
         <Loaded query={caller}>{() => null}</Loaded>
       </main>
     )
+  }
+  // The overview is about the whole fleet.
+  const { roles } = caller.data
+  if (pathname === '/' && roles.length > 0 && roles.every((role) => role.includes('@'))) {
+    return <Navigate to="/agents" replace />
   }
   return (
     <CallerContext value={caller.data}>

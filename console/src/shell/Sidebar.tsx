@@ -46,9 +46,11 @@ export function Sidebar({ caller }: { caller: Caller }) {
         </nav>
         <div className="account">
           <div>
-            <div className="truncate">{caller.name}</div>
+            <div className="truncate" title={caller.name}>
+              {caller.name}
+            </div>
             <small className="row between">
-              {enumLabel(OperatorRole, caller.role)}
+              {caller.roles.join(', ') || enumLabel(OperatorRole, caller.role)}
               <a href="/assets/licenses.txt" target="_blank" rel="noreferrer">
                 Licences
               </a>
@@ -56,7 +58,7 @@ export function Sidebar({ caller }: { caller: Caller }) {
           </div>
           <div className="row between">
             <ThemeSwitch />
-            {session.token() ? <SignOut /> : <SetName />}
+            {session.token() || session.provider() ? <SignOut /> : <SetName />}
           </div>
         </div>
       </div>
@@ -91,13 +93,14 @@ function ThemeSwitch() {
 }
 
 function SignOut() {
-  function signOut() {
+  async function signOut() {
+    if (session.provider()) await (await import('../api/oidc')).signOut()
     session.clearToken()
     // A full load drops everything that was fetched with the token.
     location.assign('/')
   }
   return (
-    <Button variant="quiet" onClick={signOut}>
+    <Button variant="quiet" onClick={() => void signOut()}>
       Sign out
     </Button>
   )

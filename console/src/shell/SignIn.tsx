@@ -9,14 +9,18 @@ import logo from '../assets/logo.svg'
 import { Button } from '../ui/Button'
 import { TextField } from '../ui/fields'
 import { Notice } from '../ui/Notice'
+import { SingleSignOn } from './SingleSignOn'
 
 const REFUSED = 'This token was not accepted. Check that it is a complete operator token, and not expired or revoked.'
 
-export function SignIn() {
+/** `refusal` is why the server did not accept this tab's credentials. */
+export function SignIn({ refusal }: { refusal: string }) {
   const [token, setToken] = useState('')
   const [expired] = useState(() => session.token() !== null)
+  const [hadSignedIn] = useState(() => session.provider() !== null)
   const signIn = useMutation({
     async mutationFn() {
+      session.clearProvider()
       session.setToken(token.trim())
       await call(rpc.getCaller, {})
     },
@@ -38,6 +42,8 @@ export function SignIn() {
         <img src={logo} alt="" width={36} height={36} />
         <h1>Sign in to Muster</h1>
         {expired && signIn.isIdle && <Notice tone="warn">Your token is no longer valid.</Notice>}
+        {hadSignedIn && signIn.isIdle && <Notice tone="warn">{refusal}</Notice>}
+        <SingleSignOn />
         <TextField
           label="Operator token"
           hint="The first token is in admin.token in the server's data directory. This tab keeps the token until you close it."

@@ -20,6 +20,12 @@ adminToken:
   # A Secret whose key `token` holds 32 to 256 characters. Default: the chart generates one.
   existingSecret: ""
 
+sso:
+  # OpenID Connect issuers and their roles, as in the file of --sso-config. See docs/operate/sso.md.
+  issuers: []
+  # A Secret whose key `ca.crt` is mounted at /etc/muster/sso/ca.crt, for an issuer's caFile.
+  caSecret: ""
+
 certificates:
   # generated, cert-manager, or existing (you create the Secrets).
   source: generated

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::grants::{is_same_person, person};
 use crate::digest::Digest;
 
 /// Somebody's yes.
@@ -90,7 +91,7 @@ impl Request {
         if self.needed == 0 {
             return Err(Refused::NotNeeded { what });
         }
-        if approval.by == self.author {
+        if is_same_person(&approval.by, &self.author) {
             return Err(Refused::OwnWork { by, what });
         }
         if !self.covers(approval) {
@@ -101,7 +102,8 @@ impl Request {
                 plan: self.plan,
             });
         }
-        match given.contains(approval) {
+        let repeats = |earlier: &Approval| self.covers(earlier) && is_same_person(&earlier.by, &by);
+        match given.iter().any(repeats) {
             true => Err(Refused::Twice { by, what }),
             false => Ok(()),
         }
@@ -109,8 +111,10 @@ impl Request {
 
     /// Are there enough approvals that count? Those for another content or plan are void.
     pub fn check(&self, given: &[Approval]) -> Result<(), Refused> {
-        let counts = |approval: &&Approval| self.covers(approval) && approval.by != self.author;
-        let people: BTreeSet<&str> = given.iter().filter(counts).map(|a| a.by.as_str()).collect();
+        let counts = |approval: &&Approval| {
+            self.covers(approval) && !is_same_person(&approval.by, &self.author)
+        };
+        let people: BTreeSet<&str> = given.iter().filter(counts).map(|a| person(&a.by)).collect();
         let found = u32::try_from(people.len()).unwrap_or(u32::MAX);
         if found >= self.needed {
             return Ok(());

@@ -4,6 +4,7 @@ pub mod actor;
 pub mod approval;
 pub mod denials;
 pub mod freeze;
+pub mod grants;
 pub mod pin;
 pub mod supersede;
 pub mod urgent;

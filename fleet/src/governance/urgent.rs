@@ -2,6 +2,7 @@
 
 use super::actor::{self, Act, Role};
 use super::approval;
+use super::grants::is_same_person;
 use crate::rollout::PlanSpec;
 
 /// A start as it was asked for.
@@ -83,7 +84,7 @@ pub fn check(start: Start<'_>) -> Result<Allowed, Refused> {
 impl Debt {
     /// Pays it: by somebody else than who made it, and than the author of what went without approvals.
     pub fn review(&self, by: &str, author: &str, what: &str) -> Result<(), approval::Refused> {
-        match by == self.actor || by == author {
+        match is_same_person(by, &self.actor) || is_same_person(by, author) {
             true => Err(approval::Refused::OwnWork {
                 by: by.to_owned(),
                 what: what.to_owned(),

@@ -12,8 +12,8 @@ use http::{HeaderMap, HeaderName, HeaderValue, Request, Response, Version};
 use http_body_util::BodyExt;
 use hyper::body::Frame;
 use proto::edge::{
-    ACTOR_HEADER, ANSWERED_BY_ALL, BY_NODE_HEADER, FOR_NODE_HEADER, NOT_LEADER_HEADER, ROLE_HEADER,
-    is_regional_read,
+    ACTOR_HEADER, ANSWERED_BY_ALL, BY_NODE_HEADER, FOR_NODE_HEADER, GRANTS_HEADER,
+    NOT_LEADER_HEADER, ROLE_HEADER, is_regional_read,
 };
 use tonic::Status;
 use tonic::transport::Channel;
@@ -177,14 +177,21 @@ fn name(headers: &mut HeaderMap, operator: Option<&Operator>) -> Result<(), Stat
     );
     headers.remove(&actor);
     headers.remove(&role);
+    headers.remove(GRANTS_HEADER);
     headers.remove(FOR_NODE_HEADER);
     headers.remove(BY_NODE_HEADER);
     headers.remove(http::header::AUTHORIZATION);
     if let Some(operator) = operator {
-        let value = HeaderValue::from_str(&operator.name)
-            .map_err(|_| Status::invalid_argument("the token's name cannot be sent"))?;
-        headers.insert(actor, value);
-        headers.insert(role, HeaderValue::from_static(operator.role.name()));
+        let value = |text| {
+            HeaderValue::from_str(text)
+                .map_err(|_| Status::invalid_argument("the token's name cannot be sent"))
+        };
+        headers.insert(actor, value(&operator.name)?);
+        // An older node refuses a call without a role, and so never mistakes a team's role for the fleet's.
+        match &operator.grants {
+            Some(grants) => headers.insert(GRANTS_HEADER, value(grants)?),
+            None => headers.insert(role, HeaderValue::from_static(operator.role.name())),
+        };
     }
     Ok(())
 }

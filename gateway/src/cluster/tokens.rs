@@ -4,11 +4,12 @@ use std::collections::HashMap;
 use std::sync::{Arc, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use proto::credential::{Credential, is_credential};
 use proto::edge;
-use proto::token::secret_hash;
+use proto::token::{ENROLMENT, secret_hash};
 
 use super::Cluster;
-use crate::link::{Access, Denied, Operator, Role};
+use crate::link::{Access, Denied, Operator};
 
 /// The tokens that are valid, as of the newest list that was told.
 #[derive(Default)]
@@ -17,6 +18,8 @@ pub struct Valid {
     at: (u32, u64),
     /// By the hash of the secret: whoever finds one knows the secret, so looking it up tells nobody anything.
     by_hash: HashMap<Vec<u8>, edge::Token>,
+    /// By the name of their token.
+    enrolments: HashMap<String, edge::Enrolment>,
     /// Some node has told.
     is_told: bool,
     /// Whether the cluster requires tokens; none if no node has said.
@@ -36,6 +39,16 @@ impl Valid {
         if (at, tokens.required) < (self.at, self.required) && tokens.changed.is_some() {
             return None;
         }
+        // An older node lists the enrolment tokens that are not revoked, but not their keys.
+        let enrolments = match tokens.enrolments {
+            Some(told) => told.enrolments,
+            None => {
+                let listed = tokens.tokens.iter().filter(|token| token.kind == ENROLMENT);
+                let known = listed.filter_map(|token| self.enrolments.get(&token.name));
+                known.cloned().collect()
+            }
+        };
+        let enrolments = enrolments.into_iter().map(|it| (it.token.clone(), it));
         let by_hash = tokens
             .tokens
             .into_iter()
@@ -44,6 +57,7 @@ impl Valid {
         Some(Valid {
             at,
             by_hash,
+            enrolments: enrolments.collect(),
             is_told: true,
             required: tokens.required.or(self.required),
         })
@@ -91,30 +105,39 @@ impl Cluster {
 }
 
 impl Tokens {
-    fn find(&self, kind: &str, bearer: &str) -> Option<edge::Token> {
+    fn find(&self, bearer: &str) -> Option<edge::Token> {
         let valid = self.cluster.tokens.load();
         let token = valid.by_hash.get(secret_hash(bearer).as_slice())?;
         let in_time = token.expires_ms == 0 || token.expires_ms > now_ms();
-        (token.kind == kind && in_time).then(|| token.clone())
+        in_time.then(|| token.clone())
+    }
+
+    fn credential(&self, bearer: &str) -> Option<String> {
+        let valid = self.cluster.tokens.load();
+        let issuer = |token: &str| {
+            let found = valid.enrolments.get(token)?;
+            Some((&found.key[..], &found.revoked[..]))
+        };
+        Credential::verify(bearer, issuer).map(|credential| credential.name())
     }
 }
 
 impl Access for Tokens {
     fn agent(&self, bearer: Option<&str>) -> Result<String, Denied> {
         match bearer {
-            Some(bearer) => self.find("agent", bearer).map(|t| t.name).ok_or(Denied),
+            Some(bearer) if is_credential(bearer) => self.credential(bearer).ok_or(Denied),
+            Some(bearer) => {
+                let token = self.find(bearer).filter(|token| token.kind == "agent");
+                token.map(|token| token.name).ok_or(Denied)
+            }
             None if self.tokens_required() => Err(Denied),
             None => Ok(String::new()),
         }
     }
 
     fn operator(&self, bearer: Option<&str>) -> Result<Operator, Denied> {
-        let found = bearer.and_then(|bearer| self.find("operator", bearer));
-        let token = found.ok_or(Denied)?;
-        Ok(Operator {
-            role: Role::named(&token.role),
-            name: token.name,
-        })
+        let token = bearer.and_then(|bearer| self.find(bearer)).ok_or(Denied)?;
+        Operator::of_token(&token.name, &token.kind, &token.role)
     }
 
     fn tokens_required(&self) -> bool {
@@ -164,6 +187,7 @@ mod tests {
             changed,
             incarnation,
             required: None,
+            enrolments: None,
         }
     }
 
@@ -192,6 +216,24 @@ mod tests {
             known.told(says(8, Some(false))).unwrap().required,
             Some(false)
         );
+    }
+
+    #[test]
+    fn an_older_node_keeps_credentials_valid_until_it_lists_their_token_no_more() {
+        let mut older = list(0, Some(7), &["hosts"]);
+        older.tokens[0].kind = ENROLMENT.to_owned();
+        let enrolments = vec![edge::Enrolment {
+            token: "hosts".to_owned(),
+            ..edge::Enrolment::default()
+        }];
+        let newer = edge::Tokens {
+            enrolments: Some(edge::Enrolments { enrolments }),
+            ..older.clone()
+        };
+        let known = Valid::default().told(newer).unwrap().told(older).unwrap();
+        assert!(known.enrolments.contains_key("hosts"));
+        let revoked = known.told(list(0, Some(8), &[])).unwrap();
+        assert!(revoked.enrolments.is_empty());
     }
 
     #[test]

@@ -67,7 +67,7 @@ pub fn converse(input: &[u8]) {
         pipe,
         ear,
         drain,
-        CancellationToken::new(),
+        CancellationToken::new().into(),
     );
     runtime().block_on(talk);
     assert_eq!(gauge.get(), 0, "the budget came back");

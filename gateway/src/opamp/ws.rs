@@ -145,7 +145,7 @@ async fn serve<L: Link, A: Access>(
     connection: Arc<Connection>,
     peer: std::net::SocketAddr,
     token: String,
-    revoked: CancellationToken,
+    revoked: Arc<CancellationToken>,
     upgraded: OnUpgrade,
 ) {
     let Ok(upgraded) = upgraded.await else {
@@ -185,7 +185,7 @@ pub async fn converse<L: Link, S: AsyncRead + AsyncWrite + Unpin>(
     stream: S,
     orders: mpsc::Receiver<Order>,
     drain: CancellationToken,
-    revoked: CancellationToken,
+    revoked: Arc<CancellationToken>,
 ) {
     let limits = &exchange.limits;
     let stream = Metered::new(stream, budget.clone(), limits.clone());
@@ -230,7 +230,7 @@ struct Conversation<'e, L, S> {
     pinged: bool,
     drain_at: Option<Instant>,
     /// Cancelled when the token of this connection stops being valid.
-    revoked: CancellationToken,
+    revoked: Arc<CancellationToken>,
 }
 
 enum Done {

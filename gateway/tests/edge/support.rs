@@ -169,6 +169,7 @@ impl Access for TestAccess {
             Some("operator") => Ok(Operator {
                 name: "ann".into(),
                 role: Role::Editor,
+                grants: None,
             }),
             _ => Err(Denied),
         }

@@ -156,9 +156,8 @@ fn percentiles(mut values: Vec<f64>) -> serde_json::Value {
 
 fn as_viewer<T>(message: T) -> tonic::Request<T> {
     let mut request = tonic::Request::new(message);
-    request.extensions_mut().insert(Actor {
-        name: "bench".into(),
-        role: Role::Viewer,
-    });
+    request
+        .extensions_mut()
+        .insert(Actor::new("bench".into(), Role::Viewer));
     request
 }

@@ -3,9 +3,11 @@
 use std::ops::ControlFlow;
 
 use fleet::governance::actor::{self, Act, Role, is_reserved};
+use fleet::governance::grants::{Grant, is_named, is_signed_in};
 use proto::api;
 use proto::api::admin_service_server::AdminService;
 use proto::store::{self, ActRecord};
+use proto::token::{ENROLMENT, OPERATOR, SCOPED_OPERATOR};
 use proto::wire::Encoded;
 use rand::RngCore;
 use tokio::sync::mpsc::Sender;
@@ -17,7 +19,7 @@ use super::watch::Watch;
 use super::{Api, broken, heavy, not_stored};
 use crate::client::agents::Tallies;
 use crate::client::{GroupClient, Info, PartitionClient, Query, ReadAudit, StoreError};
-use crate::ledger::{Replica, act, entry, now_ms, once, put, table};
+use crate::ledger::{Replica, act, entry, now_ms, once, put, put_any, table};
 use crate::partition::Partition;
 use crate::typed;
 
@@ -38,15 +40,20 @@ pub fn new_secret() -> String {
 }
 
 pub(super) fn token_view(t: &store::Token) -> api::Token {
+    let (role, team) = t.role.split_once('@').unwrap_or((&t.role, ""));
     api::Token {
         name: t.name.clone(),
-        kind: t.kind.clone(),
+        kind: match t.kind.as_str() {
+            SCOPED_OPERATOR => OPERATOR.to_owned(),
+            kind => kind.to_owned(),
+        },
         labels: t.labels.clone(),
         created_ms: t.created_ms,
         expires_ms: t.expires_ms,
         revoked_ms: t.revoked_ms,
         created_by: t.created_by.clone(),
-        role: t.role.clone(),
+        role: role.to_owned(),
+        team: team.to_owned(),
         rotated_ms: t.rotated_ms,
         overlap_until_ms: t
             .retired
@@ -56,10 +63,25 @@ pub(super) fn token_view(t: &store::Token) -> api::Token {
             .filter(|end| t.revoked_ms == 0 && *end > now_ms())
             .unwrap_or(0),
         last_admin: false,
-        operator_role: Role::parse(&t.role)
+        operator_role: Role::parse(role)
             .map(typed::operator_role)
             .unwrap_or_default()
             .into(),
+    }
+}
+
+/// The checked `ROLE@TEAM` of a request, if it has one.
+fn team_role(request: &api::CreateTokenRequest) -> Result<Option<String>, Status> {
+    if request.team_role.is_empty() {
+        return Ok(None);
+    }
+    let grant = request.team_role.parse::<Grant>();
+    let grant = grant.map_err(Status::invalid_argument)?;
+    match grant.team.is_some() && request.kind == OPERATOR && request.role.is_empty() {
+        true => Ok(Some(grant.to_string())),
+        false => Err(Status::invalid_argument(
+            "team_role is ROLE@TEAM, and replaces the role of an operator token",
+        )),
     }
 }
 
@@ -81,7 +103,7 @@ pub(super) fn entry_view(group: &str, record: ActRecord) -> api::AuditEntry {
 pub(crate) fn is_wanted(act: &store::Act, request: &api::ListAuditRequest) -> bool {
     act.object.starts_with(&request.object)
         && act.action.starts_with(&request.action)
-        && (request.actor.is_empty() || act.actor == request.actor)
+        && (request.actor.is_empty() || is_named(&act.actor, &request.actor))
         && is_within(act.at_ms, request.since_ms, request.until_ms)
 }
 
@@ -214,21 +236,45 @@ impl AdminService for Api {
         request: Request<api::GetCallerRequest>,
     ) -> Result<Response<api::Caller>, Status> {
         let caller = self.caller(&request)?;
+        let roles = caller.grants.iter().map(|grant| grant.role);
+        let role = roles.max().unwrap_or(caller.role);
         let grants = typed::PERMISSIONS.map(|(permission, act)| {
-            let refused = actor::check(&caller.name, caller.role, act).err();
+            let allowed = caller.grants.iter().any(|grant| grant.may(act));
+            let reason = match actor::check(&caller.name, role, act) {
+                _ if allowed => String::new(),
+                Err(refused) => refused.to_string(),
+                Ok(()) => format!("a role that is limited to a team may not {act}"),
+            };
             api::caller::Grant {
                 permission: permission.into(),
-                allowed: refused.is_none(),
-                reason: refused
-                    .map(|refused| refused.to_string())
-                    .unwrap_or_default(),
+                allowed,
+                reason,
             }
         });
         Ok(Response::new(api::Caller {
-            role: typed::operator_role(caller.role).into(),
+            role: typed::operator_role(role).into(),
+            roles: caller.grants.iter().map(Grant::to_string).collect(),
             name: caller.name,
             grants: grants.into(),
         }))
+    }
+
+    async fn enroll(
+        &self,
+        request: Request<api::EnrollRequest>,
+    ) -> Result<Response<api::EnrollResponse>, Status> {
+        let caller = self.caller(&request)?;
+        let issued = self.issue_credential(&caller.name, request.get_ref());
+        issued.await.map(Response::new)
+    }
+
+    async fn revoke_credential(
+        &self,
+        request: Request<api::RevokeCredentialRequest>,
+    ) -> Result<Response<api::RevokeCredentialResponse>, Status> {
+        let actor = self.actor(&request, Act::ManageTokens)?;
+        let revoked = self.revoke_agent_credential(request.get_ref(), &actor);
+        revoked.await.map(Response::new)
     }
 
     async fn create_token(
@@ -239,20 +285,20 @@ impl AdminService for Api {
         let request = request.into_inner();
         fleet::family::check_name("token", &request.name)
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
-        if request.kind == "operator" && is_reserved(&request.name) {
+        if request.kind != "agent" && is_reserved(&request.name) {
             return Err(Status::invalid_argument(format!(
                 "token name `{}` is reserved for Muster's own audit events: choose another name",
                 request.name
             )));
         }
         let role = match (request.kind.as_str(), request.role.as_str()) {
-            ("agent", "") => "",
+            ("agent" | ENROLMENT, "") => "",
             ("operator", "" | "viewer") => "viewer",
             ("operator", role @ ("editor" | "approver" | "admin")) => role,
-            ("agent", _) => {
-                return Err(Status::invalid_argument(
-                    "agent tokens cannot have a role: omit it",
-                ));
+            (kind @ ("agent" | ENROLMENT), _) => {
+                return Err(Status::invalid_argument(format!(
+                    "{kind} tokens cannot have a role: omit it"
+                )));
             }
             ("operator", role) => {
                 return Err(Status::invalid_argument(format!(
@@ -261,14 +307,20 @@ impl AdminService for Api {
             }
             (kind, _) => {
                 return Err(Status::invalid_argument(format!(
-                    "there is no token kind `{kind}`: use agent or operator"
+                    "there is no token kind `{kind}`: use agent or operator, or enrolment for `muster enroll`"
                 )));
             }
+        };
+        let team_role = team_role(&request)?;
+        let role = team_role.as_deref().unwrap_or(role);
+        let kind = match request.kind.as_str() {
+            OPERATOR if team_role.is_some() || is_signed_in(&actor) => SCOPED_OPERATOR.to_owned(),
+            kind => kind.to_owned(),
         };
         let before = self.node.control.read().tokens.get(&request.name).cloned();
         // Whoever repeats a call at once has not got the secret that it made: it is another one from now on.
         let again = |token: &store::Token| {
-            let asked = (&request.idempotency_key, &request.kind, &request.labels);
+            let asked = (&request.idempotency_key, &kind, &request.labels);
             !request.idempotency_key.is_empty()
                 && (&token.created_once, &token.kind, &token.labels) == asked
                 && (token.role.as_str(), &token.created_by) == (role, &actor)
@@ -290,7 +342,7 @@ impl AdminService for Api {
             name: request.name.clone(),
             secret_hash: proto::token::secret_hash(&secret).to_vec(),
             labels: request.labels,
-            kind: request.kind,
+            kind,
             role: role.to_owned(),
             created_ms: now_ms(),
             expires_ms: if request.expires_in_s == 0 {
@@ -305,7 +357,7 @@ impl AdminService for Api {
         };
         let detail = format!(
             "kind {}{}",
-            token.kind,
+            request.kind,
             if role.is_empty() {
                 String::new()
             } else {
@@ -318,10 +370,16 @@ impl AdminService for Api {
             format!("token/{}", token.name),
             detail,
         )];
-        let change = entry(
-            vec![put(table::TOKEN, token.name.as_str(), version, &token)],
-            acts,
-        );
+        let mut writes = vec![put(table::TOKEN, token.name.as_str(), version, &token)];
+        if token.kind == ENROLMENT {
+            // A new key, so that the credentials of a revoked namesake stay invalid.
+            let enrolment = store::Enrolment {
+                key: rand::random::<[u8; 32]>().into(),
+                revoked: Vec::new(),
+            };
+            writes.push(put_any(table::ENROLMENT, token.name.as_str(), &enrolment));
+        }
+        let change = entry(writes, acts);
         self.node
             .control_ledger
             .propose(change)

@@ -1,5 +1,6 @@
 //! Answers of persons to checks that ask them.
 
+use fleet::governance::grants::is_same_person;
 use fleet::rollout::{Check, Rollout};
 use proto::api;
 use proto::store;
@@ -52,7 +53,7 @@ impl Api {
                 return Ok(id);
             }
             let asked = chosen(&stored, &rollout, &request.check)?;
-            if stored.actor == actor && !request.fail {
+            if is_same_person(&stored.actor, actor) && !request.fail {
                 return Err(Status::failed_precondition(format!(
                     "{actor} started rollout {}: another operator must approve this manual check",
                     stored.id

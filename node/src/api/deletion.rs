@@ -1,5 +1,6 @@
 //! Records approvals for deleting or deactivating a family.
 
+use fleet::governance::grants::is_same_person;
 use proto::api::{ApproveDeletionRequest, ApproveDeletionResponse};
 use proto::store;
 use state::control::deletion;
@@ -32,7 +33,8 @@ pub(super) fn approve(
         revision: found.value.latest,
         expires_ms: now_ms() + deletion::VALID_MS,
     };
-    let others = deletion::valid(&found.value, now_ms()).filter(|approval| approval.by != actor);
+    let others = deletion::valid(&found.value, now_ms())
+        .filter(|approval| !is_same_person(&approval.by, actor));
     let family = store::Family {
         deletion_approvals: others.cloned().chain([own]).collect(),
         ..store::Family::clone(&found.value)

@@ -15,7 +15,7 @@ use tonic::{Request, Response, Status};
 use super::cursor::Cursor;
 use super::families::summary;
 use super::pinned::Pinned;
-use super::{Api, not_stored, short};
+use super::{Api, not_stored, short, teams};
 use crate::approvals::{approval_request, check_approvals};
 use crate::checks;
 use crate::control::{self, Documents, revision_key};
@@ -506,6 +506,7 @@ impl GovernanceService for Api {
         request: Request<api::ListFreezesRequest>,
     ) -> Result<Response<api::ListFreezesResponse>, Status> {
         self.actor(&request, Act::Read)?;
+        let own = self.caller(&request)?.teams;
         let request = request.into_inner();
         let (past, now) = (request.past, now_ms());
         let mut freezes: Vec<api::Freeze> = {
@@ -513,6 +514,7 @@ impl GovernanceService for Api {
             let all = documents
                 .freezes
                 .values()
+                .filter(|f| teams::covers_freeze(&documents, own.as_ref(), &f.value))
                 .map(|f| freeze_view(&f.value, now));
             all.filter(|f| past || f.state != "over").collect()
         };
@@ -679,12 +681,15 @@ impl GovernanceService for Api {
         request: Request<api::ListPinsRequest>,
     ) -> Result<Response<api::ListPinsResponse>, Status> {
         self.actor(&request, Act::Read)?;
+        let own = self.caller(&request)?.teams;
         let request = request.into_inner();
         let family = request.family;
         let stored: Vec<_> = {
             let documents = self.node.control.read();
             let wanted = |p: &&control::Doc<store::Pin>| {
-                !p.value.ended && (family.is_empty() || p.value.family == family)
+                !p.value.ended
+                    && (family.is_empty() || p.value.family == family)
+                    && teams::owns_family(&documents, own.as_ref(), &p.value.family)
             };
             let wanted = documents.pins.values().filter(wanted);
             wanted.map(|p| p.value.clone()).collect()

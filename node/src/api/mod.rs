@@ -6,6 +6,7 @@ mod answers;
 mod audit;
 mod cluster;
 mod coverage;
+mod credentials;
 mod cursor;
 mod deletion;
 pub mod details;
@@ -21,6 +22,7 @@ mod rollouts;
 mod rotation;
 mod secrets;
 pub mod start;
+pub mod teams;
 mod usage;
 mod watch;
 
@@ -28,6 +30,7 @@ use std::sync::Arc;
 
 use fleet::governance::actor;
 pub use fleet::governance::actor::Role;
+use fleet::governance::grants::{Grant, Grants, Teams};
 use proto::api::admin_service_server::AdminServiceServer;
 use proto::api::agent_service_server::AgentServiceServer;
 use proto::api::cluster_service_server::ClusterServiceServer;
@@ -49,8 +52,34 @@ use crate::partition::chain;
 pub struct Actor {
     /// For the audit.
     pub name: String,
-    /// What it may do.
+    /// The role under which this call runs; [`Api::authorize`] chooses it.
     pub role: Role,
+    /// The teams to which this call is limited; none: the whole fleet.
+    pub teams: Option<Teams>,
+    /// All its roles.
+    pub grants: Grants,
+}
+
+impl Actor {
+    /// With one role in the whole fleet.
+    pub fn new(name: String, role: Role) -> Self {
+        Actor {
+            name,
+            role,
+            teams: None,
+            grants: Grants::from_iter([Grant { role, team: None }]),
+        }
+    }
+
+    /// With these roles, none of which is chosen yet.
+    pub fn granted(name: String, grants: Grants) -> Self {
+        Actor {
+            name,
+            role: Role::Viewer,
+            teams: Some(Teams::new()),
+            grants,
+        }
+    }
 }
 
 /// All services over one node.

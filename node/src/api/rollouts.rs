@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use fleet::bucket::{ALL, Counts};
 use fleet::governance::actor::Act;
+use fleet::governance::grants::Teams;
 use fleet::governance::urgent::Debt;
 use fleet::rollout::{Observed, Signs, State};
 use proto::api;
@@ -16,6 +17,7 @@ use tonic::{Request, Response, Status};
 use super::cursor::Cursor;
 use super::families::on_stop_word;
 use super::start::schedule_lines;
+use super::teams;
 use super::watch::Watch;
 use super::{Api, broken, heavy, not_stored, short};
 use crate::client::rollouts::{CountChunks, Failed};
@@ -164,6 +166,7 @@ impl Api {
     async fn rollouts(
         &self,
         request: &api::ListRolloutsRequest,
+        own: Option<&Teams>,
     ) -> Result<api::ListRolloutsResponse, Status> {
         let stored: Vec<_> = {
             let documents = self.node.control.read();
@@ -180,6 +183,7 @@ impl Api {
                 (request.family.is_empty() || r.value.family == request.family)
                     && (open || !request.open_only)
                     && (!request.unreviewed || r.value.debt.as_ref().is_some_and(is_owed))
+                    && teams::owns_rollout(&documents, own, &r.value)
             };
             documents
                 .rollouts
@@ -339,7 +343,10 @@ impl RolloutService for Api {
         request: Request<api::ListRolloutsRequest>,
     ) -> Result<Response<api::ListRolloutsResponse>, Status> {
         self.actor(&request, Act::Read)?;
-        Ok(Response::new(self.rollouts(request.get_ref()).await?))
+        let own = self.caller(&request)?.teams;
+        Ok(Response::new(
+            self.rollouts(request.get_ref(), own.as_ref()).await?,
+        ))
     }
 
     type WatchRolloutsStream = Watch<api::ListRolloutsResponse>;
@@ -349,10 +356,11 @@ impl RolloutService for Api {
         request: Request<api::ListRolloutsRequest>,
     ) -> Result<Response<Self::WatchRolloutsStream>, Status> {
         self.actor(&request, Act::Read)?;
+        let own = self.caller(&request)?.teams;
         let request = request.into_inner();
         let read = move |api: Api| {
-            let request = request.clone();
-            async move { api.rollouts(&request).await }
+            let (request, own) = (request.clone(), own.clone());
+            async move { api.rollouts(&request, own.as_ref()).await }
         };
         Ok(Response::new(self.changes(read)?))
     }

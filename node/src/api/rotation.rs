@@ -1,7 +1,9 @@
 //! Token rotation: a new secret under the same name, so that enrolled agents keep their records.
 
+use fleet::governance::grants::{is_same_person, is_signed_in};
 use proto::api::{RotateTokenRequest, RotateTokenResponse};
 use proto::store;
+use proto::token::{OPERATOR, SCOPED_OPERATOR};
 use state::control::tokens::{self, RETIRED_MAX};
 use tonic::Status;
 
@@ -34,6 +36,7 @@ impl Api {
                 ))
             })?;
             let token = rotated(&found.value, request, &hash, is_retry)?;
+            let token = taken_over(token, request, actor)?;
             let detail = format!(
                 "overlap {}s",
                 request.overlap_s.unwrap_or(DEFAULT_OVERLAP_S)
@@ -63,6 +66,30 @@ impl Api {
             secret,
         })
     }
+}
+
+/// A person who rotates another's operator token holds its secret, so the token acts as that person from then on.
+fn taken_over(
+    token: store::Token,
+    request: &RotateTokenRequest,
+    actor: &str,
+) -> Result<store::Token, Status> {
+    let is_operator = [OPERATOR, SCOPED_OPERATOR].contains(&token.kind.as_str());
+    if !is_operator || !is_signed_in(actor) || is_same_person(&token.created_by, actor) {
+        return Ok(token);
+    }
+    if request.overlap_s != Some(0) {
+        return Err(Status::failed_precondition(format!(
+            "token `{}` would act as {actor} after this rotation, so its earlier secrets must end: pass --overlap 0s, \
+             or create another token",
+            token.name
+        )));
+    }
+    Ok(store::Token {
+        kind: SCOPED_OPERATOR.to_owned(),
+        created_by: actor.to_owned(),
+        ..token
+    })
 }
 
 fn rotated(

@@ -276,7 +276,11 @@ impl Partition {
     /// token yet lets its gateway ask again.
     fn token_labels(&self, uid: Uid, token: &str) -> Result<BTreeMap<String, String>, Error> {
         let documents = self.control.read();
-        match documents.tokens.get(token) {
+        let credential = proto::credential::Credential::named(token);
+        match documents
+            .tokens
+            .get(credential.map_or(token, |it| it.token))
+        {
             Some(token) => Ok(token.value.labels.clone()),
             None if token.is_empty() => Ok(BTreeMap::new()),
             None => Err(Error::NotLeader { uid }),

@@ -1,5 +1,6 @@
 //! Approvals for deleting, deactivating or pruning a family. Each of these frees its agents for other families.
 
+use fleet::governance::grants::is_same_person;
 use proto::store::{DeletionApproval, Family};
 
 use super::Documents;
@@ -28,7 +29,7 @@ pub fn check(documents: &Documents, name: &str, actor: &str, now_ms: u64) -> Res
     };
     let needed = needed(documents, &family.value);
     let found = valid(&family.value, now_ms)
-        .filter(|approval| approval.by != actor)
+        .filter(|approval| !is_same_person(&approval.by, actor))
         .count();
     if found >= needed as usize {
         return Ok(());

@@ -53,6 +53,8 @@ pub struct Documents {
     pub tokens: BTreeMap<String, Doc<store::Token>>,
     /// The same tokens, by secret.
     pub secrets: tokens::Index,
+    /// By the name of their token.
+    pub enrolments: BTreeMap<String, Doc<store::Enrolment>>,
     /// By name.
     pub freezes: BTreeMap<String, Doc<store::Freeze>>,
     /// By name.
@@ -92,6 +94,7 @@ pub const TABLES: &[u8] = &[
     table::ROLLOUT,
     table::PREVIEW,
     table::TOKEN,
+    table::ENROLMENT,
     table::FREEZE,
     table::PIN,
     table::BUDGET,
@@ -136,6 +139,7 @@ impl Documents {
                 let new = self.tokens.get(&name).map(|token| &token.value);
                 self.secrets.replace(old.as_deref(), new);
             }
+            table::ENROLMENT => set(&mut self.enrolments, name, document),
             table::FREEZE => set(&mut self.freezes, name, document),
             table::PIN => set(&mut self.pins, name, document),
             table::BUDGET => set(&mut self.budgets, name, document),

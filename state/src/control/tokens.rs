@@ -3,7 +3,11 @@
 use std::sync::Arc;
 
 use foldhash::HashMap;
-use proto::store::{RetiredSecret, Token};
+use proto::credential::Credential;
+use proto::store::{Enrolment, RetiredSecret, Token};
+use proto::token::ENROLMENT;
+
+use super::{Doc, Documents};
 
 /// Replaced secrets of one token that can be valid at once.
 pub const RETIRED_MAX: usize = 4;
@@ -54,6 +58,27 @@ pub fn is_valid(token: &Token, now_ms: u64) -> bool {
 /// Whether the secret with this hash works now.
 pub fn accepts(token: &Token, hash: &[u8], now_ms: u64) -> bool {
     valid_secrets(token, now_ms).any(|(known, _)| known == hash)
+}
+
+/// What verifies the credentials of an enrolment token. They outlive its expiry and rotation, but not its revocation.
+pub fn enrolment<'d>(documents: &'d Documents, name: &str) -> Option<&'d Doc<Enrolment>> {
+    let token = &documents.tokens.get(name)?.value;
+    let found = documents.enrolments.get(name);
+    found.filter(|_| token.kind == ENROLMENT && token.revoked_ms == 0)
+}
+
+/// Every [`enrolment`], with its token's name.
+pub fn enrolments(documents: &Documents) -> impl Iterator<Item = (&str, &Doc<Enrolment>)> {
+    let names = documents.enrolments.keys();
+    names.filter_map(|name| Some((name.as_str(), enrolment(documents, name)?)))
+}
+
+/// The agent credential of this secret, if it is valid.
+pub fn credential<'s>(documents: &Documents, secret: &'s str) -> Option<Credential<'s>> {
+    Credential::verify(secret, |token| {
+        let found = &enrolment(documents, token)?.value;
+        Some((found.key.as_slice(), found.revoked.as_slice()))
+    })
 }
 
 /// The token with a new secret, by default of the same lifetime as the last. Earlier secrets end with the overlap at the

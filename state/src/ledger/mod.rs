@@ -73,6 +73,8 @@ pub mod table {
     pub const WEBHOOK_DELIVERY: u8 = 40;
     /// `store::NotifierProgress` by event source.
     pub const NOTIFIER: u8 = 41;
+    /// `store::Enrolment` by the name of its token.
+    pub const ENROLMENT: u8 = 42;
     /// `store::Region` by [`crate::layout::region_key`].
     pub const REGION: u8 = 50;
     /// In any group: `store::AuditCheckpoint` under `audit`, and under `bodies` an empty document whose version is the

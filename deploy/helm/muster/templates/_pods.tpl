@@ -81,6 +81,9 @@ topologySpreadConstraints:
 {{- define "muster.edgeArgs" -}}
 - --opamp-listen={{ .Values.bindAddress }}:4320
 - --api-listen={{ .Values.bindAddress }}:4321
+{{- if .Values.sso.issuers }}
+- --sso-config=/etc/muster/sso/config.yaml
+{{- end }}
 - --tls-cert=/etc/muster/tls/tls.crt
 - --tls-key=/etc/muster/tls/tls.key
 {{- range .Values.trustedProxies }}

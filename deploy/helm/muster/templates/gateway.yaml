@@ -53,12 +53,14 @@ spec:
           volumeMounts:
             - {name: tls, mountPath: /etc/muster/tls, readOnly: true}
             - {name: peer, mountPath: /etc/muster/peer, readOnly: true}
+            {{- include "muster.ssoMount" . | nindent 12 }}
             {{- with $gateway.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
       volumes:
         - {name: tls, secret: {secretName: {{ $name }}-tls}}
         - {name: peer, secret: {secretName: {{ $name }}-gateway-tls}}
+        {{- include "muster.ssoVolume" . | nindent 8 }}
         {{- with $gateway.extraVolumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

@@ -89,6 +89,9 @@ spec:
             - {name: tmp, mountPath: /tmp}
             {{- include "muster.clientMount" . | nindent 12 }}
             - {name: certificates, mountPath: /etc/muster/{{ ternary "peer" "tls" $isCluster }}, readOnly: true}
+            {{- if not $isCluster }}
+            {{- include "muster.ssoMount" . | nindent 12 }}
+            {{- end }}
             {{- with $server.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -112,6 +115,9 @@ spec:
           {{- else }}
           secret: {secretName: {{ $name }}-tls}
           {{- end }}
+        {{- if not $isCluster }}
+        {{- include "muster.ssoVolume" . | nindent 8 }}
+        {{- end }}
         {{- with $server.extraVolumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

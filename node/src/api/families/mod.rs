@@ -23,6 +23,7 @@ use tonic::{Request, Response, Status};
 use super::cursor::Cursor;
 use super::governance::as_it_counts;
 use super::start::{check_goes_back, how, requirement, take_way_back};
+use super::teams;
 use super::{Actor, Api, broken, heavy, long_errors, not_stored, secrets};
 use crate::client::{Unreadable, track};
 use crate::control::{BUDGET_KEY, Documents};
@@ -331,6 +332,7 @@ impl FamilyService for Api {
             let mut manifests = read(&request.manifests)?;
             let documents = self.node.control.read().clone();
             input::expand_versions(&documents, &mut manifests);
+            teams::check_apply(&documents, &caller, &request.source, &manifests)?;
             Ok::<_, Status>((self.fresh(&manifests), manifests))
         })?;
         let findings = self.look(fresh).await?;
@@ -338,6 +340,9 @@ impl FamilyService for Api {
         let plan = || {
             let mut change =
                 heavy::run(|| self.plan_apply(&manifests, &request, &actor, &findings))?;
+            // Again after planning: another team may have created the family since the first check.
+            let documents = self.node.control.read();
+            teams::check_apply(&documents, &caller, &request.source, &manifests)?;
             if request.dry_run {
                 change.writes.clear();
             }
@@ -387,14 +392,13 @@ impl FamilyService for Api {
         request: Request<api::ListFamiliesRequest>,
     ) -> Result<Response<api::ListFamiliesResponse>, Status> {
         self.actor(&request, Act::Read)?;
-        let stored: Vec<_> = self
-            .node
-            .control
-            .read()
-            .families
-            .values()
-            .map(|f| f.value.clone())
-            .collect();
+        let own = self.caller(&request)?.teams;
+        let stored: Vec<_> = {
+            let documents = self.node.control.read();
+            let all = documents.families.iter();
+            let own = all.filter(|(name, _)| teams::owns_family(&documents, own.as_ref(), name));
+            own.map(|(_, family)| family.value.clone()).collect()
+        };
         let request = request.into_inner();
         let (stored, next_page_token) = Cursor::new(&["families"]).page(
             stored,

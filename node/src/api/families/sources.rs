@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use fleet::digest::Digest;
+use fleet::governance::grants::is_named;
 use fleet::rollout::State;
 use fleet::source::{self, Object, Stored};
 use proto::api;
@@ -600,7 +601,7 @@ pub(super) fn check_applier(
 ) -> Result<(), Status> {
     let appliers = documents.sources.get(source).map(|s| &s.value.appliers);
     let appliers = appliers.filter(|appliers| !appliers.is_empty());
-    match appliers.filter(|appliers| !appliers.iter().any(|applier| applier == actor)) {
+    match appliers.filter(|appliers| !appliers.iter().any(|applier| is_named(actor, applier))) {
         None => Ok(()),
         Some(appliers) => Err(Status::permission_denied(format!(
             "source {source} is applied by {}, not by {actor}: commit the change there; an admin can change this \

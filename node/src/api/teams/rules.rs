@@ -1,0 +1,155 @@
+//! For each method, the permission that it needs and what a team's role may do with it.
+
+use fleet::governance::actor::Act;
+use prost::Message;
+use proto::api;
+use proto::api::get_manifest_request::Object as Manifest;
+use tonic::Status;
+
+use super::scope::Scope;
+
+/// Checks a request message, and returns the one to run.
+pub(super) type Check = fn(&Scope<'_>, &[u8]) -> Result<Vec<u8>, Status>;
+
+#[derive(Clone, Copy)]
+pub(super) enum Rule {
+    /// Refused to a team's role.
+    FleetOnly,
+    /// Reads what all teams share.
+    Shared,
+    /// Names one team's object.
+    Object(Check),
+    /// Selects agents, and is narrowed to those of the caller's teams.
+    Selection(Check),
+    /// The handler keeps to `Actor::teams`.
+    InHandler,
+    /// The handler accepts only enrolment tokens, which have no role.
+    Enrolment,
+}
+
+impl Rule {
+    pub(super) fn check(self) -> Option<Check> {
+        match self {
+            Rule::Object(check) | Rule::Selection(check) => Some(check),
+            _ => None,
+        }
+    }
+}
+
+macro_rules! rule {
+    ($rule:ident, $message:ident, |$scope:ident, $request:ident| $check:expr) => {
+        Rule::$rule(|$scope, bytes| {
+            let mut request = api::$message::decode(bytes)
+                .map_err(|error| Status::invalid_argument(error.to_string()))?;
+            let $request = &mut request;
+            $check?;
+            Ok(request.encode_to_vec())
+        })
+    };
+}
+
+/// A message with `selector`.
+macro_rules! selects {
+    ($message:ident) => {
+        rule!(Selection, $message, |s, r| s.narrow(&mut r.selector))
+    };
+}
+
+/// A message with `uids` or `selector`.
+macro_rules! chooses {
+    ($message:ident) => {
+        rule!(Selection, $message, |s, r| s
+            .chosen(&mut r.uids, &mut r.selector))
+    };
+}
+
+/// A message whose field names an agent, a family or a rollout.
+macro_rules! names {
+    ($message:ident, $kind:ident, $field:ident) => {
+        rule!(Object, $message, |s, r| s.$kind(&mut r.$field))
+    };
+}
+
+/// A message with `family` and `revision`.
+macro_rules! revision {
+    ($message:ident) => {
+        rule!(Object, $message, |s, r| s.revision(&r.family, r.revision))
+    };
+}
+
+/// None: the method is unknown.
+#[rustfmt::skip]
+pub(super) fn of(method: &str) -> Option<(Act, Rule)> {
+    use Act::*;
+    use Rule::{Enrolment, FleetOnly, InHandler, Shared};
+    Some(match method {
+        "Enroll" => (Read, Enrolment),
+        "GetCaller" | "ListPlans" | "GetSigningKey" => (Read, Shared),
+        "ListFamilies" | "ListRollouts" | "WatchRollouts" | "ListFreezes" | "ListPins" => (Read, InHandler),
+
+        "ListAgents" => (Read, rule!(Selection, ListAgentsRequest, |s, r| s.listed_agents(r))),
+        "GroupAgents" => (Read, selects!(GroupAgentsRequest)),
+        "ListAttributeKeys" => (Read, selects!(ListAttributeKeysRequest)),
+        "ListErrors" => (Read, selects!(ListErrorsRequest)),
+        "ListTopAgents" => (Read, selects!(ListTopAgentsRequest)),
+        "ListOutliers" => (Read, selects!(ListOutliersRequest)),
+        "BatchGetAgentUsage" => (Read, rule!(Selection, BatchGetAgentUsageRequest, |s, r| s.agents(&mut r.uids))),
+        "GetAgent" => (Read, rule!(Object, GetAgentRequest, |s, r| s.explained_agent(r))),
+        "AgentHistory" => (Read, names!(AgentHistoryRequest, agent, uid)),
+        "GetAgentUsage" => (Read, names!(GetAgentUsageRequest, agent, uid)),
+        "ImportFamily" => (Read, names!(ImportFamilyRequest, agent, agent)),
+        "LabelAgents" => (ManageAgents, rule!(Selection, LabelAgentsRequest, |s, r| s.labels(r))),
+        "RestartAgents" => (ManageAgents, chooses!(RestartAgentsRequest)),
+        "RetryAgents" => (ManageAgents, chooses!(RetryAgentsRequest)),
+        "ResolveOwner" => (ManageAgents, chooses!(ResolveOwnerRequest)),
+        "ForgetAgent" => (ManageAgents, names!(ForgetAgentRequest, agent, uid)),
+        "ForgetAgents" => (ManageAgents, rule!(Selection, ForgetAgentsRequest, |s, r| s.forgotten(r))),
+        "StopCollectors" => (StopCollectors, chooses!(StopCollectorsRequest)),
+
+        "GetFamily" => (Read, rule!(Object, GetFamilyRequest, |s, r| s.revision(&r.name, r.revision))),
+        "GetManifest" => (Read, rule!(Object, GetManifestRequest, |s, r| match &r.object {
+            Some(Manifest::Family(name)) => s.revision(name, r.revision),
+            // Not under a team's role: a plan's webhook URLs can hold secrets of the fleet.
+            _ => Err(s.refuse("a plan's manifest")),
+        })),
+        "DiffRevisions" => (Read, rule!(Object, DiffRevisionsRequest, |s, r| {
+            s.revision(&r.family, r.to).and_then(|()| s.revision(&r.family, r.from))
+        })),
+        "Preview" => (Read, revision!(PreviewRequest)),
+        "GetPreview" => (Read, rule!(Object, GetPreviewRequest, |s, r| s.preview(&r.id))),
+        "Apply" | "ExplainApply" => (Edit, InHandler),
+        "ValidateRevision" => (Edit, revision!(ValidateRevisionRequest)),
+        "DeleteFamily" => (Edit, rule!(Object, DeleteFamilyRequest, |s, r| s.family(&r.name))),
+        "DeactivateFamily" => (Edit, rule!(Object, DeactivateFamilyRequest, |s, r| s.family(&r.name))),
+
+        "GetRollout" => (Read, rule!(Object, GetRolloutRequest, |s, r| s.rollout(&r.id))),
+        "WatchRollout" => (Read, rule!(Object, WatchRolloutRequest, |s, r| s.rollout(&r.id))),
+        "GetCertificate" => (Read, names!(GetCertificateRequest, completed_rollout, rollout)),
+        "ExportCertificate" => (Read, names!(ExportCertificateRequest, completed_rollout, rollout)),
+        "StartRollout" => (MoveRollout, revision!(StartRolloutRequest)),
+        "PauseRollout" | "ResumeRollout" | "HaltRollout" | "RollbackRollout" => {
+            (MoveRollout, rule!(Object, RolloutVerb, |s, r| s.rollout(&r.id)))
+        }
+        "AnswerCheck" => (MoveRollout, rule!(Object, AnswerCheckRequest, |s, r| s.rollout(&r.id))),
+        "ReviewRollout" => (Approve, rule!(Object, ReviewRolloutRequest, |s, r| s.rollout(&r.id))),
+
+        "Approve" => (Approve, revision!(ApproveRequest)),
+        "Reject" => (Approve, revision!(RejectRequest)),
+        "ApproveDeletion" => (Approve, rule!(Object, ApproveDeletionRequest, |s, r| s.family(&r.family))),
+        "SetFreeze" => (Freeze, rule!(Object, SetFreezeRequest, |s, r| s.new_freeze(r))),
+        "EndFreeze" => (Freeze, rule!(Object, EndFreezeRequest, |s, r| s.freeze(&r.name))),
+        "SetPin" => (Pin, rule!(Object, SetPinRequest, |s, r| s.new_pin(r))),
+        "RemovePin" => (Pin, rule!(Object, RemovePinRequest, |s, r| s.pin(&r.name))),
+
+        "GetFleetSummary" | "WatchFleet" | "AgentsAt" | "ListCatalog" | "DiffCatalog" | "ServerInfo"
+        | "ListAudit" | "WatchAudit" | "VerifyAudit" | "ExportAudit" | "GetCluster" | "PlanCluster"
+        | "GetBudget" | "ListSources" | "ListExpectations" | "GetCoverage" | "ListWebhooks"
+        | "ListDeliveries" => (Read, FleetOnly),
+        "DeletePlan" | "DeleteBudget" | "Adopt" | "SetExpectation" | "DeleteExpectation" | "AddWebhook"
+        | "RemoveWebhook" | "TestWebhook" => (Edit, FleetOnly),
+        "CreateToken" | "ListTokens" | "RotateToken" | "RevokeToken" | "RevokeCredential" | "SetSource"
+        | "DeleteSource" | "RotateSigningKey" => (ManageTokens, FleetOnly),
+        "ApplyPlan" | "RemoveNode" | "Backup" => (ManageCluster, FleetOnly),
+        _ => return None,
+    })
+}
