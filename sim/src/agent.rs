@@ -9,11 +9,11 @@ use fleet::digest::Digest;
 use fleet::offer::Reported;
 use proto::opamp::{ServerToAgent, ServerToAgentFlags};
 
+use crate::families::FAMILIES;
 use crate::gateway::{Connection, Gateway};
 use crate::invariants::Fact;
 use crate::message::{Facts, Message};
 use crate::network::Place;
-use crate::program::FAMILIES;
 use crate::time::{now_ms, sleep_ms, wall_ms};
 use crate::world::Watch;
 
@@ -232,6 +232,7 @@ impl Agent {
                     gateway: gateway_id,
                     asked_ms,
                     full: self.full,
+                    restarted: self.number.0 > 1 && self.number.1 == 1,
                     status: self.said().filter(|_| tells),
                 });
                 self.full = false;

@@ -1,33 +1,33 @@
-//! Nodes with their disks, the processes that run on them one after another, and how a change or a read reaches the
-//! leader of a group.
+//! Nodes with their disks, and the processes that run on them one after another.
 
-use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Poll, ready};
 
+use futures::future::{BoxFuture, poll_fn};
 use openraft::async_runtime::WatchReceiver;
-use openraft::errors::{ClientWriteError, RaftError};
 use openraft::{Config, EmptyNode, Raft, ReadPolicy, ServerState, SnapshotPolicy};
+use partition::control::Control;
 use state::inventory::Index;
+use tokio_util::sync::CancellationToken;
 
-use crate::controller;
 use crate::disk::{Disk, End, Open};
 use crate::invariants::Fact;
-use crate::leader::{self, Leaders};
-use crate::ledger::{Change, Ledger, Outcome};
+use crate::ledger::Ledger;
 use crate::members::{self, FIRST};
 use crate::network::{Network, Place};
 use crate::peers::Peers;
-use crate::store::{LogStore, Machine, View};
-use crate::time::{sleep_ms, spawn, within_ms};
-use crate::types::{CONTROL, GroupId, Proposal, TypeConfig};
+use crate::server::Server;
+use crate::store::{AnyMirror, LogStore, Machine, View};
+use crate::time::{spawn, within_ms};
+use crate::types::{CONTROL, GroupId, TypeConfig};
 use crate::world::Watch;
 
 /// Partitions beside the control group.
 pub const PARTITIONS: u32 = 2;
 
 /// A proposal or a read that takes longer has no answer.
-const ANSWER_MS: u64 = 3_000;
+pub const ANSWER_MS: u64 = 3_000;
 
 pub struct Cluster {
     pub watch: Watch,
@@ -40,17 +40,34 @@ pub struct Cluster {
 
 struct Node {
     disk: Disk,
-    process: Mutex<Option<Arc<Process>>>,
+    duty: Duty,
+    server: Mutex<Option<Arc<Server>>>,
+}
+
+/// The groups in which a node votes. Every node replicates the control group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Duty {
+    All,
+    Control,
+    Partitions,
+}
+
+impl Duty {
+    pub fn votes_in(self, group: GroupId) -> bool {
+        self == Duty::All || (self == Duty::Control) == (group == CONTROL)
+    }
 }
 
 /// One life of a node.
 pub struct Process {
     pub node: u64,
     pub watch: Watch,
-    pub leaders: Leaders,
+    /// Cancelled when it dies.
+    pub life: CancellationToken,
+    /// Its copy of the control documents.
+    pub documents: Control,
     network: Network,
     groups: BTreeMap<GroupId, Group>,
-    alive: AtomicBool,
 }
 
 /// A replica.
@@ -63,26 +80,19 @@ pub struct Group {
     view: View,
 }
 
-/// Why there is no outcome.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum NoAnswer {
-    /// Nothing was stored; perhaps it leads.
-    NotLeader(Option<u64>),
-    /// It may have been stored, or may be later.
-    Unknown,
-}
-
 // === impl Cluster ===
 
 impl Cluster {
-    pub fn new(watch: Watch, nodes: u64) -> Arc<Self> {
+    pub fn new(watch: Watch, nodes: &[Duty]) -> Arc<Self> {
         let cluster = Arc::new(Cluster {
             network: Network::new(watch.shared_chance()),
             nodes: Mutex::default(),
             members: Arc::default(),
             watch,
         });
-        (1..=nodes).for_each(|id| cluster.add(id));
+        (1..)
+            .zip(nodes)
+            .for_each(|(id, duty)| cluster.add(id, *duty));
         cluster
     }
 
@@ -97,10 +107,11 @@ impl Cluster {
     }
 
     /// A node with an empty disk.
-    pub fn add(&self, id: u64) {
+    pub fn add(&self, id: u64, duty: Duty) {
         let node = Node {
             disk: Disk::new(self.watch.shared_chance()),
-            process: Mutex::default(),
+            duty,
+            server: Mutex::default(),
         };
         self.nodes().insert(id, Arc::new(node));
     }
@@ -129,7 +140,46 @@ impl Cluster {
 
     /// The process that lives there now.
     pub fn process(&self, id: u64) -> Option<Arc<Process>> {
-        self.node(id)?.process().clone()
+        Some(Arc::clone(&self.server(id)?.process))
+    }
+
+    /// What that process runs.
+    pub fn server(&self, id: u64) -> Option<Arc<Server>> {
+        self.node(id)?.server().clone()
+    }
+
+    pub fn servers(&self) -> impl Iterator<Item = Arc<Server>> {
+        self.node_ids().filter_map(|node| self.server(node))
+    }
+
+    /// The server that leads a group in the newest term.
+    pub fn leader(&self, group: GroupId) -> Option<Arc<Server>> {
+        let term = |server: &Arc<Server>| server.process.group(group).leads_in();
+        self.servers()
+            .filter(|server| term(server).is_some())
+            .max_by_key(term)
+    }
+
+    /// None: the node is gone.
+    pub fn duty(&self, id: u64) -> Option<Duty> {
+        Some(self.node(id)?.duty)
+    }
+
+    /// Runs `work` in the process of another node. None: no answer within `ms`, or the process has died.
+    pub async fn call<T: Send + 'static, W: Future<Output = Option<T>> + Send>(
+        self: &Arc<Self>,
+        ms: u64,
+        (from, to): (Place, u64),
+        work: impl FnOnce(Arc<Server>) -> W + Send + 'static,
+    ) -> Option<T> {
+        let cluster = Arc::clone(self);
+        let work = async move {
+            let server = cluster.server(to)?;
+            Arc::clone(&server.process).run(work(server)).await?
+        };
+        self.network
+            .call_within(ms, from, Place::Node(to), work)
+            .await
     }
 
     /// A disk takes this many times as long for a sync.
@@ -145,9 +195,9 @@ impl Cluster {
     pub async fn start(self: &Arc<Self>, id: u64) {
         let Some(node) = self.node(id) else { return };
         let disk = node.disk.open();
-        let mut groups = BTreeMap::new();
+        let (mut groups, documents) = (BTreeMap::new(), Control::default());
         for group in Self::groups() {
-            let Some(started) = self.start_group(id, group, &disk).await else {
+            let Some(started) = self.start_group(id, group, &disk, &documents).await else {
                 return; // it was killed meanwhile
             };
             groups.insert(group, started);
@@ -155,14 +205,12 @@ impl Cluster {
         let process = Arc::new(Process {
             node: id,
             watch: self.watch.clone(),
-            leaders: Leaders::default(),
+            life: CancellationToken::new(),
+            documents,
             network: self.network.clone(),
             groups,
-            alive: AtomicBool::new(true),
         });
-        *node.process() = Some(Arc::clone(&process));
-        leader::run(self, &process);
-        let _controller = spawn(controller::run(Arc::clone(self), process));
+        *node.server() = Some(Server::start(self, process, node.duty));
     }
 
     async fn start_group(
@@ -170,6 +218,7 @@ impl Cluster {
         node: u64,
         group: GroupId,
         disk: &Open,
+        documents: &Control,
     ) -> Option<Group> {
         let fault = self.watch.fault();
         let (view, index) = (View::default(), Index::default());
@@ -191,12 +240,16 @@ impl Cluster {
             applied,
             ledger,
         });
+        let mirror = match group {
+            CONTROL => AnyMirror::Control(documents.mirror()),
+            _ => AnyMirror::Index(Box::new(index.mirror())),
+        };
         let machine = Machine::open(
             node,
             group,
             disk.clone(),
             self.watch.clone(),
-            (Arc::clone(&view), &index),
+            (Arc::clone(&view), mirror),
         )
         .ok()?;
         let peers = Peers {
@@ -219,16 +272,17 @@ impl Cluster {
         for node in self.node_ids() {
             self.start(node).await;
         }
-        let member = |node: u64| (node, EmptyNode::new());
-        let first = self.node_ids().filter(|node| *node <= FIRST);
-        let members: BTreeMap<u64, EmptyNode> = first.clone().map(member).collect();
-        // Each group by another node, which then leads it.
-        for (node, group) in first.cycle().zip(Self::groups()) {
-            let process = self.process(node).expect("it was started");
-            let begun = process.group(group).raft.initialize(members.clone());
+        for (at, group) in Self::groups().enumerate() {
+            let votes = |node: &u64| self.duty(*node).is_some_and(|duty| duty.votes_in(group));
+            let first: Vec<u64> = self.node_ids().filter(votes).take(FIRST).collect();
+            let members: BTreeMap<_, _> =
+                first.iter().map(|node| (*node, EmptyNode::new())).collect();
+            // Each group by another node, which then leads it.
+            let process = self.process(first[at % FIRST]).expect("it was started");
+            let begun = process.group(group).raft.initialize(members);
             begun.await.expect("nobody has begun it before");
         }
-        for node in self.node_ids().filter(|node| *node > FIRST) {
+        for node in self.node_ids().skip(FIRST) {
             let _beside = spawn(members::join(Arc::clone(self), node));
         }
     }
@@ -236,13 +290,16 @@ impl Cluster {
     /// The process dies at once: whatever it is doing ends, and nobody gets an answer from it.
     pub fn end(&self, id: u64, how: End) {
         let Some(node) = self.node(id) else { return };
-        let dead = node.process().take();
+        let dead = node
+            .server()
+            .take()
+            .map(|server| Arc::clone(&server.process));
         let lost = node.disk.end(how);
         if how == End::DiskLost {
             self.nodes().remove(&id);
         }
         let Some(dead) = dead else { return };
-        dead.alive.store(false, Ordering::SeqCst);
+        dead.life.cancel();
         self.watch.note(Fact::Ended {
             node: id,
             how,
@@ -257,74 +314,6 @@ impl Cluster {
     /// After the last event: processes and network know each other, and would never be freed.
     pub fn forget(&self) {
         self.nodes().clear();
-    }
-
-    // ---- reaching a leader ----
-
-    /// A linearizable read for the replica of `process`: it has everything that was stored before the call. False: that
-    /// is not known.
-    pub async fn sync(self: &Arc<Self>, process: &Arc<Process>, group: GroupId) -> bool {
-        let before = self.watch.known(group);
-        let replica = process.group(group);
-        let entries = match replica.leader() {
-            Some(leader) if leader == process.node => replica.linearize().await,
-            Some(leader) => {
-                let there = Arc::clone(self);
-                let work = async move { there.process(leader)?.group(group).linearize().await };
-                let (from, to) = (Place::Node(process.node), Place::Node(leader));
-                self.network.call(from, to, work).await
-            }
-            None => None,
-        };
-        let Some(entries) = entries else { return false };
-        while replica.view().0 < entries {
-            if !process.is_alive() {
-                return false;
-            }
-            sleep_ms(5).await;
-        }
-        let (applied, ledger) = replica.view();
-        if process.is_alive() {
-            self.watch.note(Fact::Read {
-                group,
-                before,
-                applied,
-                ledger,
-            });
-        }
-        process.is_alive()
-    }
-
-    /// Has it stored by the leader, wherever that is, and waits until this replica has it, too.
-    pub async fn propose(
-        self: &Arc<Self>,
-        process: &Arc<Process>,
-        group: GroupId,
-        change: Change,
-    ) -> Result<Outcome, NoAnswer> {
-        let replica = process.group(group);
-        let (at, outcome) = match replica.leader() {
-            Some(leader) if leader == process.node => process.propose_here(group, change).await?,
-            Some(leader) => {
-                let there = Arc::clone(self);
-                let work = async move {
-                    let process = there.process(leader)?;
-                    let outcome = process.propose_here(group, change).await;
-                    process.is_alive().then_some(outcome)
-                };
-                let (from, to) = (Place::Node(process.node), Place::Node(leader));
-                let answer = self.network.call_within(ANSWER_MS, from, to, work).await;
-                answer.unwrap_or(Err(NoAnswer::Unknown))?
-            }
-            None => return Err(NoAnswer::NotLeader(None)),
-        };
-        while replica.view().0 < at {
-            if !process.is_alive() {
-                return Err(NoAnswer::Unknown);
-            }
-            sleep_ms(5).await;
-        }
-        Ok(outcome)
     }
 }
 
@@ -352,8 +341,8 @@ fn settings() -> Config {
 // === impl Node ===
 
 impl Node {
-    fn process(&self) -> MutexGuard<'_, Option<Arc<Process>>> {
-        self.process.lock().unwrap_or_else(PoisonError::into_inner)
+    fn server(&self) -> MutexGuard<'_, Option<Arc<Server>>> {
+        self.server.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -361,12 +350,29 @@ impl Node {
 
 impl Process {
     pub fn is_alive(&self) -> bool {
-        self.alive.load(Ordering::SeqCst)
+        !self.life.is_cancelled()
     }
 
-    /// Returns when this process does not stand still.
-    pub async fn awake(&self) {
-        self.network.awake(Place::Node(self.node)).await;
+    /// Runs `work` as a task of this process: it pauses while the process is frozen. None: the process has died.
+    pub async fn run<T>(self: Arc<Self>, work: impl Future<Output = T>) -> Option<T> {
+        let (mut work, place) = (Box::pin(work), Place::Node(self.node));
+        let mut thaw: Option<BoxFuture<'_, ()>> = None;
+        let work = poll_fn(|cx| {
+            if !self.is_alive() {
+                return Poll::Ready(None);
+            }
+            if self.network.is_frozen(place) {
+                let thaw = thaw.get_or_insert_with(|| Box::pin(self.network.awake(place)));
+                ready!(thaw.as_mut().poll(cx));
+            }
+            thaw = None;
+            work.as_mut().poll(cx).map(Some)
+        });
+        self.life.run_until_cancelled(work).await.flatten()
+    }
+
+    pub fn spawn(self: &Arc<Self>, work: impl Future<Output = ()> + Send + 'static) {
+        let _beside = spawn(Arc::clone(self).run(work));
     }
 
     pub fn group(&self, id: GroupId) -> &Group {
@@ -375,38 +381,6 @@ impl Process {
 
     pub fn control(&self) -> Arc<Ledger> {
         self.group(CONTROL).view().1
-    }
-
-    /// Stores it, if this node leads: which entry it became, and the outcome.
-    pub async fn propose_here(
-        &self,
-        group: GroupId,
-        change: Change,
-    ) -> Result<(u64, Outcome), NoAnswer> {
-        let id = change.id;
-        let write = self
-            .group(group)
-            .raft
-            .client_write(Proposal(Arc::new(change)));
-        let written = within_ms(ANSWER_MS, write).await.ok_or(NoAnswer::Unknown)?;
-        if !self.is_alive() {
-            return Err(NoAnswer::Unknown);
-        }
-        match written {
-            Ok(response) => {
-                let at = response.log_id.index + 1;
-                self.watch.note(Fact::Acknowledged {
-                    group,
-                    at,
-                    change: id,
-                });
-                Ok((at, response.data))
-            }
-            Err(RaftError::APIError(ClientWriteError::ForwardToLeader(to))) => {
-                Err(NoAnswer::NotLeader(to.leader_id))
-            }
-            Err(_) => Err(NoAnswer::Unknown),
-        }
     }
 
     /// A replica that stopped by itself: which group, and why.
@@ -424,6 +398,27 @@ impl Group {
     pub fn view(&self) -> (u64, Arc<Ledger>) {
         let view = self.view.lock().unwrap_or_else(PoisonError::into_inner);
         view.clone()
+    }
+
+    pub fn term(&self) -> u64 {
+        self.raft.metrics().borrow_watched().current_term
+    }
+
+    pub fn voters(&self) -> BTreeSet<u64> {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        metrics.membership_config.membership().voter_ids().collect()
+    }
+
+    /// Whether a node is a voter or a learner, as far as this replica knows.
+    pub fn has_member(&self, node: u64) -> bool {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        metrics
+            .membership_config
+            .membership()
+            .get_node(&node)
+            .is_some()
     }
 
     /// Who leads, as far as this replica knows.
@@ -456,7 +451,7 @@ impl Group {
         (metrics.state == ServerState::Leader).then_some(metrics.current_term)
     }
 
-    fn stopped(&self) -> Option<String> {
+    pub fn stopped(&self) -> Option<String> {
         let metrics = self.raft.metrics();
         let error = metrics.borrow_watched().running_state.clone().err()?;
         Some(error.to_string())

@@ -1,5 +1,5 @@
-//! Deliberate mistakes. Each is made in one place of the code, where it asks for its own; without any, that place does
-//! what the server does.
+//! Deliberate mistakes. Each is planted in the simulated disk, log, transport or wiring, so the server's code has no
+//! trace of them.
 
 /// A mistake that a checker has to find.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -15,11 +15,12 @@ use proto::timing::Timing;
 use proto::uid::Uid;
 
 use crate::cluster::{Cluster, PARTITIONS};
+use crate::families::uid;
 use crate::invariants::Fact;
 use crate::line::{Said, Told};
 use crate::message::{CAPABILITIES, Message};
-use crate::network::{Network, Place};
-use crate::program::uid;
+use crate::network::{CALL_MS, Network, Place};
+use crate::server::Server;
 use crate::time::{now_ms, sleep_ms, spawn};
 use crate::types::GroupId;
 use crate::world::Watch;
@@ -283,14 +284,9 @@ impl Gateway {
     async fn ask(&self, agent: u32, report: Report) -> Option<Answer> {
         let group = partition_of(agent);
         let to = self.memory().leader(group)?;
-        let cluster = Arc::clone(&self.cluster);
-        let work = async move {
-            let process = cluster.process(to)?;
-            let answer = process.report(group, report).await?;
-            process.is_alive().then_some(answer)
-        };
-        let (from, there) = (Place::Gateway(self.id), Place::Node(to));
-        self.cluster.network.call(from, there, work).await
+        let link = (Place::Gateway(self.id), to);
+        let report = move |server: Arc<Server>| server.report(group, report);
+        self.cluster.call(CALL_MS, link, report).await
     }
 
     /// The session goes on, and the answer is written if it may be: an offer only while its grant lives and the agent
@@ -351,7 +347,7 @@ impl Gateway {
         if let Some(offer) = &answer.remote_config {
             let mut files = offer.config.iter().flat_map(|map| map.config_map.values());
             let hash = match files.all(|file| file.body.is_empty()) {
-                true => crate::program::empty(),
+                true => crate::families::empty(),
                 false => fleet::digest::Digest::from_slice(&offer.config_hash)?,
             };
             self.cluster.watch.note(Fact::Written {
@@ -389,10 +385,7 @@ async fn hold_line(gateway: Arc<Gateway>, node: u64) {
         gateway.awake().await;
         let (life, said) = gateway.say(node);
         let (name, there) = (gateway.name(), Arc::clone(&cluster));
-        let work = async move {
-            let process = there.process(node)?;
-            process.hear(&name, &said)
-        };
+        let work = async move { there.server(node)?.hear(&name, &said) };
         let (from, to) = (Place::Gateway(gateway.id), Place::Node(node));
         let told = cluster.network.call(from, to, work).await;
         gateway.hear(node, life, told);

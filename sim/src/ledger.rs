@@ -1,69 +1,44 @@
 //! The documents of a group in memory, under the server's own rule of how an entry changes them.
 //!
-//! Agents and member lists are stored in the server's forms. Families and rollouts are the simulation's own, and stand on
-//! a shelf: what is stored of them is their place there, since the rule does not look into documents.
+//! The server's code reads the stored bytes. The checker reads decoded copies.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use fleet::audit;
 use fleet::program::OwnerChange;
 use fleet::rollout::Rollout;
+use partition::ledger::Stored;
 use prost::Message;
-use proto::store::{self, ActRecord, Outcome as Kept, Write, outcome::Outcome as Became};
+use proto::store::{self, ActRecord, Outcome};
 use proto::uid::Uid;
 use state::ledger::{Documents, apply, record, table};
 
-use crate::program::{number, uid};
+use crate::families::number;
 
-/// The two pointers of a family, its newest revision and its newest rollout.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+/// A family as the checker reads it.
+#[derive(Clone, Debug, Default)]
 pub struct Family {
     pub stable: Option<u64>,
-    pub latest: u64,
     pub rollout: Option<String>,
     pub owner_change: OwnerChange,
 }
 
-/// A rollout with its list.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// A rollout as the checker reads it.
+#[derive(Debug)]
 pub struct RolloutDoc {
+    pub id: String,
     pub family: String,
     pub from: Option<u64>,
     pub to: u64,
-    /// The program by which it was opened; 0: by the one that this document makes.
+    /// The epoch at which it was opened.
     pub opened: u64,
     pub moves: Rollout,
-    pub members: BTreeMap<u32, Listed>,
 }
 
-/// A line of the list.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Listed {
-    pub wave: u32,
-    /// The family whose it is until then.
-    pub taken_from: Option<String>,
-}
-
-/// Families and rollouts as they were written, one after the other.
-#[derive(Clone, Debug, Default)]
-pub struct Shelf(Arc<Mutex<Vec<Shelved>>>);
-
-#[derive(Clone, Debug)]
-enum Shelved {
-    Family(Arc<Family>),
-    Rollout(Arc<RolloutDoc>),
-}
-
-/// A stored document.
-#[derive(Clone, Debug, PartialEq)]
-enum Doc {
-    Family(Arc<Family>),
-    Rollout(Arc<RolloutDoc>),
-    Agent(Arc<store::Agent>),
-    Other(Arc<[u8]>),
-}
+/// A partition's part of a member list, by agent.
+pub type List = BTreeMap<u32, store::Member>;
 
 /// What is proposed.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -73,45 +48,33 @@ pub struct Change {
     pub entry: store::Entry,
 }
 
-/// What became of it.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub enum Outcome {
-    /// Not a change: membership, or a new leader's first entry.
-    #[default]
-    Nothing,
-    /// Stored, as documents of this version.
-    Stored(u64),
-    /// A document has moved.
-    Conflict,
-    /// It offers by an older program than this group has accepted.
-    StaleEpoch,
-}
-
-/// For the mirror: version and bytes of a document, or that it is gone.
-pub type Seen = (u8, Vec<u8>, Option<(u64, Vec<u8>)>);
+/// A document's table and key.
+pub type Key = (u8, Vec<u8>);
 
 /// State of a group.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug)]
 pub struct Ledger {
     /// Entries seen, and a sum of all of them in order: what makes two replicas comparable anywhere.
     pub entries: u64,
     pub trail: u64,
-    /// Version of the newest family or rollout: the program's epoch.
+    /// Version of the newest family or rollout: the epoch of the desired state.
     pub epoch: u64,
     pub floor: u64,
     pub head: audit::Head,
-    documents: BTreeMap<(u8, Vec<u8>), (u64, Doc)>,
-    outcomes: BTreeMap<String, Kept>,
-    /// So many transitions, which nobody reads here.
-    history: u64,
+    pub documents: BTreeMap<Key, Stored>,
+    pub outcomes: BTreeMap<String, Outcome>,
+    agents: BTreeMap<u32, (u64, Arc<store::Agent>)>,
+    families: BTreeMap<String, Family>,
+    rollouts: BTreeMap<String, Arc<RolloutDoc>>,
+    /// By rollout. A dropped list stays here, since an offer that was decided by it may be stored later.
+    lists: BTreeMap<String, Arc<List>>,
 }
 
 /// One entry on its way into a ledger.
 struct Applying<'a> {
     ledger: &'a mut Ledger,
-    shelf: &'a Shelf,
     links: Vec<audit::Entry>,
-    seen: Vec<Seen>,
+    changed: Vec<Key>,
 }
 
 impl Default for Ledger {
@@ -124,57 +87,21 @@ impl Default for Ledger {
             head: audit::Head::genesis("sim"),
             documents: BTreeMap::new(),
             outcomes: BTreeMap::new(),
-            history: 0,
+            agents: BTreeMap::new(),
+            families: BTreeMap::new(),
+            rollouts: BTreeMap::new(),
+            lists: BTreeMap::new(),
         }
     }
 }
 
-// === impl Shelf ===
-
-impl Shelf {
-    fn lock(&self) -> MutexGuard<'_, Vec<Shelved>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn add(&self, document: Shelved) -> Vec<u8> {
-        let mut shelf = self.lock();
-        shelf.push(document);
-        (shelf.len() as u64 - 1).to_be_bytes().to_vec()
-    }
-
-    fn at(&self, place: &[u8]) -> Option<Shelved> {
-        let place = u64::from_be_bytes(place.try_into().ok()?);
-        self.lock().get(usize::try_from(place).ok()?).cloned()
-    }
-
-    /// Stores a family, if it still has this version; 0: if there is none.
-    pub fn family(&self, name: &str, version: u64, family: Family) -> Write {
-        write(
-            table::FAMILY,
-            name,
-            version,
-            self.add(Shelved::Family(Arc::new(family))),
-        )
-    }
-
-    /// As [`Shelf::family`].
-    pub fn rollout(&self, id: &str, version: u64, doc: RolloutDoc) -> Write {
-        write(
-            table::ROLLOUT,
-            id,
-            version,
-            self.add(Shelved::Rollout(Arc::new(doc))),
-        )
-    }
-}
-
-fn write(table: u8, key: &str, expect: u64, value: Vec<u8>) -> Write {
-    Write {
-        table: table.into(),
-        key: key.as_bytes().to_vec(),
-        expect,
-        value,
-        ..Write::default()
+/// The decoded copies follow from the rest.
+impl PartialEq for Ledger {
+    fn eq(&self, other: &Self) -> bool {
+        let position = |of: &Ledger| (of.entries, of.trail, of.epoch, of.floor, of.head);
+        position(self) == position(other)
+            && self.documents == other.documents
+            && self.outcomes == other.outcomes
     }
 }
 
@@ -187,120 +114,90 @@ impl Ledger {
         self.trail = mix(self.trail, 0);
     }
 
-    /// Applies a change by the server's rule: what became of it, its links of the audit chain, and what a mirror sees.
-    pub fn apply(
-        &mut self,
-        index: u64,
-        change: &Change,
-        shelf: &Shelf,
-    ) -> (Outcome, Vec<audit::Entry>, Vec<Seen>) {
+    /// Applies a change by the server's rule. Returns its outcome, its audit entries and the keys that it changed.
+    pub fn apply(&mut self, index: u64, change: &Change) -> (Outcome, Vec<audit::Entry>, Vec<Key>) {
         self.entries += 1;
         self.trail = mix(self.trail, change.id);
         let mut applying = Applying {
             ledger: self,
-            shelf,
             links: vec![],
-            seen: vec![],
+            changed: vec![],
         };
-        let Ok(kept) = apply(index, change.entry.clone(), &mut applying);
-        let outcome = match kept.outcome {
-            Some(Became::Stored(stored)) => Outcome::Stored(stored.version),
-            Some(Became::Conflict(_)) => Outcome::Conflict,
-            Some(Became::StaleEpoch(_)) => Outcome::StaleEpoch,
-            None => Outcome::Nothing,
-        };
-        (outcome, applying.links, applying.seen)
-    }
-
-    /// Everything that a mirror sees, anew.
-    pub fn mirrored(&self, tables: &[u8]) -> Vec<Seen> {
-        let seen = self.documents.iter();
-        let seen = seen.filter(|((table, _), _)| tables.contains(table));
-        let bytes = |((table, key), (version, doc)): (&(u8, Vec<u8>), &(u64, Doc))| {
-            (*table, key.clone(), Some((*version, doc.bytes())))
-        };
-        seen.map(bytes).collect()
-    }
-
-    // ---- reading ----
-
-    fn get(&self, table: u8, key: &[u8]) -> (u64, Option<&Doc>) {
-        match self.documents.get(&(table, key.to_vec())) {
-            Some((version, doc)) => (*version, Some(doc)),
-            None => (0, None),
-        }
+        let Ok(outcome) = apply(index, change.entry.clone(), &mut applying);
+        (outcome, applying.links, applying.changed)
     }
 
     pub fn agents(&self) -> impl Iterator<Item = (u32, u64, &store::Agent)> {
-        self.documents
-            .iter()
-            .filter_map(|((_, key), (version, doc))| match doc {
-                Doc::Agent(agent) => Some((number(Uid::from_wire(key).ok()?), *version, &**agent)),
-                _ => None,
-            })
+        let agents = self.agents.iter();
+        agents.map(|(id, (version, agent))| (*id, *version, &**agent))
     }
 
     pub fn agent(&self, id: u32) -> Option<(u64, &store::Agent)> {
-        match self.get(table::AGENT, uid(id).as_bytes()) {
-            (version, Some(Doc::Agent(agent))) => Some((version, agent)),
-            _ => None,
-        }
+        let (version, agent) = self.agents.get(&id)?;
+        Some((*version, agent))
     }
 
-    pub fn family(&self, name: &str) -> (u64, Family) {
-        match self.get(table::FAMILY, name.as_bytes()) {
-            (version, Some(Doc::Family(family))) => (version, Family::clone(family)),
-            (version, _) => (version, Family::default()),
-        }
+    pub fn family(&self, name: &str) -> Family {
+        self.families.get(name).cloned().unwrap_or_default()
     }
 
-    pub fn rollouts(&self) -> impl Iterator<Item = (&str, u64, &RolloutDoc)> {
-        self.documents
-            .iter()
-            .filter_map(|((_, key), (version, doc))| match doc {
-                Doc::Rollout(rollout) => {
-                    Some((std::str::from_utf8(key).ok()?, *version, &**rollout))
+    pub fn rollouts(&self) -> impl Iterator<Item = &RolloutDoc> {
+        self.rollouts.values().map(|doc| &**doc)
+    }
+
+    pub fn rollout(&self, id: &str) -> Option<&RolloutDoc> {
+        self.rollouts.get(id).map(|doc| &**doc)
+    }
+
+    pub fn list(&self, rollout: &str) -> Option<&List> {
+        self.lists.get(rollout).map(|list| &**list)
+    }
+
+    fn decode(&mut self, table: u8, key: &[u8], version: u64, value: &[u8]) -> Option<()> {
+        let revision = |number| Some(number).filter(|number| *number != 0);
+        match table {
+            table::AGENT => {
+                let agent = Arc::new(store::Agent::decode(value).ok()?);
+                self.agents
+                    .insert(number(Uid::from_wire(key).ok()?), (version, agent));
+            }
+            table::FAMILY => {
+                let stored = store::Family::decode(value).ok()?;
+                let family = Family {
+                    stable: revision(stored.stable),
+                    owner_change: state::control::settings(stored.settings.as_ref()).owner_change,
+                    rollout: Some(stored.rollout).filter(|id| !id.is_empty()),
+                };
+                self.families.insert(stored.name, family);
+                self.epoch = version;
+            }
+            table::ROLLOUT => {
+                let stored = store::Rollout::decode(value).ok()?;
+                let doc = RolloutDoc {
+                    moves: state::control::rollout(&stored, |_| vec![]),
+                    id: stored.id.clone(),
+                    family: stored.family,
+                    from: revision(stored.from),
+                    to: stored.to,
+                    opened: stored.opening_epoch,
+                };
+                self.rollouts.insert(stored.id, Arc::new(doc));
+                self.epoch = version;
+            }
+            table::MEMBERS => {
+                let (id, chunk) = key.split_last_chunk::<5>()?;
+                let list = self.lists.entry(String::from_utf8_lossy(id).into());
+                let list = Arc::make_mut(list.or_default());
+                if *chunk == [0; 5] {
+                    list.clear();
                 }
-                _ => None,
-            })
-    }
-
-    pub fn rollout(&self, id: &str) -> Option<(u64, &RolloutDoc)> {
-        match self.get(table::ROLLOUT, id.as_bytes()) {
-            (version, Some(Doc::Rollout(rollout))) => Some((version, rollout)),
-            _ => None,
+                for member in store::MemberChunk::decode(value).ok()?.members {
+                    list.insert(number(Uid::from_wire(&member.uid).ok()?), member);
+                }
+            }
+            _ => {}
         }
-    }
-}
-
-// === impl Doc ===
-
-impl Doc {
-    fn bytes(&self) -> Vec<u8> {
-        match self {
-            Doc::Agent(agent) => agent.encode_to_vec(),
-            Doc::Other(bytes) => bytes.to_vec(),
-            Doc::Family(_) | Doc::Rollout(_) => vec![],
-        }
-    }
-
-    fn of(table: u8, version: u64, value: &[u8], shelf: &Shelf) -> Option<Self> {
-        if table == table::AGENT {
-            return store::Agent::decode(value)
-                .ok()
-                .map(|a| Doc::Agent(Arc::new(a)));
-        }
-        if table != table::FAMILY && table != table::ROLLOUT {
-            return Some(Doc::Other(value.into()));
-        }
-        Some(match shelf.at(value)? {
-            Shelved::Family(family) => Doc::Family(family),
-            Shelved::Rollout(rollout) if rollout.opened != 0 => Doc::Rollout(rollout),
-            Shelved::Rollout(rollout) => Doc::Rollout(Arc::new(RolloutDoc {
-                opened: version,
-                ..RolloutDoc::clone(&rollout)
-            })),
-        })
+        Some(())
     }
 }
 
@@ -309,11 +206,11 @@ impl Doc {
 impl Documents for Applying<'_> {
     type Error = Infallible;
 
-    fn outcome(&self, key: &str) -> Result<Option<Kept>, Infallible> {
+    fn outcome(&self, key: &str) -> Result<Option<Outcome>, Infallible> {
         Ok(self.ledger.outcomes.get(key).cloned())
     }
 
-    fn remember(&mut self, key: &str, outcome: &Kept) -> Result<(), Infallible> {
+    fn remember(&mut self, key: &str, outcome: &Outcome) -> Result<(), Infallible> {
         let outcomes = &mut self.ledger.outcomes;
         outcomes.insert(key.to_owned(), outcome.clone());
         Ok(())
@@ -328,27 +225,25 @@ impl Documents for Applying<'_> {
     }
 
     fn version(&self, table: u8, key: &[u8]) -> Result<Option<u64>, Infallible> {
-        let (version, document) = self.ledger.get(table, key);
-        Ok(document.map(|_| version))
+        let stored = self.ledger.documents.get(&(table, key.to_vec()));
+        Ok(stored.map(|(version, _)| *version))
     }
 
     fn put(&mut self, table: u8, key: Vec<u8>, version: u64, value: Vec<u8>) {
+        // Nothing reads it here, and each entry copies the ledger.
         if table == table::HISTORY {
-            self.ledger.history += 1;
             return;
         }
-        if matches!(table, table::FAMILY | table::ROLLOUT) {
-            self.ledger.epoch = version;
-        }
-        let document = Doc::of(table, version, &value, self.shelf).expect("this program wrote it");
-        self.seen.push((table, key.clone(), Some((version, value))));
+        let decoded = self.ledger.decode(table, &key, version, &value);
+        decoded.expect("this program wrote it");
+        self.changed.push((table, key.clone()));
         self.ledger
             .documents
-            .insert((table, key), (version, document));
+            .insert((table, key), (version, value.into()));
     }
 
     fn delete(&mut self, table: u8, key: Vec<u8>) {
-        self.seen.push((table, key.clone(), None));
+        self.changed.push((table, key.clone()));
         self.ledger.documents.remove(&(table, key));
     }
 

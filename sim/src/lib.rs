@@ -1,9 +1,8 @@
 //! Groups, controller, gateways and agents in one simulated world: virtual time, a simulated network and simulated
 //! disks, everything from one seed.
 //!
-//! What decides is the code that decides in the server: openraft, the functions of `fleet`, the cores of `state`, and the
-//! session table of `gateway`. The shells around them here are small and their own, since the server's are made of
-//! sockets and RocksDB. After each event the checker asks whether the invariants of the design hold.
+//! It runs the server's partition leaders (`partition`), controller (`control`) and session table (`gateway`) on openraft.
+//! `log`, `transport` and `time` implement their traits. After each event the checker verifies the invariants.
 
 pub mod fault;
 pub mod invariants;
@@ -21,13 +20,12 @@ mod store;
 mod types;
 
 mod cluster;
-mod controller;
-mod leader;
+mod families;
 mod line;
+mod log;
 mod members;
-mod observe;
-mod orders;
-mod program;
+mod server;
+mod transport;
 
 mod agent;
 mod gateway;

@@ -10,18 +10,28 @@ use openraft::{ChangeMembers, EmptyNode};
 use crate::cluster::{Cluster, Group};
 use crate::invariants::Fact;
 use crate::time::{sleep_ms, within_ms};
-use crate::types::GroupId;
+use crate::types::{CONTROL, GroupId};
 
 /// A cluster of five begins with so many; the others join.
-pub const FIRST: u64 = 3;
+pub const FIRST: usize = 3;
 
 /// A step takes so long at most; one that was cut off goes on when it is asked for again.
 const STEP_MS: u64 = 5_000;
 
-/// Makes this node a voter of every group, as soon as that is possible.
+/// Makes this node a voter of the groups of its duty, and otherwise a learner of the control group.
 pub async fn join(cluster: Arc<Cluster>, node: u64) {
     let _changing = cluster.changing();
-    for group in Cluster::groups() {
+    let Some(duty) = cluster.duty(node) else {
+        return;
+    };
+    while !duty.votes_in(CONTROL) && !belongs(&cluster, CONTROL, node).unwrap_or(false) {
+        if let Some(leader) = leader(&cluster, CONTROL) {
+            let added = leader.raft.add_learner(node, EmptyNode::new(), false);
+            let _done_or_not = within_ms(STEP_MS, added).await;
+        }
+        sleep_ms(300).await;
+    }
+    for group in Cluster::groups().filter(|group| duty.votes_in(*group)) {
         while !votes(&cluster, group, node).unwrap_or(false) {
             let _done_or_not = set_voter(&cluster, group, node, true).await;
             sleep_ms(300).await;
@@ -32,7 +42,7 @@ pub async fn join(cluster: Arc<Cluster>, node: u64) {
 /// Does it vote there for good, by what its leader knows? None: the group has none now, or its members are just changing.
 fn votes(cluster: &Cluster, group: GroupId, node: u64) -> Option<bool> {
     let leader = leader(cluster, group)?;
-    is_settled(&leader).then(|| voters(&leader).contains(&node))
+    is_settled(&leader).then(|| leader.voters().contains(&node))
 }
 
 /// The last change of members is over: one quorum decides, and what says so is applied. Before that, who is replaced is
@@ -47,28 +57,17 @@ fn is_settled(group: &Group) -> bool {
 /// Is it a member in any way, by what the leader knows? None: it has none now.
 fn belongs(cluster: &Cluster, group: GroupId, node: u64) -> Option<bool> {
     let leader = leader(cluster, group)?;
-    let metrics = leader.raft.metrics();
-    let metrics = metrics.borrow_watched();
-    let membership = metrics.membership_config.membership();
-    is_settled(&leader).then(|| membership.get_node(&node).is_some())
-}
-
-fn voters(group: &Group) -> BTreeSet<u64> {
-    let metrics = group.raft.metrics();
-    let metrics = metrics.borrow_watched();
-    metrics.membership_config.membership().voter_ids().collect()
+    is_settled(&leader).then(|| leader.has_member(node))
 }
 
 fn leader(cluster: &Cluster, group: GroupId) -> Option<Group> {
-    let mut processes = cluster.node_ids().filter_map(|node| cluster.process(node));
-    let found = processes.find(|process| process.group(group).leads_in().is_some())?;
-    Some(found.group(group).clone())
+    Some(cluster.leader(group)?.process.group(group).clone())
 }
 
 /// One step. None: nobody leads, or it is not known whether it was done.
 pub async fn set_voter(cluster: &Cluster, group: GroupId, node: u64, votes: bool) -> Option<()> {
     let leader = leader(cluster, group)?;
-    let mut next = voters(&leader);
+    let mut next = leader.voters();
     if votes {
         let added = leader.raft.add_learner(node, EmptyNode::new(), true);
         within_ms(STEP_MS, added).await?.ok()?;
@@ -88,8 +87,8 @@ pub async fn rest(cluster: Arc<Cluster>, group: GroupId, node: u64, ms: u64) {
     let Some(found) = leader(&cluster, group) else {
         return;
     };
-    let voters = voters(&found);
-    if voters.len() as u64 <= FIRST || !voters.contains(&node) {
+    let voters = found.voters();
+    if voters.len() <= FIRST || !voters.contains(&node) {
         return;
     }
     let _changing = cluster.changing();
@@ -119,7 +118,7 @@ pub async fn replace(cluster: Arc<Cluster>, gone: u64, by: u64) {
 /// One step.
 async fn remove(cluster: &Cluster, group: GroupId, node: u64) -> Option<()> {
     let leader = leader(cluster, group)?;
-    let mut voters = voters(&leader);
+    let mut voters = leader.voters();
     let change = if voters.remove(&node) {
         ChangeMembers::ReplaceAllVoters(voters)
     } else {

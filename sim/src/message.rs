@@ -10,8 +10,8 @@ use proto::opamp::{
 use proto::sequence::Digest as MessageDigest;
 
 use crate::agent::zone_of;
+use crate::families::uid;
 use crate::invariants::Number;
-use crate::program::uid;
 
 /// What the simulated agents can.
 pub const CAPABILITIES: u64 = AgentCapabilities::ReportsStatus as u64

@@ -16,7 +16,7 @@ pub enum Place {
 }
 
 /// Who asks gives up after so long. The consensus library's own limit is one heartbeat, too short for a slow disk.
-const CALL_MS: u64 = 1_000;
+pub const CALL_MS: u64 = 1_000;
 
 #[derive(Debug, Default)]
 struct Links {
@@ -72,9 +72,15 @@ impl Network {
         self.links().frozen.insert(place, now_ms() + ms);
     }
 
-    fn is_frozen(&self, place: Place) -> bool {
+    pub fn is_frozen(&self, place: Place) -> bool {
         let frozen = &self.links().frozen;
         frozen.get(&place).is_some_and(|until| now_ms() < *until)
+    }
+
+    /// Whether a call between the two would be answered now.
+    pub fn connects(&self, a: Place, b: Place) -> bool {
+        let is_cut = |from, to| self.links().cut.contains(&(from, to));
+        !(is_cut(a, b) || is_cut(b, a) || self.is_frozen(a) || self.is_frozen(b))
     }
 
     /// Returns when this place does not stand still.

@@ -3,29 +3,25 @@
 
 use std::sync::Arc;
 
-use fleet::program::word;
-use proto::store::{self, Entry};
+use fleet::program::{Program, word};
+use partition::ledger::act;
+use partition::merge::transition;
+use partition::{Decided, places_of};
+use proto::store;
 use state::inventory::{Columns, Interner, Row, Said};
-use state::ledger::{act, entry, put, put_any, table};
-use state::partition::merge::transition;
-use state::partition::{history_key, places_of};
 
-use crate::cluster::{Cluster, Process};
+use crate::cluster::Cluster;
+use crate::families::{LABELS, uid};
 use crate::fault::Fault;
 use crate::gateway::partition_of;
 use crate::invariants::{Fact, Word};
-use crate::ledger::{Change, Ledger, Outcome};
 use crate::network::Place;
-use crate::program::{LABELS, program, uid};
+use crate::server::Server;
 use crate::time::{now_ms, sleep_ms, wall_ms};
-use crate::types::CONTROL;
 
 /// A call takes so long at most, and is repeated with the same key.
 const CALL_MS: u64 = 4_000;
 const CALLS: usize = 3;
-
-/// Tries after a conflicting change.
-const TRIES: u32 = 5;
 
 /// What she does to one agent.
 #[derive(Clone, Copy, Debug)]
@@ -66,13 +62,8 @@ async fn give(cluster: &Arc<Cluster>, agent: u32, deed: Deed, once: u64) {
         .take(CALLS * cluster.node_ids().count())
     {
         let there = Arc::clone(cluster);
-        let work = async move {
-            let process = there.process(node)?;
-            let done = carry_out(&there, &process, agent, deed, once).await?;
-            process.is_alive().then_some(done)
-        };
-        let (from, to) = (Place::Outside, Place::Node(node));
-        let answer = cluster.network.call_within(CALL_MS, from, to, work).await;
+        let work = move |server| carry_out(there, server, agent, deed, once);
+        let answer = cluster.call(CALL_MS, (Place::Outside, node), work).await;
         if answer.is_some() {
             return;
         }
@@ -82,72 +73,48 @@ async fn give(cluster: &Arc<Cluster>, agent: u32, deed: Deed, once: u64) {
 
 /// Once for `once`. None: not answered. False: there was nothing to do.
 async fn carry_out(
-    cluster: &Arc<Cluster>,
-    process: &Arc<Process>,
+    cluster: Arc<Cluster>,
+    server: Arc<Server>,
     agent: u32,
     deed: Deed,
     once: u64,
 ) -> Option<bool> {
-    let group = partition_of(agent);
-    // Who answers operators has just confirmed that it leads, and has read whose the agent is, and which lists it is on.
-    process.group(CONTROL).leads_in()?;
-    if !cluster.sync(process, CONTROL).await || !cluster.sync(process, group).await {
+    let (cx, watch, group) = (&server.context, &cluster.watch, partition_of(agent));
+    cx.control_ledger.linearize().await.ok()?;
+    let client = cx.client(group.partition());
+    if cx.catch_up().await.contains(&client.name()) {
         return None;
     }
-    for _ in 0..TRIES {
-        let (control, ledger) = (process.control(), process.group(group).view().1);
-        let Some((version, stored)) = ledger.agent(agent) else {
-            return Some(false);
-        };
-        let mut record = stored.clone();
-        let said = {
-            let columns = process.group(group).index.read();
-            deed.write(agent, &mut record, &control, &columns)
-        };
-        let Some((word, action, detail)) = said else {
-            return Some(false);
-        };
-        if cluster.watch.fault() == Some(Fault::WordWithoutEpoch) {
-            record.resolved_epoch = 0;
-        }
-        let change = Change {
-            id: cluster.watch.next_change(),
-            entry: Entry {
-                idempotency_key: format!("agent-{once}"),
-                ..written(agent, version, &record, action, &detail)
-            },
-        };
-        cluster.watch.note(Fact::Says {
-            change: change.id,
-            agent,
-            word,
-        });
-        match cluster.propose(process, group, change).await {
-            Ok(Outcome::Stored(_)) => {
-                process.tell_pending(uid(agent));
-                return process.is_alive().then_some(true);
+    // The API queries the lists that the agent is on.
+    let lists = client
+        .local()
+        .or_else(|| cluster.leader(group)?.partition(group))?;
+    let decide = |record: &mut store::Agent| {
+        let said = deed.write(agent, record, &cx.program(), &lists.index().read());
+        Ok::<_, partition::Error>(said.map(|(word, action, detail)| {
+            if watch.fault() == Some(Fault::WordWithoutEpoch) {
+                record.resolved_epoch = 0;
             }
-            Ok(_) => {}
-            Err(_) => return None,
-        }
-    }
-    None
-}
-
-/// The record as it is now, with its transition and what the audit chain has of it.
-fn written(agent: u32, version: u64, record: &store::Agent, action: &str, detail: &str) -> Entry {
-    let (uid, now) = (uid(agent), wall_ms());
-    let moved = transition(now, action, "", "", detail);
-    let history = put_any(table::HISTORY, history_key(uid, now, version, 0), &moved);
-    let record = put(table::AGENT, *uid.as_bytes(), version, record);
-    let said = act(
-        "anna",
-        action,
-        format!("agent/{uid}"),
-        detail.to_owned(),
-        now,
-    );
-    entry(vec![record, history], vec![said])
+            let event = watch.next_change();
+            watch.note(Fact::Says { event, agent, word });
+            Decided {
+                transition: transition(wall_ms(), action, "", "", &detail),
+                acts: vec![act(
+                    "anna",
+                    action,
+                    format!("agent/{}", uid(agent)),
+                    event.to_string(),
+                )],
+                said: (),
+            }
+        }))
+    };
+    let done = client
+        .decide(uid(agent), format!("agent-{once}"), decide)
+        .await
+        .ok()?;
+    client.wake(vec![uid(agent)]).await;
+    Some(done.is_some())
 }
 
 impl Deed {
@@ -157,7 +124,7 @@ impl Deed {
         self,
         agent: u32,
         record: &mut store::Agent,
-        control: &Ledger,
+        program: &Program,
         columns: &Columns,
     ) -> Option<(Word, &'static str, String)> {
         let keep = match self {
@@ -171,12 +138,11 @@ impl Deed {
             Deed::Keep => true,
             Deed::Accept => false,
         };
-        let program = program(control);
         let row = Row::new(uid(agent), 0, record, &mut Interner::default());
-        let places = places_of(columns, &program, row.uid);
+        let places = places_of(columns, program, row.uid);
         let claims = program.claims(&row);
-        let said = word::say(keep, row.whose(), &claims, &places, &program).ok()?;
-        if !Said::of(&said, &claims, &places, &program).write(record) {
+        let said = word::say(keep, row.whose(), &claims, &places, program).ok()?;
+        if !Said::of(&said, &claims, &places, program).write(record) {
             return None;
         }
         let word = Word::Said {

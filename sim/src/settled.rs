@@ -1,27 +1,30 @@
 //! What a world looks like when nothing has been broken for a while (invariant 10).
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use fleet::offer::State as Offer;
 use fleet::program::Program;
 use fleet::rollout::State;
-use proto::store::Link;
+use proto::store::{Link, Member};
 use state::partition::{desired_of, place_of};
 
-use crate::cluster::{Cluster, Process};
+use crate::cluster::{Cluster, Group};
+use crate::families::{delivery, number, uid};
 use crate::gateway::partition_of;
-use crate::leader::OFFER_OPEN_MS;
-use crate::ledger::{Listed, RolloutDoc};
-use crate::observe::observe;
-use crate::program::{delivery, number, program, uid};
+use crate::ledger::RolloutDoc;
+use crate::server::{OFFER_OPEN_MS, Server};
 use crate::time::wall_ms;
-use crate::types::CONTROL;
+use crate::types::{CONTROL, GroupId};
 
 /// An agent that sleeps, and then waits for an answer, is heard after so long.
 pub const ANSWERED_WITHIN_MS: u64 = 30_000;
 
 /// Its next message may be that far away, and one agent is asked twice in a minute at most.
 const ASKED_WITHIN_MS: u64 = 70_000;
+
+/// Each partition's leading replica.
+type Leaders = BTreeMap<GroupId, Group>;
 
 /// What is not as it should be.
 pub fn unsettled(cluster: &Arc<Cluster>) -> Option<String> {
@@ -31,10 +34,10 @@ pub fn unsettled(cluster: &Arc<Cluster>) -> Option<String> {
     if let Some(node) = down {
         return Some(format!("node {node} is down"));
     }
-    let mut processes = cluster.node_ids().filter_map(|node| cluster.process(node));
-    let leads = |process: &Arc<Process>| process.group(CONTROL).leads_in().is_some();
-    let Some(process) = processes.find(leads) else {
-        return Some("nobody leads the control group".to_owned());
+    let replica = |group| Some((group, cluster.leader(group)?.process.group(group).clone()));
+    let leaders: Option<Leaders> = Cluster::partitions().map(replica).collect();
+    let Some((server, leaders)) = cluster.leader(CONTROL).zip(leaders) else {
+        return Some("a group has no leader".to_owned());
     };
     let silent = cluster.watch.unanswered(ANSWERED_WITHIN_MS);
     if !silent.is_empty() {
@@ -46,8 +49,8 @@ pub fn unsettled(cluster: &Arc<Cluster>) -> Option<String> {
             "agents {unasked:?} have lost a message and were not asked"
         ));
     }
-    agents(&process)
-        .or_else(|| rollouts(&process))
+    agents(&server, &leaders)
+        .or_else(|| rollouts(&server, &leaders))
         .or_else(|| cluster.watch.owed())
 }
 
@@ -71,16 +74,16 @@ pub fn still_lost(cluster: &Cluster) -> Option<String> {
     })
 }
 
-fn agents(process: &Process) -> Option<String> {
+fn agents(server: &Server, leaders: &Leaders) -> Option<String> {
+    let (process, program) = (&server.process, server.context.program());
     let control = process.control();
-    let program = program(&control);
     // While rollouts go on, something is always on its way, and some time after that.
     let open = control
         .rollouts()
-        .any(|(_, _, doc)| matches!(doc.moves.state, State::Running | State::RollingBack));
+        .any(|doc| matches!(doc.moves.state, State::Running | State::RollingBack));
     let moving = open || process.watch.moved_within(ANSWERED_WITHIN_MS);
-    for group in Cluster::partitions() {
-        let columns = process.group(group).index.read();
+    for group in leaders.values() {
+        let columns = group.index.read();
         for row in columns.rows.values() {
             let (agent, last) = (row.uid, row.delivery.as_ref());
             let is_open = |state| matches!(state, Offer::Offered | Offer::Applying);
@@ -110,14 +113,21 @@ fn agents(process: &Process) -> Option<String> {
 }
 
 /// Whatever still runs has members that failed, or have just got their config: only those keep a rollout from its end.
-fn rollouts(process: &Process) -> Option<String> {
-    let control = process.control();
+fn rollouts(server: &Server, leaders: &Leaders) -> Option<String> {
+    let control = server.process.control();
+    if let Some(doc) = control
+        .rollouts()
+        .find(|doc| doc.moves.state == State::Planned)
+    {
+        return Some(format!("{} is planned and never opens", doc.id));
+    }
     let mut running = control
         .rollouts()
-        .filter(|(_, _, doc)| doc.moves.state == State::Running);
-    running.find_map(|(id, _, doc)| {
-        let goes_on = doc.members.keys().any(|agent| {
-            let group = process.group(partition_of(*agent));
+        .filter(|doc| doc.moves.state == State::Running);
+    running.find_map(|doc| {
+        let members = members(leaders, doc);
+        let goes_on = members.keys().any(|agent| {
+            let group = &leaders[&partition_of(*agent)];
             let columns = group.index.read();
             let row = columns.rows.get(&uid(*agent));
             let last = row.and_then(|row| row.delivery.as_ref());
@@ -127,28 +137,35 @@ fn rollouts(process: &Process) -> Option<String> {
                     || wall_ms() < last.offered_ms + ANSWERED_WITHIN_MS
             })
         });
-        let program = Arc::new(program(&control));
-        (!goes_on && !is_deserted(process, &program, doc)).then(|| {
-            let seen = observe(process, &program, id, doc, None, usize::MAX);
-            let (roles, counts) = (&doc.moves.roles, seen.roles);
-            format!(
-                "{id} runs for ever, though every member has applied its config: {counts:?} of {roles:?}"
-            )
+        (!goes_on && !is_deserted(leaders, &server.context.program(), doc)).then(|| {
+            let (id, roles, waiting) = (&doc.id, &doc.moves.roles, server.context.waiting.of(&doc.id));
+            format!("{id} runs for ever, though every member has applied its config: {waiting:?} of {roles:?}")
         })
     })
 }
 
+fn members(leaders: &Leaders, doc: &RolloutDoc) -> BTreeMap<u32, Member> {
+    let lists = leaders
+        .values()
+        .filter_map(|group| group.view().1.list(&doc.id).cloned());
+    lists
+        .flatten()
+        .filter(|(_, member)| !member.absent)
+        .collect()
+}
+
 /// Has everybody in its newest wave gone elsewhere? Such a wave proves nothing, and what comes after it waits for a person.
-fn is_deserted(process: &Process, program: &Program, doc: &RolloutDoc) -> bool {
+fn is_deserted(leaders: &Leaders, program: &Program, doc: &RolloutDoc) -> bool {
     let open = doc.moves.roles.first().map_or(0, |role| role.open_waves);
-    let listed = doc.members.iter();
+    let members = members(leaders, doc);
+    let listed = members.iter();
     let mut newest = listed
         .filter(|(_, listed)| listed.wave + 1 == open)
         .peekable();
     let target = delivery(&doc.family, doc.to);
     let is_empty = newest.peek().is_none();
-    let stays = |(agent, _): (&u32, &Listed)| {
-        let group = process.group(partition_of(*agent));
+    let stays = |(agent, _): (&u32, &Member)| {
+        let group = &leaders[&partition_of(*agent)];
         let columns = group.index.read();
         let Some(row) = columns.rows.get(&uid(*agent)) else {
             return false;

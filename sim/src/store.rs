@@ -11,13 +11,15 @@ use openraft::storage::{
     EntryResponder, IOFlushed, LogState, RaftLogStorage, RaftStateMachine, Snapshot,
 };
 use openraft::{EntryPayload, RaftLogReader, RaftSnapshotBuilder};
-use state::inventory::{Index, IndexMirror};
+use partition::control::ControlMirror;
+use proto::store::Outcome;
+use state::inventory::IndexMirror;
 use state::ledger::Mirror;
 
 use crate::disk::{Open, Position, Record};
 use crate::fault::Fault;
 use crate::invariants::Fact;
-use crate::ledger::{Ledger, Outcome, Seen};
+use crate::ledger::{Key, Ledger};
 use crate::time::spawn;
 use crate::types::{Entry, GroupId, LogId, SnapshotMeta, StoredMembership, TypeConfig, Vote};
 use crate::world::Watch;
@@ -42,7 +44,13 @@ pub struct Machine {
     position: Position,
     ledger: Arc<Ledger>,
     view: View,
-    mirror: IndexMirror,
+    mirror: AnyMirror,
+}
+
+/// What the server's code holds of a group in memory.
+pub enum AnyMirror {
+    Control(ControlMirror),
+    Index(Box<IndexMirror>),
 }
 
 /// Makes a snapshot of what was applied when it was asked for.
@@ -140,7 +148,7 @@ impl Machine {
         group: GroupId,
         disk: Open,
         watch: Watch,
-        (view, index): (View, &Index),
+        (view, mirror): (View, AnyMirror),
     ) -> io::Result<Self> {
         let (position, ledger) = disk.read(group, |image| {
             (image.position.clone(), Arc::clone(&image.ledger))
@@ -153,7 +161,7 @@ impl Machine {
             position,
             ledger,
             view,
-            mirror: index.mirror(),
+            mirror,
         };
         machine.publish_anew();
         Ok(machine)
@@ -170,22 +178,19 @@ impl Machine {
 
     /// What readers see of the documents is made anew.
     fn publish_anew(&mut self) {
-        self.mirror.reset();
-        self.mirror(self.ledger.mirrored(IndexMirror::TABLES));
+        match &mut self.mirror {
+            AnyMirror::Control(mirror) => mirror.reset(),
+            AnyMirror::Index(mirror) => mirror.reset(),
+        }
+        self.mirror(self.ledger.documents.keys().cloned().collect());
         self.publish();
     }
 
-    fn mirror(&mut self, seen: Vec<Seen>) {
-        let seen = seen
-            .into_iter()
-            .filter(|(table, ..)| IndexMirror::TABLES.contains(table));
-        for (table, key, document) in seen {
-            match document {
-                Some((version, value)) => self.mirror.put(table, &key, version, &value),
-                None => self.mirror.delete(table, &key),
-            }
+    fn mirror(&mut self, changed: Vec<Key>) {
+        match &mut self.mirror {
+            AnyMirror::Control(mirror) => show(mirror, &self.ledger, changed),
+            AnyMirror::Index(mirror) => show(&mut **mirror, &self.ledger, changed),
         }
-        self.mirror.publish();
     }
 
     fn write(&self) -> io::Result<()> {
@@ -209,7 +214,7 @@ impl Machine {
     fn apply_one(&mut self, entry: &Entry) -> io::Result<Outcome> {
         let ledger = Arc::make_mut(&mut self.ledger);
         let (mut links, mut seen) = (vec![], vec![]);
-        let (mut id, mut outcome) = (0, Outcome::Nothing);
+        let (mut id, mut outcome) = (0, Outcome::default());
         match &entry.payload {
             EntryPayload::Blank => ledger.pass(),
             EntryPayload::Membership(members) => {
@@ -220,7 +225,7 @@ impl Machine {
             EntryPayload::Normal(proposal) => {
                 let change = self.watch.fenced(&proposal.0);
                 let index = entry.log_id.index;
-                (outcome, links, seen) = ledger.apply(index, &change, self.watch.shelf());
+                (outcome, links, seen) = ledger.apply(index, &change);
                 id = change.id;
             }
         }
@@ -238,6 +243,19 @@ impl Machine {
         });
         Ok(outcome)
     }
+}
+
+fn show<M: Mirror>(mirror: &mut M, ledger: &Ledger, changed: Vec<Key>) {
+    for key in changed
+        .iter()
+        .filter(|(table, _)| M::TABLES.contains(table))
+    {
+        match ledger.documents.get(key) {
+            Some((version, value)) => mirror.put(key.0, &key.1, *version, value),
+            None => mirror.delete(key.0, &key.1),
+        }
+    }
+    mirror.publish();
 }
 
 impl RaftStateMachine<TypeConfig> for Machine {

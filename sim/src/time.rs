@@ -1,10 +1,14 @@
 //! Virtual time, in milliseconds since the world began.
 
+use std::cell::RefCell;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use openraft::async_runtime::AsyncRuntime;
 use openraft::async_runtime::Instant;
 use openraft_rt_sim::{SimInstant, SimRuntime};
+
+use crate::chance::Chance;
 
 pub fn now_ms() -> u64 {
     u64::try_from(now().as_millis()).expect("a run is short")
@@ -46,4 +50,38 @@ const BEGAN_MS: u64 = 1_700_000_000_000;
 /// Wall time, the same on all nodes.
 pub fn wall_ms() -> u64 {
     BEGAN_MS + now_ms()
+}
+
+thread_local! {
+    static ENTROPY: RefCell<Chance> = RefCell::new(Chance::new(0));
+}
+
+/// Puts the server's code on this thread on virtual time, with random numbers from `seed`.
+pub fn simulate(seed: u64) {
+    ENTROPY.set(Chance::new(!seed));
+    partition::runtime::simulate(&Virtual);
+}
+
+struct Virtual;
+
+impl partition::runtime::Runtime for Virtual {
+    fn elapsed(&self) -> Duration {
+        now()
+    }
+
+    fn wall_ms(&self) -> u64 {
+        wall_ms()
+    }
+
+    fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
+        Box::pin(SimRuntime::sleep(duration))
+    }
+
+    fn random(&self) -> u64 {
+        ENTROPY.with_borrow_mut(|chance| chance.below(u64::MAX))
+    }
+
+    fn batch(&self) -> usize {
+        4
+    }
 }

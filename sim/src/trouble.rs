@@ -270,9 +270,7 @@ fn still(cluster: &Cluster) -> u64 {
 }
 
 fn leader(cluster: &Cluster, group: GroupId) -> Option<u64> {
-    let processes = cluster.node_ids().filter_map(|node| cluster.process(node));
-    let mut leaders = processes.filter(|process| process.group(group).leads_in().is_some());
-    leaders.next().map(|process| process.node)
+    Some(cluster.leader(group)?.process.node)
 }
 
 fn hand_over(cluster: &Arc<Cluster>, to: u64) {
@@ -283,6 +281,9 @@ fn hand_over(cluster: &Arc<Cluster>, to: u64) {
     let Some(process) = leader(cluster, group).and_then(|node| cluster.process(node)) else {
         return;
     };
+    if !cluster.duty(to).is_some_and(|duty| duty.votes_in(group)) {
+        return;
+    }
     let raft = process.group(group).raft.clone();
     let _beside = spawn(async move { raft.trigger().transfer_leader(to).await });
 }
@@ -304,9 +305,9 @@ fn black_out_under_load(cluster: &Arc<Cluster>, nodes: Vec<u64>) {
 
 /// One at a time: what stood on one disk stands on others, and what stood on two may not.
 fn lose(cluster: &Arc<Cluster>, gateways: &[Arc<Gateway>], node: u64) {
-    if !cluster.is_steady() {
+    let Some(duty) = cluster.duty(node).filter(|_| cluster.is_steady()) else {
         return;
-    }
+    };
     let changing = cluster.changing();
     let by = match cluster.watch.fault() {
         Some(Fault::IdReused) => node,
@@ -317,7 +318,7 @@ fn lose(cluster: &Arc<Cluster>, gateways: &[Arc<Gateway>], node: u64) {
     let (cluster, gateways) = (Arc::clone(cluster), gateways.to_vec());
     let _beside = spawn(async move {
         sleep_ms(after).await;
-        cluster.add(by);
+        cluster.add(by, duty);
         cluster.start(by).await;
         gateways.iter().for_each(|gateway| gateway.hold_line(by));
         members::replace(cluster, node, by).await;

@@ -6,12 +6,12 @@ use std::sync::Arc;
 use openraft::alias;
 use openraft_rt_sim::SimRuntime;
 
-use crate::ledger::{Change, Outcome};
+use crate::ledger::Change;
 
 openraft::declare_raft_types!(
     pub TypeConfig:
         D = Proposal,
-        R = Outcome,
+        R = proto::store::Outcome,
         NodeId = u64,
         Node = openraft::EmptyNode,
         AsyncRuntime = SimRuntime,
@@ -29,6 +29,17 @@ pub struct GroupId(pub u32);
 
 /// Families and rollouts; every other group is a partition.
 pub const CONTROL: GroupId = GroupId(0);
+
+impl GroupId {
+    pub fn of_partition(partition: usize) -> Self {
+        GroupId(u32::try_from(partition + 1).expect("there are few"))
+    }
+
+    /// Its index in the layout.
+    pub fn partition(self) -> usize {
+        self.0 as usize - 1
+    }
+}
 
 /// A change on its way through the log.
 #[derive(Clone, Debug, PartialEq)]

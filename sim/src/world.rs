@@ -10,11 +10,11 @@ use openraft_rt_sim::SimRuntime;
 
 use crate::agent::Agent;
 use crate::chance::Chance;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Duty};
 use crate::fault::Fault;
 use crate::gateway::Gateway;
 use crate::invariants::{Broken, Checker, Fact, Known};
-use crate::ledger::{Change, Shelf};
+use crate::ledger::Change;
 use crate::settled::{still_lost, unsettled};
 use crate::time::{now_ms, sleep_ms, spawn};
 use crate::trouble::{self, Theme};
@@ -27,6 +27,8 @@ pub struct Plan {
     pub seed: u64,
     pub fault: Option<Fault>,
     pub theme: Theme,
+    /// Three nodes vote in the control group and three others store the partitions, so the control leader stores none.
+    pub dedicated: bool,
     /// Agents are relabelled, and a person says whose they are.
     pub owners: bool,
     /// Of each zone so many agents may be in work at once; 0: as many as one likes.
@@ -59,7 +61,6 @@ struct Inner {
     owners: bool,
     in_work: u64,
     chance: Arc<Mutex<Chance>>,
-    shelf: Shelf,
     book: Mutex<Book>,
 }
 
@@ -78,6 +79,7 @@ impl Plan {
             seed,
             fault: None,
             theme: Theme::of(seed),
+            dedicated: matches!(seed % 5, 1 | 2),
             owners: seed.is_multiple_of(3),
             in_work: if seed % 7 < 3 { 2 } else { 0 },
             trouble_ms: 90_000,
@@ -98,7 +100,6 @@ impl Watch {
             owners: plan.owners,
             in_work: plan.in_work,
             chance: Arc::new(Mutex::new(Chance::new(plan.seed))),
-            shelf: Shelf::default(),
             book: Mutex::default(),
         }))
     }
@@ -129,11 +130,6 @@ impl Watch {
             ..Budget::default()
         };
         (self.0.in_work > 0).then_some(budget)
-    }
-
-    /// Where families and rollouts stand.
-    pub fn shelf(&self) -> &Shelf {
-        &self.0.shelf
     }
 
     /// A change as replicas apply it: where the fence is forgotten, they do not learn by which program it offers.
@@ -228,8 +224,12 @@ fn fold(trace: u64, text: &str) -> u64 {
 pub fn run(plan: Plan) -> Report {
     let watch = Watch::new(&plan);
     let mut runtime = SimRuntime::with_seed(plan.seed);
-    let nodes = if plan.seed % 5 == 4 { 5 } else { 3 };
-    let cluster = Cluster::new(watch.clone(), nodes);
+    crate::time::simulate(plan.seed);
+    let nodes = match plan.dedicated {
+        true => [[Duty::Control; 3], [Duty::Partitions; 3]].concat(),
+        false => vec![Duty::All; if plan.seed % 5 == 4 { 5 } else { 3 }],
+    };
+    let cluster = Cluster::new(watch.clone(), &nodes);
     runtime.block_on(live(plan, Arc::clone(&cluster)));
     drop(runtime);
     cluster.forget();

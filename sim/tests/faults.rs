@@ -17,20 +17,39 @@ fn is_caught_by(fault: Fault, theme: Theme, invariant: Invariant) {
     is_caught_in(SEEDS, themed, fault, invariant);
 }
 
+/// Both where the control leader stores every partition and where it stores none.
 fn is_caught_in(seeds: u64, world: impl Fn(u64) -> Plan, fault: Fault, invariant: Invariant) {
+    for dedicated in [false, true] {
+        let laid_out = |seed| Plan {
+            dedicated,
+            ..world(seed)
+        };
+        search(seeds, laid_out, fault, invariant);
+    }
+}
+
+fn search(seeds: u64, world: impl Fn(u64) -> Plan, fault: Fault, invariant: Invariant) {
     for seed in 0..seeds {
         let plan = world(seed);
         let fault = Some(fault);
         let Some(broken) = run(Plan { fault, ..plan }).broken else {
             continue;
         };
-        println!("{fault:?}, seed {seed}: {broken}");
-        assert_eq!(broken.invariant, invariant, "seed {seed}: {broken}");
+        println!(
+            "{fault:?}, seed {seed}, dedicated {}: {broken}",
+            plan.dedicated
+        );
         let sound = run(plan).broken;
         assert!(sound.is_none(), "seed {seed} without a mistake: {sound:?}");
-        return;
+        // Another invariant may see a consequence first. This one must still catch the bug in some world.
+        if broken.invariant == invariant {
+            return;
+        }
     }
-    panic!("{fault:?} was not caught in {seeds} worlds");
+    panic!(
+        "{fault:?} was not caught in {seeds} worlds like {:?}",
+        world(0)
+    );
 }
 
 #[test]

@@ -38,13 +38,25 @@ fn invariants_hold_after_each_event_whatever_happens() {
         return;
     }
     let reports: Vec<Report> = seeds(40).map(sound).collect();
+    let mut dedicated = seeds(40)
+        .zip(&reports)
+        .filter(|(seed, _)| Plan::of(*seed).dedicated);
+    let is_remote = |report: &Report| {
+        ["remote queries", "completed"]
+            .iter()
+            .all(|what| report.seen.contains_key(what))
+    };
+    assert!(
+        dedicated.any(|(_, report)| is_remote(report)),
+        "no control leader without partitions completed a rollout"
+    );
     let mut total: BTreeMap<&str, u64> = BTreeMap::new();
     for (what, times) in reports.iter().flat_map(|report| &report.seen) {
         *total.entry(what).or_default() += times;
     }
     println!("{} worlds: {total:?}", reports.len());
     // A run in which nothing happens proves nothing.
-    for what in ["elections", "acknowledged", "answers", "offers"] {
+    for what in ["elections", "acknowledged", "answers", "offers", "counts"] {
         assert!(total.contains_key(what), "no {what}: {total:?}");
     }
     for what in SOMETIMES.iter().chain(&SELDOM) {
@@ -70,10 +82,13 @@ fn in_a_calm_world_only_who_has_lost_a_message_is_asked_and_only_who_is_silent_i
 
 #[test]
 fn the_same_seed_is_the_same_world() {
-    let (once, again) = (run(Plan::of(3)), run(Plan::of(3)));
-    assert_eq!(once.trace, again.trace);
-    assert_eq!(once.seen, again.seen);
-    assert_ne!(once.trace, run(Plan::of(4)).trace);
+    // The control leader stores every partition in the first, and none in the second.
+    let traces = [3, 21].map(|seed| {
+        let (once, again) = (run(Plan::of(seed)), run(Plan::of(seed)));
+        assert_eq!((once.trace, once.seen), (again.trace, again.seen));
+        once.trace
+    });
+    assert_ne!(traces[0], traces[1]);
 }
 
 /// A world without a mistake.

@@ -8,8 +8,8 @@ use proto::store::{self, DeliveryState};
 
 use super::{Fact, Invariant, Verdict, hold};
 use crate::agent::zone_of;
+use crate::families::delivery;
 use crate::ledger::Ledger;
-use crate::program::delivery;
 use crate::types::{CONTROL, GroupId};
 
 #[derive(Debug, Default)]

@@ -5,10 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use state::partition::evaluate::FULL_STATE_PAUSE_MS;
 
 use super::{Fact, Invariant, Verdict, hold};
-use crate::leader::TIMING;
+use crate::server::LOST_AFTER_MS;
 
 /// What a gateway has answered from memory the nodes know so much later, also where a line to them has to be made anew.
 const UNTOLD_MS: u64 = 2_500;
+
+/// An agent restarts at another gateway. For so long after its last message, a node that does not lead takes the low
+/// sequence numbers for delayed ones, by design.
+const DELAYED_MS: u64 = 5_000;
 
 #[derive(Debug)]
 struct Answered {
@@ -27,6 +31,8 @@ pub struct Conversations {
     overdue: BTreeSet<u32>,
     /// Until when an agent may be asked that has lost nothing, since the leader may not know where its conversation stands.
     unsure_ms: BTreeMap<u32, u64>,
+    /// Until when presence cannot tell a new leader where an agent stands: see [`DELAYED_MS`].
+    ambiguous_ms: BTreeMap<u32, u64>,
     /// When each agent was asked last: it is not asked again before it has rested.
     asked_ms: BTreeMap<u32, u64>,
     /// When each gateway began anew last.
@@ -46,7 +52,7 @@ impl Conversations {
     pub fn is_there(&self, now_ms: u64, agent: u32) -> bool {
         let answered = self.answered.get(&agent).into_iter().flatten();
         let counts = |one: &&Answered| {
-            now_ms - one.at_ms > UNTOLD_MS && now_ms - one.asked_ms < TIMING.lost_after_ms
+            now_ms - one.at_ms > UNTOLD_MS && now_ms - one.asked_ms < LOST_AFTER_MS
         };
         answered.filter(counts).count() >= 2
     }
@@ -87,8 +93,13 @@ impl Conversations {
                 gateway,
                 asked_ms,
                 full,
+                restarted,
                 ..
             } => {
+                let last = self.answered.get(agent).and_then(|all| all.last());
+                if let Some(last) = last.filter(|last| *restarted && last.by != *gateway) {
+                    self.ambiguous_ms.insert(*agent, last.at_ms + DELAYED_MS);
+                }
                 self.answered(*agent, *gateway, *asked_ms, now_ms);
                 if *full {
                     self.lost_ms.remove(agent);
@@ -119,11 +130,9 @@ impl Conversations {
                 let silent = answered.map(|one| decided_ms - one.asked_ms);
                 let silent = silent.filter(|ms| *ms > UNTOLD_MS).min();
                 let silent = silent.unwrap_or(u64::MAX);
-                hold(
-                    silent >= TIMING.lost_after_ms,
-                    Invariant::NobodyLost,
-                    || format!("agent {agent} is declared lost, and was heard {silent} ms before"),
-                )
+                hold(silent >= LOST_AFTER_MS, Invariant::NobodyLost, || {
+                    format!("agent {agent} is declared lost, and was heard {silent} ms before")
+                })
             }
             _ => Ok(()),
         }
@@ -137,16 +146,20 @@ impl Conversations {
             unheard_ms.is_some_and(|until_ms| asked_ms < until_ms.saturating_add(UNTOLD_MS));
         let last = self.asked_ms.get(&agent);
         let rests = last.is_some_and(|at| now_ms < at + FULL_STATE_PAUSE_MS);
+        let is_ambiguous = self
+            .ambiguous_ms
+            .get(&agent)
+            .is_some_and(|until| asked_ms < *until);
         let until_ms = self.unsure_ms.entry(agent).or_default();
         *until_ms = match forgot || unheard {
             true => u64::MAX,
             // What its leader was not sure of is asked for when it has rested.
-            false if rests => *until_ms,
+            false if rests || is_ambiguous => *until_ms,
             // It may be asked in this very answer.
             false => now_ms.min(*until_ms),
         };
         let answered = self.answered.entry(agent).or_default();
-        answered.retain(|one| now_ms - one.at_ms < 2 * TIMING.lost_after_ms);
+        answered.retain(|one| now_ms - one.at_ms < 2 * LOST_AFTER_MS);
         if !forgot {
             answered.push(Answered {
                 by: gateway,

@@ -18,7 +18,7 @@ use std::sync::Arc;
 use fleet::audit;
 use fleet::digest::Digest;
 use fleet::offer::Reported;
-use fleet::rollout::Step;
+use proto::store::Act;
 
 use self::budget::Budget;
 use self::conversations::Conversations;
@@ -27,10 +27,11 @@ use self::owners::Owners;
 pub use self::owners::Word;
 use self::replicas::Replicas;
 use self::rollouts::Rollouts;
+use crate::cluster::Group;
 use crate::disk::End;
 use crate::ledger::Ledger;
-use crate::orders::Verb;
 use crate::types::{GroupId, Vote};
+use control::controller::Verb;
 
 /// Life of an agent, and message in it.
 pub type Number = (u64, u64);
@@ -90,10 +91,16 @@ pub enum Fact {
     },
     /// A linearizable read, and what had been acknowledged when it began.
     Read {
+        node: u64,
         group: GroupId,
         before: Known,
         applied: u64,
         ledger: Arc<Ledger>,
+    },
+    /// A node has queried a partition's confirmed leader on another node.
+    Queried {
+        node: u64,
+        group: GroupId,
     },
     /// A replica has stopped by itself.
     Stopped {
@@ -176,6 +183,8 @@ pub enum Fact {
         asked_ms: u64,
         /// It had said everything.
         full: bool,
+        /// It was the first message after a restart.
+        restarted: bool,
         status: Said,
     },
     /// A message of an agent is lost, and the agent goes on.
@@ -192,9 +201,9 @@ pub enum Fact {
     },
 
     // ---- people and controller ----
-    /// A person has this done to an agent by this change, which may not be stored.
+    /// A person has this done to an agent by an entry that may not be stored. Its audit event has this number.
     Says {
-        change: u64,
+        event: u64,
         agent: u32,
         word: Word,
     },
@@ -211,13 +220,18 @@ pub enum Fact {
     Ordered {
         what: String,
     },
-    /// The controller has looked at a rollout and decided.
-    Looked {
+    /// The control leader has counted a rollout's members.
+    Counted {
         rollout: String,
         listed: u64,
         counted: u64,
-        /// Since the read of the partition that was read longest ago; none: one of them never was.
-        evidence_age_ms: Option<u64>,
+        /// A gate could decide by this count.
+        is_evidence: bool,
+    },
+    /// The controller on this node proposes these steps.
+    Decided {
+        node: u64,
+        rollout: String,
         moves: Vec<Move>,
     },
     /// After everything was mended and so much time, something is not as it should be.
@@ -261,7 +275,7 @@ pub enum Invariant {
     Asked,
     /// Nobody is declared lost who is not.
     NobodyLost,
-    /// 6: counts add up to the list, which never changes.
+    /// 6: counts add up to the list, which changes only when members depart.
     AddsUp,
     /// 7: the same message is answered the same.
     SameAnswer,
@@ -393,21 +407,37 @@ impl fmt::Display for Broken {
 // === impl Move ===
 
 impl Move {
-    pub fn of(step: &Step) -> Self {
-        match step {
-            Step::OpenWave { wave: 0, .. } => Move::Begins,
-            Step::OpenWave { .. } | Step::FinishRole { .. } => Move::Passes,
-            Step::Complete => Move::Completes,
-            Step::Stop { .. } | Step::Pause { .. } => Move::Stops,
-            Step::OpenRollBack { .. } => Move::GoesBack,
-            Step::FinishRollBack { .. } => Move::WentBack,
-        }
+    /// The step that an audit event of the controller records.
+    pub fn of(event: &Act) -> Option<Self> {
+        Some(match event.action.as_str() {
+            _ if event.actor != "controller" => return None,
+            "wave.open" if event.detail.contains(" wave 1:") => Move::Begins,
+            "wave.open" | "role.finish" => Move::Passes,
+            "rollout.complete" => Move::Completes,
+            "rollout.stop" | "rollout.pause" => Move::Stops,
+            "rollback.open" => Move::GoesBack,
+            "rollback.finish" => Move::WentBack,
+            _ => return None,
+        })
     }
 }
 
 // === impl Fact ===
 
 impl Fact {
+    /// A node has read this replica.
+    pub fn read(node: u64, replica: &Group, before: Known) -> Self {
+        let (applied, ledger) = replica.view();
+        let group = replica.id;
+        Fact::Read {
+            node,
+            group,
+            before,
+            applied,
+            ledger,
+        }
+    }
+
     /// What a run counts it as.
     fn kinds(&self) -> Vec<&'static str> {
         let one = match self {
@@ -423,6 +453,10 @@ impl Fact {
             Fact::Installed { .. } => "snapshots",
             Fact::Acknowledged { .. } => "acknowledged",
             Fact::Read { .. } => "reads",
+            Fact::Queried { .. } => "remote queries",
+            Fact::Counted {
+                is_evidence: true, ..
+            } => "counts",
             Fact::Received { .. } => "offers",
             Fact::Members { votes: true, .. } => "voters added",
             Fact::Members { .. } => "voters removed",
@@ -439,7 +473,7 @@ impl Fact {
             } => "pauses",
             Fact::Stands { .. } => "rollbacks",
             Fact::Ordered { .. } => "other orders",
-            Fact::Looked { moves, .. } => {
+            Fact::Decided { moves, .. } => {
                 let named = moves.iter().map(|step| match step {
                     Move::Begins => "begun",
                     Move::Passes => "passed",

@@ -6,7 +6,7 @@ use fleet::digest::Digest;
 use fleet::offer::Reported;
 
 use super::{Fact, Invariant, Number, Said, Verdict, hold};
-use crate::program;
+use crate::families;
 use crate::types::GroupId;
 
 /// So long after an agent has got an offer that it does not answer the time for that is not over, whatever clocks and
@@ -127,7 +127,7 @@ impl Offers {
                 )
             },
         )?;
-        hold(hash != program::empty(), Invariant::NeverEmpty, || {
+        hold(hash != families::empty(), Invariant::NeverEmpty, || {
             format!("agent {agent} is sent an empty config")
         })?;
         let before = self.written.insert(agent, (number, hash));

@@ -13,8 +13,8 @@ use proto::store;
 
 use super::{Fact, Invariant, Verdict, hold};
 use crate::agent::family_of;
+use crate::families::{FAMILIES, delivery};
 use crate::ledger::{Ledger, RolloutDoc};
-use crate::program::{FAMILIES, delivery};
 use crate::types::{CONTROL, GroupId};
 
 /// What was granted is written within so long, or never.
@@ -35,7 +35,7 @@ pub enum Word {
 pub struct Owners {
     /// Families and rollouts, by the version of the newest.
     documents: BTreeMap<u64, Arc<Ledger>>,
-    /// By change, of which nobody knows whether it is stored.
+    /// By the number in the audit event that would record it.
     words: BTreeMap<u64, (u32, Word)>,
     /// So many entries of each partition were judged, and what it is after them.
     judged: BTreeMap<GroupId, (u64, Arc<Ledger>)>,
@@ -74,6 +74,7 @@ struct Grant<'a> {
     agent: u32,
     label: &'a str,
     documents: &'a Ledger,
+    partition: &'a Ledger,
     from: Option<&'a str>,
     to: &'a str,
     hash: Digest,
@@ -98,12 +99,8 @@ impl Owners {
 
     pub fn check(&mut self, now_ms: u64, fact: &Fact) -> Verdict {
         match fact {
-            Fact::Says {
-                change,
-                agent,
-                word,
-            } => {
-                self.words.insert(*change, (*agent, word.clone()));
+            Fact::Says { event, agent, word } => {
+                self.words.insert(*event, (*agent, word.clone()));
                 Ok(())
             }
             Fact::Applied { group, ledger, .. } if *group == CONTROL => {
@@ -114,7 +111,7 @@ impl Owners {
             Fact::Applied {
                 group,
                 applied,
-                change,
+                links,
                 ledger,
                 ..
             } => {
@@ -124,7 +121,10 @@ impl Owners {
                 }
                 let before = std::mem::replace(before, Arc::clone(ledger));
                 *judged = *applied;
-                self.stored(now_ms, *change, &before, ledger)
+                let event = links
+                    .iter()
+                    .find_map(|link| link.record.detail.parse().ok());
+                self.stored(now_ms, event, &before, ledger)
             }
             Fact::Written { agent, hash, .. } => self.written(now_ms, *agent, *hash),
             _ => Ok(()),
@@ -132,16 +132,26 @@ impl Owners {
     }
 
     /// An entry of a partition.
-    fn stored(&mut self, now_ms: u64, change: u64, before: &Ledger, after: &Ledger) -> Verdict {
+    fn stored(
+        &mut self,
+        now_ms: u64,
+        event: Option<u64>,
+        before: &Ledger,
+        after: &Ledger,
+    ) -> Verdict {
         for (id, version, record) in after.agents() {
             let was = before.agent(id);
             if was.is_some_and(|(was, _)| was == version) {
                 continue;
             }
-            if let Some((of, word)) = self.words.remove(&change)
+            if let Some((of, word)) = event.and_then(|event| self.words.remove(&event))
                 && of == id
             {
                 self.hears(id, was.map(|(_, record)| record), word);
+            } else if let Some((_, was)) = was
+                && let Some(word) = self.handover(id, was, record, after)
+            {
+                self.hears(id, Some(was), word);
             }
             let granted = |record: &store::Agent| {
                 let last = record.delivery.clone()?;
@@ -154,10 +164,41 @@ impl Owners {
                 ))
             };
             if granted(record) != was.and_then(|(_, record)| granted(record)) {
-                self.granted(now_ms, id, was.map(|(_, record)| record), record)?;
+                self.granted(now_ms, id, before, record)?;
             }
         }
         Ok(())
+    }
+
+    /// An override that the controller may write: a completed rollout hands over the members that it was to take and
+    /// missed, and the late joiners that its family claims with a higher precedence.
+    fn handover(
+        &self,
+        id: u32,
+        was: &store::Agent,
+        record: &store::Agent,
+        partition: &Ledger,
+    ) -> Option<Word> {
+        let to = &record.granted.as_ref()?.family;
+        let last = was.delivery.as_ref()?;
+        let documents = self.documents.get(&record.resolved_epoch)?;
+        let label = self.agents.get(&id)?.label.unwrap_or(family_of(id));
+        let missed = |doc: &RolloutDoc| {
+            let member = listed(partition, doc, id);
+            let taken_from = member.and_then(|member| member.taken_from.as_ref());
+            let joined_late = member.is_none_or(|member| member.absent)
+                && last.owned_since >= doc.opened
+                && precedence(to) > precedence(&last.family)
+                && matches(to, label);
+            doc.family == *to
+                && doc.moves.state == State::Completed
+                && was.resolved_epoch < doc.opened
+                && (joined_late || taken_from.is_some_and(|from| from.family == last.family))
+        };
+        documents.rollouts().any(missed).then(|| Word::Said {
+            of: Some(to.clone()),
+            epoch: record.resolved_epoch,
+        })
     }
 
     fn hears(&mut self, id: u32, record: Option<&store::Agent>, word: Word) {
@@ -192,14 +233,16 @@ impl Owners {
         &mut self,
         now_ms: u64,
         id: u32,
-        before: Option<&store::Agent>,
+        partition: &Ledger,
         after: &store::Agent,
     ) -> Verdict {
         let Some(last) = &after.delivery else {
             return Ok(());
         };
         let hash = |delivery: &store::Delivery| Digest::from_slice(&delivery.hash);
-        let before = before.and_then(|record| record.delivery.as_ref());
+        let before = partition
+            .agent(id)
+            .and_then(|(_, record)| record.delivery.as_ref());
         let agent = self.agents.entry(id).or_default();
         let given = hash(last).expect("32 bytes");
         agent.grants.push((now_ms, given));
@@ -207,10 +250,10 @@ impl Owners {
         let documents = self.documents.get(&last.epoch).unwrap_or(&none);
         let way = match (last.rollout.as_str(), documents.rollout(&last.rollout)) {
             ("", _) => Way::Outside,
-            (id, Some((_, doc))) if doc.family == last.family && given == target(doc) => {
+            (id, Some(doc)) if doc.family == last.family && given == target(doc) => {
                 Way::Wave(id, doc)
             }
-            (_, Some((_, doc))) => Way::Back(doc),
+            (_, Some(doc)) => Way::Back(doc),
             (id, None) => {
                 return hold(false, Invariant::Owner, || {
                     format!("offered in {id}, which the documents do not have")
@@ -221,6 +264,7 @@ impl Owners {
             agent: id,
             label: agent.label.unwrap_or(family_of(id)),
             documents,
+            partition,
             from: before.map(|before| before.family.as_str()),
             to: &last.family,
             hash: given,
@@ -267,19 +311,20 @@ impl Owners {
         let (_, documents) = self.documents.last_key_value()?;
         self.agents.iter().find_map(|(id, agent)| {
             let partition = crate::gateway::partition_of(*id);
-            let (_, record) = self.judged.get(&partition)?.1.agent(*id)?;
+            let partition = &self.judged.get(&partition)?.1;
+            let (_, record) = partition.agent(*id)?;
             let last = record.delivery.as_ref()?;
             let (owner, _) = agent.had.get(&last.family)?;
-            let newest = documents.family(&last.family).1.rollout;
-            let (_, doc) = documents.rollout(newest.as_ref()?)?;
-            let gives = delivery(owner, documents.family(owner).1.stable?);
+            let newest = documents.family(&last.family).rollout;
+            let doc = documents.rollout(newest.as_ref()?)?;
+            let gives = delivery(owner, documents.family(owner).stable?);
             let refuses = record
                 .refused
                 .iter()
                 .any(|refused| refused.hash == gives.as_bytes());
             let owes =
                 doc.moves.state == State::RolledBack && newest.as_ref() == Some(&last.rollout);
-            let is_owed = owes && covers(doc, *id) && !refuses;
+            let is_owed = owes && covers(doc, listed(partition, doc, *id)) && !refuses;
             is_owed.then(|| {
                 format!(
                     "agent {id} was taken from {owner} and is still {}'s",
@@ -317,7 +362,7 @@ impl Agent {
     /// What a family has completed since, it has for good.
     fn forget_completed(&mut self, documents: &Ledger) {
         let is_kept = |family: &String, opened: u64| {
-            let mut docs = documents.rollouts().map(|(_, _, doc)| doc);
+            let mut docs = documents.rollouts();
             !docs.any(|doc| {
                 doc.family == *family && doc.moves.state == State::Completed && doc.opened >= opened
             })
@@ -347,7 +392,7 @@ impl Agent {
         match grant.way {
             Way::Outside => said(grant.is_claimed(), "who claims it is another"),
             Way::Wave(_, doc) => {
-                said(gives(doc, grant.agent), "its wave is not open")?;
+                said(gives(doc, grant.listed(doc)), "its wave is not open")?;
                 said(matches(grant.to, grant.label), "does not match")
             }
             Way::Back(_) => Err("had nothing to go back to".to_owned()),
@@ -373,9 +418,9 @@ impl Agent {
                 said(stays, "was relabelled")
             }
             Way::Back(doc) => {
-                let goes = goes_back(doc, grant.agent) || grant.gives_a_late_one_up(doc);
+                let goes = goes_back(doc, grant.listed(doc)) || grant.gives_a_late_one_up(doc);
                 said(goes, "nothing goes back")?;
-                let listed = doc.members.get(&grant.agent);
+                let listed = grant.listed(doc);
                 if listed.is_some_and(|listed| listed.taken_from.is_some()) {
                     seen.push("left where a person had put it");
                 }
@@ -398,10 +443,11 @@ impl Agent {
         self.aside = None;
         match grant.way {
             Way::Wave(_, doc) => {
-                let listed = doc.members.get(&grant.agent);
-                let taken_from = listed.and_then(|listed| listed.taken_from.as_deref());
+                let listed = grant.listed(doc);
+                let taken_from =
+                    listed.and_then(|listed| Some(listed.taken_from.as_ref()?.family.as_str()));
                 said(taken_from == Some(from), "no list takes it over")?;
-                said(gives(doc, grant.agent), "its wave is not open")?;
+                said(gives(doc, grant.listed(doc)), "its wave is not open")?;
                 said(precedence(to) >= precedence(from), "goes down")?;
                 let word = self.said_since(doc);
                 said(
@@ -417,7 +463,7 @@ impl Agent {
                 Ok(())
             }
             Way::Back(doc) => {
-                said(goes_back(doc, grant.agent), "nothing goes back")?;
+                said(goes_back(doc, grant.listed(doc)), "nothing goes back")?;
                 said(
                     self.said_since(doc) != Some(from),
                     "a person has said since that it stays",
@@ -428,7 +474,7 @@ impl Agent {
                     had.as_deref() == Some(to),
                     &format!("it had been {had:?}'s"),
                 )?;
-                let stable = grant.documents.family(to).1.stable;
+                let stable = grant.documents.family(to).stable;
                 let gives = stable.map(|stable| delivery(to, stable));
                 said(gives == Some(grant.hash), "that is not what its family has")?;
                 seen.push("given back");
@@ -436,7 +482,7 @@ impl Agent {
             }
             Way::Outside => {
                 let granted = self.granted.as_deref() == Some(to);
-                let auto = |name| grant.documents.family(name).1.owner_change == OwnerChange::Auto;
+                let auto = |name| grant.documents.family(name).owner_change == OwnerChange::Auto;
                 said(granted || auto(from) && auto(to), "nobody has said so")?;
                 said(grant.is_claimed(), "who claims it is another")?;
                 self.had.remove(from);
@@ -460,6 +506,10 @@ impl Agent {
 // === impl Grant ===
 
 impl Grant<'_> {
+    fn listed(&self, doc: &RolloutDoc) -> Option<&store::Member> {
+        listed(self.partition, doc, self.agent)
+    }
+
     /// It came after the lists were made, got the target at once, and does not keep what all others give back.
     fn gives_a_late_one_up(&self, doc: &RolloutDoc) -> bool {
         let all = |back: &RollBack| back.scope == Scope::All;
@@ -468,18 +518,17 @@ impl Grant<'_> {
         let had = self
             .last
             .is_some_and(|(hash, _)| hash == target || hash == self.hash);
-        all && had && !doc.members.contains_key(&self.agent)
+        all && had && self.listed(doc).is_none()
     }
 
     /// Is it the highest family that wants it, of those that let new agents in?
     fn is_claimed(&self) -> bool {
         let lets_in = |name: &str| {
-            let (_, family) = self.documents.family(name);
+            let family = self.documents.family(name);
             let open = family.rollout.as_ref();
             let open = open.and_then(|id| self.documents.rollout(id));
-            let passed = open.is_some_and(|(_, doc)| {
-                doc.moves.state == State::Running && doc.moves.has_passed()
-            });
+            let passed =
+                open.is_some_and(|doc| doc.moves.state == State::Running && doc.moves.has_passed());
             family.stable.is_some() || passed
         };
         let claim = FAMILIES.iter().filter(|(name, ..)| lets_in(name));
@@ -490,13 +539,18 @@ impl Grant<'_> {
 
     /// Is it on the list of a rollout of its owner's that has not come to it, and has what everybody has until then?
     fn waits(&self) -> bool {
-        let newest = self.documents.family(self.to).1.rollout;
+        let newest = self.documents.family(self.to).rollout;
         let doc = newest.as_ref().and_then(|id| self.documents.rollout(id));
-        doc.is_some_and(|(_, doc)| {
+        doc.is_some_and(|doc| {
             let before = doc.from.map(|from| delivery(self.to, from));
-            doc.members.contains_key(&self.agent) && before == Some(self.hash)
+            self.listed(doc).is_some() && before == Some(self.hash)
         })
     }
+}
+
+/// An agent's entry in a rollout's member list.
+fn listed<'a>(partition: &'a Ledger, doc: &RolloutDoc, agent: u32) -> Option<&'a store::Member> {
+    partition.list(&doc.id)?.get(&agent)
 }
 
 fn said(holds: bool, why: &str) -> Result<(), String> {
@@ -518,23 +572,22 @@ fn target(doc: &RolloutDoc) -> Digest {
 }
 
 /// Is the agent's wave open, and the rollout under way?
-fn gives(doc: &RolloutDoc, agent: u32) -> bool {
+fn gives(doc: &RolloutDoc, listed: Option<&store::Member>) -> bool {
     let open = doc.moves.roles.first().map_or(0, |role| role.open_waves);
-    let listed = doc.members.get(&agent);
     doc.moves.state == State::Running && listed.is_some_and(|listed| listed.wave < open)
 }
 
 /// Does the rollout go back, and the agent with it?
-fn goes_back(doc: &RolloutDoc, agent: u32) -> bool {
-    returns(doc) && covers(doc, agent)
+fn goes_back(doc: &RolloutDoc, listed: Option<&store::Member>) -> bool {
+    returns(doc) && covers(doc, listed)
 }
 
 fn returns(doc: &RolloutDoc) -> bool {
     matches!(doc.moves.state, State::RollingBack | State::RolledBack)
 }
 
-fn covers(doc: &RolloutDoc, agent: u32) -> bool {
-    let Some(listed) = doc.members.get(&agent) else {
+fn covers(doc: &RolloutDoc, listed: Option<&store::Member>) -> bool {
+    let Some(listed) = listed else {
         return false;
     };
     match doc.moves.roll_back.as_ref().map(|back| &back.scope) {

@@ -92,6 +92,7 @@ impl Replicas {
                 before,
                 applied,
                 ledger,
+                ..
             } => {
                 hold(*applied >= before.entries, Invariant::Acknowledged, || {
                     let known = before.entries;
@@ -188,11 +189,14 @@ impl History {
         })?;
         self.head = Some(verifier.head());
         let before = self.points.get(&(applied - 1));
-        for (id, _, doc) in ledger.rollouts() {
+        for doc in ledger.rollouts() {
+            let id = &doc.id;
             let was = before
                 .and_then(|point| point.ledger.rollout(id))
-                .map(|(_, doc)| doc.moves.state);
-            let written = links.iter().any(|link| link.record.object == id);
+                .map(|doc| doc.moves.state);
+            let written = links
+                .iter()
+                .any(|link| link.record.object == format!("rollout/{id}"));
             hold(
                 was == Some(doc.moves.state) || written,
                 Invariant::Audit,

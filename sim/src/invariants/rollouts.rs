@@ -1,9 +1,13 @@
-//! Rollouts: counts add up to a list that never changes (6), and nothing passes without fresh evidence (8).
+//! Rollouts: counts add up to the member list (6), and nothing passes without fresh evidence (8).
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use proto::store::Member;
 
 use super::{Fact, Invariant, Move, Verdict, hold};
 use crate::cluster::Cluster;
+use crate::ledger::Ledger;
 use crate::types::GroupId;
 
 /// What was read longer ago decides nothing.
@@ -11,9 +15,12 @@ const FRESH_MS: u64 = 5_000;
 
 #[derive(Debug, Default)]
 pub struct Rollouts {
-    /// How many members each had when it was looked at first, and when that was.
-    lists: BTreeMap<String, (u64, u64)>,
-    read_ms: BTreeMap<GroupId, u64>,
+    /// How many members each had when it was counted first.
+    lists: BTreeMap<String, u64>,
+    /// Each group after the most entries that any replica has applied.
+    newest: BTreeMap<GroupId, Arc<Ledger>>,
+    /// When each node last read each group.
+    read_ms: BTreeMap<(u64, GroupId), u64>,
     /// When a rollout went on last.
     moved_ms: u64,
 }
@@ -26,39 +33,62 @@ impl Rollouts {
 
     pub fn check(&mut self, now_ms: u64, fact: &Fact) -> Verdict {
         match fact {
-            Fact::Read { group, .. } => {
-                self.read_ms.insert(*group, now_ms);
+            Fact::Read { node, group, .. } | Fact::Queried { node, group } => {
+                self.read_ms.insert((*node, *group), now_ms);
                 Ok(())
             }
-            Fact::Looked {
+            Fact::Applied { group, ledger, .. } => {
+                let newest = self.newest.entry(*group).or_default();
+                if ledger.entries > newest.entries {
+                    *newest = Arc::clone(ledger);
+                }
+                Ok(())
+            }
+            Fact::Counted {
                 rollout,
                 listed,
                 counted,
-                evidence_age_ms,
-                moves,
+                is_evidence,
             } => {
-                if !moves.is_empty() {
-                    self.moved_ms = now_ms;
-                }
-                let (before, first_ms) = *self
-                    .lists
-                    .entry(rollout.clone())
-                    .or_insert((*listed, now_ms));
-                // A replica that was not read since then may not have the list yet.
-                let has_list = evidence_age_ms.is_some_and(|age| now_ms - age > first_ms);
-                let adds_up = counted == listed || !has_list && counted < listed;
+                let before = *self.lists.entry(rollout.clone()).or_insert(*listed);
+                let lists = self
+                    .newest
+                    .values()
+                    .filter_map(|ledger| ledger.list(rollout));
+                let entries = lists.flat_map(|list| list.values());
+                let entries: Vec<_> = entries.filter(|member| !member.absent).collect();
+                let stored = entries.len() as u64;
+                let is_retired =
+                    |member: &&&Member| member.succession.as_ref().is_some_and(|s| s.retired);
+                let retired = entries.iter().filter(is_retired).count() as u64;
+                // A replica may lack the list, or its newest amendments. A retired member counts only while connected.
+                let least = if *is_evidence {
+                    listed.saturating_sub(retired)
+                } else {
+                    0
+                };
+                let is_amended = entries.iter().any(|member| member.succession.is_some());
+                let is_whole = stored == *listed || is_amended && stored > *listed;
+                let adds_up = (least..=stored).contains(counted) && is_whole;
                 hold(adds_up && before == *listed, Invariant::AddsUp, || {
                     format!(
-                        "{rollout} had {before} members, has {listed}, and {counted} are counted"
+                        "{rollout} had {before} members and has {listed}; {stored} are stored, and {counted} counted"
                     )
-                })?;
+                })
+            }
+            Fact::Decided {
+                node,
+                rollout,
+                moves,
+            } => {
+                self.moved_ms = now_ms;
                 let decides =
                     |step: &Move| matches!(step, Move::Passes | Move::Completes | Move::WentBack);
                 let Some(step) = moves.iter().find(|step| decides(step)) else {
                     return Ok(());
                 };
                 Cluster::partitions().try_for_each(|group| {
-                    let read = self.read_ms.get(&group);
+                    let read = self.read_ms.get(&(*node, group));
                     let is_fresh = read.is_some_and(|read| now_ms - read <= FRESH_MS);
                     hold(is_fresh, Invariant::FreshEvidence, || {
                         format!(
