@@ -268,6 +268,9 @@ pub struct PartitionInfo {
     pub evidence_age_ms: u64,
     /// Its Raft group has stopped after an error.
     pub stopped: bool,
+    /// See [`Partition::is_unconfirmed`].
+    #[serde(default)]
+    pub unconfirmed: bool,
     pub offer_open_ms: u64,
     pub lost_after_ms: u64,
     /// A budget or a wave limits its offers.
@@ -286,6 +289,7 @@ impl Query for Info {
             epoch: partition.program().epoch,
             evidence_age_ms: partition.evidence_age_ms(),
             stopped: partition.ledger.is_stopped(),
+            unconfirmed: partition.is_unconfirmed(),
             offer_open_ms: partition.offer_open_ms(),
             lost_after_ms: partition.lost_after_ms(),
             has_quotas: !partition.rooms().limits().is_empty(),

@@ -66,7 +66,7 @@ fn counted(cx: &Context, stored: &store::Rollout, pace: Pace) -> Observed {
         };
         let age_ms = info.evidence_age_ms + if client.is_local() { 0 } else { took_ms };
         evidence_age_ms = evidence_age_ms
-            .filter(|_| is_whole && !info.stopped)
+            .filter(|_| is_whole && !info.stopped && !info.unconfirmed)
             .map(|oldest: u64| oldest.max(age_ms));
         offer_open_ms = offer_open_ms.max(info.offer_open_ms);
         members += counted.listed;

@@ -208,7 +208,7 @@ mod tests {
         let begun = Instant::now();
         partition.raise_floor(epoch).await.unwrap();
         assert!(begun.elapsed() < GRANT_LIFE, "there was none");
-        let granted = partition.monotonic_ms();
+        let granted = partition.monotonic_ms().max(1);
         partition.last_grant_ms.store(granted, Ordering::SeqCst);
         partition.raise_floor(epoch).await.unwrap();
         assert!(partition.monotonic_ms() >= granted + millis(GRANT_LIFE));

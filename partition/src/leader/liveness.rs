@@ -1,7 +1,7 @@
 //! Who is there: what gateways say of agents, who falls silent, and whose offers run out of time.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use futures::StreamExt;
 use proto::edge::{Presence, Report, notice};
@@ -239,6 +239,12 @@ impl Partition {
             .map(|at| at.load(Ordering::SeqCst));
         self.monotonic_ms()
             .saturating_sub(looked.min(sure).max(told))
+    }
+
+    /// Whether no leader has confirmed this replica since it started. Its evidence age is then only its uptime.
+    pub fn is_unconfirmed(&self) -> bool {
+        let never = |at: &AtomicU64| at.load(Ordering::SeqCst) == 0;
+        never(&self.confirmed_ms) && never(&self.remote_scan_ms)
     }
 
     /// Agents that have lost a message and are still to be asked for full state.
