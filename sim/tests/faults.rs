@@ -117,7 +117,15 @@ fn a_claim_that_counts_as_a_persons_word_is_caught() {
 
 #[test]
 fn a_word_that_does_not_go_before_older_lists_is_caught() {
-    of_owners_is_caught(Fault::WordWithoutEpoch);
+    // It needs a rollout that reaches the wave of an agent that it takes over.
+    let calm = |seed| Plan {
+        owners: true,
+        theme: Theme::Calm,
+        in_work: 0,
+        settle_ms: 0,
+        ..Plan::of(seed)
+    };
+    is_caught_in(SEEDS, calm, Fault::WordWithoutEpoch, Invariant::Owner);
 }
 
 #[test]

@@ -28,9 +28,6 @@ const SOMETIMES: [&str; 16] = [
     "zones full",
 ];
 
-/// What happens in one world of ten, or less.
-const SELDOM: [&str; 1] = ["taken over"];
-
 #[test]
 fn invariants_hold_after_each_event_whatever_happens() {
     if let Some(seed) = number("MUSTER_SIM_SEED") {
@@ -59,9 +56,37 @@ fn invariants_hold_after_each_event_whatever_happens() {
     for what in ["elections", "acknowledged", "answers", "offers", "counts"] {
         assert!(total.contains_key(what), "no {what}: {total:?}");
     }
-    for what in SOMETIMES.iter().chain(&SELDOM) {
+    for what in SOMETIMES {
         assert!(total.contains_key(what), "no {what}: {total:?}");
     }
+}
+
+/// Too few rollouts of troubled worlds get that far.
+#[test]
+fn invariants_hold_when_a_rollout_takes_agents_over() {
+    let takes_over = |seed| {
+        let report = run(Plan {
+            owners: true,
+            theme: Theme::Calm,
+            in_work: 0,
+            ..Plan::of(seed)
+        });
+        assert!(report.broken.is_none(), "seed {seed}: {:?}", report.broken);
+        report.seen.contains_key("taken over")
+    };
+    assert!((0..40).any(takes_over), "no takeover in 40 worlds");
+}
+
+/// In this world a node restarts, and leads the control group before it has synced a partition.
+#[test]
+fn a_replica_that_has_just_started_is_no_evidence() {
+    let report = run(Plan {
+        owners: true,
+        theme: Theme::Everything,
+        dedicated: false,
+        ..Plan::of(16)
+    });
+    assert!(report.broken.is_none(), "{:?}", report.broken);
 }
 
 /// Whatever is asked or declared there has no excuse.
