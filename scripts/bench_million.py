@@ -8,9 +8,8 @@ import urllib.error
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from itertools import pairwise
-from pathlib import Path
 
-from bench_server import Bench, Server, enrolment_token, metric
+from bench_server import Bench, Server, cpu_seconds, enrolment_token, first_page_ms, metric
 
 AGENTS = int(os.environ.get("BENCH_MILLION_AGENTS", "1000000"))
 GROWTH_AIM = 1.15
@@ -19,11 +18,6 @@ READY_AIM_S = 5
 REST_S = 10
 REPORTED = 'muster_gateway_check_ins_total{path="reported"}'
 CONNECTED = 'muster_agents{state="connected"}'
-
-
-def cpu_seconds(server: Server) -> float:
-    fields = Path(f"/proc/{server.process.pid}/stat").read_text().rpartition(")")[2].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
 def cpu_at(samples: list[tuple[int, float]], agents: int) -> float:
@@ -38,14 +32,14 @@ def register(bench: Bench, server: Server) -> tuple[float, list[float]]:
     """Registrations per second, and the microseconds of CPU for one in each tenth of the fleet."""
     options = ("--agents", AGENTS, "--connections", 256, "--duration", "30m")
     token = enrolment_token(bench, server)
-    samples = [(0, cpu_seconds(server))]
+    samples = [(0, cpu_seconds(server.process.pid))]
     with ThreadPoolExecutor(1) as pool:
         load = pool.submit(bench.load, "bench-register", server, *options, token=token)
         is_done = False
         while not is_done:
             time.sleep(0.5)
             is_done = load.done()
-            samples.append((metric(server, REPORTED), cpu_seconds(server)))
+            samples.append((metric(server, REPORTED), cpu_seconds(server.process.pid)))
     per_second = load.result()["per_second"]
     marks = [cpu_at(samples, AGENTS * tenth // 10) for tenth in range(11)]
     return per_second, [(after - before) * 1e7 / AGENTS for before, after in pairwise(marks)]
@@ -70,9 +64,10 @@ def million(bench: Bench) -> dict[str, object]:
     with bench.serve("million", *options) as server:
         per_second, cpu_us = register(bench, server)
         gib = server.settled_kib() / 2**20
-        before = cpu_seconds(server)
+        before = cpu_seconds(server.process.pid)
         time.sleep(REST_S)
-        cores = (cpu_seconds(server) - before) / REST_S
+        cores = (cpu_seconds(server.process.pid) - before) / REST_S
+        page_ms = first_page_ms(server.api_url, server.admin_token_file, AGENTS)
         server.process.kill()
         server.process.wait()
     files = server.admin_token_file.parent.rglob("*")
@@ -96,6 +91,7 @@ def million(bench: Bench) -> dict[str, object]:
         "gib": round(gib, 2),
         "cores_at_rest": round(cores, 3),
         "disk_mib": round(disk_mib),
+        "first_page_ms": page_ms,
         "ready_s": round(ready_s, 1),
         "gib_after_restart": round(restarted_gib, 2),
         "missing_after_restart": missing,

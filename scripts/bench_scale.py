@@ -1,4 +1,4 @@
-"""The `polling`, `wave` and `scale-out` steps of scripts/bench. Every server requires tokens.
+"""The `polling`, `wave`, `scale-out` and `cluster-page` steps of scripts/bench. Every server requires tokens.
 
 Environment, with defaults:
   BENCH_POLLING_AGENTS (1000000) poll for BENCH_POLLING_SECONDS (600).
@@ -7,6 +7,7 @@ Environment, with defaults:
   BENCH_SCALE_PROCESSES (2) with BENCH_SCALE_POOL (256) connections each, BENCH_SCALE_NODES (0: `muster serve`),
   and BENCH_REPORTS, a directory in which to keep the HTML reports.
   BENCH_SCALE_OUT_AGENTS (100000) change for BENCH_SCALE_OUT_SECONDS (30) on 3 nodes and on BENCH_SCALE_OUT_NODES (9).
+  BENCH_PAGE_AGENTS (1000000) are listed on BENCH_PAGE_NODES (5), so that some partitions are read over gRPC.
   BENCH_SCALE_PARTITIONS (the server's default) applies to every cluster.
 """
 
@@ -14,6 +15,7 @@ import contextlib
 import json
 import math
 import os
+import re
 import shlex
 import shutil
 import signal
@@ -25,6 +27,8 @@ from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Protocol
+
+from bench_server import FIRST_PAGE_AIM_MS, cpu_seconds, first_page_ms
 
 POLLING_AGENTS = int(os.environ.get("BENCH_POLLING_AGENTS", "1000000"))
 POLLING_S = int(os.environ.get("BENCH_POLLING_SECONDS", "600"))
@@ -39,6 +43,8 @@ PARTITIONS = os.environ.get("BENCH_SCALE_PARTITIONS")
 SCALE_OUT_AGENTS = int(os.environ.get("BENCH_SCALE_OUT_AGENTS", "100000"))
 SCALE_OUT_S = int(os.environ.get("BENCH_SCALE_OUT_SECONDS", "30"))
 SCALE_OUT_NODES = int(os.environ.get("BENCH_SCALE_OUT_NODES", "9"))
+PAGE_AGENTS = int(os.environ.get("BENCH_PAGE_AGENTS", "1000000"))
+PAGE_NODES = int(os.environ.get("BENCH_PAGE_NODES", "5"))
 
 WAVE_AIM_S = round((INTERVAL_S + APPLY_S) * 1.1, 1)
 SCALE_OUT_AIM = 0.45
@@ -274,11 +280,6 @@ def wave(bench: Bench) -> dict[str, Any]:
     return result
 
 
-def cpu_seconds(pid: int) -> float:
-    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
-
-
 def data_bytes(target: Target, nodes: dict[str, int]) -> list[int]:
     """The size of each node's files after a restart, which replaces the write-ahead log with the data that it held."""
     for pid in nodes.values():
@@ -326,7 +327,28 @@ def scale_out(bench: Bench) -> dict[str, Any]:
     return {"agents": SCALE_OUT_AGENTS, "small": small, "large": large, "cpu_ratio": cpu, "data_ratio": data}
 
 
-STEPS = {"polling": polling, "wave": wave, "scale-out": scale_out}
+def resident_mib(pid: int) -> int:
+    return int(re.findall(r"VmRSS:\s+(\d+)", Path(f"/proc/{pid}/status").read_text())[0]) // 1024
+
+
+def cluster_page(bench: Bench) -> dict[str, Any]:
+    print(f"\nthe first page of {PAGE_AGENTS} agents on {PAGE_NODES} nodes, through a gateway", flush=True)
+    with cluster(bench, "page", PAGE_NODES, "1h") as target:
+        process = target.loadtest(["bench-register", "--agents", PAGE_AGENTS, "--connections", 1024, "--duration=30m"])
+        output = process.communicate()[0]
+        if process.returncode:
+            sys.exit("bench-register failed")
+        per_second = round(json.loads(output)["per_second"])
+        cpu_us = {name: round(cpu_seconds(pid) * 1e6 / PAGE_AGENTS) for name, pid in target.pids.items()}
+        # Compactions follow the registrations.
+        time.sleep(15)
+        page_ms = first_page_ms(target.api_url, target.admin_token_file, PAGE_AGENTS)
+        mib = {name: resident_mib(pid) for name, pid in target.pids.items()}
+    print(f"  {per_second} registrations/s; us CPU each: {cpu_us}\n  resident MiB: {mib}")
+    return {"agents": PAGE_AGENTS, "per_second": per_second, "cpu_us": cpu_us, "mib": mib, "first_page_ms": page_ms}
+
+
+STEPS = {"polling": polling, "wave": wave, "scale-out": scale_out, "cluster-page": cluster_page}
 
 # As in `figures` of scripts/bench.
 AIMS = [
@@ -335,4 +357,5 @@ AIMS = [
     ("wave", "s until the last agent has converged", ["seconds"], WAVE_AIM_S, False),
     ("scale-out", "CPU per change of the busiest node", ["cpu_ratio"], SCALE_OUT_AIM, False),
     ("scale-out", "data of the busiest node", ["data_ratio"], SCALE_OUT_AIM, False),
+    ("cluster-page", "ms p99 of the first page", ["first_page_ms", "p99"], FIRST_PAGE_AIM_MS, False),
 ]
