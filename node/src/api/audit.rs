@@ -85,16 +85,18 @@ impl Api {
         let position = cursor.position(&request.page_token)?;
         if position
             .as_ref()
-            .is_some_and(|position| position.numbers.len() != self.node.clients().len() + 1)
+            .is_some_and(|position| position.numbers.len() > self.node.clients().len() + 1)
         {
             return Err(cursor::invalid(&request.page_token));
         }
-        let starts = position
-            .map(|position| position.numbers)
-            .unwrap_or_default();
+        // The groups of a region that was added since the first page have only newer entries.
+        let start = |group: usize| match &position {
+            Some(position) => position.numbers.get(group).copied().unwrap_or(0),
+            None => u64::MAX,
+        };
         let query = |group: usize| ReadAudit {
             first: 1,
-            last: starts.get(group).copied().unwrap_or(u64::MAX),
+            last: start(group),
             newest_first: true,
             // One more than the page can take, so that each group's next entry is known.
             limit: limit + 1,
