@@ -14,6 +14,9 @@ use tokio::sync::Notify;
 use tokio::time::Sleep;
 use tokio_rustls::server::TlsStream;
 
+/// A response this small is copied into one buffer, because `send` costs the kernel less than `writev`.
+const JOIN_BYTES_MAX: usize = 256;
+
 /// Plain or TLS.
 pub enum Transport {
     Plain(TcpStream),
@@ -203,7 +206,16 @@ impl AsyncWrite for Watched {
         bufs: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let this = self.get_mut();
-        let poll = Pin::new(&mut this.inner).poll_write_vectored(cx, bufs);
+        let inner = Pin::new(&mut this.inner);
+        let poll = match bufs {
+            [head, body] if head.len() + body.len() <= JOIN_BYTES_MAX => {
+                let (mut joined, end) = ([0; JOIN_BYTES_MAX], head.len() + body.len());
+                joined[..head.len()].copy_from_slice(head);
+                joined[head.len()..end].copy_from_slice(body);
+                inner.poll_write(cx, &joined[..end])
+            }
+            _ => inner.poll_write_vectored(cx, bufs),
+        };
         this.wrote(cx, poll)
     }
 
