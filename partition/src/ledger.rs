@@ -36,10 +36,25 @@ pub trait Log: Any + Send + Sync {
     /// Waits until this replica has everything that was acknowledged before the call, wherever the leader is.
     fn sync(&self) -> BoxFuture<'_, Result<ReadMark, ReadError>>;
     fn view(&self) -> Result<View, Fatal>;
+    /// One applied document. A log overrides this if it can read one for less than a view costs.
+    fn stored(&self, table: u8, key: &[u8]) -> Result<Option<Stored>, Fatal> {
+        self.view()?.0.get(table, key)
+    }
     /// Whether a change with this idempotency key was stored recently.
     fn has_done(&self, key: &str) -> Result<bool, Fatal>;
     /// The end of the audit chain.
     fn chain_head(&self) -> Result<audit::Head, Fatal>;
+}
+
+impl dyn Log {
+    /// A document with its version.
+    pub fn get<T: Message + Default>(
+        &self,
+        table: u8,
+        key: &[u8],
+    ) -> Result<Option<(u64, T)>, Fatal> {
+        self.stored(table, key)?.map(decode).transpose()
+    }
 }
 
 /// A replica's role.

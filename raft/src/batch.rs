@@ -45,6 +45,11 @@ impl<'a> Batch<'a> {
         self.db.get_state(&keys::join(&self.space, &name))
     }
 
+    /// Whether this chunk has set or removed the key.
+    pub fn has_changed(&self, table: u8, key: &[u8]) -> bool {
+        self.changes.contains_key(&keys::in_table(table, key))
+    }
+
     /// Sets a key.
     pub fn put(&mut self, table: u8, key: &[u8], value: impl Into<Vec<u8>>) {
         self.changes

@@ -91,7 +91,7 @@ pub struct GroupConfig {
     pub replicate_bytes_max: usize,
     /// Entries handed to the log in one append. Default 4096.
     pub append_entries_max: u64,
-    /// Applied entries after which a snapshot is taken. Default 50 000.
+    /// Applied entries after which a snapshot is taken, or more if the last one was large. Default 50 000.
     pub snapshot_entries: u64,
     /// Applied entry bytes after which a snapshot is taken. Default 256 MiB.
     pub snapshot_log_bytes: u64,
@@ -104,7 +104,7 @@ pub struct GroupConfig {
     pub snapshot_timeout: Duration,
     /// Time one message to a peer may take. Default 2 s.
     pub request_timeout: Duration,
-    /// Bytes of newest entries kept in memory. Default 8 MiB; entries not yet written are kept beyond it.
+    /// Bytes of newest entries kept in memory. Default 2 MiB; entries not yet written are kept beyond it.
     pub tail_bytes: usize,
     /// Entries merged into one state write. Default 1024.
     pub apply_entries_max: usize,
@@ -139,7 +139,7 @@ impl Default for GroupConfig {
             purge_entries_min: 4096,
             snapshot_timeout: Duration::from_secs(600),
             request_timeout: Duration::from_secs(2),
-            tail_bytes: 8 << 20,
+            tail_bytes: 2 << 20,
             apply_entries_max: 1024,
             apply_bytes_max: 4 << 20,
             propose_timeout: Duration::from_secs(10),

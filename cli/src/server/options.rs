@@ -18,7 +18,7 @@ pub struct State {
     #[arg(long, env = "MUSTER_DATA_DIR", value_name = "DIR")]
     pub data_dir: PathBuf,
 
-    /// Raft log entries to retain per group, and the number between snapshots. A node that falls further behind
+    /// Raft log entries to retain per group, and the least number between snapshots. A node that falls further behind
     /// receives a snapshot
     #[arg(long, default_value_t = 50_000, value_name = "ENTRIES", value_parser = clap::value_parser!(u64).range(100..=10_000_000))]
     pub keep_log: u64,

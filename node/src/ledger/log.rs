@@ -81,6 +81,11 @@ impl<M: Mirror> Log for Ledger<M> {
         Ledger::view(self)
     }
 
+    fn stored(&self, table: u8, key: &[u8]) -> Result<Option<Stored>, Fatal> {
+        let stored = self.group().get(table, key).map_err(Fatal::storage)?;
+        stored.map(split).transpose()
+    }
+
     fn has_done(&self, key: &str) -> Result<bool, Fatal> {
         Ledger::has_done(self, key)
     }

@@ -49,7 +49,7 @@ impl Partition {
         uid: Uid,
         table: u8,
     ) -> Result<Option<(u64, store::Agent)>, Error> {
-        let read = || self.ledger.view()?.get(table, uid.as_bytes());
+        let read = || self.ledger.get(table, uid.as_bytes());
         read().map_err(|source| Error::Read { uid, source })
     }
 

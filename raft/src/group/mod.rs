@@ -80,6 +80,7 @@ struct Running<M: StateMachine> {
     tasks: Vec<tokio::task::AbortHandle>,
     /// See [`Worker::shelf`].
     shelf: Weak<Shelf>,
+    generation: Arc<std::sync::RwLock<u32>>,
     /// The last position of an earlier replica on this node that was erased.
     erased_at: Option<LogId>,
     /// A handle of a stopped group must not unregister the group that was started after it.
@@ -211,6 +212,32 @@ impl<M: StateMachine> Group<M> {
     /// The database failed or stored bytes are damaged.
     pub fn view(&self) -> Result<View, Fatal> {
         View::new(Arc::clone(&self.shared.store.db), self.shared.group)
+    }
+
+    /// The applied value of one key, without the cost of a view.
+    ///
+    /// # Errors
+    /// As [`Group::view`].
+    pub fn get(&self, table: u8, key: &[u8]) -> Result<Option<Vec<u8>>, Fatal> {
+        let Running {
+            store,
+            group,
+            generation,
+            ..
+        } = &*self.shared;
+        let generation = generation
+            .read()
+            .unwrap_or_else(std::sync::PoisonError::into_inner);
+        let key = [
+            &crate::store::keys::space(*group, *generation)[..],
+            &[table],
+            key,
+        ]
+        .concat();
+        store
+            .db
+            .get_state(&key)
+            .map_err(|fatal| store.db.unreadable(fatal))
     }
 
     /// Which group this is.

@@ -3,8 +3,8 @@
 //! Invariant: a group that ever promised anything is never initialised again.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver;
@@ -15,6 +15,7 @@ use tokio::sync::{mpsc, watch};
 use super::{Counters, Group, Leadership, Parts, Running, current, gather};
 use crate::log::{self, Log, LogStore};
 use crate::network::Network;
+use crate::snapshot::Shelf;
 use crate::store::{self, Shared};
 use crate::types::TypeConfig;
 use crate::worker::{self, Milestone, Worker};
@@ -51,7 +52,7 @@ async fn run<M: StateMachine>(
     let (parts, worker) =
         opened.map_err(|error| failed(Fatal::because("open the group", error)))??;
     let pristine = parts.log.is_pristine() && parts.erased_at.is_none();
-    let shelf = worker.shelf();
+    let (shelf, generation) = (worker.shelf(), worker.generation());
 
     let counters = Arc::new(Counters::default());
     let network = Network {
@@ -84,6 +85,7 @@ async fn run<M: StateMachine>(
             raft.clone(),
             config.clone(),
             Arc::clone(&parts.backlog),
+            shelf.clone(),
         ))
         .abort_handle(),
     ];
@@ -106,6 +108,7 @@ async fn run<M: StateMachine>(
         proposals,
         tasks,
         shelf,
+        generation,
         erased_at: parts.erased_at,
         stopped: std::sync::Once::new(),
     };
@@ -253,11 +256,25 @@ async fn follow<M: StateMachine>(
 /// Time between two looks at how far the last snapshot is behind.
 const TRIGGER_INTERVAL: Duration = Duration::from_millis(500);
 
+/// Bytes of log that must be applied for each byte of the last snapshot, which is compressed, before the next one. A
+/// snapshot reads the whole state, so at a fixed interval each entry would cost more as the state grows.
+const LOG_PER_SNAPSHOT_BYTE: u64 = 16;
+
+/// So much of a snapshot is cheap enough not to count.
+const SMALL_SNAPSHOT_BYTES: u64 = 1 << 20;
+
+fn is_snapshot_due(config: &GroupConfig, entries: u64, bytes: u64, snapshot_bytes: u64) -> bool {
+    entries > 0
+        && (entries >= config.snapshot_entries || bytes >= config.snapshot_log_bytes)
+        && bytes / LOG_PER_SNAPSHOT_BYTE >= snapshot_bytes.saturating_sub(SMALL_SNAPSHOT_BYTES)
+}
+
 /// Takes a snapshot when enough was applied since the last; the core purges the log after it.
 async fn trigger<M: StateMachine>(
     raft: Raft<TypeConfig, Worker<M>>,
     config: GroupConfig,
     backlog: Arc<AtomicU64>,
+    shelf: Weak<Shelf>,
 ) {
     let mut tick = tokio::time::interval(TRIGGER_INTERVAL);
     tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -267,9 +284,9 @@ async fn trigger<M: StateMachine>(
         let covered = metrics.snapshot.map_or(0, |id| id.index + 1);
         let applied = metrics.last_applied.map_or(0, |id| id.index + 1);
         let entries = applied.saturating_sub(covered);
-        let due = entries >= config.snapshot_entries
-            || backlog.load(Ordering::Relaxed) >= config.snapshot_log_bytes;
-        if entries > 0 && due && raft.trigger().snapshot().await.is_err() {
+        let size = shelf.upgrade().map_or(0, |shelf| shelf.bytes());
+        let due = is_snapshot_due(&config, entries, backlog.load(Ordering::Relaxed), size);
+        if due && raft.trigger().snapshot().await.is_err() {
             return;
         }
     }
@@ -306,4 +323,26 @@ fn settings(group: GroupId, config: &GroupConfig) -> Result<Config, StartError> 
         group,
         reason: error.to_string(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_large_snapshot_waits_for_a_log_of_proportional_size() {
+        let due = |entries, mib: u64, snapshot_mib: u64| {
+            is_snapshot_due(
+                &GroupConfig::default(),
+                entries,
+                mib << 20,
+                snapshot_mib << 20,
+            )
+        };
+        assert!(!due(49_999, 30, 0));
+        assert!(due(50_000, 0, 1));
+        assert!(due(10, 256, 1));
+        assert!(!due(1_000_000, 1599, 101));
+        assert!(due(1_000_000, 1600, 101));
+    }
 }

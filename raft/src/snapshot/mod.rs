@@ -15,7 +15,7 @@ mod shelf;
 mod write;
 
 pub use export::{Exported, check_export};
-pub(crate) use read::{Bytes, Reader, verify};
+pub(crate) use read::{Bytes, Reader, verify, verify_digest};
 pub(crate) use shelf::{Shelf, remove_files};
 pub(crate) use write::write;
 

@@ -12,6 +12,13 @@ pub(crate) fn verify(file: &SnapshotFile) -> Result<Contents, Fatal> {
     Ok(reader.contents)
 }
 
+/// As [`verify`] without decompressing, for a file that this node wrote or verified: only damage can have changed it.
+pub(crate) fn verify_digest(file: &SnapshotFile) -> Result<Contents, Fatal> {
+    let mut reader = Reader::new(Bytes::new(file))?;
+    while reader.packed()?.is_some() {}
+    Ok(reader.contents)
+}
+
 /// Reads a stream block by block. Rows are only to be trusted once `block` returned `None`.
 pub(crate) struct Reader<R> {
     source: R,
@@ -48,13 +55,18 @@ impl<R: Read> Reader<R> {
 
     /// Rows of the next block, ascending; `None` after the last, when all of it verified.
     pub(crate) fn block(&mut self) -> Result<Option<Vec<Row>>, Fatal> {
+        let Some(packed) = self.packed()? else {
+            return Ok(None);
+        };
+        let rows = zstd::bulk::decompress(&packed, RECORD_BYTES_MAX)
+            .map_err(|error| Fatal::because("decompress a block", error))?;
+        self.rows(&rows).map(Some)
+    }
+
+    fn packed(&mut self) -> Result<Option<Vec<u8>>, Fatal> {
         let hash = *self.hash.finalize().as_bytes();
         match record(&mut self.source, &mut self.hash)? {
-            (BLOCK, packed) => {
-                let rows = zstd::bulk::decompress(&packed, RECORD_BYTES_MAX)
-                    .map_err(|error| Fatal::because("decompress a block", error))?;
-                self.rows(&rows).map(Some)
-            }
+            (BLOCK, packed) => Ok(Some(packed)),
             (TRAILER, payload) if payload == hash => self.end(),
             (TRAILER, _) => Err(Fatal::new("snapshot hash does not match")),
             (kind, _) => Err(Fatal::new(format!("unknown snapshot record {kind}"))),
@@ -75,7 +87,7 @@ impl<R: Read> Reader<R> {
         Ok(rows)
     }
 
-    fn end(&mut self) -> Result<Option<Vec<Row>>, Fatal> {
+    fn end(&mut self) -> Result<Option<Vec<u8>>, Fatal> {
         let extra = self
             .source
             .read(&mut [0])

@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use prost::Message;
 use rocksdb::WriteBatch;
 
-use super::{Bytes, Contents, verify, write};
+use super::{Bytes, Contents, verify_digest, write};
 use crate::store::Shared;
 use crate::store::keys::{self, Kind};
 use crate::stored::{self, SnapshotMarker};
@@ -25,6 +25,8 @@ pub(crate) struct Shelf {
     group: GroupId,
     store: Arc<Shared>,
     current: Mutex<Option<(SnapshotMeta, SnapshotFile)>>,
+    /// The size of the current one. Adopting holds its lock across an fsync, which an async task must not wait for.
+    bytes: AtomicU64,
     /// Makes names of files under construction differ.
     drafts: AtomicU64,
 }
@@ -36,6 +38,7 @@ impl Shelf {
             group,
             store,
             current: Mutex::new(None),
+            bytes: AtomicU64::new(0),
             drafts: AtomicU64::new(0),
         };
         let marker = shelf
@@ -48,7 +51,10 @@ impl Shelf {
                 stored::decode("snapshot marker", bytes.as_slice(), |m: &SnapshotMarker| {
                     m.version
                 })?;
-            *shelf.lock() = shelf.load(&marker.file);
+            let loaded = shelf.load(&marker.file);
+            let bytes = loaded.as_ref().map_or(0, |(_, file)| file.bytes());
+            shelf.bytes.store(bytes, Ordering::Relaxed);
+            *shelf.lock() = loaded;
             keep = Some(marker.file);
         }
         shelf
@@ -60,6 +66,11 @@ impl Shelf {
     /// The newest snapshot built or installed.
     pub(crate) fn current(&self) -> Option<(SnapshotMeta, SnapshotFile)> {
         self.lock().clone()
+    }
+
+    /// The size of the current snapshot, or 0.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.bytes.load(Ordering::Relaxed)
     }
 
     /// Writes a snapshot of `rows` and puts it on the shelf. Blocks.
@@ -100,6 +111,7 @@ impl Shelf {
         std::fs::rename(draft, &path).map_err(failed("rename a snapshot"))?;
         crate::store::mark::sync_dir(&path).map_err(failed("sync the snapshot directory"))?;
         self.record(&name)?;
+        self.bytes.store(opened.bytes(), Ordering::Relaxed);
         *current = Some((contents.meta.clone(), opened.clone()));
         self.sweep(Some(&name))
             .map_err(failed("clean the snapshot directory"))?;
@@ -129,7 +141,7 @@ impl Shelf {
         let read = || {
             let file = SnapshotFile::open(&self.store.snapshots.join(name))
                 .map_err(failed("open a snapshot"))?;
-            Ok((verify(&file)?.meta, file))
+            Ok((verify_digest(&file)?.meta, file))
         };
         read().inspect_err(|fatal: &Fatal| {
             tracing::warn!(group = %self.group, name, error = crate::error::chain(fatal), "snapshot cannot be used");

@@ -104,7 +104,9 @@ impl Db {
         first: &[u8],
         end: Option<&[u8]>,
     ) -> Cursor<'a> {
-        let (start, options) = bounds(space, first, end);
+        let (start, mut options) = bounds(space, first, end);
+        // A scan reads each block once, and would evict those that point reads need.
+        options.fill_cache(false);
         let raw = snapshot.raw_iterator_cf_opt(self.family(keys::STATE), options);
         Cursor::new(raw, &start, space.len())
     }

@@ -3,7 +3,7 @@
 //! Invariants: the new state is written under a generation nobody reads; one synced write makes
 //! it the state; before it the old state stands whole, after it the new one does.
 
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError};
 
 use rocksdb::WriteBatch;
 
@@ -37,6 +37,10 @@ impl<M: StateMachine> Core<M> {
         };
         self.write(&next, source)?;
         self.flip(&next)?;
+        *self
+            .generation
+            .write()
+            .unwrap_or_else(PoisonError::into_inner) = generation;
         let old = std::mem::replace(&mut self.applied, next);
         self.shelf.adopt(&draft, contents)?;
         remove_in_background(Arc::clone(&self.store), self.group, old.generation);

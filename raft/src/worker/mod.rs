@@ -11,7 +11,7 @@ mod milestone;
 
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, Weak};
 
 use futures::{Stream, StreamExt};
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine, Snapshot};
@@ -53,6 +53,8 @@ struct Core<M> {
     log: Arc<Log>,
     shelf: Arc<Shelf>,
     applied: Applied,
+    /// That of `applied`, for point reads. They hold the lock while they read, so their generation is not removed under them.
+    generation: Arc<RwLock<u32>>,
 }
 
 impl<M: StateMachine> Worker<M> {
@@ -74,6 +76,7 @@ impl<M: StateMachine> Worker<M> {
             store,
             log,
             shelf,
+            generation: Arc::new(RwLock::new(applied.generation)),
             applied,
         };
         core.remove_other_generations()?;
@@ -89,6 +92,10 @@ impl<M: StateMachine> Worker<M> {
     /// Lives as long as anything can still apply entries or build a snapshot.
     pub(crate) fn shelf(&self) -> Weak<Shelf> {
         Arc::downgrade(&lock(&self.core).shelf)
+    }
+
+    pub(crate) fn generation(&self) -> Arc<RwLock<u32>> {
+        Arc::clone(&lock(&self.core).generation)
     }
 
     /// Runs where blocking is allowed. A panic there stops the node: the machine may be half way.
