@@ -301,7 +301,7 @@ fn line(uid: Uid, row: Option<&Row>, role: Option<&ProgramRole>, kind: Kind, sta
     let Some(row) = row else {
         return listed;
     };
-    let delivery = row.delivery.as_ref();
+    let delivery = row.delivery.as_deref();
     let delivery =
         delivery.filter(|delivery| role.is_some_and(|role| role.delivery == delivery.hash));
     let mut name = row.name();

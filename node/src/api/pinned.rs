@@ -36,7 +36,7 @@ impl Query for Pinned {
             .rows
             .values()
             .filter(matches)
-            .filter_map(|row| row.delivery.as_ref());
+            .filter_map(|row| row.delivery.as_deref());
         let ours = deliveries.filter(|d| *d.family == *stored.family);
         ours.fold((0, 0), |(agents, elsewhere), d| {
             (agents + 1, elsewhere + u64::from(!is_there(d)))

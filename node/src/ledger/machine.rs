@@ -131,6 +131,11 @@ impl<M: Mirror> Documents for Writing<'_, '_, M> {
     }
 
     fn version(&self, table: u8, key: &[u8]) -> Result<Option<u64>, Fatal> {
+        if let Some(version) = self.machine.mirror.version(table, key)
+            && !self.batch.has_changed(table, key)
+        {
+            return Ok(Some(version));
+        }
         let stored = self.batch.get(table, key)?;
         let version = |stored: Vec<u8>| versioned(&stored).map(|(version, _)| version);
         stored.map(version).transpose()

@@ -212,7 +212,7 @@ impl Target<'_> {
         let now_ms = now_ms();
         let hash = self.deliveries.get(role as usize);
         let offer = row
-            .and_then(|row| row.delivery.as_ref())
+            .and_then(|row| row.delivery.as_deref())
             .filter(|offer| Some(&offer.hash) == hash);
         Agent {
             uid: *uid.as_bytes(),

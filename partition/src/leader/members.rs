@@ -397,7 +397,7 @@ fn error_of(row: Option<&Row>, bucket: Bucket) -> String {
             row.map(|row| row.health_error.to_string())
         }
         Bucket::Failed(_) => {
-            let delivery = row.and_then(|row| row.delivery.as_ref());
+            let delivery = row.and_then(|row| row.delivery.as_deref());
             delivery.map(|d| d.error.to_string())
         }
         _ => None,
@@ -420,7 +420,7 @@ fn candidate(
     if names.is_empty() && !owned {
         return None;
     }
-    let delivery = row.delivery.as_ref();
+    let delivery = row.delivery.as_deref();
     let mut candidate = Candidate {
         uid: row.uid,
         role: None,

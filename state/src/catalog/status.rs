@@ -138,7 +138,7 @@ pub const FLAGS: [&str; 5] = [
 
 fn flags(row: &Row, now_ms: u64) -> impl Iterator<Item = &'static str> {
     let set = [
-        row.word.conflict.is_some(),
+        row.word().conflict.is_some(),
         row.duplicate,
         row.can(AgentCapabilities::AcceptsRemoteConfig)
             && !row.can(AgentCapabilities::ReportsRemoteConfig),

@@ -3,6 +3,7 @@
 mod answer;
 pub mod build;
 mod changes;
+mod facts;
 mod list;
 mod matched;
 mod record;
@@ -27,7 +28,7 @@ pub use record::{
     BRIDGE, RecordFacts, Said, is_healthy, owner, reported, resolved, reverted, state, state_word,
     state_word_stored, stored_state, whose, word,
 };
-pub use row::{Delivery, Interner, NAME_KEYS, Row, Shape};
+pub use row::{Delivery, Interner, NAME_KEYS, Row, RowFields, Shape};
 pub use watched::Watched;
 
 use crate::ledger::{Mirror, table};
@@ -97,7 +98,7 @@ pub struct IndexMirror {
 }
 
 enum Staged {
-    Agent(Uid, Option<Box<(Row, Option<Told>)>>),
+    Agent(Uid, Option<(Row, Option<Told>)>),
     Chunk((String, u32), Option<MemberChunk>),
 }
 
@@ -172,19 +173,22 @@ impl Mirror for IndexMirror {
     fn put(&mut self, table: u8, key: &[u8], version: u64, value: &[u8]) {
         match table {
             table::AGENT => {
-                let (Ok(uid), Ok(agent)) = (Uid::from_wire(key), store::Agent::decode(value))
-                else {
+                let Ok(uid) = Uid::from_wire(key) else {
                     return;
                 };
-                let row = Row::new(uid, version, &agent, &mut self.interner);
+                let Ok((agent, attributes)) = facts::decode(value) else {
+                    // As after a restart. An older row would give `version` a wrong answer.
+                    return self.delete(table, key);
+                };
+                let facts = facts::merged(&agent, attributes);
+                let row = Row::with_facts(uid, version, &agent, &facts, &mut self.interner);
                 let told = agent.components.and_then(|list| {
                     Some(Told {
                         address: list.body.try_into().ok()?,
                         build: row.build.clone()?,
                     })
                 });
-                self.staged
-                    .push(Staged::Agent(uid, Some(Box::new((row, told)))));
+                self.staged.push(Staged::Agent(uid, Some((row, told))));
             }
             table::MEMBERS => {
                 if let (Some(rollout), Ok(list)) = (chunk_key(key), MemberChunk::decode(value)) {
@@ -205,6 +209,11 @@ impl Mirror for IndexMirror {
                 .extend(chunk_key(key).map(|rollout| Staged::Chunk(rollout, None))),
             _ => {}
         }
+    }
+
+    fn version(&self, table: u8, key: &[u8]) -> Option<u64> {
+        let uid = Uid::from_wire(key).ok().filter(|_| table == table::AGENT)?;
+        Some(self.index.read().rows.get(&uid)?.version)
     }
 
     fn publish(&mut self) {
@@ -280,10 +289,9 @@ impl Columns {
             let last = rows.last().map(|(uid, _)| *uid);
             let rises =
                 |next: &Staged| matches!(next, Staged::Agent(uid, Some(_)) if last < Some(*uid));
-            let Some(Staged::Agent(uid, Some(agent))) = staged.next_if(rises) else {
+            let Some(Staged::Agent(uid, Some((row, told)))) = staged.next_if(rises) else {
                 break;
             };
-            let (row, told) = *agent;
             self.learn(told);
             self.watched.replace(uid, None, Some(&row));
             self.touch(&uid);
@@ -294,8 +302,7 @@ impl Columns {
 
     fn take(&mut self, staged: Staged) {
         match staged {
-            Staged::Agent(uid, Some(agent)) => {
-                let (row, told) = *agent;
+            Staged::Agent(uid, Some((row, told))) => {
                 self.learn(told);
                 match self.rows.entry(uid) {
                     Entry::Occupied(mut entry) => {

@@ -1,6 +1,7 @@
-//! An agent in the column index: what decisions, filters and counts need, with every text interned.
+//! An agent in the column index: what decisions, filters and counts need.
 
 use std::borrow::Cow;
+use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
 use fleet::digest::Digest;
@@ -16,6 +17,7 @@ use proto::uid::Uid;
 
 use super::answer::Answer;
 use super::build::Build;
+use super::facts::{self, Fact, Values};
 use super::record::{BRIDGE, is_healthy, reported, resolved, reverted, state, word};
 
 /// The first of these attributes that an agent has is its name.
@@ -23,9 +25,6 @@ pub const NAME_KEYS: [&str; 3] = ["host.name", "k8s.pod.name", "service.instance
 
 /// The keys of an agent's facts in order, each with whether it is a label. Most agents share a few of these.
 pub type Shape = Arc<[(Arc<str>, bool)]>;
-
-/// Key, value and whether it is a label.
-type Fact<'a> = (&'a str, &'a str, bool);
 
 /// Texts, shapes and component lists that many agents share, kept once.
 #[derive(Default)]
@@ -127,9 +126,14 @@ pub struct Delivery {
     pub error: Arc<str>,
 }
 
-/// One agent.
+/// One agent. It is boxed because uids mostly rise, which leaves the nodes of a B-tree half empty.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
-pub struct Row {
+#[serde(transparent)]
+pub struct Row(Box<RowFields>);
+
+/// The fields of a [`Row`].
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
+pub struct RowFields {
     /// Identity.
     pub uid: Uid,
     /// Version of the record.
@@ -138,8 +142,7 @@ pub struct Row {
     #[serde(with = "crate::wire")]
     shape: Shape,
     /// One for each key of the shape.
-    #[serde(with = "crate::wire")]
-    values: Box<[Arc<str>]>,
+    values: Values,
     /// What selectors have said of the facts.
     #[serde(skip)]
     pub(super) matched: Answer,
@@ -180,15 +183,15 @@ pub struct Row {
     #[serde(with = "crate::wire")]
     pub config_error: Arc<str>,
     /// Last authorised offer.
-    pub delivery: Option<Delivery>,
+    pub delivery: Option<Box<Delivery>>,
     /// Hashes it is not offered again.
     pub refused: Box<[Digest]>,
-    /// Of each of them: program by which it was offered, and how it failed.
-    refusals: Box<[(Epoch, Failure)]>,
+    /// None for most agents.
+    exceptions: Option<Box<Exceptions>>,
     /// Two agents, one uid.
     pub duplicate: bool,
-    /// What stands in its record about a restore.
-    pub word: Word,
+    /// See [`Word::heard_in`].
+    heard_in: u16,
     /// It runs what it had applied before its last delivery again: see [`fleet::drift::reverted`].
     pub reverted: bool,
     /// Whom a person has resolved its owner to.
@@ -196,8 +199,6 @@ pub struct Row {
     pub granted: Option<super::Owner>,
     /// Program when a person last said whose it is; 0: nobody has.
     pub resolved: u64,
-    /// Families that wanted it when a person let it keep its owner.
-    pub kept_from: Box<[String]>,
     /// A person has ordered its collector to be stopped.
     pub stopped: bool,
     /// A restart has been ordered and not sent.
@@ -216,7 +217,31 @@ pub struct Row {
     pub effective: Arc<str>,
 }
 
+/// What few agents have, kept out of the row to keep it small.
+#[derive(Clone, Debug, Default, PartialEq, serde::Serialize, serde::Deserialize)]
+struct Exceptions {
+    /// For each refused hash: the epoch in which it was offered, and how it failed.
+    refusals: Vec<(Epoch, Failure)>,
+    conflict: Option<Digest>,
+    kept_from: Vec<String>,
+}
+
 // === impl Row ===
+
+impl Deref for Row {
+    type Target = RowFields;
+
+    #[inline]
+    fn deref(&self) -> &RowFields {
+        &self.0
+    }
+}
+
+impl DerefMut for Row {
+    fn deref_mut(&mut self) -> &mut RowFields {
+        &mut self.0
+    }
+}
 
 impl Row {
     /// Connected and healthy. The last report of an absent agent says nothing about the present.
@@ -226,20 +251,32 @@ impl Row {
 
     /// From a stored record.
     pub fn new(uid: Uid, version: u64, agent: &store::Agent, interner: &mut Interner) -> Self {
-        let facts = facts(agent);
+        Row::with_facts(uid, version, agent, &facts::merged(agent, vec![]), interner)
+    }
+
+    pub(super) fn with_facts(
+        uid: Uid,
+        version: u64,
+        agent: &store::Agent,
+        facts: &[Fact<'_>],
+        interner: &mut Interner,
+    ) -> Self {
         let many_collectors = facts
             .iter()
             .any(|(key, value, _)| (*key, *value) == ("service.name", BRIDGE));
         let health = agent.health.as_ref();
         let status = agent.status.as_ref();
-        Row {
+        let Word { heard_in, conflict } = word(agent);
+        let exceptions = Exceptions {
+            refusals: refused(agent).map(|(_, of)| of).collect(),
+            conflict,
+            kept_from: agent.kept_from.clone(),
+        };
+        Row(Box::new(RowFields {
             uid,
             version,
-            shape: interner.shape(&facts),
-            values: facts
-                .iter()
-                .map(|(_, value, _)| interner.get(value))
-                .collect(),
+            shape: interner.shape(facts),
+            values: Values::new(facts.iter().map(|(_, value, _)| *value)),
             matched: Answer::default(),
             counted: Answer::default(),
             many_collectors,
@@ -258,15 +295,18 @@ impl Row {
             started_ms: agent.started_ms,
             reported: status.and_then(reported),
             config_error: interner.get(short(status.map_or("", |s| s.error.as_str()))),
-            delivery: agent.delivery.as_ref().and_then(|d| delivery(d, interner)),
+            delivery: agent
+                .delivery
+                .as_ref()
+                .and_then(|d| delivery(d, interner))
+                .map(Box::new),
             refused: refused(agent).map(|(hash, _)| hash).collect(),
-            refusals: refused(agent).map(|(_, of)| of).collect(),
+            exceptions: (exceptions != Exceptions::default()).then(|| Box::new(exceptions)),
             duplicate: agent.duplicate,
-            word: word(agent),
+            heard_in,
             reverted: reverted(agent).is_some(),
             granted: owner(agent.granted.as_ref(), interner),
             resolved: agent.resolved_epoch,
-            kept_from: agent.kept_from.as_slice().into(),
             stopped: agent.stopped,
             restart_pending: agent.restart_pending,
             websocket: agent.transport == "websocket",
@@ -277,7 +317,20 @@ impl Row {
                 .and_then(|c| interner.build(&c.hash)),
             alias: !agent.alias_of.is_empty(),
             effective: interner.get(&effective(agent)),
+        }))
+    }
+
+    /// What its record says about a restore.
+    pub fn word(&self) -> Word {
+        Word {
+            heard_in: self.heard_in,
+            conflict: self.exceptions.as_ref().and_then(|rare| rare.conflict),
         }
+    }
+
+    /// The families that claimed it when an operator let it keep its owner.
+    pub fn kept_from(&self) -> &[String] {
+        self.exceptions.as_ref().map_or(&[], |rare| &rare.kept_from)
     }
 
     /// Every fact, by key.
@@ -288,8 +341,8 @@ impl Row {
 
     /// Every fact by key, with whether it is a label.
     pub fn facts_with_origin(&self) -> impl ExactSizeIterator<Item = (&Arc<str>, &str, bool)> {
-        let facts = self.shape.iter().zip(&self.values);
-        facts.map(|((key, is_label), value)| (key, &**value, *is_label))
+        let facts = self.shape.iter().zip(self.values.iter());
+        facts.map(|((key, is_label), value)| (key, value, *is_label))
     }
 
     /// The agent's own error that explains its state; empty: none.
@@ -316,9 +369,9 @@ impl Row {
         labels.map(|(key, value, _)| (key.to_string(), value.to_owned()))
     }
 
-    /// A fact's text as it is shared.
+    /// A copy of a fact's value.
     pub fn shared(&self, key: &str) -> Option<Arc<str>> {
-        Some(Arc::clone(&self.values[self.position(key)?]))
+        self.get(key).map(Arc::from)
     }
 
     pub(crate) fn shape(&self) -> &Shape {
@@ -346,7 +399,7 @@ impl Row {
     /// Does it refuse this hash: by which program was it offered, and how has it failed?
     pub fn refusal(&self, hash: Digest) -> Option<(Epoch, Failure)> {
         let at = self.refused.iter().position(|refused| *refused == hash)?;
-        self.refusals.get(at).copied()
+        self.exceptions.as_ref()?.refusals.get(at).copied()
     }
 
     /// Last authorised offer, for [`fleet::offer`]. Its stamp may be of another node, whose clock goes before this one's: then
@@ -413,30 +466,13 @@ fn short(text: &str) -> &str {
 
 impl Facts for Row {
     fn get(&self, key: &str) -> Option<&str> {
-        Some(&self.values[self.position(key)?])
+        Some(self.values.get(self.position(key)?))
     }
 
     fn label(&self, key: &str) -> Option<&str> {
         let at = self.position(key)?;
-        self.shape[at].1.then(|| &*self.values[at])
+        self.shape[at].1.then(|| self.values.get(at))
     }
-}
-
-/// Sorted by key. An operator's label overrides a token's, which overrides an attribute.
-fn facts(agent: &store::Agent) -> Vec<Fact<'_>> {
-    let attributes = agent.attributes.iter().map(|a| (&*a.key, &*a.value, false));
-    let labels = agent.token_labels.iter().chain(&agent.operator_labels);
-    let labels = labels.map(|(key, value)| (&**key, &**value, true));
-    let mut facts: Vec<Fact<'_>> = attributes.chain(labels).collect();
-    facts.sort_by_key(|(key, ..)| *key);
-    facts.dedup_by(|later, kept| {
-        let is_same_key = later.0 == kept.0;
-        if is_same_key {
-            *kept = *later;
-        }
-        is_same_key
-    });
-    facts
 }
 
 /// Each hash that it refuses, with the program by which it was offered and how it failed.
@@ -512,6 +548,12 @@ mod tests {
             ..store::Agent::default()
         };
         Row::new(Uid::from_wire(&[1; 16]).unwrap(), 1, &agent, interner)
+    }
+
+    #[test]
+    fn a_row_and_its_delivery_fit_their_allocator_size_classes() {
+        assert!(size_of::<RowFields>() <= 320, "{}", size_of::<RowFields>());
+        assert!(size_of::<Delivery>() <= 160, "{}", size_of::<Delivery>());
     }
 
     #[test]

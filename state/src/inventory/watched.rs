@@ -43,7 +43,7 @@ impl Watched {
             }
         }
         let is_open = |row: Option<&Row>| {
-            let delivery = row.and_then(|row| row.delivery.as_ref());
+            let delivery = row.and_then(|row| row.delivery.as_deref());
             delivery
                 .is_some_and(|delivery| matches!(delivery.state, State::Offered | State::Applying))
         };

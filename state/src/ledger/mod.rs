@@ -97,6 +97,10 @@ pub trait Mirror: Send + 'static {
     fn delete(&mut self, table: u8, key: &[u8]);
     /// Show readers all changes since the last call, at once.
     fn publish(&mut self);
+    /// The published version of a document, if it is known without reading the database.
+    fn version(&self, _table: u8, _key: &[u8]) -> Option<u64> {
+        None
+    }
 }
 
 // === builders of entries ===

@@ -29,7 +29,7 @@ pub fn is_due(
     if row.alias {
         return false;
     }
-    let doubt = row.word.doubt(program.epoch.incarnation());
+    let doubt = row.word().doubt(program.epoch.incarnation());
     if row.restart_pending || doubt == Doubt::Unheard || has_lost_config(row) {
         return true;
     }
@@ -113,7 +113,7 @@ pub(super) fn subject_of<'a>(row: &'a Row, place: Option<Place<'a>>) -> Subject<
         owned_since: row.delivery.as_ref().map(|d| Epoch(d.owned_since)),
         granted: whose.granted,
         resolved: whose.resolved,
-        kept_from: &row.kept_from,
+        kept_from: row.kept_from(),
         stopped: row.stopped,
         components: row.build.as_ref().and_then(|build| build.available()),
         facts: row,

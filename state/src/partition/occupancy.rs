@@ -130,7 +130,7 @@ impl<'a> Asked<'a> {
     /// [`Limits::lane`].
     fn lane(&mut self, row: &'a Row) -> Option<(&'a str, &'a str, &'a str)> {
         let desired = self.everybody.desired(row);
-        let doubt = row.word.doubt(self.program.epoch.incarnation());
+        let doubt = row.word().doubt(self.program.epoch.incarnation());
         let Decision::Offer(_) = next_for(row, &desired, doubt, self.re_offering) else {
             return None;
         };
@@ -155,7 +155,7 @@ fn is_counted(row: &Row) -> bool {
 }
 
 fn in_flight(row: &Row) -> Option<&Delivery> {
-    let open = row.delivery.as_ref();
+    let open = row.delivery.as_deref();
     open.filter(|d| matches!(d.state, State::Offered | State::Applying))
 }
 

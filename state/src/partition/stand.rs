@@ -79,7 +79,7 @@ impl<'a> Stand<'a> {
         // A completed rollout has opened every wave; the program names it no more, and people still ask who was missing.
         let completed = rollout.state() == store::RolloutState::Completed;
         let open = completed || is(|placed| placed.open);
-        let delivery = row.delivery.as_ref();
+        let delivery = row.delivery.as_deref();
         // Who was taken over and has gone back may have its owner's own rollout to thank for what it has by now.
         let is_back = || {
             let came_since = delivery.is_some_and(|d| d.owned_since >= rollout.opening_epoch);
@@ -114,7 +114,7 @@ impl<'a> Stand<'a> {
         } else {
             target.or(goal)
         };
-        let doubt = row.word.doubt(self.program.epoch.incarnation());
+        let doubt = row.word().doubt(self.program.epoch.incarnation());
         let excluded = excluded(
             row,
             doubt,
@@ -223,7 +223,7 @@ fn excluded(
     held: Held,
     target: Option<Digest>,
 ) -> Option<Exclusion> {
-    let delivery = row.delivery.as_ref();
+    let delivery = row.delivery.as_deref();
     // What was taken from another family or role goes back to it.
     let here = |d: &Delivery| *d.family == *family && role.is_none_or(|role| *d.role == *role);
     let goes_back = touched && covered;
@@ -249,7 +249,7 @@ fn excluded(
 
 /// What a restore has left open about an agent, in words that name the way out; none: nothing.
 pub fn doubt_text(row: &Row, program: &Program) -> Option<String> {
-    match row.word.doubt(program.epoch.incarnation()) {
+    match row.word().doubt(program.epoch.incarnation()) {
         Doubt::None => None,
         Doubt::Unheard => Some(
             "restored: nothing is offered to it until it has said in full what it runs".to_owned(),
@@ -273,11 +273,11 @@ pub fn excluded_text(
         .role(rollout.to, place.role)
         .map(|role| role.delivery);
     let held = Held::of(&desired.reason, &desired.conditions);
-    let touched = row.delivery.as_ref();
+    let touched = row.delivery.as_deref();
     let touched = touched.is_some_and(|d| *d.rollout == *place.rollout);
     let of = (family.name.as_str(), Some(place.role));
     let state = (touched, rollout.covers(place));
-    let doubt = row.word.doubt(program.epoch.incarnation());
+    let doubt = row.word().doubt(program.epoch.incarnation());
     let roles = || {
         let matching = matching(family.roles(rollout.to), row);
         let listed = matching.contains(&place.role);

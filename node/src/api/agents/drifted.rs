@@ -85,7 +85,7 @@ impl Api {
     /// What it runs against what it applied, both redacted; none: one of them is not known.
     fn content(&self, row: &Row, effective: &[api::ConfigFile]) -> Option<Content> {
         let applied = |d: &&Delivery| d.state == State::Applied;
-        let delivery = row.delivery.as_ref().filter(applied)?;
+        let delivery = row.delivery.as_deref().filter(applied)?;
         let delivered = delivered_config(
             &self.node.control.read(),
             &delivery.family,

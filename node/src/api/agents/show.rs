@@ -23,7 +23,7 @@ use crate::typed;
 /// Without the time since it was heard, which is the core's to know.
 fn view(row: &Row, desired: &Desired, beside: Beside) -> api::Agent {
     let fact = |key: &str| row.get(key).unwrap_or("").to_owned();
-    let delivery = row.delivery.as_ref();
+    let delivery = row.delivery.as_deref();
     let mut conditions: Vec<String> = desired.conditions.iter().map(condition).collect();
     if row.duplicate {
         conditions.push("duplicate uid".to_owned());

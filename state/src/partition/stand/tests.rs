@@ -42,7 +42,7 @@ fn plainly(
         there.is_some_and(|((_, rollout), place)| what(rollout, place))
     };
     let completed = rollout.state() == store::RolloutState::Completed;
-    let delivery = row.delivery.as_ref();
+    let delivery = row.delivery.as_deref();
     let covered = is(ProgramRollout::covers);
     let from = member.taken_from.as_ref();
     let from = from.map(|from| (&*from.0, &*from.1));

@@ -313,7 +313,7 @@ impl Verdict {
                 ..Verdict::unseen(lane)
             };
         };
-        let ours = row.delivery.as_ref();
+        let ours = row.delivery.as_deref();
         let ours = ours.filter(|d| *d.rollout == *stand.rollout.id);
         let restart_loop = ours.is_some_and(|d| d.loops_until_ms > stand.now_ms);
         let sick_ms = stand.now_ms.saturating_sub(row.health_since_ms);

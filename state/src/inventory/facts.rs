@@ -1,0 +1,188 @@
+//! An agent's attributes and labels: how they are read from its record, and how a row holds their values.
+
+use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint};
+use prost::{DecodeError, Message};
+use proto::store;
+
+/// Key, value and whether it is a label.
+pub(super) type Fact<'a> = (&'a str, &'a str, bool);
+
+/// The field numbers of `Agent.attributes`, `Attribute.key`, `Attribute.value` and `Attribute.identifying`.
+const ATTRIBUTES: u32 = 3;
+const KEY: u32 = 1;
+const VALUE: u32 = 2;
+const IDENTIFYING: u32 = 3;
+
+/// Bytes of one offset in [`Values`]. Each holds seven bits, which keeps the whole valid UTF-8 and allows for 256 MiB.
+const OFFSET_BYTES: usize = 4;
+
+/// A list of strings in one allocation: where each starts, where the last ends, and then their text.
+///
+/// The values are not interned. A shared pointer is as large as a typical value, and interning costs a hash lookup for
+/// each value of each change on every replica.
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
+#[serde(from = "Vec<String>", into = "Vec<String>")]
+pub(super) struct Values(Box<str>);
+
+impl Values {
+    pub(super) fn new<'a>(values: impl ExactSizeIterator<Item = &'a str> + Clone) -> Self {
+        let mut offset = (values.len() + 1) * OFFSET_BYTES;
+        let mut packed =
+            String::with_capacity(offset + values.clone().map(str::len).sum::<usize>());
+        for length in values.clone().map(str::len).chain([0]) {
+            for digit in (0..OFFSET_BYTES).rev() {
+                packed.push(char::from((offset >> (7 * digit)) as u8 & 0x7f));
+            }
+            offset += length;
+        }
+        packed.extend(values);
+        Values(packed.into_boxed_str())
+    }
+
+    #[inline]
+    pub(super) fn get(&self, index: usize) -> &str {
+        &self.0[self.offset(index)..self.offset(index + 1)]
+    }
+
+    pub(super) fn iter(&self) -> impl ExactSizeIterator<Item = &str> {
+        (0..self.offset(0) / OFFSET_BYTES - 1).map(|index| self.get(index))
+    }
+
+    #[inline]
+    fn offset(&self, index: usize) -> usize {
+        let digits = &self.0.as_bytes()[index * OFFSET_BYTES..][..OFFSET_BYTES];
+        digits
+            .iter()
+            .fold(0, |offset, digit| offset << 7 | usize::from(*digit))
+    }
+}
+
+impl From<Vec<String>> for Values {
+    fn from(values: Vec<String>) -> Self {
+        Values::new(values.iter().map(String::as_str))
+    }
+}
+
+impl From<Values> for Vec<String> {
+    fn from(values: Values) -> Self {
+        values.iter().map(str::to_owned).collect()
+    }
+}
+
+/// A record's facts, sorted by key. An operator's label overrides a token's, which overrides an attribute.
+/// `borrowed` holds the attributes that [`decode`] left out of the record.
+pub(super) fn merged<'a>(agent: &'a store::Agent, borrowed: Vec<Fact<'a>>) -> Vec<Fact<'a>> {
+    let attributes = agent.attributes.iter().map(|a| (&*a.key, &*a.value, false));
+    let labels = agent.token_labels.iter().chain(&agent.operator_labels);
+    let labels = labels.map(|(key, value)| (&**key, &**value, true));
+    let mut facts = borrowed;
+    facts.extend(attributes.chain(labels));
+    facts.sort_by_key(|(key, ..)| *key);
+    facts.dedup_by(|later, kept| {
+        let is_same_key = later.0 == kept.0;
+        if is_same_key {
+            *kept = *later;
+        }
+        is_same_key
+    });
+    facts
+}
+
+/// Decodes a record without copying its attributes, which would be most of its allocations. An attribute in any but the
+/// usual encoding is decoded into the record instead.
+pub(super) fn decode(mut bytes: &[u8]) -> Result<(store::Agent, Vec<Fact<'_>>), DecodeError> {
+    let (mut agent, mut borrowed) = (store::Agent::default(), Vec::with_capacity(32));
+    while !bytes.is_empty() {
+        let (field, wire_type) = decode_key(&mut bytes)?;
+        if (field, wire_type) == (ATTRIBUTES, WireType::LengthDelimited)
+            && agent.attributes.is_empty()
+            && let Some((fact, rest)) = attribute(bytes)
+        {
+            borrowed.push(fact);
+            bytes = rest;
+            continue;
+        }
+        agent.merge_field(field, wire_type, &mut bytes, DecodeContext::default())?;
+    }
+    Ok((agent, borrowed))
+}
+
+/// The attribute at the start of `bytes`, and what follows it.
+fn attribute(bytes: &[u8]) -> Option<(Fact<'_>, &[u8])> {
+    let (mut fields, rest) = delimited(bytes)?;
+    let (mut key, mut value) = ("", "");
+    while !fields.is_empty() {
+        let text = match decode_key(&mut fields).ok()? {
+            (KEY, WireType::LengthDelimited) => &mut key,
+            (VALUE, WireType::LengthDelimited) => &mut value,
+            (IDENTIFYING, WireType::Varint) => {
+                decode_varint(&mut fields).ok()?;
+                continue;
+            }
+            _ => return None,
+        };
+        let (content, after) = delimited(fields)?;
+        *text = str::from_utf8(content).ok()?;
+        fields = after;
+    }
+    Some(((key, value, false), rest))
+}
+
+fn delimited(mut bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+    let length = decode_varint(&mut bytes).ok()?;
+    bytes.split_at_checked(usize::try_from(length).ok()?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_come_back_as_they_went_in() {
+        let long = "é".repeat(70_000);
+        for values in [vec![], vec![""], vec!["a", "", &long, "日本", ""]] {
+            let packed = Values::new(values.iter().copied());
+            assert_eq!(packed.iter().collect::<Vec<_>>(), values);
+        }
+    }
+
+    #[test]
+    fn borrowed_decoding_agrees_with_the_generated_code_also_on_damaged_records() {
+        let attribute = |key: &str, value: &str, identifying| store::Attribute {
+            key: key.to_owned(),
+            value: value.to_owned(),
+            identifying,
+        };
+        let record = store::Agent {
+            uid: vec![7; 16],
+            attributes: vec![
+                attribute("a", "é", true),
+                attribute("b", "", false),
+                attribute("c", "x", false),
+            ],
+            operator_labels: [("c".to_owned(), "y".to_owned())].into(),
+            token: "edge".to_owned(),
+            ..store::Agent::default()
+        };
+        let whole = record.encode_to_vec();
+        assert_eq!(decode(&whole).unwrap().1.len(), 3);
+        let cut = (0..=whole.len()).map(|end| whole[..end].to_vec());
+        let flipped = (0..whole.len() * 8).map(|bit| {
+            let mut bytes = whole.clone();
+            bytes[bit / 8] ^= 1 << (bit % 8);
+            bytes
+        });
+        for bytes in cut.chain(flipped) {
+            let (generated, ours) = (store::Agent::decode(&bytes[..]), decode(&bytes));
+            assert_eq!(generated.is_ok(), ours.is_ok(), "{bytes:?}");
+            if let (Ok(generated), Ok((agent, borrowed))) = (generated, ours) {
+                assert_eq!(merged(&agent, borrowed), merged(&generated, vec![]));
+                let rest = |agent| store::Agent {
+                    attributes: vec![],
+                    ..agent
+                };
+                assert_eq!(rest(agent), rest(generated));
+            }
+        }
+    }
+}
