@@ -181,3 +181,46 @@ impl Api {
         Ok(entries)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ledger::{act, entry};
+    use crate::local::Node;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_page_token_from_before_partitions_were_added_continues_without_them() {
+        let dir = tempfile::tempdir().unwrap();
+        let node = Node::alone(dir.path()).await;
+        let event = |object: &str| {
+            entry(
+                vec![],
+                vec![act("ci", "test", object.to_owned(), String::new())],
+            )
+        };
+        node.control_ledger.propose(event("old")).await.unwrap();
+        node.hosted()[0].ledger.propose(event("new")).await.unwrap();
+        let objects = |groups: usize| {
+            let position = Position {
+                numbers: vec![u64::MAX; groups],
+                ..Position::default()
+            };
+            let request = api::ListAuditRequest {
+                actor: "ci".to_owned(),
+                page_token: Cursor::new(&["audit", "", "ci", "", "0 0"]).token(&position),
+                ..api::ListAuditRequest::default()
+            };
+            let page = Api::new(node.clone()).audit_page(&request).ok()?;
+            Some(
+                page.entries
+                    .into_iter()
+                    .map(|entry| entry.object)
+                    .collect::<Vec<_>>(),
+            )
+        };
+        assert_eq!(objects(1).unwrap(), ["old"]);
+        assert_eq!(objects(9).unwrap().len(), 2);
+        assert_eq!(objects(10), None);
+        node.stop().await;
+    }
+}
