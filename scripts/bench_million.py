@@ -4,12 +4,10 @@ import os
 import statistics
 import sys
 import time
-import urllib.error
-import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from itertools import pairwise
 
-from bench_server import Bench, Server, cpu_seconds, enrolment_token, first_page_ms, metric
+from bench_server import Bench, Server, cpu_seconds, enrolment_token, first_page_ms, metric, wait_until_ready
 
 AGENTS = int(os.environ.get("BENCH_MILLION_AGENTS", "1000000"))
 GROWTH_AIM = 1.15
@@ -43,18 +41,6 @@ def register(bench: Bench, server: Server) -> tuple[float, list[float]]:
     per_second = load.result()["per_second"]
     marks = [cpu_at(samples, AGENTS * tenth // 10) for tenth in range(11)]
     return per_second, [(after - before) * 1e7 / AGENTS for before, after in pairwise(marks)]
-
-
-def wait_until_ready(server: Server) -> None:
-    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    deadline = time.monotonic() + 120
-    while time.monotonic() < deadline:
-        try:
-            with opener.open(f"{server.api_url}/readyz", timeout=10):
-                return
-        except urllib.error.URLError:
-            time.sleep(0.05)
-    sys.exit("the server is not ready 120 s after its restart")
 
 
 def million(bench: Bench) -> dict[str, object]:

@@ -8,6 +8,7 @@ import re
 import subprocess
 import sys
 import time
+import urllib.error
 import urllib.parse
 import urllib.request
 from contextlib import AbstractContextManager
@@ -66,7 +67,21 @@ def first_page_ms(api_url: str, token_file: Path, agents: int) -> dict[str, floa
     return {"first": round(first, 1), "p50": round(p50, 1), "p99": round(p99, 1)}
 
 
+def wait_until_ready(server: Server) -> None:
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    deadline = time.monotonic() + 120
+    while time.monotonic() < deadline:
+        try:
+            with opener.open(f"{server.api_url}/readyz", timeout=10):
+                return
+        except urllib.error.URLError:
+            time.sleep(0.05)
+    sys.exit("the server is not ready after 120 s")
+
+
 def enrolment_token(bench: Bench, server: Server) -> str:
+    # The API opens after the port for agents.
+    wait_until_ready(server)
     admin = server.admin_token_file
     command = [str(bench.muster), "--server", server.api_url, "--token-file", str(admin), "tokens", "create", "bench"]
     return subprocess.run(command, check=True, capture_output=True, text=True).stdout.strip()
