@@ -5,6 +5,7 @@ use std::fmt;
 
 use fleet::rollout::State;
 use proto::store;
+use proto::token::{OPERATOR, SCOPED_OPERATOR};
 use state::control::{Documents, rollout_state};
 
 use super::{Printer, seconds};
@@ -33,11 +34,7 @@ impl Governance {
         let pins = documents.pins.values().map(|doc| &doc.value);
         let mut tokens = BTreeMap::new();
         for token in documents.tokens.values().map(|doc| &doc.value) {
-            let kind = match token.kind.as_str() {
-                "operator" => "operator",
-                _ => "agent",
-            };
-            let labels = (kind, token_state(token, now_ms));
+            let labels = (token_kind(&token.kind), token_state(token, now_ms));
             *tokens.entry(labels).or_default() += 1;
         }
         Governance {
@@ -77,6 +74,13 @@ impl Governance {
     }
 }
 
+fn token_kind(stored: &str) -> &'static str {
+    match stored {
+        OPERATOR | SCOPED_OPERATOR => "operator",
+        _ => "agent",
+    }
+}
+
 fn token_state(token: &store::Token, now_ms: u64) -> &'static str {
     match token.expires_ms {
         _ if token.revoked_ms != 0 => "revoked",
@@ -84,5 +88,16 @@ fn token_state(token: &store::Token, now_ms: u64) -> &'static str {
         end if end <= now_ms => "expired",
         end if end - now_ms <= EXPIRING_MS => "expiring",
         _ => "valid",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tokens_of_teams_and_people_count_as_operator_tokens() {
+        let kinds = ["operator", "scoped-operator", "agent", "enrolment"].map(token_kind);
+        assert_eq!(kinds, ["operator", "operator", "agent", "agent"]);
     }
 }
