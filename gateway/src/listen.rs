@@ -318,8 +318,11 @@ async fn run<H, F, B>(
         limits.header_timeout,
         limits.write_timeout,
     );
-    let service =
-        service_fn(move |request| handle(connection.clone(), request).map(Ok::<_, Infallible>));
+    let service = service_fn(move |request| {
+        // hyper reads once more before it polls the handler, which would arm the header timer for every request.
+        connection.watch.header_arrived();
+        handle(connection.clone(), request).map(Ok::<_, Infallible>)
+    });
     let builder = http_builder(limits);
     let mut served = pin!(builder.serve_connection_with_upgrades(TokioIo::new(watched), service));
     let ending = pin!(async {

@@ -69,8 +69,13 @@ impl Watch {
     }
 
     /// A request's header is complete.
-    pub fn begin(self: &Arc<Self>) -> Active {
+    pub fn header_arrived(&self) {
         self.header.store(false, Ordering::Relaxed);
+    }
+
+    /// A request's handler starts.
+    pub fn begin(self: &Arc<Self>) -> Active {
+        self.header_arrived();
         self.active.fetch_add(1, Ordering::Relaxed);
         Active(self.clone())
     }

@@ -20,7 +20,7 @@ use partition::ledger::{ProposeError, act, entry, now_ms, put, table};
 use partition::runtime::Instant;
 
 /// After a pass, the next routine one waits so many times as long as it took.
-const REST: u32 = 10;
+const REST: u32 = 25;
 
 /// What the controller keeps of a rollout's last pass.
 #[derive(Default)]

@@ -615,3 +615,10 @@ proptest! {
         prop_assert!(!found.contains(&secret), "{}", found);
     }
 }
+
+proptest! {
+    #[test]
+    fn no_rule_changes_the_words_that_skip_redaction(word in "(AKIA|eyJ|Bearer|[a-zA-Z]{0,6})[a-zA-Z]{0,8}") {
+        prop_assert_eq!(super::text::pass(&word), word);
+    }
+}

@@ -6,8 +6,15 @@
 use super::keys::{self, Class};
 use super::{REDACTED, hide, pairs, settle, shapes};
 
+/// No rule takes a word of so few letters for a secret.
+const PLAIN_WORD_MAX: usize = 14;
+
 /// The text without its secrets. Idempotent; a hidden block becomes one line.
 pub fn redact_text(text: &str) -> String {
+    // Most health reports have only empty errors and statuses such as `StatusOK`.
+    if text.len() <= PLAIN_WORD_MAX && text.bytes().all(|byte| byte.is_ascii_alphabetic()) {
+        return text.to_owned();
+    }
     settle(text, pass)
 }
 
