@@ -41,6 +41,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .bytes(".muster.edge.v1")
         .bytes(".muster.cluster.v1")
         .bytes(".opamp.proto.v1.AgentToServer.instance_uid")
+        // Rarely set or large, in messages that are moved often.
+        .boxed(".muster.edge.v1.Report.message")
+        .boxed(".muster.store.v1.Agent.bridge")
         // `-o json` prints what the API answers.
         .type_attribute(".muster.v1", "#[derive(serde::Serialize)]");
     prepare_api(builder, &mut descriptors).compile_fds(descriptors)?;

@@ -8,8 +8,10 @@ use fleet::family::{ConfigMap, Role, check_precedence};
 use fleet::program::OwnerChange;
 use fleet::source::Object;
 use fleet::validate::{self, Policy, Severity, check_policies};
+use fleet::value::Value;
 use proto::api::Finding;
 use proto::store::{self, RevisionState};
+use state::bridge::resource_keys;
 
 use crate::Context;
 use manifest::{FamilySpec, Manifest};
@@ -152,10 +154,34 @@ fn configs_where(family: &FamilySpec, keep: fn(&validate::Finding) -> bool) -> V
         if !role.baseline.is_empty() {
             found.extend(config("baseline", &role.baseline, &[]));
         }
+        found.extend(bridge_role(role));
         found.retain(keep);
         told(role, found)
     };
     family.roles.iter().flat_map(of_role).collect()
+}
+
+fn bridge_role(role: &Role) -> Vec<validate::Finding> {
+    let is_for_bridge = resource_keys(&role.config).is_some();
+    if !role.baseline.is_empty() && resource_keys(&role.baseline).is_some() != is_for_bridge {
+        let message =
+            "its config and its baseline must both be OpenTelemetryCollector resources, or neither";
+        return vec![validate::Finding::error(
+            fleet::value::Path::root(),
+            message,
+        )];
+    }
+    match is_for_bridge {
+        true => validate::check_bridge_role(role),
+        false => vec![],
+    }
+}
+
+/// Rules apply to each collector of a bridge.
+fn policy_findings(merged: &Value, policies: &[Policy]) -> Vec<validate::Finding> {
+    let check = |(path, config)| validate::within(&path, check_policies(config, policies));
+    let configs = fleet::bridge::configs(merged).into_iter();
+    configs.flat_map(check).collect()
 }
 
 fn is_always(policy: &&Policy) -> bool {
@@ -246,8 +272,11 @@ fn config(what: &str, config: &ConfigMap, policies: &[Policy]) -> Vec<validate::
             "its {what} cannot be merged: each file has to be a map"
         ));
     };
-    findings.extend(validate::validate(&config));
-    findings.extend(check_policies(&config, policies));
+    findings.extend(match bodies.values().any(fleet::bridge::is_resource) {
+        true => validate::check_resources(&bodies),
+        false => validate::validate(&config),
+    });
+    findings.extend(policy_findings(&config, policies));
     findings
 }
 
@@ -267,7 +296,7 @@ pub fn conditional(roles: &[Role], census: &Census<'_>) -> Vec<Finding> {
             continue; // told already
         };
         for counting in census.conditional(i) {
-            let mut found = check_policies(&config, std::slice::from_ref(counting.policy));
+            let mut found = policy_findings(&config, std::slice::from_ref(counting.policy));
             for found in &mut found {
                 found.message.push_str(&match counting.agent {
                     Some(agent) => format!("; {agent} is such an agent"),

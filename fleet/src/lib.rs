@@ -9,6 +9,7 @@ pub mod duration;
 pub mod selector;
 pub mod wording;
 
+pub mod bridge;
 pub mod census;
 pub mod components;
 pub mod consistency;

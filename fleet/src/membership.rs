@@ -25,7 +25,7 @@ pub enum Exclusion {
     AmbiguousRole,
     /// It does not take remote configuration.
     DoesNotAccept,
-    /// It stands for many collectors.
+    /// It is an opamp-bridge that cannot be sent this config.
     ManyCollectors,
     /// Its build lacks a component that the config needs.
     LacksComponents,
@@ -52,7 +52,7 @@ pub struct Circumstances {
     pub roles: usize,
     /// It declares AcceptsRemoteConfig.
     pub accepts: bool,
-    /// It stands for many collectors.
+    /// It is an opamp-bridge that cannot be sent this config.
     pub many_collectors: bool,
     /// Its build lacks a component.
     pub lacks_components: bool,
@@ -250,7 +250,7 @@ impl Exclusion {
             Exclusion::DoesNotAccept => {
                 "it does not accept remote configuration: allow it in the supervisor's capabilities"
             }
-            Exclusion::ManyCollectors => "it stands for many collectors and is never configured",
+            Exclusion::ManyCollectors => "it is an opamp-bridge that cannot be sent this config",
             Exclusion::LacksComponents => {
                 "its build lacks a component that the config needs: upgrade the collector"
             }

@@ -25,12 +25,16 @@ pub enum Error {
     NotAMap { name: String, found: &'static str },
 }
 
-/// The merged config of a config map, given as name → parsed body. No bodies give an empty map.
+/// The merged config of a config map, given as name → parsed body. No bodies give an empty map. The resources of an
+/// opamp-bridge stay apart: see [`crate::bridge::specs`].
 ///
 /// # Errors
 ///
 /// [`Error::NotAMap`] for the first body, in merge order, whose root is neither a map nor empty.
 pub fn merge(bodies: &BTreeMap<String, Value>) -> Result<Value, Error> {
+    if let Some(specs) = crate::bridge::specs(bodies) {
+        return Ok(specs);
+    }
     let mut merged = Map::new();
     for name in order(bodies.keys().map(String::as_str)) {
         match &bodies[name] {

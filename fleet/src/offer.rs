@@ -73,7 +73,7 @@ pub struct Situation<'a> {
     pub refused: &'a [Digest],
     /// It declares AcceptsRemoteConfig.
     pub accepts: bool,
-    /// It stands for many collectors: a map key that is missing deletes one, so it is shown and never configured.
+    /// It is an opamp-bridge, and there is a [`crate::bridge::Obstacle`] to sending it this config.
     pub many_collectors: bool,
     /// Two agents speak with its uid.
     pub duplicate: bool,
@@ -107,7 +107,7 @@ pub enum Why {
     NoRoom,
     /// It does not take remote configuration.
     DoesNotAccept,
-    /// It stands for many collectors.
+    /// It is an opamp-bridge that cannot be sent this config.
     ManyCollectors,
     /// Two agents speak with its uid.
     Duplicate,

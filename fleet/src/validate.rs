@@ -15,11 +15,13 @@ use std::fmt;
 
 pub use file::{check_file, check_nested_keys};
 pub use policy::{Policy, Rule, check_policies};
+pub use resources::{check_bridge_role, check_resources, within};
 
 mod file;
 pub(crate) mod marks;
 mod pipelines;
 mod policy;
+mod resources;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Severity {

@@ -25,6 +25,9 @@ use crate::telemetry::Reader;
 /// Stands in the composed text where each agent's own uid belongs.
 const UID_PLACEHOLDER: &str = "MUSTER-SIM-INSTANCE-UID";
 
+/// A real Supervisor's process ID and local port differ from host to host, too.
+const PORT_PLACEHOLDER: &str = "MUSTER-SIM-PORT";
+
 /// Distinct config maps remembered before the memory is emptied; a load test has a handful.
 const REMEMBERED: usize = 1024;
 
@@ -79,7 +82,11 @@ impl Composed {
 
     /// The effective config as the agent with `uid` reports it. Empty while the collector is stopped.
     pub fn text(&self, uid: Uid) -> String {
-        self.template.replace(UID_PLACEHOLDER, &uid.to_string())
+        let [.., high, low] = *uid.as_bytes();
+        let port = u16::from_be_bytes([high, low]) | 0x8000;
+        self.template
+            .replace(UID_PLACEHOLDER, &uid.to_string())
+            .replace(PORT_PLACEHOLDER, &port.to_string())
     }
 
     /// Where it sends its own metrics, if anywhere.
@@ -169,8 +176,9 @@ fn own() -> Value {
         "extensions": {
             "opamp": {
                 "instance_uid": UID_PLACEHOLDER,
+                "ppid": PORT_PLACEHOLDER,
                 "capabilities": { "reports_available_components": true },
-                "server": { "ws": { "endpoint": "ws://127.0.0.1:43210/v1/opamp", "tls": { "insecure": true } } },
+                "server": { "ws": { "endpoint": format!("ws://127.0.0.1:{PORT_PLACEHOLDER}/v1/opamp"), "tls": { "insecure": true } } },
             },
         },
         "service": {

@@ -168,6 +168,9 @@ fn add_file(telemetry: &Telemetry, role: &mut Role) -> Result<(), String> {
             "the file name `{FILE}` is reserved: rename that file"
         ));
     }
+    if state::bridge::resource_keys(&role.config).is_some() {
+        return Err("collectors behind an opamp-bridge cannot send own metrics to Muster: move the role to a family without it".to_owned());
+    }
     // Validation reports a config that does not parse.
     let own = merged_config(&role.config).unwrap_or_default();
     let overlay = telemetry.overlay(&own).map_err(|error| error.to_string())?;

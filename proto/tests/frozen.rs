@@ -261,6 +261,7 @@ fn agent() -> store::Agent {
         reassigned_ms: 0,
         predecessor: vec![],
         successor: vec![],
+        bridge: None,
         attributes_dropped: 0,
     }
 }

@@ -261,7 +261,7 @@ impl Gateway {
         session: Option<Session>,
     ) -> Option<(u64, Answer)> {
         let report = Report {
-            message: Some(message.said.clone()),
+            message: Some(Box::new(message.said.clone())),
             digest: message.digest().to_vec().into(),
             session,
             ..self.blank(message.agent, connection)

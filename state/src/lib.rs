@@ -15,6 +15,7 @@ pub mod inventory;
 
 pub mod partition;
 
+pub mod bridge;
 pub mod drift;
 pub mod retention;
 

@@ -12,6 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import images
+import test_bridge
 import test_collectors
 import test_compose
 import test_muster
@@ -42,7 +43,7 @@ def abort(failure: threading.ExceptHookArgs) -> None:
 def main(filters: list[str]) -> int:
     tests = [
         test
-        for module in (test_collectors, test_muster, test_compose, test_rendering)
+        for module in (test_collectors, test_muster, test_bridge, test_compose, test_rendering)
         for name, test in vars(module).items()
         if name.startswith("test_") and any(part in name for part in filters or [""])
     ]

@@ -2,8 +2,9 @@
 
 use proto::opamp::ComponentHealth;
 use serde_json::json;
-use system_tests::raw::{Http, Script, effective, healthy};
+use system_tests::raw::{Http, Script, effective, healthy, offer};
 use system_tests::server::Server;
+use system_tests::wait::{SOON, eventually};
 
 fn parent(children: &[(&str, ComponentHealth)]) -> ComponentHealth {
     let child = |(name, health): &(&str, ComponentHealth)| ((*name).to_owned(), health.clone());
@@ -63,4 +64,68 @@ async fn a_bridge_lists_its_collectors_without_their_secrets() {
     );
     let plain = server.cli().json(&["agents", "get", "plain"]);
     assert_eq!(plain["collectors"], json!([]));
+}
+
+/// The manifest in the guide.
+fn documented_family() -> String {
+    let guide = include_str!("../../docs/guides/bridge.md");
+    let mut blocks = guide.split("```yaml\n");
+    let block = blocks.find(|block| block.contains("kind: Family")).unwrap();
+    block.split("```").next().unwrap().to_owned()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_bridge_gets_the_documented_family_unless_that_would_delete_a_collector() {
+    let server = Server::start(&[]);
+    let mut http = Http::connect(server.opamp).await;
+    let mut bridges = Vec::new();
+    for (name, collector) in [("ours", "otel/edge"), ("shared", "otel/billing")] {
+        let mut bridge = Script::new(name).with("service.name", fleet::bridge::SERVICE);
+        let mut message = bridge.full();
+        message.health = Some(parent(&[(collector, healthy())]));
+        http.ask(&message).await;
+        bridges.push(bridge);
+    }
+    let cli = server.cli();
+    cli.apply(&server.write("family.yaml", &documented_family()));
+    let preview = cli.ok(&["preview", "operator"]);
+    assert!(preview.contains("would delete otel/billing"), "{preview}");
+    cli.ok(&["rollout", "start", "operator", "--yes"]);
+
+    let (_, files) = eventually(SOON, "the offer", async || {
+        assert_eq!(offer(&http.ask(&bridges[1].bare()).await), None);
+        offer(&http.ask(&bridges[0].bare()).await).ok_or_else(|| "none".to_owned())
+    })
+    .await;
+    assert_eq!(files.into_keys().collect::<Vec<_>>(), ["otel/edge"]);
+}
+
+#[test]
+fn mistakes_in_a_role_for_a_bridge_are_named() {
+    let server = Server::start(&[]);
+    let policy = "precedence: 200\n  policies: [{forbid: {kind: exporter, component: debug}}]";
+    for (right, wrong, said) in [
+        ("service.name = io", "name = io", "only an opamp-bridge"),
+        (
+            "baseline:\n        otel/edge: *edge",
+            "",
+            "needs a baseline",
+        ),
+        ("otel/edge: *edge", "a.yaml: '{}'", "or neither"),
+        ("otel/edge", "edge", "`namespace/name`"),
+        ("v1beta1", "v1alpha1", "needs `apiVersion"),
+        ("opamp-managed", "opamp-reporting", "refused by the bridge"),
+        ("exporters: [debug]", "exporters: [otlp]", "`otel/edge`: "),
+        ("precedence: 200", policy, "`otel/edge`: "),
+        (
+            "precedence: 200",
+            "precedence: 200\n  telemetry: true",
+            "own metrics",
+        ),
+    ] {
+        let path = server.write("family.yaml", &documented_family().replace(right, wrong));
+        let output = server.cli().run(&["apply", "-f", path.to_str().unwrap()]);
+        let text = format!("{}{}", output.stdout, output.stderr);
+        assert!(output.code != 0 && text.contains(said), "{wrong}: {text}");
+    }
 }

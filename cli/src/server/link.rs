@@ -45,7 +45,7 @@ impl Link for Embedded {
         let begun = Instant::now();
         loop {
             let attempt = Instant::now();
-            match partition.report(report.clone()).await {
+            match partition.report(&report).await {
                 Ok(mut answer) => {
                     // The gateway counts a grant from its call; what was held back here is added.
                     if answer.grant_ms > 0 {

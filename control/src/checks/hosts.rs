@@ -27,7 +27,7 @@ pub fn incomplete(cx: &Context, roles: &[Role]) -> Vec<Finding> {
     for role in roles {
         let configs = [&role.config, &role.baseline]
             .into_iter()
-            .filter(|files| !files.is_empty());
+            .filter(|files| !files.is_empty() && state::bridge::resource_keys(files).is_none());
         for config in configs.filter_map(merged_config) {
             let mut found = validate(&config);
             found.retain(|finding| finding.incomplete);

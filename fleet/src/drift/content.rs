@@ -116,6 +116,18 @@ impl Compare<'_> {
             }
             return;
         }
+        if is_workload_setting(path) {
+            if delivered.is_some() && delivered != effective {
+                self.push(
+                    path,
+                    Sort::NotComparable,
+                    Origin::Delivered,
+                    delivered,
+                    effective,
+                );
+            }
+            return;
+        }
         match (delivered, effective) {
             (Some(sent), there) if is_unresolved(sent) && (there.is_some() || !is_entry(path)) => {
                 self.push(
@@ -322,6 +334,12 @@ fn is_injected(path: &Path) -> bool {
     matches!(keys[..], ["service", "telemetry"]) || matches!(keys[..], ["extensions", "opamp"])
 }
 
+/// A field of a bridged resource's spec other than its config. Kubernetes defaults, normalises and scales these.
+fn is_workload_setting(path: &Path) -> bool {
+    matches!(path.segments(), [Segment::Key(resource), Segment::Key(field)]
+        if crate::bridge::is_key(resource) && field != "config")
+}
+
 /// The path of a whole component or pipeline.
 fn is_entry(path: &Path) -> bool {
     match keys(path)[..] {
@@ -337,6 +355,7 @@ fn within_component(path: &Path) -> bool {
     keys.len() > 2 && SECTIONS.contains(&keys[0])
 }
 
+/// The keys within a collector's config, which a bridged resource has under `config`.
 fn keys(path: &Path) -> Vec<&str> {
     fn key(segment: &Segment) -> &str {
         match segment {
@@ -344,7 +363,11 @@ fn keys(path: &Path) -> Vec<&str> {
             Segment::Index(_) => "",
         }
     }
-    path.segments().iter().map(key).collect()
+    let segments = match path.segments() {
+        [resource, _, config @ ..] if crate::bridge::is_key(key(resource)) => config,
+        config => config,
+    };
+    segments.iter().map(key).collect()
 }
 
 fn is_empty(value: &Value) -> bool {

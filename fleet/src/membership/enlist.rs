@@ -18,7 +18,7 @@ pub struct Applicant<'a> {
     pub claims: Vec<Claim<'a>>,
     /// Two agents speak with its uid.
     pub duplicate: bool,
-    /// It stands for many collectors.
+    /// It is an opamp-bridge that cannot be sent this config.
     pub many_collectors: bool,
     /// It declares AcceptsRemoteConfig.
     pub accepts: bool,
@@ -44,7 +44,7 @@ pub enum LeftOut {
     Ambiguous(Vec<String>),
     /// Two agents speak with its uid.
     Duplicate,
-    /// It stands for many collectors.
+    /// It is an opamp-bridge that cannot be sent this config.
     ManyCollectors,
     /// It does not take remote configuration.
     DoesNotAccept,
@@ -140,7 +140,7 @@ impl fmt::Display for LeftOut {
             }
             LeftOut::Duplicate => f.write_str("two agents speak with its uid"),
             LeftOut::ManyCollectors => {
-                f.write_str("it stands for many collectors and is never configured")
+                f.write_str("it is an opamp-bridge that cannot be sent this config")
             }
             LeftOut::DoesNotAccept => f.write_str("it does not accept remote configuration"),
             LeftOut::Stopped => f.write_str("its collector is stopped by order"),
@@ -293,7 +293,7 @@ mod tests {
                 "no role of this revision matches it any more: it keeps what it runs",
                 "it matches 2 roles: a, b",
                 "two agents speak with its uid",
-                "it stands for many collectors and is never configured",
+                "it is an opamp-bridge that cannot be sent this config",
                 "it does not accept remote configuration",
                 "its collector is stopped by order",
                 "shadowed by family top, which has a higher precedence",

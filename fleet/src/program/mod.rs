@@ -58,6 +58,8 @@ pub struct Program {
     /// Pins of selectors that are over, while no rollout of their family has been completed since. Whoever runs what they
     /// held it at waits for one that takes it along: so many are not brought elsewhere at once, at an hour that nobody chose.
     pub lapsed: Vec<Lapsed>,
+    /// The keys of each config map that is for an opamp-bridge, by delivery hash.
+    pub resources: BTreeMap<Digest, BTreeSet<String>>,
 }
 
 /// A pin of a selector that is over.

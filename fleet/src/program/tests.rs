@@ -72,6 +72,7 @@ fn program(families: Vec<ProgramFamily>) -> Program {
         families,
         pins: vec![],
         lapsed: vec![],
+        resources: Default::default(),
     }
 }
 

@@ -47,6 +47,12 @@ impl Path {
         self.with(Segment::Index(index))
     }
 
+    /// This path followed by `rest`.
+    #[must_use]
+    pub fn join(&self, rest: &Path) -> Self {
+        Self([self.segments(), rest.segments()].concat())
+    }
+
     fn with(&self, segment: Segment) -> Self {
         let mut segments = Vec::with_capacity(self.0.len() + 1);
         segments.extend_from_slice(&self.0);

@@ -211,6 +211,7 @@ impl World {
             rollouts: BTreeMap::new(),
             pins: vec![],
             lapsed: vec![],
+            resources: Default::default(),
             freezes: vec![],
             budget: None,
             partitions: 1,

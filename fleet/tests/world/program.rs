@@ -25,6 +25,7 @@ impl World {
             families,
             pins: self.pins.clone(),
             lapsed: self.lapsed.clone(),
+            resources: Default::default(),
         }
     }
 

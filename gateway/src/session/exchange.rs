@@ -223,7 +223,7 @@ impl<L: Link> Exchange<L> {
             AgentToServer::decode(bytes).map_err(|error| Refusal::Rejected(error.to_string()))?;
         self.metrics.reported.inc();
         let report = edge::Report {
-            message: Some(message),
+            message: Some(Box::new(message)),
             digest: heard.digest.to_vec().into(),
             ..self.blank(source, &heard.uid, session)
         };

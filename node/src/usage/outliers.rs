@@ -128,7 +128,7 @@ impl Group {
     fn of(row: &Row) -> Group {
         match &row.delivery {
             Some(delivery) => Group::Role(delivery.family.clone(), delivery.role.clone()),
-            None => Group::Build(row.shared("service.name"), row.shared("service.version")),
+            None => Group::Build(row.copied("service.name"), row.copied("service.version")),
         }
     }
 }

@@ -195,10 +195,10 @@ mod tests {
         let report = Report {
             instance_uid: message.instance_uid.clone(),
             digest: vec![u8::try_from(sequence_num).unwrap(); 16].into(),
-            message: Some(message),
+            message: Some(Box::new(message)),
             ..Report::default()
         };
-        partition.report(report).await.unwrap();
+        partition.report(&report).await.unwrap();
     }
 
     fn assert_has_its_bodies(partition: &Partition, agent: u8) {

@@ -16,6 +16,7 @@ use proto::opamp::AgentCapabilities;
 use proto::store::{self, Link, Member, MemberChunk};
 use proto::uid::Uid;
 use state::Rising;
+use state::bridge;
 use state::partition::place::came_from;
 use state::partition::stand::Stand;
 use state::partition::stand::verdicts::{Pace, Verdicts, converged_ms};
@@ -114,8 +115,15 @@ impl Partition {
         revision: &store::Revision,
         among: impl Fn(&Columns, &Row) -> bool,
     ) -> Vec<Candidate> {
-        let program = self.program();
+        let mut program = self.program();
         let roles: Vec<_> = revision.roles.iter().filter_map(role).collect();
+        // The program does not have this revision yet.
+        for role in &roles {
+            if let Some(keys) = bridge::resource_keys(&role.config) {
+                let resources = &mut std::sync::Arc::make_mut(&mut program).resources;
+                resources.insert(delivery_hash(&role.config), keys);
+            }
+        }
         let program_roles: Vec<_> = roles
             .iter()
             .map(|r| ProgramRole {
@@ -451,19 +459,24 @@ fn candidate(
         pinned: false,
         taken_from: None,
     };
+    let target = roles.iter().find(|role| names == [role.name.as_str()]);
+    let obstacle =
+        target.and_then(|role| bridge::unfit(row, family, program.resources.get(&role.delivery)));
     let applicant = Applicant {
         owner: row.owner(),
         granted: row.whose().granted,
         roles: names,
         claims: program.claims(row),
         duplicate: row.duplicate,
-        many_collectors: row.many_collectors(),
+        many_collectors: obstacle.is_some(),
         accepts: row.can(AgentCapabilities::AcceptsRemoteConfig),
         stopped: row.stopped,
     };
     match enlist(family, precedence, &applicant, program) {
         Err(why) => {
-            candidate.left_out = Some(why.to_string());
+            let obstacle = obstacle.filter(|_| why == LeftOut::ManyCollectors);
+            candidate.left_out =
+                Some(obstacle.map_or_else(|| why.to_string(), |it| it.to_string()));
             if let LeftOut::Ambiguous(roles) = why {
                 candidate.conflict = Some(roles);
             }
@@ -613,6 +626,7 @@ mod tests {
             ],
             pins: vec![],
             lapsed: vec![],
+            resources: Default::default(),
         };
         candidate(row, &program, ("web", 5), &[role_named("agent")], last).unwrap()
     }

@@ -1,11 +1,12 @@
 //! Reports of agents: judged one at a time for each agent, stored before they are answered.
 
+use std::borrow::Cow;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::atomic::Ordering;
 
-use fleet::program::Desired;
+use fleet::program::{Desired, Program};
 use fleet::selector::Facts;
 use proto::edge::{Answer, Notice, Report, Transport, Unsent, notice};
 use proto::sequence::is_fresh;
@@ -28,15 +29,16 @@ use crate::runtime::{self, Instant};
 impl Partition {
     /// Answers a report, after what it changed is stored.
     #[tracing::instrument(name = "report", skip_all, fields(uid = %hex::encode(&report.instance_uid), partition = self.ledger.name()))]
-    pub async fn report(&self, mut report: Report) -> Result<Answer, Error> {
+    pub async fn report(&self, report: &Report) -> Result<Answer, Error> {
         let uid = Uid::from_wire(&report.instance_uid)?;
-        let _admitted = self.admit(uid, &report)?;
+        let _admitted = self.admit(uid, report)?;
         let _lock = self.agent_lock(uid).lock().await;
         if !self.leads() || self.lacks_quorum() {
             return Err(Error::NotLeader { uid });
         }
         // Known to its gateway, as the leader before may have seen it.
         let has_lost = report.session.as_ref().is_some_and(|session| session.lost);
+        let mut report = Cow::Borrowed(report);
         self.take_over(uid, &mut report).await;
         if let Some(unsent) = &report.unsent {
             // Boxed like `withdraw`: what is seldom needed would be copied with the task of every report.
@@ -67,13 +69,13 @@ impl Partition {
     /// An agent that another gateway has served until now: what that one knows counts, and it lets go. It is waited for
     /// only where what is known would make this message look as if one had been lost; then all of them are asked, since
     /// a leader that has just begun may not know who served the agent last.
-    async fn take_over(&self, uid: Uid, report: &mut Report) {
+    async fn take_over(&self, uid: Uid, report: &mut Cow<'_, Report>) {
         let before = self.core().holder(uid, &report.gateway);
         if before.is_some() {
-            report.session = None;
+            report.to_mut().session = None;
         }
         let here = report.session.as_ref().map(|session| session.number);
-        let message = report.message.as_ref().filter(|m| !is_fresh(m));
+        let message = report.message.as_deref().filter(|m| !is_fresh(m));
         let number = message.map(|message| message.sequence_num);
         let follows = |core: &Core| follows(core, uid, here, number);
         // No other gateway has seen what is missing within one WebSocket. Waiting would hold up the agent's next messages
@@ -104,7 +106,7 @@ impl Partition {
         }
         let heard = self.core().last(uid).map(|(number, _)| number);
         if heard > here {
-            report.session = None;
+            report.to_mut().session = None;
         }
     }
 
@@ -123,108 +125,15 @@ impl Partition {
             let program = self.program();
             let isolated = self.isolated(&program);
             let isolated = isolated.filter(|_| may_offer && !self.holds(lease));
-            let re_offering = self.re_offering.load_full();
             let bodies = self.bodies.current();
-            let stored = self.stored(uid)?;
-            let token_labels = if stored.is_none() {
-                let mut labels = self.token_labels(uid, &report.token)?;
-                self.label_region(&mut labels);
-                labels
-            } else {
-                BTreeMap::new()
+            let basis = Basis {
+                program: &program,
+                isolated: isolated.as_deref(),
+                lease: may_offer && self.holds(lease),
+                replies: may_offer,
+                remembered: &bodies.remembered,
             };
-            if let Some((_, agent)) = &stored {
-                check_token(uid, agent, report)?;
-            }
-            let tombstone = if stored.is_none() {
-                self.tombstone(uid)?
-            } else {
-                None
-            };
-            let whose = stored
-                .as_ref()
-                .map(|(_, agent)| whose(agent))
-                .unwrap_or_default();
-            let place = {
-                let columns = self.index.read();
-                place_of(&columns, &program, uid, whose).map(OwnedPlace::of)
-            };
-            let taken = RefCell::new(None);
-            self.expire_rooms();
-            let mut evaluation = {
-                let has_room = |desired: &Desired, facts: &dyn Facts, sick: bool| {
-                    let record = stored.as_ref().map(|(_, agent)| agent);
-                    if self.awaits_inheritance(record, &report.token, facts, desired.delivery) {
-                        return false;
-                    }
-                    // Quotas come from the control leader, and an agent without a config has no traffic to disrupt.
-                    if isolated.is_some() {
-                        return true;
-                    }
-                    match self.rooms.take(desired, facts, sick) {
-                        room::Taken::Full => return false,
-                        room::Taken::Unlimited => {}
-                        room::Taken::In(lane) => {
-                            taken.replace(Some(lane));
-                        }
-                    }
-                    true
-                };
-                let config = |delivery: &store::Delivery| {
-                    let reason_rollout = delivery.rollout.as_str();
-                    delivered_config(
-                        &self.control.read(),
-                        &delivery.family,
-                        &delivery.role,
-                        delivery.revision,
-                        reason_rollout,
-                    )
-                };
-                let desired_config =
-                    |desired: &Desired| desired_config(&self.control.read(), desired);
-                let ctx = evaluate::Context {
-                    program: &program,
-                    place: place.as_ref().map(OwnedPlace::borrow),
-                    lease: may_offer && self.holds(lease),
-                    isolated: isolated.as_deref(),
-                    replies: may_offer,
-                    token_labels: &token_labels,
-                    // Of an agent that was forgotten, what it said before counts no more.
-                    heard: known.heard.filter(|_| stored.is_some()),
-                    skipped: known.skipped,
-                    full_asked_ms_ago: known.asked_ago,
-                    has_lost: known.has_lost,
-                    may_ask_full: &|| self.core().may_ask_full(self.monotonic_ms()),
-                    config: &config,
-                    desired_config: &desired_config,
-                    re_offers: &|family| re_offering.contains(family),
-                    has_room: &has_room,
-                    remembered: &bodies.remembered,
-                    knows_components: &|hash| self.index.read().components.contains_key(hash),
-                    build: &|hash| {
-                        let columns = self.index.read();
-                        let told = columns.components.get(hash);
-                        told.map(|told| told.build.clone())
-                    },
-                    offer_timeout_ms: millis(self.config.offer_timeout),
-                    led_ms: self.led_ms(),
-                    now_ms: now_ms(),
-                    new_uid: new_uid(uid),
-                    duplicate: known.duplicate,
-                };
-                evaluate::evaluate(
-                    uid,
-                    report,
-                    stored.as_ref().map(|(v, a)| (*v, a)),
-                    tombstone.as_ref(),
-                    &ctx,
-                )
-            };
-            let mut taken = UnderWay {
-                rooms: &self.rooms,
-                lane: taken.into_inner(),
-                outcome: Outcome::Nothing,
-            };
+            let (mut evaluation, mut taken) = self.evaluate_once(uid, report, &known, &basis)?;
             if evaluation.offers {
                 self.last_grant_ms
                     .fetch_max(self.monotonic_ms(), Ordering::SeqCst);
@@ -239,7 +148,7 @@ impl Partition {
                 return Ok(evaluation);
             };
             let kept: Vec<_> = body::kept_by(&entry.writes).collect();
-            if report.message.as_ref().is_some_and(body::is_carried_by) {
+            if report.message.as_deref().is_some_and(body::is_carried_by) {
                 entry.writes.push(bodies.fence());
             }
             // From here on it may be stored, also where nobody waits for the answer any more.
@@ -270,6 +179,124 @@ impl Partition {
                 Err(source) => return Err(Error::Store { uid, source }),
             }
         }
+    }
+
+    /// Not async, so that the record and its copies take no space in the task that waits for the commit.
+    fn evaluate_once(
+        &self,
+        uid: Uid,
+        report: &Report,
+        known: &Known,
+        basis: &Basis<'_>,
+    ) -> Result<(Evaluation, UnderWay<'_>), Error> {
+        let &Basis {
+            program,
+            isolated,
+            lease,
+            replies,
+            remembered,
+        } = basis;
+        let re_offering = self.re_offering.load_full();
+        let stored = self.stored(uid)?;
+        let token_labels = if stored.is_none() {
+            let mut labels = self.token_labels(uid, &report.token)?;
+            self.label_region(&mut labels);
+            labels
+        } else {
+            BTreeMap::new()
+        };
+        if let Some((_, agent)) = &stored {
+            check_token(uid, agent, report)?;
+        }
+        let tombstone = if stored.is_none() {
+            self.tombstone(uid)?
+        } else {
+            None
+        };
+        let whose = stored
+            .as_ref()
+            .map(|(_, agent)| whose(agent))
+            .unwrap_or_default();
+        let place = {
+            let columns = self.index.read();
+            place_of(&columns, program, uid, whose).map(OwnedPlace::of)
+        };
+        let taken = RefCell::new(None);
+        self.expire_rooms();
+        let evaluation = {
+            let has_room = |desired: &Desired, facts: &dyn Facts, sick: bool| {
+                let record = stored.as_ref().map(|(_, agent)| agent);
+                if self.awaits_inheritance(record, &report.token, facts, desired.delivery) {
+                    return false;
+                }
+                // Quotas come from the control leader, and an agent without a config has no traffic to disrupt.
+                if isolated.is_some() {
+                    return true;
+                }
+                match self.rooms.take(desired, facts, sick) {
+                    room::Taken::Full => return false,
+                    room::Taken::Unlimited => {}
+                    room::Taken::In(lane) => {
+                        taken.replace(Some(lane));
+                    }
+                }
+                true
+            };
+            let config = |delivery: &store::Delivery| {
+                let reason_rollout = delivery.rollout.as_str();
+                delivered_config(
+                    &self.control.read(),
+                    &delivery.family,
+                    &delivery.role,
+                    delivery.revision,
+                    reason_rollout,
+                )
+            };
+            let desired_config = |desired: &Desired| desired_config(&self.control.read(), desired);
+            let ctx = evaluate::Context {
+                program,
+                place: place.as_ref().map(OwnedPlace::borrow),
+                lease,
+                isolated,
+                replies,
+                token_labels: &token_labels,
+                // Of an agent that was forgotten, what it said before counts no more.
+                heard: known.heard.filter(|_| stored.is_some()),
+                skipped: known.skipped,
+                full_asked_ms_ago: known.asked_ago,
+                has_lost: known.has_lost,
+                may_ask_full: &|| self.core().may_ask_full(self.monotonic_ms()),
+                config: &config,
+                desired_config: &desired_config,
+                re_offers: &|family| re_offering.contains(family),
+                has_room: &has_room,
+                remembered,
+                knows_components: &|hash| self.index.read().components.contains_key(hash),
+                build: &|hash| {
+                    let columns = self.index.read();
+                    let told = columns.components.get(hash);
+                    told.map(|told| told.build.clone())
+                },
+                offer_timeout_ms: millis(self.config.offer_timeout),
+                led_ms: self.led_ms(),
+                now_ms: now_ms(),
+                new_uid: new_uid(uid),
+                duplicate: known.duplicate,
+            };
+            evaluate::evaluate(
+                uid,
+                report,
+                stored.as_ref().map(|(v, a)| (*v, a)),
+                tombstone.as_ref(),
+                &ctx,
+            )
+        };
+        let taken = UnderWay {
+            rooms: &self.rooms,
+            lane: taken.into_inner(),
+            outcome: Outcome::Nothing,
+        };
+        Ok((evaluation, taken))
     }
 
     /// Labels that the enrolling token binds. They are read once, when its agent registers: a node that has not heard of the
@@ -336,16 +363,25 @@ impl Partition {
     }
 }
 
+/// What one attempt to evaluate a report relies on: see [`evaluate::Context`].
+struct Basis<'a> {
+    program: &'a Program,
+    isolated: Option<&'a Program>,
+    lease: bool,
+    replies: bool,
+    remembered: &'a body::Remembered,
+}
+
 fn check_token(uid: Uid, agent: &store::Agent, report: &Report) -> Result<(), Error> {
-    let (enrolled, token) = (agent.token.clone(), report.token.clone());
+    let (enrolled, token) = (&agent.token, &report.token);
     let same = enrolled == token || enrolled.is_empty() || report.message.is_none();
     if same {
         Ok(())
     } else {
         Err(Error::Token {
             uid,
-            enrolled,
-            token,
+            enrolled: enrolled.clone(),
+            token: token.clone(),
         })
     }
 }

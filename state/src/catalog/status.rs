@@ -74,7 +74,7 @@ impl Status {
             quiet: is_quiet(row),
             conditions,
             drift: drift.iter().map(|drift| drift.kind()).collect(),
-            version: row.shared("service.version").unwrap_or_default(),
+            version: row.copied("service.version").unwrap_or_default(),
             owner: row.delivery.as_ref().map(|delivery| Owner {
                 family: delivery.family.clone(),
                 role: delivery.role.clone(),

@@ -14,6 +14,7 @@ use fleet::rollout::{self, Rollout};
 use proto::store::{self, RolloutState};
 
 use super::{Documents, convert};
+use crate::bridge::resource_keys;
 use crate::partition::merged_config;
 
 /// Configs of which it is kept what they use. Programs name fewer.
@@ -35,6 +36,7 @@ pub fn build(documents: &Documents) -> Program {
     families.sort_by_key(|family| std::cmp::Reverse(family.precedence));
     Program {
         epoch: documents.epoch(),
+        resources: resources(documents, &families),
         families,
         pins: documents
             .pins
@@ -55,6 +57,23 @@ pub fn build(documents: &Documents) -> Program {
             lapsed.collect()
         },
     }
+}
+
+fn resources(
+    documents: &Documents,
+    families: &[ProgramFamily],
+) -> BTreeMap<Digest, BTreeSet<String>> {
+    let revisions = families.iter().flat_map(|family| {
+        let numbers = family.revisions.keys();
+        numbers.filter_map(|number| documents.revision(&family.name, number.0))
+    });
+    revisions
+        .flat_map(|revision| &revision.value.roles)
+        .filter(|role| role.config.keys().any(|key| fleet::bridge::is_key(key)))
+        .filter_map(convert::role)
+        .flat_map(|role| [role.config, role.baseline])
+        .filter_map(|config| Some((delivery_hash(&config), resource_keys(&config)?)))
+        .collect()
 }
 
 fn family(documents: &Documents, stored: &store::Family) -> ProgramFamily {

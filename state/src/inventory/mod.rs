@@ -25,7 +25,7 @@ pub use changes::Changes;
 pub use list::{List, Walk};
 pub use matched::Question;
 pub use record::{
-    BRIDGE, RecordFacts, Said, is_healthy, owner, reported, resolved, reverted, state, state_word,
+    RecordFacts, Said, is_healthy, owner, reported, resolved, reverted, state, state_word,
     state_word_stored, stored_state, whose, word,
 };
 pub use row::{Delivery, Interner, NAME_KEYS, Row, RowFields, Shape};

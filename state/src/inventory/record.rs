@@ -23,9 +23,6 @@ pub struct Said {
     pub kept_from: Vec<String>,
 }
 
-/// Name under which the operator's bridge reports.
-pub const BRIDGE: &str = "io.opentelemetry.operator-opamp-bridge";
-
 /// Health as it counts: agents that do not report it are not called sick.
 pub fn is_healthy(agent: &store::Agent) -> bool {
     let reports = agent.capabilities & AgentCapabilities::ReportsHealth as u64 != 0;

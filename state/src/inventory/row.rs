@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
+use fleet::bridge::{self, Managed};
 use fleet::digest::Digest;
 use fleet::offer::{Failure, Offer, Reported, State, failure_of};
 use fleet::program::{Epoch, Whose};
@@ -18,7 +19,7 @@ use proto::uid::Uid;
 use super::answer::Answer;
 use super::build::Build;
 use super::facts::{self, Fact, Values};
-use super::record::{BRIDGE, is_healthy, reported, resolved, reverted, state, word};
+use super::record::{is_healthy, reported, resolved, reverted, state, word};
 
 /// The first of these attributes that an agent has is its name.
 pub const NAME_KEYS: [&str; 3] = ["host.name", "k8s.pod.name", "service.instance.id"];
@@ -224,6 +225,8 @@ struct Exceptions {
     refusals: Vec<(Epoch, Failure)>,
     conflict: Option<Digest>,
     kept_from: Vec<String>,
+    #[serde(default)]
+    managed: Option<Managed>,
 }
 
 // === impl Row ===
@@ -261,9 +264,9 @@ impl Row {
         facts: &[Fact<'_>],
         interner: &mut Interner,
     ) -> Self {
-        let many_collectors = facts
-            .iter()
-            .any(|(key, value, _)| (*key, *value) == ("service.name", BRIDGE));
+        let is_bridge =
+            |(key, value, _): &Fact<'_>| (*key, *value) == ("service.name", bridge::SERVICE);
+        let many_collectors = agent.bridge.is_some() || facts.iter().any(is_bridge);
         let health = agent.health.as_ref();
         let status = agent.status.as_ref();
         let Word { heard_in, conflict } = word(agent);
@@ -271,6 +274,7 @@ impl Row {
             refusals: refused(agent).map(|(_, of)| of).collect(),
             conflict,
             kept_from: agent.kept_from.clone(),
+            managed: crate::bridge::managed(agent),
         };
         Row(Box::new(RowFields {
             uid,
@@ -370,7 +374,7 @@ impl Row {
     }
 
     /// A copy of a fact's value.
-    pub fn shared(&self, key: &str) -> Option<Arc<str>> {
+    pub fn copied(&self, key: &str) -> Option<Arc<str>> {
         self.get(key).map(Arc::from)
     }
 
@@ -442,6 +446,11 @@ impl Row {
     /// One agent for many collectors.
     pub fn many_collectors(&self) -> bool {
         self.many_collectors
+    }
+
+    /// The collectors that a bridge may delete, once it has listed them.
+    pub fn managed(&self) -> Option<&Managed> {
+        self.exceptions.as_ref()?.managed.as_ref()
     }
 
     /// What makes agents alike for a canary.

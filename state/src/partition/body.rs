@@ -5,6 +5,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use fleet::digest::Digest;
 use fleet::redact::redact_text;
+use memchr::memmem;
 use prost::Message;
 use proto::opamp::AgentToServer;
 use proto::store::{self, EffectiveFile, Write};
@@ -20,8 +21,11 @@ const FORMAT: u32 = 1;
 /// What stands in a body for text that only one agent has.
 const PLACEHOLDER: &str = "{{muster:";
 
-/// Texts of its own that an agent has: uid, instance id, host name.
-const OWN_TEXTS_MAX: usize = 3;
+/// Texts of its own that an agent has: uid, instance id, host name, and its Supervisor's process ID and endpoint.
+const OWN_TEXTS_MAX: usize = 5;
+
+/// A process ID is too short to be replaced wherever it occurs, so it is found by its key. The key stays in the body.
+const PPID: &str = "ppid: ";
 
 /// Texts shorter than this are too likely to mean something else.
 const SUBSTITUTED_CHARS_MIN: usize = 8;
@@ -41,6 +45,7 @@ pub struct Remembered(Mutex<Bodies>);
 struct Bodies {
     stored: HashSet<Digest>,
     redacted: HashMap<Digest, Redacted>,
+    matches: HashMap<(Digest, Digest), store::Match>,
 }
 
 /// What redaction made of a reported text.
@@ -76,6 +81,25 @@ impl Remembered {
     /// The write that keeps a body, unless it is known to be kept.
     pub fn write(&self, bytes: &[u8]) -> Option<Write> {
         (!self.lock().stored.contains(&address(bytes))).then(|| write(bytes))
+    }
+
+    /// How a delivery compares with an effective config, given the digest that the config has without own texts.
+    pub fn comparison(
+        &self,
+        delivery: Digest,
+        reported: Digest,
+        compare: impl FnOnce() -> store::Match,
+    ) -> store::Match {
+        let known = self.lock().matches.get(&(delivery, reported)).copied();
+        known.unwrap_or_else(|| {
+            let found = compare();
+            let matches = &mut self.lock().matches;
+            if matches.len() >= REMEMBERED {
+                matches.clear();
+            }
+            matches.insert((delivery, reported), found);
+            found
+        })
     }
 
     fn redacted(&self, reported: &Digest) -> Option<Redacted> {
@@ -197,7 +221,8 @@ pub fn effective_file(
         }
     };
     file.body = redacted.address.as_bytes().to_vec();
-    file.substitutions = redacted.own.iter().map(|i| own[*i].to_owned()).collect();
+    let value = |i: &usize| key_and_value(own[*i]).1.to_owned();
+    file.substitutions = redacted.own.iter().map(value).collect();
     Effective {
         file,
         write,
@@ -207,13 +232,23 @@ pub fn effective_file(
 
 /// The text as every agent of its kind reports it; none: it has such placeholders already, and cannot be told.
 fn without(text: &str, own: &[&str]) -> Option<String> {
-    if text.contains(PLACEHOLDER) {
+    if memmem::find(text.as_bytes(), PLACEHOLDER.as_bytes()).is_some() {
         return None;
     }
     let long = own.iter().enumerate().filter(|(_, own)| is_own(own));
     Some(long.fold(text.to_owned(), |text, (i, own)| {
-        text.replace(own, &format!("{PLACEHOLDER}{i}}}}}"))
+        replace(&text, own, &placeholder(own, i))
     }))
+}
+
+/// As `str::replace`, which is several times slower on a config.
+fn replace(text: &str, from: &str, to: &str) -> String {
+    let (mut replaced, mut done) = (String::with_capacity(text.len()), 0);
+    for at in memmem::find_iter(text.as_bytes(), from) {
+        replaced.extend([&text[done..at], to]);
+        done = at + from.len();
+    }
+    replaced + &text[done..]
 }
 
 fn substitute(mut text: String, own: &[&str]) -> (String, Vec<usize>) {
@@ -223,14 +258,39 @@ fn substitute(mut text: String, own: &[&str]) -> (String, Vec<usize>) {
     }
     for (i, own) in own.iter().enumerate().filter(|(_, own)| is_own(own)) {
         if text.contains(own) {
-            text = text.replace(own, &format!("{PLACEHOLDER}{}}}}}", substituted.len()));
+            text = text.replace(own, &placeholder(own, substituted.len()));
             substituted.push(i);
         }
     }
     (text, substituted)
 }
 
-fn is_own(text: &str) -> bool {
+fn key_and_value(own: &str) -> (&str, &str) {
+    own.strip_prefix(PPID).map_or(("", own), |id| (PPID, id))
+}
+
+fn placeholder(own: &str, index: usize) -> String {
+    format!("{}{PLACEHOLDER}{index}}}}}", key_and_value(own).0)
+}
+
+/// The process ID and the random port that a Supervisor writes into its collector's config; empty if absent.
+pub fn supervisor_texts(reported: &[u8]) -> [&str; 2] {
+    let text = std::str::from_utf8(reported).unwrap_or_default();
+    [PPID, "ws://127.0.0.1:"].map(|start| {
+        let rest = memmem::find(text.as_bytes(), start.as_bytes()).map_or("", |at| &text[at..]);
+        let digits = rest
+            .bytes()
+            .skip(start.len())
+            .take_while(u8::is_ascii_digit);
+        match digits.count() {
+            0 => "",
+            digits => &rest[..start.len() + digits],
+        }
+    })
+}
+
+/// Whether a text is long enough to be replaced by a placeholder.
+pub fn is_own(text: &str) -> bool {
     text.len() >= SUBSTITUTED_CHARS_MIN
 }
 
@@ -297,6 +357,29 @@ mod tests {
             &second.file.substitutions,
         );
         assert!(text.contains("0190-cccc-dddd"), "{text}");
+    }
+
+    #[test]
+    fn supervisors_share_a_body_despite_their_process_ids_and_ports() {
+        let remembered = Remembered::default();
+        let config = |ppid: u32, port: u16| {
+            let text =
+                format!("opamp: {{ppid: {ppid}, endpoint: 'ws://127.0.0.1:{port}/v1/opamp'}}");
+            proto::yaml::to_yaml(&proto::yaml::parse(&text).unwrap())
+        };
+        let of = |text: &str| {
+            let own = supervisor_texts(text.as_bytes());
+            effective_file("", text.as_bytes(), &own, &remembered)
+        };
+        let (first, second) = (of(&config(812, 40_001)), of(&config(90_017, 33_456)));
+        assert_eq!(first.file.body, second.file.body);
+        let body = store::Body::decode(first.write.unwrap().value.as_slice()).unwrap();
+        let shared = String::from_utf8(open(&body).unwrap()).unwrap();
+        proto::yaml::parse(&anonymous(shared.clone())).unwrap();
+        assert_eq!(
+            restore(shared, &second.file.substitutions),
+            config(90_017, 33_456)
+        );
     }
 
     #[test]

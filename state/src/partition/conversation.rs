@@ -28,7 +28,7 @@ pub struct Known {
 impl Known {
     /// Of the agent of this report. `has_lost`: by its gateway's word, as the leader before may have seen it.
     pub fn of(core: &mut Core, uid: Uid, report: &Report, has_lost: bool, now_ms: u64) -> Self {
-        let duplicate = report.message.as_ref().is_some_and(|m| {
+        let duplicate = report.message.as_deref().is_some_and(|m| {
             core.sees_double(uid, m.sequence_num, report.connection, is_fresh(m), now_ms)
         });
         let spoke = report.message.is_some();

@@ -140,6 +140,7 @@ pub(super) fn program(draw: &mut Draw) -> Program {
         families: vec![web, db],
         pins,
         lapsed,
+        resources: Default::default(),
     }
 }
 

@@ -16,8 +16,8 @@ use proto::uid::Uid;
 
 use super::evaluate::changes_owner;
 use super::place_of;
-use crate::drift;
 use crate::inventory::{Columns, Row};
+use crate::{bridge, drift};
 
 /// Would this row be sent something, or asked what it runs, at its next message?
 pub fn is_due(
@@ -35,7 +35,7 @@ pub fn is_due(
     }
     let place = place_of(columns, program, row.uid, row.whose());
     let desired = desired_borrowed(&subject_of(row, place), program);
-    let decision = next_for(row, &desired, doubt, re_offering);
+    let decision = next_for(row, &desired, program, re_offering);
     matches!(decision, Decision::Offer(_) | Decision::Adopt(_))
 }
 
@@ -53,10 +53,10 @@ fn has_lost_config(row: &Row) -> bool {
 pub fn next_for(
     row: &Row,
     desired: &Desired<&str>,
-    doubt: Doubt,
+    program: &Program,
     re_offering: &BTreeSet<String>,
 ) -> Decision {
-    let decision = decide(&situation(row, desired, doubt));
+    let decision = decide(&situation(row, desired, program));
     let policy = row
         .owner()
         .is_some_and(|(family, _)| re_offering.contains(family));
@@ -70,7 +70,7 @@ pub fn next_for(
 }
 
 /// A row's situation at its next message, if that says nothing new. Room is asked for when it is offered something.
-fn situation<'r>(row: &'r Row, desired: &Desired<&str>, doubt: Doubt) -> Situation<'r> {
+fn situation<'r>(row: &'r Row, desired: &Desired<&str>, program: &Program) -> Situation<'r> {
     Situation {
         desired: desired.delivery,
         offerable: desired.offerable,
@@ -79,9 +79,9 @@ fn situation<'r>(row: &'r Row, desired: &Desired<&str>, doubt: Doubt) -> Situati
         reported: row.reported,
         refused: &row.refused,
         accepts: row.can(AgentCapabilities::AcceptsRemoteConfig),
-        many_collectors: row.many_collectors(),
+        many_collectors: bridge::withheld(row, program, desired).is_some(),
         duplicate: row.duplicate,
-        doubt,
+        doubt: row.word().doubt(program.epoch.incarnation()),
         changes_owner: changes_owner(row.owner(), desired),
         has_room: true,
         proves_not_received: false,
@@ -91,8 +91,10 @@ fn situation<'r>(row: &'r Row, desired: &Desired<&str>, doubt: Doubt) -> Situati
 /// What a row should run.
 pub fn desired_of(row: &Row, place: Option<Place<'_>>, program: &Program) -> Desired {
     let mut desired = desired(&subject_of(row, place), program);
+    let is_withheld = bridge::withheld(row, program, &desired).is_some();
+    desired.offerable &= !is_withheld;
     // An agent that cannot be configured is on no member list, and would otherwise be late to every rollout.
-    if !row.can(AgentCapabilities::AcceptsRemoteConfig) || row.many_collectors() {
+    if !row.can(AgentCapabilities::AcceptsRemoteConfig) || is_withheld {
         desired
             .conditions
             .retain(|condition| !matches!(condition, Condition::Late { .. }));

@@ -32,12 +32,20 @@ pub struct Merged {
     pub transitions: Vec<Transition>,
     /// The message carried a config status.
     pub status: bool,
-    /// The message carried an effective config; its merged document, unredacted, for comparison only.
-    pub effective: Option<fleet::value::Value>,
+    /// The message carried an effective config, and the agent has a delivery to compare it with.
+    pub effective: Option<Fingerprint>,
     /// The agent said goodbye.
     pub goodbye: bool,
     /// The collector process started anew.
     pub restarted: bool,
+}
+
+/// What an effective config has in common with those of similar agents.
+pub struct Fingerprint {
+    /// Of its files without `own`. `None`: a file could not be read.
+    pub digest: Option<Digest>,
+    /// The texts that only this agent has.
+    pub own: Vec<String>,
 }
 
 /// Merges a message into the record.
@@ -86,6 +94,7 @@ pub fn merge(
             .map(|c| cut(c, TEXT_BYTES_MAX))
             .collect();
     }
+    crate::bridge::note_report(agent, message);
     merged.goodbye = message.agent_disconnect.is_some();
     shed(agent, &mut merged);
     merged
@@ -289,6 +298,8 @@ fn timeless(health: &opamp::ComponentHealth) -> opamp::ComponentHealth {
     opamp::ComponentHealth {
         start_time_unix_nano: 0,
         status_time_unix_nano: 0,
+        healthy: health.healthy,
+        status: health.status.clone(),
         last_error: redact_text(&cut(&health.last_error, ERROR_BYTES_MAX)),
         component_health_map: health
             .component_health_map
@@ -296,7 +307,6 @@ fn timeless(health: &opamp::ComponentHealth) -> opamp::ComponentHealth {
             .map(|(k, v)| (k.clone(), timeless(v)))
             .collect(),
         attributes: Vec::new(),
-        ..health.clone()
     }
 }
 
@@ -344,21 +354,34 @@ fn run(
         return;
     }
     let uid = uid.to_string();
+    let first = map.config_map.values().next();
+    let [ppid, endpoint] = body::supervisor_texts(first.map_or(&[], |file| &file.body));
     let own = [
         uid.as_str(),
         attribute(agent, "service.instance.id"),
         attribute(agent, "host.name"),
+        ppid,
+        endpoint,
     ];
     let mut files = Vec::new();
+    let mut parts: Vec<Vec<u8>> = Vec::new();
     for (name, object) in map.config_map.iter().take(ATTRIBUTES_MAX) {
         let effective = body::effective_file(name, &object.body, &own, remembered);
+        if let Some((reported, _)) = &effective.learned {
+            parts.push([reported.as_bytes(), name.as_bytes()].concat());
+        }
         files.push(effective.file);
         merged.bodies.extend(effective.write);
         merged.learned.extend(effective.learned);
     }
-    // Compared with what was delivered, and parsed for nothing else.
     if agent.delivery.is_some() {
-        merged.effective = Some(document(map).unwrap_or_default());
+        let parts: Vec<&[u8]> = parts.iter().map(Vec::as_slice).collect();
+        let is_whole = parts.len() == map.config_map.len();
+        let own = own.into_iter().filter(|text| body::is_own(text));
+        merged.effective = Some(Fingerprint {
+            digest: is_whole.then(|| Digest::of("muster.effective.v1", &parts)),
+            own: own.map(str::to_owned).collect(),
+        });
     }
     let same = agent
         .effective
@@ -377,15 +400,6 @@ fn run(
             at_ms: now_ms,
         });
     }
-}
-
-/// The merged document of a config map.
-fn document(map: &opamp::AgentConfigMap) -> Option<fleet::value::Value> {
-    let parsed = map.config_map.iter().filter_map(|(name, object)| {
-        let text = std::str::from_utf8(&object.body).ok()?;
-        Some((name.clone(), proto::yaml::parse(text).ok()?))
-    });
-    fleet::merge::merge(&parsed.collect()).ok()
 }
 
 fn list(

@@ -130,8 +130,7 @@ impl<'a> Asked<'a> {
     /// [`Limits::lane`].
     fn lane(&mut self, row: &'a Row) -> Option<(&'a str, &'a str, &'a str)> {
         let desired = self.everybody.desired(row);
-        let doubt = row.word().doubt(self.program.epoch.incarnation());
-        let Decision::Offer(_) = next_for(row, &desired, doubt, self.re_offering) else {
+        let Decision::Offer(_) = next_for(row, &desired, self.program, self.re_offering) else {
             return None;
         };
         if !needs_room(&desired.reason) {

@@ -155,6 +155,7 @@ mod tests {
             families: vec![family("web", 2, "ro-2", open), family("db", 1, "ro-1", 1)],
             pins: vec![],
             lapsed: vec![],
+            resources: Default::default(),
         }
     }
 

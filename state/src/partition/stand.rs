@@ -115,6 +115,7 @@ impl<'a> Stand<'a> {
             target.or(goal)
         };
         let doubt = row.word().doubt(self.program.epoch.incarnation());
+        let goes_to = if touched { desired.delivery } else { target };
         let excluded = excluded(
             row,
             doubt,
@@ -132,6 +133,11 @@ impl<'a> Stand<'a> {
                 // It has slept through that it was to be taken over: nobody else has taken it since.
                 Held::Elsewhere if completed && !touched && is_still_there(row, member) => {
                     Held::ByList
+                }
+                Held::ByList | Held::Elsewhere
+                    if is_unfit(row, self.program, &rollout.family, goes_to) =>
+                {
+                    Held::Unfit
                 }
                 held => held,
             },
@@ -173,6 +179,15 @@ impl<'a> Stand<'a> {
     }
 }
 
+/// Whether it is a bridge that has yet to get this delivery, and cannot.
+fn is_unfit(row: &Row, program: &Program, family: &str, delivery: Option<Digest>) -> bool {
+    let is_new = |hash: &Digest| row.delivery.as_ref().is_none_or(|last| last.hash != *hash);
+    row.many_collectors()
+        && delivery.filter(is_new).is_some_and(|hash| {
+            crate::bridge::unfit(row, family, program.resources.get(&hash)).is_some()
+        })
+}
+
 /// Should it have another owner than it has?
 fn is_anothers(row: &Row, desired: &Desired<&str>) -> bool {
     desired.owner.is_some() && desired.owner != row.owner()
@@ -197,6 +212,8 @@ enum Held {
     ByList,
     /// It would, but the agent's build lacks a component.
     Lacking,
+    /// It would, but the agent is a bridge that cannot be sent the config.
+    Unfit,
     /// Somebody or something else.
     Elsewhere,
 }
@@ -238,7 +255,7 @@ fn excluded(
         touched,
         roles,
         accepts: row.can(AgentCapabilities::AcceptsRemoteConfig),
-        many_collectors: row.many_collectors(),
+        many_collectors: held == Held::Unfit,
         lacks_components: held == Held::Lacking,
         conflict: matches!(doubt, Doubt::Conflict(_)),
     });

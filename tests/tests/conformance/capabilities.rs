@@ -108,7 +108,7 @@ async fn an_agent_without_config_status_is_offered_a_config_once_and_called_unve
 }
 
 #[tokio::test]
-async fn an_agent_that_stands_for_many_collectors_is_shown_and_never_configured() {
+async fn a_bridge_is_never_sent_a_collector_config() {
     let bench = Bench::start();
     let mut http = bench.http().await;
     let mut bridge =

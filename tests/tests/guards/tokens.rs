@@ -118,7 +118,7 @@ async fn a_node_requires_tokens_whatever_its_gateway_says() {
     );
     let report = edge::Report {
         instance_uid: report.instance_uid.clone(),
-        message: Some(report),
+        message: Some(Box::new(report)),
         ..Default::default()
     };
     let asks = vec![edge::Ask {

@@ -6,10 +6,7 @@
 use fleet::value::Value;
 use proto::api;
 
-/// A resource with this label set to `true` is reported, but never changed by the bridge.
-const REPORTING_LABEL: &str = "opentelemetry.io/opamp-reporting";
-
-/// Health decides which collectors exist: a bridge sends it with every heartbeat, but its effective config only on connecting.
+/// Health decides which collectors exist: a bridge sends it with every heartbeat, but its effective config less often.
 pub(super) fn collectors(bridge: &api::AgentDetail) -> Vec<api::BridgedCollector> {
     let has_health = bridge.capabilities.iter().any(|c| c == "ReportsHealth");
     let reported: Vec<(&str, &[api::Health])> = match bridge.health.as_ref().filter(|_| has_health)
@@ -27,7 +24,6 @@ pub(super) fn collectors(bridge: &api::AgentDetail) -> Vec<api::BridgedCollector
         let resource = file.and_then(|file| proto::yaml::parse(&file.body).ok());
         let resource = resource.filter(|resource| resource.as_map().is_some());
         let text = |path: &[&str]| resource.as_ref()?.at(path).and_then(Value::as_str);
-        let reporting = text(&["metadata", "labels", REPORTING_LABEL]).unwrap_or_default();
         let count = |pods: usize| u32::try_from(pods).unwrap_or(u32::MAX);
         Some(api::BridgedCollector {
             namespace: namespace.to_owned(),
@@ -37,7 +33,9 @@ pub(super) fn collectors(bridge: &api::AgentDetail) -> Vec<api::BridgedCollector
             has_config: resource.is_some(),
             mode: text(&["spec", "mode"]).unwrap_or_default().to_owned(),
             version: text(&["status", "version"]).unwrap_or_default().to_owned(),
-            managed: resource.is_some() && !reporting.eq_ignore_ascii_case("true"),
+            managed: resource
+                .as_ref()
+                .is_some_and(|it| !fleet::bridge::is_reporting(it)),
         })
     };
     reported.into_iter().filter_map(collector).collect()

@@ -297,6 +297,7 @@ mod tests {
             families: vec![web, family("db", 1, Some(1))],
             pins: vec![],
             lapsed: vec![],
+            resources: Default::default(),
         }
     }
 

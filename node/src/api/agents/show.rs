@@ -34,7 +34,7 @@ fn view(row: &Row, desired: &Desired, beside: Beside) -> api::Agent {
         conditions.push("unverifiable: it reports no config status".to_owned());
     }
     if row.many_collectors() {
-        conditions.push("many collectors: shown, never configured".to_owned());
+        conditions.push("many collectors: an opamp-bridge".to_owned());
     }
     if row.in_restart_loop(beside.now_ms) {
         conditions.push("restart loop: its collector restarts again and again".to_owned());
@@ -122,7 +122,15 @@ fn remarks(
     let beside = competing_claims(row, program, place, desired);
     let excluded = place.and_then(|p| excluded_text(row, program, &p, desired));
     let doubt = doubt_text(row, program).into_iter().chain(excluded);
-    beside.iter().map(condition).chain(doubt).collect()
+    let is_new = desired.delivery != row.delivery.as_ref().map(|last| last.hash);
+    let withheld = state::bridge::withheld(row, program, desired).filter(|_| is_new);
+    let withheld = withheld.map(|obstacle| format!("config withheld: {obstacle}"));
+    beside
+        .iter()
+        .map(condition)
+        .chain(doubt)
+        .chain(withheld)
+        .collect()
 }
 
 /// One agent with what its partition knows beside the row.

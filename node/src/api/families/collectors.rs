@@ -73,6 +73,8 @@ impl Api {
         let roles: Vec<(&FamilySpec, &Role)> = families
             .iter()
             .flat_map(|family| family.roles.iter().map(move |role| (family, role)))
+            // A bridge does not report which distribution its collectors run.
+            .filter(|(_, role)| state::bridge::resource_keys(&role.config).is_none())
             .collect();
         let selectors: Vec<Selector> = roles
             .iter()

@@ -11,8 +11,7 @@ use proto::store::{self, Link};
 use super::Turn;
 use crate::drift::{self, Last, Seen};
 use crate::inventory::build::available;
-use crate::inventory::{BRIDGE, RecordFacts, is_healthy, owner, reported, reverted, whose};
-use crate::partition::merge::attribute;
+use crate::inventory::{RecordFacts, is_healthy, owner, reported, reverted, whose};
 
 impl Turn<'_> {
     pub(super) fn desired(&self) -> Desired {
@@ -20,7 +19,7 @@ impl Turn<'_> {
         let delivery = self.agent.delivery.as_ref();
         let whose = whose(&self.agent);
         // What it tells with this very message is not kept yet.
-        let told = self.report.message.as_ref();
+        let told = self.report.message.as_deref();
         let told = told.and_then(|message| message.available_components.as_ref());
         let told = told.filter(|list| !list.components.is_empty());
         let told = told.map(available);
@@ -73,7 +72,7 @@ impl Turn<'_> {
             reported: reported_now,
             refused: &refused,
             accepts: self.agent.capabilities & AgentCapabilities::AcceptsRemoteConfig as u64 != 0,
-            many_collectors: attribute(&self.agent, "service.name") == BRIDGE,
+            many_collectors: crate::bridge::withholds(&self.agent, self.ctx.program, &desired),
             duplicate: self.agent.duplicate,
             doubt: self.doubt(),
             changes_owner: changes_owner(owner, &desired),

@@ -1,8 +1,6 @@
 //! An agent's last offer in its record: made, moved by what the agent says or by time, and remembered when it failed.
 
-use fleet::consistency::Consistency;
 use fleet::digest::Digest;
-use fleet::drift::content;
 use fleet::family::stop_delivery;
 use fleet::offer::{self, Receipt, Reported, State};
 use fleet::program::{Desired, Reason};
@@ -13,7 +11,6 @@ use proto::store::{self, DeliveryState, Match};
 use super::Turn;
 use crate::control::digest;
 use crate::inventory::{is_healthy, reported, state, state_word, state_word_stored, stored_state};
-use crate::partition::config::{merged_config, unstable_keys};
 use crate::partition::liveness::receipt_of;
 use crate::partition::merge::{cut, transition};
 
@@ -62,7 +59,7 @@ impl Turn<'_> {
             return;
         };
         // A first message may be of a clone, or of a record from before.
-        let begins_anew = self.report.message.as_ref().is_some_and(is_fresh);
+        let begins_anew = self.report.message.as_deref().is_some_and(is_fresh);
         if let Some(next) = offer::on_report(&last, hash, status, begins_anew) {
             let error = self
                 .agent
@@ -90,26 +87,6 @@ impl Turn<'_> {
         self.merged
             .transitions
             .push(transition(now, kind, from, to, "by its effective config"));
-    }
-
-    pub(super) fn match_of(
-        &self,
-        delivery: &store::Delivery,
-        effective: &fleet::value::Value,
-    ) -> Match {
-        let Some(config) = (self.ctx.config)(delivery) else {
-            return Match::Unknown;
-        };
-        let Some(sent) = merged_config(&config) else {
-            return Match::Unknown;
-        };
-        let content = content(&sent, effective, &[]).ignoring(|| unstable_keys(&config));
-        match content.consistency() {
-            Consistency::Agrees if content.additions().next().is_some() => Match::More,
-            Consistency::Agrees => Match::Yes,
-            Consistency::Contradicts => Match::No,
-            Consistency::Unknown => Match::Unknown,
-        }
     }
 
     pub(super) fn last_offer(&self) -> Option<offer::Offer> {
@@ -217,6 +194,7 @@ impl Turn<'_> {
             return;
         };
         self.set_conflict(None);
+        crate::bridge::note_offer(&mut self.agent, self.ctx.program, hash);
         let before = self.agent.delivery.take();
         let same = before.clone().filter(|b| b.hash == hash.as_bytes());
         let rollout = rollout_of(&desired.reason);

@@ -19,6 +19,7 @@ mod baseline;
 mod decide;
 mod delivery;
 mod doubt;
+mod effective;
 mod restart;
 mod said;
 
@@ -139,7 +140,7 @@ pub fn evaluate(
     tombstone: Option<&store::Agent>,
     ctx: &Context<'_>,
 ) -> Evaluation {
-    let message = report.message.as_ref();
+    let message = report.message.as_deref();
     let verdict = message.map(|m| verdict(report, m, stored, ctx));
     let mut turn = Turn::begin(uid, report, stored, tombstone, ctx);
     match message {
@@ -349,6 +350,9 @@ impl<'a> Turn<'a> {
                 "",
                 &format!("{skipped} changes came faster than they are written down"),
             ));
+        }
+        if !self.full && !self.asks_full && crate::bridge::needs_refresh(&self.agent, message) {
+            self.ask_full();
         }
         self.connect();
         if ctx.duplicate && !self.agent.duplicate {

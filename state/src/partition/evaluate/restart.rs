@@ -189,6 +189,8 @@ impl Turn<'_> {
             | AgentCapabilities::ReportsRemoteConfig as u64;
         self.agent.capabilities & needed == needed
             && !self.agent.duplicate
+            // A bridge's resources outlive it, and this path does not check what a config would delete.
+            && self.agent.bridge.is_none()
             && self.doubt() == Doubt::None
     }
 }

@@ -14,7 +14,7 @@ impl Turn<'_> {
     /// Has it named a component list that nobody has told yet?
     pub(super) fn asks_components(&self) -> bool {
         let reports = AgentCapabilities::ReportsAvailableComponents as u64;
-        let message = self.report.message.as_ref();
+        let message = self.report.message.as_deref();
         let named = message.is_some_and(|m| m.available_components.is_some());
         let list = self.agent.components.as_ref();
         let unknown = list.is_some_and(|list| {
@@ -174,7 +174,10 @@ fn same(a: &store::Agent, b: &store::Agent) -> bool {
         agent
     };
     // What changes most often is seen without a copy.
-    a.health == b.health && a.status == b.status && neutral(a) == neutral(b)
+    a.health == b.health
+        && a.status == b.status
+        && a.effective == b.effective
+        && neutral(a) == neutral(b)
 }
 
 fn remote_config(hash: Digest, config: &ConfigMap) -> proto::opamp::AgentRemoteConfig {

@@ -54,6 +54,7 @@ fn program(incarnation: u16, needs: &Arc<Used>) -> Program {
         families: vec![family],
         pins: vec![],
         lapsed: vec![],
+        resources: Default::default(),
     }
 }
 
@@ -127,10 +128,10 @@ impl World {
     fn says(&mut self, message: AgentToServer) -> Evaluation {
         self.number += 1;
         let report = Report {
-            message: Some(AgentToServer {
+            message: Some(Box::new(AgentToServer {
                 sequence_num: self.number,
                 ..message
-            }),
+            })),
             digest: said(self.number).1.to_vec().into(),
             ..Report::default()
         };
@@ -396,6 +397,28 @@ fn a_config_that_contradicts_what_was_sent_has_not_converged() {
     assert_eq!(world.delivery().converged_ms, 0);
     world.says(runs(DELIVERED));
     assert_eq!(world.delivery().converged_ms, world.now_ms);
+}
+
+#[test]
+fn reports_that_differ_only_in_a_host_name_are_compared_apart_if_the_config_has_that_name() {
+    let mut world = World::offered(false);
+    for (host, expected) in [
+        ("exporters", store::Match::Yes),
+        ("receivers", store::Match::No),
+    ] {
+        let mut description = full().agent_description.unwrap();
+        description.identifying_attributes.push(opamp::KeyValue {
+            key: "host.name".into(),
+            value: Some(opamp::AnyValue {
+                value: Some(any_value::Value::StringValue(host.into())),
+            }),
+        });
+        world.says(AgentToServer {
+            agent_description: Some(description),
+            ..runs(&DELIVERED.replace("exporters", host))
+        });
+        assert_eq!(world.delivery().effective(), expected, "{host}");
+    }
 }
 
 #[test]

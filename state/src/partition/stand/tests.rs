@@ -671,6 +671,7 @@ fn a_member_whose_build_lacks_what_its_role_needs_is_excluded_as_soon_as_its_lis
         families: vec![family],
         pins: vec![],
         lapsed: vec![],
+        resources: Default::default(),
     });
     let rollout = store::Rollout {
         id: ID.into(),

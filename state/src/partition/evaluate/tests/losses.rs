@@ -79,10 +79,10 @@ fn a_message_that_changed_nothing_and_comes_again_is_answered_the_same() {
     assert!(asked.asks_full && asked.entry.is_none());
     let (number, digest) = said(world.number);
     let report = Report {
-        message: Some(AgentToServer {
+        message: Some(Box::new(AgentToServer {
             sequence_num: number,
             ..AgentToServer::default()
-        }),
+        })),
         digest: digest.to_vec().into(),
         session: Some(proto::edge::Session {
             number: number - 2,

@@ -110,10 +110,10 @@ fn an_interrupted_apply_is_repeated_once_the_collector_is_healthy() {
 #[test]
 fn a_description_in_the_second_message_is_not_lost_storage() {
     let second = Report {
-        message: Some(AgentToServer {
+        message: Some(Box::new(AgentToServer {
             sequence_num: 1,
             ..full()
-        }),
+        })),
         session: Some(Default::default()),
         ..Report::default()
     };

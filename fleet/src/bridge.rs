@@ -1,0 +1,167 @@
+//! The OpenTelemetry Operator's opamp-bridge, whose config map holds `OpenTelemetryCollector` resources by `namespace/name`.
+//!
+//! A bridge deletes every managed resource that a config map lacks. [`Managed::obstacle`] keeps such a map from being sent.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use crate::value::{Path, Value};
+
+/// The `service.name` of a bridge in operator mode.
+pub const SERVICE: &str = "io.opentelemetry.operator-opamp-bridge";
+
+/// Set to `true` or to a bridge's name, it lets that bridge change and delete the resource.
+pub const MANAGED_LABEL: &str = "opentelemetry.io/opamp-managed";
+
+const REPORTING_LABEL: &str = "opentelemetry.io/opamp-reporting";
+
+/// Collectors that a message names; it counts the others.
+const NAMED_MAX: usize = 5;
+
+/// The collectors that a bridge may delete.
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct Managed {
+    /// Sent by the family that owns the bridge.
+    pub owned: Vec<String>,
+    /// Created by anything else.
+    pub foreign: Vec<String>,
+}
+
+/// Why a config map is not sent to a bridge.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Obstacle {
+    NotResources,
+    Unlisted,
+    WouldDelete(Vec<String>),
+}
+
+pub fn is_resource(body: &Value) -> bool {
+    body.at(&["kind"]).and_then(Value::as_str) == Some("OpenTelemetryCollector")
+}
+
+/// Whether a config map key, or a top-level key of a merged config, names a resource.
+pub fn is_key(key: &str) -> bool {
+    key.contains('/')
+}
+
+/// Whether the bridge only reports this resource, and never changes or deletes it.
+pub fn is_reporting(resource: &Value) -> bool {
+    let label = resource.at(&["metadata", "labels", REPORTING_LABEL]);
+    label
+        .and_then(Value::as_str)
+        .is_some_and(|label| label.eq_ignore_ascii_case("true"))
+}
+
+/// The resources' specs by key, or `None` for an ordinary config map. Collectors that connect through a bridge's proxy add
+/// entries of their own, which are left out.
+pub fn specs(bodies: &BTreeMap<String, Value>) -> Option<Value> {
+    let specs: crate::value::Map = bodies
+        .iter()
+        .filter(|(key, body)| is_key(key) && is_resource(body))
+        .map(|(key, body)| (key.clone(), body.at(&["spec"]).cloned().unwrap_or_default()))
+        .collect();
+    (!specs.is_empty()).then_some(Value::Map(specs))
+}
+
+/// The collector configs in a merged config, with their paths: one for each resource, or the merged config itself.
+pub fn configs(merged: &Value) -> Vec<(Path, &Value)> {
+    let specs = merged.as_map().into_iter().flatten();
+    if !holds_specs(merged) {
+        return vec![(Path::root(), merged)];
+    }
+    specs
+        .filter_map(|(key, spec)| Some((Path::of([key, "config"]), spec.at(&["config"])?)))
+        .collect()
+}
+
+/// Whether this merged config came from [`specs`].
+pub fn holds_specs(merged: &Value) -> bool {
+    merged
+        .as_map()
+        .is_some_and(|map| !map.is_empty() && map.keys().all(|key| is_key(key)))
+}
+
+impl Managed {
+    /// `names` are the resources in the config map. `may_remove`: the map is from the owning family, or rolls it back.
+    pub fn obstacle(
+        managed: Option<&Self>,
+        names: Option<&BTreeSet<String>>,
+        may_remove: bool,
+    ) -> Option<Obstacle> {
+        let Some(names) = names else {
+            return Some(Obstacle::NotResources);
+        };
+        let Some(managed) = managed else {
+            return Some(Obstacle::Unlisted);
+        };
+        let owned = managed.owned.iter().filter(|_| !may_remove);
+        let protected = managed.foreign.iter().chain(owned);
+        let missing: Vec<String> = protected
+            .filter(|key| !names.contains(*key))
+            .cloned()
+            .collect();
+        (!missing.is_empty()).then_some(Obstacle::WouldDelete(missing))
+    }
+}
+
+impl fmt::Display for Obstacle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Obstacle::NotResources => f.write_str(
+                "it is an opamp-bridge, and the config is not a set of OpenTelemetryCollector resources",
+            ),
+            Obstacle::Unlisted => f.write_str(
+                "the bridge has not listed its collectors: enable its ReportsHealth capability",
+            ),
+            Obstacle::WouldDelete(keys) => {
+                let mut named = keys[..keys.len().min(NAMED_MAX)].join(", ");
+                if keys.len() > NAMED_MAX {
+                    named += &format!(" and {} more", keys.len() - NAMED_MAX);
+                }
+                write!(
+                    f,
+                    "the bridge would delete {named}, which this family does not own: add each to the role, or label it \
+                     `{REPORTING_LABEL}: \"true\"`"
+                )
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn keys<C: FromIterator<String>>(keys: &[&str]) -> C {
+        keys.iter().map(|key| (*key).to_owned()).collect()
+    }
+
+    #[test]
+    fn only_the_owner_may_drop_a_collector_and_only_its_own() {
+        let managed = Managed {
+            owned: keys(&["a/ours"]),
+            foreign: keys(&["a/theirs"]),
+        };
+        let obstacle = |names: &[&str], may_remove| {
+            Managed::obstacle(Some(&managed), Some(&keys(names)), may_remove)
+        };
+        let deletes = |key| Some(Obstacle::WouldDelete(keys(&[key])));
+        assert_eq!(obstacle(&["a/ours", "a/theirs"], false), None);
+        assert_eq!(obstacle(&["a/theirs"], true), None);
+        assert_eq!(obstacle(&["a/theirs"], false), deletes("a/ours"));
+        assert_eq!(obstacle(&["a/ours"], true), deletes("a/theirs"));
+    }
+
+    #[test]
+    fn nothing_is_sent_without_both_lists() {
+        let none = Managed::default();
+        assert_eq!(
+            Managed::obstacle(Some(&none), None, true),
+            Some(Obstacle::NotResources)
+        );
+        assert_eq!(
+            Managed::obstacle(None, Some(&keys(&["a/b"])), true),
+            Some(Obstacle::Unlisted)
+        );
+    }
+}

@@ -1,0 +1,193 @@
+//! Which collectors an opamp-bridge has, which of them its family owns, and whether a config may be sent to it.
+
+use std::collections::BTreeSet;
+
+use fleet::bridge::{Managed, Obstacle, SERVICE, holds_specs, is_key, is_reporting};
+use fleet::digest::Digest;
+use fleet::family::ConfigMap;
+use fleet::program::{Desired, Program, Reason};
+use fleet::selector::Facts;
+use proto::opamp::{AgentConfigObject, AgentToServer};
+use proto::store;
+
+use crate::inventory::{RecordFacts, Row, owner};
+use crate::partition::merge::{attribute, cut};
+use crate::partition::merged_config;
+
+/// A bridge that reports more is not configured.
+const COLLECTORS_MAX: usize = 256;
+
+/// A namespace, a slash and a name.
+const KEY_BYTES_MAX: usize = 63 + 1 + 253;
+
+/// A bridge sends its resources only when asked, or when it has applied a config. With its default heartbeat, asking at
+/// every fourth message notices an edit within 90 s.
+const REFRESH_EVERY: u64 = 4;
+
+/// The keys of a config map that consists of resources.
+pub fn resource_keys(config: &ConfigMap) -> Option<BTreeSet<String>> {
+    // The keys rule out most maps without parsing them.
+    let is_resources = config.keys().all(|key| is_key(key))
+        && merged_config(config).is_some_and(|merged| holds_specs(&merged));
+    is_resources.then(|| config.keys().cloned().collect())
+}
+
+/// Records the collectors that a message lists.
+pub(crate) fn note_report(agent: &mut store::Agent, message: &AgentToServer) {
+    if attribute(agent, "service.name") != SERVICE {
+        agent.bridge = None;
+        return;
+    }
+    let bridge = agent.bridge.get_or_insert_default();
+    if let Some(health) = &message.health {
+        let keys = health.component_health_map.keys().filter(|key| is_key(key));
+        // An unhealthy bridge could not read the Kubernetes API.
+        bridge.listed = health.healthy && keys.clone().count() <= COLLECTORS_MAX;
+        if bridge.listed {
+            bridge.collectors = keys.map(|key| cut(key, KEY_BYTES_MAX)).collect();
+            bridge
+                .removing
+                .retain(|key| bridge.collectors.contains(key));
+        }
+    }
+    let effective = message.effective_config.as_ref();
+    if let Some(files) = effective.and_then(|config| config.config_map.as_ref()) {
+        let resources = files.config_map.iter().filter(|(key, _)| is_key(key));
+        bridge.reporting = resources
+            .take(COLLECTORS_MAX)
+            .filter(|(_, file)| is_read_only(file))
+            .map(|(key, _)| cut(key, KEY_BYTES_MAX))
+            .collect();
+    }
+}
+
+fn is_read_only(file: &AgentConfigObject) -> bool {
+    let text = std::str::from_utf8(&file.body).unwrap_or_default();
+    proto::yaml::parse(text).is_ok_and(|resource| is_reporting(&resource))
+}
+
+/// Records that the family now owns the collectors of this delivery.
+pub(crate) fn note_offer(agent: &mut store::Agent, program: &Program, delivery: Digest) {
+    let (Some(bridge), Some(names)) = (&mut agent.bridge, program.resources.get(&delivery)) else {
+        return;
+    };
+    let earlier = bridge.named.iter().chain(&bridge.removing);
+    bridge.removing = earlier
+        .filter(|key| !names.contains(*key) && bridge.collectors.contains(key))
+        .cloned()
+        .collect();
+    bridge.named = names.iter().cloned().collect();
+}
+
+/// Whether to answer this message with a request for full state.
+pub(crate) fn needs_refresh(agent: &store::Agent, message: &AgentToServer) -> bool {
+    agent.bridge.is_some() && message.sequence_num.is_multiple_of(REFRESH_EVERY)
+}
+
+/// `None`: the agent has not listed its collectors.
+pub(crate) fn managed(agent: &store::Agent) -> Option<Managed> {
+    let bridge = agent.bridge.as_ref().filter(|bridge| bridge.listed)?;
+    let (owned, foreign) = bridge
+        .collectors
+        .iter()
+        .filter(|key| !bridge.reporting.contains(key))
+        .cloned()
+        .partition(|key| bridge.named.contains(key) || bridge.removing.contains(key));
+    Some(Managed { owned, foreign })
+}
+
+/// Whether the agent is a bridge that must not be sent what is desired.
+pub(crate) fn withholds(agent: &store::Agent, program: &Program, desired: &Desired) -> bool {
+    let is_bridge = attribute(agent, "service.name") == SERVICE
+        || RecordFacts(agent).label("service.name") == Some(SERVICE);
+    is_bridge && {
+        let names = desired.delivery.and_then(|it| program.resources.get(&it));
+        let may_remove = may_remove(owner(agent), desired);
+        Managed::obstacle(managed(agent).as_ref(), names, may_remove).is_some()
+    }
+}
+
+/// Why a row is not sent what is desired. `None` for any agent but a bridge.
+pub fn withheld<S: AsRef<str>>(
+    row: &Row,
+    program: &Program,
+    desired: &Desired<S>,
+) -> Option<Obstacle> {
+    let delivery = desired.delivery.filter(|_| row.many_collectors())?;
+    let names = program.resources.get(&delivery);
+    Managed::obstacle(row.managed(), names, may_remove(row.owner(), desired))
+}
+
+/// Why a rollout of `family` cannot bring a row to this delivery. `names` are its [`resource_keys`].
+pub fn unfit(row: &Row, family: &str, names: Option<&BTreeSet<String>>) -> Option<Obstacle> {
+    if !row.many_collectors() {
+        return None;
+    }
+    let is_owner = row.owner().is_some_and(|(owner, _)| owner == family);
+    Managed::obstacle(row.managed(), names, is_owner)
+}
+
+fn may_remove<S: AsRef<str>>(owner: Option<(&str, &str)>, desired: &Desired<S>) -> bool {
+    let next = desired.owner.as_ref().map(|(family, _)| family.as_ref());
+    matches!(desired.reason, Reason::RolledBack { .. }) || owner.map(|(family, _)| family) == next
+}
+
+#[cfg(test)]
+mod tests {
+    use proto::opamp::ComponentHealth;
+
+    use super::*;
+
+    fn reports(agent: &mut store::Agent, healthy: bool, keys: &[&str]) {
+        let child = |key: &&str| ((*key).to_owned(), ComponentHealth::default());
+        let message = AgentToServer {
+            health: Some(ComponentHealth {
+                healthy,
+                component_health_map: keys.iter().map(child).collect(),
+                ..ComponentHealth::default()
+            }),
+            ..AgentToServer::default()
+        };
+        note_report(agent, &message);
+    }
+
+    fn is_offered(agent: &mut store::Agent, keys: &[&str]) {
+        let (mut program, hash) = (Program::default(), Digest::of("test", &[]));
+        let keys = keys.iter().map(|key| (*key).to_owned());
+        program.resources.insert(hash, keys.collect());
+        note_offer(agent, &program, hash);
+    }
+
+    fn bridge() -> store::Agent {
+        store::Agent {
+            attributes: vec![store::Attribute {
+                key: "service.name".to_owned(),
+                value: SERVICE.to_owned(),
+                identifying: true,
+            }],
+            ..store::Agent::default()
+        }
+    }
+
+    #[test]
+    fn a_removed_collector_is_owned_until_it_is_gone_and_not_when_it_comes_back() {
+        let agent = &mut bridge();
+        reports(agent, true, &["a/x", "a/y", "proxied-uid"]);
+        assert_eq!(managed(agent).unwrap().foreign, ["a/x", "a/y"]);
+        is_offered(agent, &["a/x", "a/y"]);
+        is_offered(agent, &["a/x"]);
+        reports(agent, true, &["a/x", "a/y"]);
+        assert_eq!(managed(agent).unwrap().owned, ["a/x", "a/y"]);
+        reports(agent, true, &["a/x"]);
+        reports(agent, true, &["a/x", "a/y"]);
+        assert_eq!(managed(agent).unwrap().foreign, ["a/y"]);
+    }
+
+    #[test]
+    fn a_bridge_that_cannot_read_its_cluster_has_no_list() {
+        let agent = &mut bridge();
+        reports(agent, true, &["a/x"]);
+        reports(agent, false, &[]);
+        assert_eq!(managed(agent), None);
+    }
+}

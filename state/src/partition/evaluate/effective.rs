@@ -1,0 +1,54 @@
+//! Compares a reported effective config with the last delivery, once for all agents that report the same.
+
+use fleet::consistency::Consistency;
+use fleet::drift::content;
+use fleet::family::{ConfigMap, delivery_hash};
+use fleet::value::Value;
+use proto::opamp::AgentConfigMap;
+use proto::store::{self, Match};
+
+use super::Turn;
+use crate::partition::config::{merged_config, unstable_keys};
+use crate::partition::merge::Fingerprint;
+
+impl Turn<'_> {
+    pub(super) fn match_of(&self, delivery: &store::Delivery, fingerprint: &Fingerprint) -> Match {
+        let message = self.report.message.as_deref();
+        let reported = message.and_then(|it| it.effective_config.as_ref()?.config_map.as_ref());
+        let (Some(sent), Some(reported)) = ((self.ctx.config)(delivery), reported) else {
+            return Match::Unknown;
+        };
+        // A config that spells out one agent's host name agrees with that agent's report, and not with a similar one.
+        let is_sent = |own: &String| sent.values().any(|file| file.body.contains(own));
+        match fingerprint.digest {
+            Some(digest) if !fingerprint.own.iter().any(is_sent) => {
+                let remembered = self.ctx.remembered;
+                remembered.comparison(delivery_hash(&sent), digest, || compare(&sent, reported))
+            }
+            _ => compare(&sent, reported),
+        }
+    }
+}
+
+fn compare(sent: &ConfigMap, reported: &AgentConfigMap) -> Match {
+    let Some(delivered) = merged_config(sent) else {
+        return Match::Unknown;
+    };
+    let effective = document(reported).unwrap_or_default();
+    let content = content(&delivered, &effective, &[]).ignoring(|| unstable_keys(sent));
+    match content.consistency() {
+        Consistency::Agrees if content.additions().next().is_some() => Match::More,
+        Consistency::Agrees => Match::Yes,
+        Consistency::Contradicts => Match::No,
+        Consistency::Unknown => Match::Unknown,
+    }
+}
+
+/// The merged document, unredacted.
+fn document(map: &AgentConfigMap) -> Option<Value> {
+    let parsed = map.config_map.iter().filter_map(|(name, object)| {
+        let text = std::str::from_utf8(&object.body).ok()?;
+        Some((name.clone(), proto::yaml::parse(text).ok()?))
+    });
+    fleet::merge::merge(&parsed.collect()).ok()
+}
