@@ -37,8 +37,15 @@ def resource(verbosity: str, labels: dict[str, str] = MANAGED, **spec: object) -
         "apiVersion": "opentelemetry.io/v1beta1",
         "kind": "OpenTelemetryCollector",
         "metadata": {"labels": labels},
-        # Kubernetes drops the false and rewrites the quantity; neither is drift.
-        "spec": {"hostNetwork": False, "resources": {"limits": {"memory": "1024Mi"}}, "config": config, **spec},
+        "spec": {
+            # The Operator's webhook would fill this in.
+            "upgradeStrategy": "automatic",
+            # Kubernetes drops the false and rewrites the quantity; neither is drift.
+            "hostNetwork": False,
+            "resources": {"limits": {"memory": "1024Mi"}},
+            "config": config,
+            **spec,
+        },
     }
 
 
@@ -117,7 +124,7 @@ class Fleet:
 def test_a_role_configures_collectors_through_the_bridge_and_deletes_only_its_own(world: World) -> None:
     namespace = Namespace(world, "bridged")
     run("kubectl", "apply", "--server-side", "-f", os.environ["COLLECTOR_CRD"])
-    run("kubectl", "wait", "--for=condition=Established", "crd/opentelemetrycollectors.opentelemetry.io")
+    eventually("the CRD", lambda: attempt("kubectl", "get", "opentelemetrycollectors").returncode == 0)
     serve = ("serve", f"--data-dir={namespace.directory / 'data'}", f"--opamp-listen={OPAMP}", f"--api-listen={API}")
     with process(namespace.directory / "muster.log", MUSTER, *serve, "--require-tokens"):
         fleet = Fleet(namespace)
@@ -158,6 +165,7 @@ def first_rollouts(fleet: Fleet) -> None:
     assert "the bridge would delete bridged/theirs, which this family does not own" in fleet.preview()
     fleet.namespace.kubectl("label", "opentelemetrycollector", "theirs", "opentelemetry.io/opamp-reporting=true")
     eventually("the new label", lambda: "would delete" not in fleet.preview())
+    assert "~ bridged/edge.config.exporters.debug.verbosity" in fleet.preview(), fleet.preview()
 
     fleet.roll_out(edge=resource("normal"), extra=resource("normal"))
     assert fleet.verbosities() == {"edge": "normal", "extra": "normal", **others}

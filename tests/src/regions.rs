@@ -121,6 +121,10 @@ impl Regions {
         fleet
     }
 
+    pub fn opamp(&self, region: usize) -> SocketAddr {
+        Network::address(gateway(region), 4320)
+    }
+
     pub fn api(&self, region: usize) -> Api {
         Api::new(Network::address(gateway(region), 4321))
     }

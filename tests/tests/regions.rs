@@ -4,11 +4,13 @@ use std::time::Duration;
 
 use muster_loadtest::Fleet;
 use muster_loadtest::script::Script;
+use prost::Message;
 use proto::api::Rollout;
 use system_tests::api::Api;
 use system_tests::crowd::{LOST_AFTER, PATIENCE};
 use system_tests::manifest::{config, family, plan, role};
 use system_tests::network::in_own_network;
+use system_tests::raw::{self, Http};
 use system_tests::regions::{NAMES, PARTITIONS, Regions};
 use system_tests::wait::{eventually, holds};
 
@@ -25,6 +27,67 @@ fn regions_of_one_node_ride_out_a_wan_outage_and_the_loss_of_a_region() {
 #[test]
 fn slow_regions_of_three_nodes_ride_out_five_minutes_without_wan_and_the_loss_of_a_region() {
     in_own_network(async { outages(3, Duration::from_secs(300)).await });
+}
+
+#[test]
+fn an_agent_that_is_known_in_two_regions_is_not_taken_for_its_other_record() {
+    in_own_network(async {
+        let regions = Regions::start(1).await;
+        let cli = regions.cli(US);
+        let connect = async |region, name: &str| {
+            let token = cli.ok(&["tokens", "create", name]);
+            Http::connect_with_token(regions.opamp(region), token.trim()).await
+        };
+        let (mut eu, mut us) = (connect(EU, "eu").await, connect(US, "us").await);
+        let mut ap = connect(AP, "ap").await;
+        let register = async |http: &mut Http, agent: &mut raw::Script| {
+            let message = agent.full().encode_to_vec();
+            eventually(PATIENCE, "the token to arrive", async || {
+                let status = http.post(&message).await.status;
+                holds(status == 200, status)
+            })
+            .await;
+        };
+        let agent = |name| raw::Script::new(name).with("role", "agent");
+        let mut mover = agent("mover");
+        register(&mut us, &mut mover.clone()).await;
+        register(&mut eu, &mut mover).await;
+        let refused = cli.run(&["agents", "label", &mover.uid(), "a=b"]);
+        assert!(refused.stderr.contains("several regions"), "{refused:?}");
+
+        let mut goodbye = mover.bare();
+        goodbye.agent_disconnect = Some(Default::default());
+        eu.ask(&goodbye).await;
+        register(&mut eu, &mut agent("canary")).await;
+        register(&mut eu, &mut agent("second")).await;
+        register(&mut ap, &mut agent("last")).await;
+        store(&regions, "first", "1s").await;
+        let preview = cli.ok(&["preview", "edge", "--plan", "by-region"]);
+        assert!(
+            preview.contains("wave 3: 1 agent (100%), e.g. mover"),
+            "{preview}"
+        );
+    });
+}
+
+#[test]
+fn a_removed_node_restarts_while_it_has_the_only_copy_of_a_partition() {
+    in_own_network(async {
+        let regions = Regions::start(1).await;
+        let view = regions.api(US).cluster().await.unwrap();
+        let node = view.nodes.iter().find(|node| node.region == NAMES[AP]);
+        let id = node.unwrap().id.to_string();
+        regions
+            .cli(US)
+            .ok(&["cluster", "remove", &id, "--reason", "test", "--yes"]);
+        regions.kill(AP);
+        regions.run(AP);
+        regions.until_ready(AP).await;
+        let fleet = regions.fleet(AP, 1).await;
+        let view = regions.api(US).cluster().await.unwrap();
+        assert_eq!(view.nodes.iter().filter(|node| node.leaves).count(), 1);
+        fleet.stop().await;
+    });
 }
 
 async fn outages(nodes_each: u8, outage: Duration) {
@@ -90,6 +153,14 @@ async fn outages(nodes_each: u8, outage: Duration) {
         holds(listed.len() == 2 * AGENTS + 2, listed.len())
     })
     .await;
+    // Only the last region has this name, but the lost one might have it too.
+    let (cli, name) = (regions.cli(US), "agent-000007");
+    cli.ok(&["agents", "get", name]);
+    let refused = cli.run(&["agents", "label", name, "a=b"]);
+    assert!(
+        refused.code != 0 && refused.stderr.contains("partition"),
+        "{refused:?}"
+    );
     regions.apply(US, &plan("meanwhile", &["size: 1", "size: 100%"], ""));
     assert!(api.start("edge", "meanwhile").await.is_err());
     regions.run(EU);

@@ -128,6 +128,12 @@ impl Query for AppliedBefore {
     }
 }
 
+/// Rows keep no file names, and a bridge's resources are compared by theirs.
+fn resource_key(body: &Value) -> Option<String> {
+    let field = |name| body.at(&["metadata", name])?.as_str();
+    Some(format!("{}/{}", field("namespace")?, field("name")?))
+}
+
 fn addresses(effective: &str) -> impl Iterator<Item = Vec<u8>> {
     effective
         .split(',')
@@ -385,7 +391,8 @@ impl<'a> Comparer<'a> {
             let Some(Ok(parsed)) = text.map(|t| proto::yaml::parse(&body::anonymous(t))) else {
                 return Ok(None);
             };
-            files.insert(format!("{i:04}"), parsed);
+            let name = resource_key(&parsed).unwrap_or_else(|| format!("{i:04}"));
+            files.insert(name, parsed);
         }
         Ok(fleet::merge::merge(&files).ok())
     }

@@ -31,11 +31,12 @@ pub(super) fn go_back(rollout: &Rollout, observed: &Observed) -> Plan {
     let Some(back) = &rollout.roll_back else {
         return plan;
     };
-    if !observed.is_fresh() {
+    // Without evidence no role counts as back. The first ones still go: the revision may be why a partition is down.
+    let is_fresh = observed.is_fresh();
+    if !is_fresh {
         plan.waiting.push(Waiting::Evidence {
             why: "a partition cannot be read".to_owned(),
         });
-        return plan;
     }
     let left = |role: &Role| Return::of_role(role, &back.scope, observed).on_their_way;
     let goes = |role: &&Role| match &back.scope {
@@ -54,7 +55,8 @@ pub(super) fn go_back(rollout: &Rollout, observed: &Observed) -> Plan {
             continue;
         }
         // Whoever has failed is on its way only once its own role goes back.
-        let is_back = |other: &Role| back.open_roles.contains(&other.name) && left(other) == 0;
+        let is_back =
+            |other: &Role| is_fresh && back.open_roles.contains(&other.name) && left(other) == 0;
         let later = rollout.roles.iter().filter(goes).find(|other| {
             let before = rollout.before(other);
             before.iter().any(|before| before.name == role.name) && !is_back(other)
@@ -69,7 +71,7 @@ pub(super) fn go_back(rollout: &Rollout, observed: &Observed) -> Plan {
             }),
         }
     }
-    if plan.steps.is_empty() && rollout.roles.iter().all(|role| left(role) == 0) {
+    if is_fresh && plan.steps.is_empty() && rollout.roles.iter().all(|role| left(role) == 0) {
         let failed = Return::of(rollout, observed).failed;
         plan.steps.push(Step::FinishRollBack { failed });
     }

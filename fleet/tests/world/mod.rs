@@ -211,7 +211,6 @@ impl World {
             rollouts: BTreeMap::new(),
             pins: vec![],
             lapsed: vec![],
-            resources: Default::default(),
             freezes: vec![],
             budget: None,
             partitions: 1,

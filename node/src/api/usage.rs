@@ -76,7 +76,7 @@ impl UsageService for Api {
 
 impl Api {
     fn agent_usage(&self, agent: &str) -> Result<api::AgentUsageDetail, Status> {
-        let (partition, uid) = self.find(agent)?;
+        let (partition, uid) = self.find_to_read(agent)?;
         let query = Describe {
             uids: vec![uid],
             in_full: true,

@@ -99,7 +99,7 @@ pub async fn register(
             version: request.version.clone(),
             requires_tokens: request.requires_tokens,
             placement: placement.clone(),
-            removed: false,
+            removed: before.as_ref().is_some_and(|known| known.removed),
             gone: false,
             disputed: before
                 .iter()
@@ -170,7 +170,8 @@ fn next_id(node: &Node, known: impl Iterator<Item = u64>, wanted: Option<u64>) -
 }
 
 fn check(id: u64, known: &ClusterNode, disk: &[u8]) -> Result<(), Status> {
-    if known.removed {
+    // Until then it may have the only copy of a partition.
+    if known.gone {
         return Err(Status::failed_precondition(format!(
             "node {id} was removed from the cluster for good: give it an empty data directory and --join instead"
         )));
@@ -431,11 +432,34 @@ pub async fn take(node: &Node, step: &Step) -> Result<(), String> {
     if let Step::CreateRegion(region) = step {
         return super::regions::create(node, std::slice::from_ref(region)).await;
     }
+    // The step before may have removed the leader from the voters.
+    let until = tokio::time::Instant::now() + ELECTION;
+    loop {
+        match change_at_leader(node, step).await {
+            Err(why) if is_leaderless(&why) && tokio::time::Instant::now() < until => {
+                tokio::time::sleep(AGAIN).await;
+            }
+            done => return done,
+        }
+    }
+}
+
+const NO_LEADER: &str = "the group has no leader";
+
+/// Longer than two elections.
+const ELECTION: Duration = Duration::from_secs(10);
+
+/// Peers report a refused change as text only.
+fn is_leaderless(why: &str) -> bool {
+    why == NO_LEADER || why.ends_with("not the leader")
+}
+
+async fn change_at_leader(node: &Node, step: &Step) -> Result<(), String> {
     let leader = state(node, &find(node).await)
         .groups
         .get(&step.group())
         .and_then(|g| g.leader);
-    let leader = leader.ok_or("the group has no leader")?;
+    let leader = leader.ok_or(NO_LEADER)?;
     let change = match step {
         Step::AddLearner { node, .. } => Change::AddLearner(*node),
         Step::RemoveLearner { node, .. } => Change::RemoveLearner(*node),

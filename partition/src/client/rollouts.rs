@@ -129,7 +129,7 @@ impl Query for ChurnAgents {
     }
 }
 
-/// The agents that a wave's selector and zone take. It holds a plan with only that wave.
+/// The connected agents that a wave's selector and zone take. It holds a plan with only that wave.
 #[derive(serde::Serialize, serde::Deserialize)]
 struct Eligible(store::Plan);
 
@@ -144,6 +144,8 @@ impl Query for Eligible {
         let rows = columns
             .rows
             .values()
+            // An agent that has moved must not be taken for its old record in another region.
+            .filter(|row| row.link == store::Link::Connected)
             .filter(|row| waves.iter().any(|wave| fleet::waves::takes(wave, *row)));
         rows.map(|row| row.uid).collect()
     }

@@ -178,7 +178,7 @@ pub fn verdict(name: &str, chains: &[Chain]) -> Result<(), Failure> {
         Code::NotIntact,
         format!("the audit log in {name} is not intact in {}", broken.join(", ")),
     )
-    .hint("export it again; if `muster audit verify` reports that the server's log is intact, a file was changed or is missing"))
+    .hint("export it again; if `muster audit verify` reports that the server's log is intact, a file was changed or is missing, or predates a restore"))
 }
 
 /// A chain begins with its genesis; an export from later on begins with the entry before its first.

@@ -259,6 +259,30 @@ fn fifteen_minutes_without_a_decision_pause() {
 }
 
 #[test]
+fn without_evidence_a_rollback_opens_its_first_role_and_goes_no_further() {
+    let mut r = rollout(vec![
+        role("gateway", &[], &[2], 1),
+        role("agent", &["gateway"], &[2], 1),
+    ]);
+    r.state = State::RollingBack;
+    let open = Step::OpenRollBack {
+        role: "agent".into(),
+    };
+    for (roles, steps) in [
+        (&[][..], vec![open]),
+        (&["agent"], vec![]),
+        (&["agent", "gateway"], vec![]),
+    ] {
+        r.roll_back = Some(RollBack {
+            scope: Scope::All,
+            open_roles: roles.iter().map(ToString::to_string).collect(),
+            halted: false,
+        });
+        assert_eq!(plan(&r, &Observed::default(), 500).steps, steps);
+    }
+}
+
+#[test]
 fn a_rollback_goes_against_the_order() {
     let mut r = rollout(vec![
         role("gateway", &[], &[2], 1),

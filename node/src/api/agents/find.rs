@@ -1,11 +1,14 @@
 //! Resolves uids, names and selectors to agents.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use proto::store::Link;
 use proto::uid::Uid;
 use tonic::Status;
 
 use super::filter::Filter;
 use crate::api::Api;
+use crate::client::agents::GetRow;
 use crate::client::{Located, Query, Unreadable, track};
 use crate::drift::Norms;
 use crate::partition::Partition;
@@ -95,8 +98,48 @@ impl Api {
         self.find_each(&[text.to_owned()]).remove(0)
     }
 
+    /// As [`Api::find`], but while partitions are missing a reporting agent of that name will do.
+    pub(in crate::api) fn find_to_read(&self, text: &str) -> Result<Located, Status> {
+        self.search(&[text.to_owned()], true).remove(0)
+    }
+
     /// As [`Api::find`] for each text, in one round trip for the names and one for the uids.
     pub(super) fn find_each(&self, texts: &[String]) -> Vec<Result<Located, Status>> {
+        let found = self.search(texts, false);
+        if self.node.layout().regions().len() <= 1 {
+            return found;
+        }
+        let layout = self.node.layout();
+        let records = |(_, uid): &Located| {
+            let uid = *uid;
+            layout.candidates(uid).map(move |at| (at, GetRow(uid)))
+        };
+        let queries: Vec<_> = found.iter().flatten().flat_map(records).collect();
+        let (rows, _) = track(|| self.node.scatter(&queries));
+        let mut tokens: BTreeMap<Uid, BTreeSet<String>> = BTreeMap::new();
+        for row in rows.into_iter().flatten().flatten() {
+            if row.link == Link::Connected {
+                tokens
+                    .entry(row.uid)
+                    .or_default()
+                    .insert(row.token.to_string());
+            }
+        }
+        // A uid is bound to its token only within a region.
+        let unambiguous = |agent: Located| match tokens.get(&agent.1) {
+            Some(tokens) if tokens.len() > 1 => Err(Status::failed_precondition(format!(
+                "agent {} is connected in several regions, with the tokens {tokens:?}: revoke the wrong one, or use a selector with `label:muster.region`",
+                agent.1
+            ))),
+            _ => Ok(agent),
+        };
+        found
+            .into_iter()
+            .map(|agent| agent.and_then(unambiguous))
+            .collect()
+    }
+
+    fn search(&self, texts: &[String], to_read: bool) -> Vec<Result<Located, Status>> {
         let uids: Vec<Uid> = texts.iter().filter_map(|text| text.parse().ok()).collect();
         let mut located = self.node.locate(&uids).into_iter();
         let partitions = self.node.layout().partitions();
@@ -126,8 +169,9 @@ impl Api {
                         .map(|(fit, uid)| (fit, (at, uid))),
                 );
             }
-            // A partition that does not respond may have a better match, unless this is a reporting agent of that name.
-            if !missed.missing.is_empty() && !ranked.iter().any(|(fit, _)| fit.reporting) {
+            // A partition that does not respond may have another agent of that name.
+            let will_do = to_read && ranked.iter().any(|(fit, _)| fit.reporting);
+            if !missed.missing.is_empty() && !will_do {
                 return Err(Unreadable::of(&self.node, missed.missing.clone()).into());
             }
             self.best(text, ranked)

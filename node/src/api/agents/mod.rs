@@ -231,7 +231,7 @@ impl AgentService for Api {
         self.actor(&request, Act::Read)?;
         let hides_secrets = Api::hides_secrets(&request);
         let request = request.into_inner();
-        let (partition, uid) = self.find(&request.uid)?;
+        let (partition, uid) = self.find_to_read(&request.uid)?;
         let stored = self.node.client(partition).query(&GetRecord(uid))??;
         let (_, agent) = stored.ok_or_else(|| {
             Status::not_found(format!(
@@ -254,7 +254,7 @@ impl AgentService for Api {
     ) -> Result<Response<api::AgentHistoryResponse>, Status> {
         self.actor(&request, Act::Read)?;
         let request = request.into_inner();
-        let (partition, uid) = self.find(&request.uid)?;
+        let (partition, uid) = self.find_to_read(&request.uid)?;
         let limit = if request.limit == 0 {
             HISTORY
         } else {
