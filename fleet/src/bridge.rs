@@ -21,10 +21,23 @@ const NAMED_MAX: usize = 5;
 /// The collectors that a bridge may delete.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Managed {
-    /// Sent by the family that owns the bridge.
-    pub owned: Vec<String>,
-    /// Created by anything else.
+    /// Created by the family that owns the bridge.
+    pub created: Vec<String>,
+    /// They existed when that family first named them.
+    pub adopted: Vec<String>,
+    /// All others.
     pub foreign: Vec<String>,
+}
+
+/// Where a config map comes from, which decides what it may drop.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Sender {
+    /// May drop created and adopted collectors. A preview has shown that.
+    Owner,
+    /// May drop created collectors.
+    Rollback,
+    /// May drop none.
+    OtherFamily,
 }
 
 /// Why a config map is not sent to a bridge.
@@ -82,11 +95,11 @@ pub fn holds_specs(merged: &Value) -> bool {
 }
 
 impl Managed {
-    /// `names` are the resources in the config map. `may_remove`: the map is from the owning family, or rolls it back.
+    /// `names` are the resources in the config map.
     pub fn obstacle(
         managed: Option<&Self>,
         names: Option<&BTreeSet<String>>,
-        may_remove: bool,
+        sender: Sender,
     ) -> Option<Obstacle> {
         let Some(names) = names else {
             return Some(Obstacle::NotResources);
@@ -94,8 +107,12 @@ impl Managed {
         let Some(managed) = managed else {
             return Some(Obstacle::Unlisted);
         };
-        let owned = managed.owned.iter().filter(|_| !may_remove);
-        let protected = managed.foreign.iter().chain(owned);
+        let created = managed
+            .created
+            .iter()
+            .filter(|_| sender == Sender::OtherFamily);
+        let adopted = managed.adopted.iter().filter(|_| sender != Sender::Owner);
+        let protected = managed.foreign.iter().chain(adopted).chain(created);
         let missing: Vec<String> = protected
             .filter(|key| !names.contains(*key))
             .cloned()
@@ -120,7 +137,7 @@ impl fmt::Display for Obstacle {
                 }
                 write!(
                     f,
-                    "the bridge would delete {named}, which this family does not own: add each to the role, or label it \
+                    "the bridge would delete {named}, which this family did not create: add each to the role's config and baseline, or label it \
                      `{REPORTING_LABEL}: \"true\"`"
                 )
             }
@@ -137,30 +154,33 @@ mod tests {
     }
 
     #[test]
-    fn only_the_owner_may_drop_a_collector_and_only_its_own() {
+    fn what_a_config_may_drop_depends_on_its_sender() {
         let managed = Managed {
-            owned: keys(&["a/ours"]),
-            foreign: keys(&["a/theirs"]),
+            created: keys(&["a/created"]),
+            adopted: keys(&["a/adopted"]),
+            foreign: keys(&["a/foreign"]),
         };
-        let obstacle = |names: &[&str], may_remove| {
-            Managed::obstacle(Some(&managed), Some(&keys(names)), may_remove)
-        };
-        let deletes = |key| Some(Obstacle::WouldDelete(keys(&[key])));
-        assert_eq!(obstacle(&["a/ours", "a/theirs"], false), None);
-        assert_eq!(obstacle(&["a/theirs"], true), None);
-        assert_eq!(obstacle(&["a/theirs"], false), deletes("a/ours"));
-        assert_eq!(obstacle(&["a/ours"], true), deletes("a/theirs"));
+        let all = ["a/foreign", "a/adopted", "a/created"];
+        for (sender, protected) in [
+            (Sender::Owner, &all[..1]),
+            (Sender::Rollback, &all[..2]),
+            (Sender::OtherFamily, &all),
+        ] {
+            let obstacle = |names| Managed::obstacle(Some(&managed), Some(&keys(names)), sender);
+            assert_eq!(obstacle(&[]), Some(Obstacle::WouldDelete(keys(protected))));
+            assert_eq!(obstacle(protected), None);
+        }
     }
 
     #[test]
     fn nothing_is_sent_without_both_lists() {
         let none = Managed::default();
         assert_eq!(
-            Managed::obstacle(Some(&none), None, true),
+            Managed::obstacle(Some(&none), None, Sender::Owner),
             Some(Obstacle::NotResources)
         );
         assert_eq!(
-            Managed::obstacle(None, Some(&keys(&["a/b"])), true),
+            Managed::obstacle(None, Some(&keys(&["a/b"])), Sender::Owner),
             Some(Obstacle::Unlisted)
         );
     }

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use fleet::bridge::{Managed, Obstacle, SERVICE, holds_specs, is_key, is_reporting};
+use fleet::bridge::{Managed, Obstacle, SERVICE, Sender, holds_specs, is_key, is_reporting};
 use fleet::digest::Digest;
 use fleet::family::ConfigMap;
-use fleet::program::{Desired, Program, Reason};
+use fleet::program::{Desired, Program, ProgramRole, Reason};
 use fleet::selector::Facts;
 use proto::opamp::{AgentConfigObject, AgentToServer};
 use proto::store;
@@ -45,9 +45,6 @@ pub(crate) fn note_report(agent: &mut store::Agent, message: &AgentToServer) {
         bridge.listed = health.healthy && keys.clone().count() <= COLLECTORS_MAX;
         if bridge.listed {
             bridge.collectors = keys.map(|key| cut(key, KEY_BYTES_MAX)).collect();
-            bridge
-                .removing
-                .retain(|key| bridge.collectors.contains(key));
         }
     }
     let effective = message.effective_config.as_ref();
@@ -59,6 +56,15 @@ pub(crate) fn note_report(agent: &mut store::Agent, message: &AgentToServer) {
             .map(|(key, _)| cut(key, KEY_BYTES_MAX))
             .collect();
     }
+    release_removed(bridge);
+}
+
+/// A collector that the family no longer names is not its own once it is gone, or has been handed over as reporting.
+fn release_removed(bridge: &mut store::Bridge) {
+    let is_kept = |key: &String| bridge.collectors.contains(key) && !bridge.reporting.contains(key);
+    bridge.removing.retain(is_kept);
+    let is_owned = |key: &String| bridge.named.contains(key) || bridge.removing.contains(key);
+    bridge.adopted.retain(is_owned);
 }
 
 fn is_read_only(file: &AgentConfigObject) -> bool {
@@ -71,12 +77,18 @@ pub(crate) fn note_offer(agent: &mut store::Agent, program: &Program, delivery: 
     let (Some(bridge), Some(names)) = (&mut agent.bridge, program.resources.get(&delivery)) else {
         return;
     };
-    let earlier = bridge.named.iter().chain(&bridge.removing);
-    bridge.removing = earlier
-        .filter(|key| !names.contains(*key) && bridge.collectors.contains(key))
-        .cloned()
+    let owned: BTreeSet<String> = bridge
+        .named
+        .drain(..)
+        .chain(bridge.removing.drain(..))
         .collect();
+    let existing = names
+        .difference(&owned)
+        .filter(|key| bridge.collectors.contains(key));
+    bridge.adopted.extend(existing.cloned());
+    bridge.removing = owned.difference(names).cloned().collect();
     bridge.named = names.iter().cloned().collect();
+    release_removed(bridge);
 }
 
 /// Whether to answer this message with a request for full state.
@@ -87,13 +99,22 @@ pub(crate) fn needs_refresh(agent: &store::Agent, message: &AgentToServer) -> bo
 /// `None`: the agent has not listed its collectors.
 pub(crate) fn managed(agent: &store::Agent) -> Option<Managed> {
     let bridge = agent.bridge.as_ref().filter(|bridge| bridge.listed)?;
-    let (owned, foreign) = bridge
+    let mut managed = Managed::default();
+    for key in bridge
         .collectors
         .iter()
         .filter(|key| !bridge.reporting.contains(key))
-        .cloned()
-        .partition(|key| bridge.named.contains(key) || bridge.removing.contains(key));
-    Some(Managed { owned, foreign })
+    {
+        let list = if bridge.adopted.contains(key) {
+            &mut managed.adopted
+        } else if bridge.named.contains(key) || bridge.removing.contains(key) {
+            &mut managed.created
+        } else {
+            &mut managed.foreign
+        };
+        list.push(key.clone());
+    }
+    Some(managed)
 }
 
 /// Whether the agent is a bridge that must not be sent what is desired.
@@ -102,8 +123,12 @@ pub(crate) fn withholds(agent: &store::Agent, program: &Program, desired: &Desir
         || RecordFacts(agent).label("service.name") == Some(SERVICE);
     is_bridge && {
         let names = desired.delivery.and_then(|it| program.resources.get(&it));
-        let may_remove = may_remove(owner(agent), desired);
-        Managed::obstacle(managed(agent).as_ref(), names, may_remove).is_some()
+        Managed::obstacle(
+            managed(agent).as_ref(),
+            names,
+            sender(owner(agent), desired),
+        )
+        .is_some()
     }
 }
 
@@ -115,21 +140,31 @@ pub fn withheld<S: AsRef<str>>(
 ) -> Option<Obstacle> {
     let delivery = desired.delivery.filter(|_| row.many_collectors())?;
     let names = program.resources.get(&delivery);
-    Managed::obstacle(row.managed(), names, may_remove(row.owner(), desired))
+    Managed::obstacle(row.managed(), names, sender(row.owner(), desired))
 }
 
-/// Why a rollout of `family` cannot bring a row to this delivery. `names` are its [`resource_keys`].
-pub fn unfit(row: &Row, family: &str, names: Option<&BTreeSet<String>>) -> Option<Obstacle> {
+/// Why a rollout of `family` cannot bring a row to this role of its target. `None` for any agent but a bridge.
+pub fn unfit(row: &Row, program: &Program, family: &str, role: &ProgramRole) -> Option<Obstacle> {
     if !row.many_collectors() {
         return None;
     }
-    let is_owner = row.owner().is_some_and(|(owner, _)| owner == family);
-    Managed::obstacle(row.managed(), names, is_owner)
+    let obstacle =
+        |hash, sender| Managed::obstacle(row.managed(), program.resources.get(hash), sender);
+    match row.owner() {
+        Some((owner, _)) if owner == family => obstacle(&role.delivery, Sender::Owner),
+        Some(_) => obstacle(&role.delivery, Sender::OtherFamily),
+        None => obstacle(&role.delivery, Sender::OtherFamily)
+            .or_else(|| obstacle(&role.baseline, Sender::Rollback)),
+    }
 }
 
-fn may_remove<S: AsRef<str>>(owner: Option<(&str, &str)>, desired: &Desired<S>) -> bool {
+fn sender<S: AsRef<str>>(owner: Option<(&str, &str)>, desired: &Desired<S>) -> Sender {
     let next = desired.owner.as_ref().map(|(family, _)| family.as_ref());
-    matches!(desired.reason, Reason::RolledBack { .. }) || owner.map(|(family, _)| family) == next
+    match desired.reason {
+        Reason::RolledBack { .. } => Sender::Rollback,
+        _ if owner.map(|(family, _)| family) == next => Sender::Owner,
+        _ => Sender::OtherFamily,
+    }
 }
 
 #[cfg(test)]
@@ -177,10 +212,24 @@ mod tests {
         is_offered(agent, &["a/x", "a/y"]);
         is_offered(agent, &["a/x"]);
         reports(agent, true, &["a/x", "a/y"]);
-        assert_eq!(managed(agent).unwrap().owned, ["a/x", "a/y"]);
+        assert_eq!(managed(agent).unwrap().adopted, ["a/x", "a/y"]);
         reports(agent, true, &["a/x"]);
         reports(agent, true, &["a/x", "a/y"]);
         assert_eq!(managed(agent).unwrap().foreign, ["a/y"]);
+    }
+
+    #[test]
+    fn a_collector_that_was_handed_over_stays_foreign_when_it_is_managed_again() {
+        let agent = &mut bridge();
+        reports(agent, true, &[]);
+        is_offered(agent, &["a/x", "a/y"]);
+        reports(agent, true, &["a/x", "a/y"]);
+        agent.bridge.as_mut().unwrap().reporting = vec!["a/y".to_owned()];
+        is_offered(agent, &["a/x"]);
+        agent.bridge.as_mut().unwrap().reporting.clear();
+        let managed = managed(agent).unwrap();
+        assert_eq!(managed.created, ["a/x"]);
+        assert_eq!(managed.foreign, ["a/y"]);
     }
 
     #[test]

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import yaml
 
-from common import MUSTER, Json, attempt, eventually, run
+from common import MUSTER, Json, assert_refused, attempt, eventually, run
 from world import Cli, Namespace, World
 
 OPAMP, API = "127.0.0.1:14320", "127.0.0.1:14321"
@@ -24,6 +24,7 @@ CAPABILITIES = (
     "AcceptsRemoteConfig",
     "ReportsRemoteConfig",
 )
+START = ("rollout", "start", "operator", "--plan=fast", "--yes", "--wait", "--timeout=2m")
 PLAN = {"apiVersion": "muster/v1", "kind": "Plan", "metadata": {"name": "fast"}, "spec": {"waves": [{"size": 1}]}}
 
 
@@ -110,7 +111,7 @@ class Fleet:
 
     def roll_out(self, **collectors: Json) -> None:
         self.apply(**collectors)
-        self.admin.run("rollout", "start", "operator", "--plan=fast", "--yes", "--wait", "--timeout=2m")
+        self.admin.run(*START)
 
     def preview(self) -> str:
         result = attempt(MUSTER, "preview", "operator", "--plan=fast", env=self.admin.env)
@@ -124,7 +125,7 @@ class Fleet:
 def test_a_role_configures_collectors_through_the_bridge_and_deletes_only_its_own(world: World) -> None:
     namespace = Namespace(world, "bridged")
     run("kubectl", "apply", "--server-side", "-f", os.environ["COLLECTOR_CRD"])
-    eventually("the CRD", lambda: attempt("kubectl", "get", "opentelemetrycollectors").returncode == 0)
+    namespace.wait_for_crd("opentelemetrycollectors.opentelemetry.io")
     serve = ("serve", f"--data-dir={namespace.directory / 'data'}", f"--opamp-listen={OPAMP}", f"--api-listen={API}")
     with process(namespace.directory / "muster.log", MUSTER, *serve, "--require-tokens"):
         fleet = Fleet(namespace)
@@ -162,10 +163,15 @@ def test_a_role_configures_collectors_through_the_bridge_and_deletes_only_its_ow
 def first_rollouts(fleet: Fleet) -> None:
     others = {"theirs": "basic", "watched": "basic"}
     fleet.apply(edge=resource("normal"), extra=resource("normal"))
-    assert "the bridge would delete bridged/theirs, which this family does not own" in fleet.preview()
+    assert "the bridge would delete bridged/theirs, which this family did not create" in fleet.preview()
     fleet.namespace.kubectl("label", "opentelemetrycollector", "theirs", "opentelemetry.io/opamp-reporting=true")
     eventually("the new label", lambda: "would delete" not in fleet.preview())
     assert "~ bridged/edge.config.exporters.debug.verbosity" in fleet.preview(), fleet.preview()
+
+    # The API server refuses one resource, and the bridge applies the others.
+    fleet.apply(edge=resource("normal"), extra=resource("normal"), bad=resource("normal", mode="nonsense"))
+    assert_refused(attempt(MUSTER, *START, env=fleet.admin.env), "rolled back")
+    assert fleet.verbosities() == {"edge": "basic", **others}
 
     fleet.roll_out(edge=resource("normal"), extra=resource("normal"))
     assert fleet.verbosities() == {"edge": "normal", "extra": "normal", **others}

@@ -101,7 +101,7 @@ def test_the_api_server_accepts_the_monitoring_objects(world: World) -> None:
     for kind in ("podmonitors", "prometheusrules"):
         definition = Path(os.environ["PROMETHEUS_CRDS"], f"monitoring.coreos.com_{kind}.yaml")
         namespace.kubectl("create", "-f", str(definition))
-        namespace.kubectl("wait", "--for=condition=established", f"crd/{kind}.monitoring.coreos.com")
+        namespace.wait_for_crd(f"{kind}.monitoring.coreos.com")
     alerts = {"enabled": True, "disabled": ["MusterAgentsLost"], "repositoryUrl": "https://git.example.com/muster/"}
     monitoring = {"podMonitor": {"enabled": True}, "alerts": alerts, "dashboards": {"enabled": True}}
     namespace.install("muster", {"monitoring": monitoring, "server": {"nodeSelector": {"pool": "none"}}})
@@ -175,7 +175,7 @@ def test_the_api_server_accepts_the_optional_objects(world: World) -> None:
     for kind in ("certificates", "issuers"):
         definition = Path(os.environ["CERT_MANAGER_CRDS"], f"cert-manager.io_{kind}.yaml")
         namespace.kubectl("create", "-f", str(definition))
-        namespace.kubectl("wait", "--for=condition=established", f"crd/{kind}.cert-manager.io")
+        namespace.wait_for_crd(f"{kind}.cert-manager.io")
     peers = [{"namespaceSelector": {"matchLabels": {"team": "platform"}}}]
     placement = {"nodeSelector": {"pool": "none"}, "tolerations": [{"operator": "Exists"}], "podLabels": {"a": "b"}}
     values = {

@@ -31,6 +31,8 @@ REFUSED = {
         ("backup.s3.url=s3://a,backup.s3.credentialsSecret=a,backup.s3.endpoint=http://a", "backup.s3.allowHttp"),
         ("monitoring.podMonitor.enabled=true", "need the Prometheus Operator"),
         ("trustedProxies={proxy}", "/trustedProxies/0"),
+        ("trustedProxies={10.0.0.0/80}", "prefix is longer"),
+        ("sso.caSecret=corp", "set both or neither"),
         ("restore.file=../a", "/restore/file"),
         ("mode=cluster,cluster.initialMembers=2", "/cluster/initialMembers"),
         ("mode=cluster,cluster.initialMembers=5", "cluster.initialMembers exceeds"),

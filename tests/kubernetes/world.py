@@ -42,6 +42,10 @@ class Namespace:
         found: Json = json.loads(self.kubectl("get", *arguments, "-o", "json"))
         return found
 
+    def wait_for_crd(self, name: str) -> None:
+        """`kubectl wait` fails on a CRD that has no status yet."""
+        eventually(f"the CRD {name}", lambda: attempt("kubectl", "get", name).returncode == 0)
+
     def secret(self, name: str, key: str) -> str:
         return base64.b64decode(self.get("secret", name)["data"][key]).decode()
 

@@ -75,7 +75,11 @@ pub async fn run(args: EnrollArgs, connection: &Connection, out: Output) -> Resu
             .unwrap_or_default(),
     };
     let enroll = async || client.admin().enroll(request.clone()).await;
-    let issued = client.call("enrol this host", enroll).await?;
+    let issued = client.call("enrol this host", enroll).await;
+    let issued = issued.map_err(|failure| match failure.code() {
+        Code::Permission => failure.hint("this needs a valid enrolment token; an admin can create one:\nmuster tokens create NAME --kind enrolment"),
+        _ => failure,
+    })?;
     config.credential = Some(issued.secret);
     file.write(supervisor::config(&config).as_bytes())?;
     file.finish()?;

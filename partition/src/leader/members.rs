@@ -118,10 +118,10 @@ impl Partition {
         let mut program = self.program();
         let roles: Vec<_> = revision.roles.iter().filter_map(role).collect();
         // The program does not have this revision yet.
-        for role in &roles {
-            if let Some(keys) = bridge::resource_keys(&role.config) {
+        for config in roles.iter().flat_map(|role| [&role.config, &role.baseline]) {
+            if let Some(keys) = bridge::resource_keys(config) {
                 let resources = &mut std::sync::Arc::make_mut(&mut program).resources;
-                resources.insert(delivery_hash(&role.config), keys);
+                resources.insert(delivery_hash(config), keys);
             }
         }
         let program_roles: Vec<_> = roles
@@ -460,8 +460,7 @@ fn candidate(
         taken_from: None,
     };
     let target = roles.iter().find(|role| names == [role.name.as_str()]);
-    let obstacle =
-        target.and_then(|role| bridge::unfit(row, family, program.resources.get(&role.delivery)));
+    let obstacle = target.and_then(|role| bridge::unfit(row, program, family, role));
     let applicant = Applicant {
         owner: row.owner(),
         granted: row.whose().granted,

@@ -18,6 +18,7 @@ use proto::store::{self, Link, Match};
 
 use super::listing::Listing;
 use super::subject_of;
+use crate::bridge;
 use crate::control::failures_since;
 use crate::inventory::{Delivery, Member, Row};
 
@@ -115,7 +116,7 @@ impl<'a> Stand<'a> {
             target.or(goal)
         };
         let doubt = row.word().doubt(self.program.epoch.incarnation());
-        let goes_to = if touched { desired.delivery } else { target };
+        let awaited = placed.as_ref().filter(|_| !touched);
         let excluded = excluded(
             row,
             doubt,
@@ -135,7 +136,7 @@ impl<'a> Stand<'a> {
                     Held::ByList
                 }
                 Held::ByList | Held::Elsewhere
-                    if is_unfit(row, self.program, &rollout.family, goes_to) =>
+                    if is_unfit(row, self.program, &desired, awaited) =>
                 {
                     Held::Unfit
                 }
@@ -179,13 +180,25 @@ impl<'a> Stand<'a> {
     }
 }
 
-/// Whether it is a bridge that has yet to get this delivery, and cannot.
-fn is_unfit(row: &Row, program: &Program, family: &str, delivery: Option<Digest>) -> bool {
-    let is_new = |hash: &Digest| row.delivery.as_ref().is_none_or(|last| last.hash != *hash);
+/// Whether it is a bridge that has yet to get its config, and cannot. Until its wave, `target` is what counts.
+fn is_unfit(
+    row: &Row,
+    program: &Program,
+    desired: &Desired<&str>,
+    target: Option<&Placed<'_>>,
+) -> bool {
+    let is_new = |hash| row.delivery.as_ref().is_none_or(|last| last.hash != hash);
     row.many_collectors()
-        && delivery.filter(is_new).is_some_and(|hash| {
-            crate::bridge::unfit(row, family, program.resources.get(&hash)).is_some()
-        })
+        && match target {
+            Some(placed) => {
+                is_new(placed.target.delivery)
+                    && bridge::unfit(row, program, &placed.family.name, placed.target).is_some()
+            }
+            None => {
+                desired.delivery.is_some_and(is_new)
+                    && bridge::withheld(row, program, desired).is_some()
+            }
+        }
 }
 
 /// Should it have another owner than it has?

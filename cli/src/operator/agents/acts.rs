@@ -225,7 +225,28 @@ pub async fn uids(client: &Client, agents: &[String]) -> Result<Vec<String>, Fai
     for agent in agents {
         uids.push(uid(client, agent).await?);
     }
+    let mut names = agents
+        .iter()
+        .filter(|agent| uuid::Uuid::try_parse(agent).is_err());
+    if let Some(name) = names.next() {
+        require_all_partitions(client, name).await?;
+    }
     Ok(uids)
+}
+
+/// Reading resolves a name among the partitions that respond. That is too little for a change.
+async fn require_all_partitions(client: &Client, name: &str) -> Result<(), Failure> {
+    let request = api::ListAgentsRequest {
+        page_size: 1,
+        ..Default::default()
+    };
+    let list = async || client.agents().list_agents(request.clone()).await;
+    let page = client.call("list agents", list).await?;
+    if page.unreadable.iter().any(|partition| partition.missing) {
+        let what = format!("a partition cannot be read, and may have another agent `{name}`");
+        return Err(Failure::new(Code::Unreachable, what).hint("use the agent's UID"));
+    }
+    Ok(())
 }
 
 type Labels = (Vec<String>, BTreeMap<String, String>, Vec<String>);

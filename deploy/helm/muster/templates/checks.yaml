@@ -22,6 +22,29 @@
 {{- end }}
 {{- end }}
 
+{{- $names := list }}
+{{- $browsers := 0 }}
+{{- $usesCa := false }}
+{{- range .Values.sso.issuers }}
+{{- if has .name $names }}
+{{- fail (printf "sso.issuers has the name %q twice: rename one" .name) }}
+{{- end }}
+{{- $names = append $names .name }}
+{{- if .clientId }}{{ $browsers = add1 $browsers }}{{ end }}
+{{- $usesCa = or $usesCa (eq (toString .caFile) "/etc/muster/sso/ca.crt") }}
+{{- end }}
+{{- if gt (int $browsers) 1 }}
+{{- fail "sso.issuers has more than one clientId: people sign in with one issuer, so give the others an audience instead" }}
+{{- end }}
+{{- if ne $usesCa (not (empty .Values.sso.caSecret)) }}
+{{- fail "sso.caSecret and an issuer's `caFile: /etc/muster/sso/ca.crt` need each other: set both or neither" }}
+{{- end }}
+{{- range .Values.trustedProxies }}
+{{- if and (contains "/" .) (gt (int (base .)) (ternary 128 32 (contains ":" .))) }}
+{{- fail (printf "trustedProxies has %q, whose prefix is longer than its address: correct it" .) }}
+{{- end }}
+{{- end }}
+
 {{- with .Values.backup.s3 }}
 {{- if not .url }}
 {{- range $key, $value := omit . "region" }}

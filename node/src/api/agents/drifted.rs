@@ -70,7 +70,7 @@ impl Api {
             .map(|added| added.path.to_string())
             .collect();
         added.dedup();
-        if !added.is_empty() {
+        if !added.is_empty() && !row.many_collectors() {
             conditions.push(format!(
                 "local config: the host adds {}",
                 crate::checks::summed(&added)

@@ -13,7 +13,12 @@ impl Turn<'_> {
         let (Reason::RolledBack { rollout }, None) = (&desired.reason, desired.revision) else {
             return None;
         };
-        let delivery = self.agent.delivery.as_ref()?;
+        // A bridge applies each resource separately, so a rejected config may have changed some.
+        let delivery = self
+            .agent
+            .delivery
+            .as_ref()
+            .filter(|_| self.agent.bridge.is_none())?;
         let action = decide(&Outcome {
             state: state(delivery.state())?,
             error: &delivery.error,
