@@ -32,7 +32,7 @@ pub struct Managed {
 /// Where a config map comes from, which decides what it may drop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sender {
-    /// May drop created and adopted collectors. A preview has shown that.
+    /// May drop created and adopted collectors.
     Owner,
     /// May drop created collectors.
     Rollback,

@@ -170,7 +170,7 @@ fn next_id(node: &Node, known: impl Iterator<Item = u64>, wanted: Option<u64>) -
 }
 
 fn check(id: u64, known: &ClusterNode, disk: &[u8]) -> Result<(), Status> {
-    // Until then it may have the only copy of a partition.
+    // A removed node that still has replicas may hold the only copy of a partition.
     if known.gone {
         return Err(Status::failed_precondition(format!(
             "node {id} was removed from the cluster for good: give it an empty data directory and --join instead"

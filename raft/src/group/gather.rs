@@ -21,8 +21,8 @@ use crate::{ProposeError, StateMachine};
 /// processors are busy, more is gathered meanwhile than a longer wait would save.
 const GATHER: Duration = Duration::from_millis(100);
 
-/// Longest pause after a batch of several entries. A batch costs as much CPU as dozens of entries, and without a pause the
-/// proposers split into two halves that take turns. Pausing for as long as the commit took joins them at the same latency.
+/// Longest pause after a batch of several entries. Each batch has a fixed cost, so the group waits as long as the commit
+/// took for the proposers that it just answered to join the next one.
 const LINGER: Duration = Duration::from_millis(25);
 
 /// Gathered at most: entries, and the size with which no more are added.

@@ -241,7 +241,7 @@ fn without(text: &str, own: &[&str]) -> Option<String> {
     }))
 }
 
-/// As `str::replace`, which is several times slower on a config.
+/// As `str::replace`, whose searcher shows in the profile of a wave.
 fn replace(text: &str, from: &str, to: &str) -> String {
     let (mut replaced, mut done) = (String::with_capacity(text.len()), 0);
     for at in memmem::find_iter(text.as_bytes(), from) {
