@@ -1,9 +1,10 @@
 //! What gateways ask of this node: one stream each way, for everything.
 
 mod gateways;
+mod signs;
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use opentelemetry::trace::FutureExt;
@@ -23,12 +24,13 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
+use gateways::Queues;
 pub use gateways::{Gateways, Streams};
-use gateways::{Queues, Signs};
+pub use signs::Signs;
 
 use crate::cluster::Door;
 use crate::local::{Node, RegionReplicas, group_of};
-use crate::partition::{Error, Partition, Sign, chain};
+use crate::partition::{Error, chain};
 use crate::trace;
 
 /// A gateway that does not say who it is within this is none.
@@ -51,10 +53,6 @@ const REPORTS: usize = 16_384;
 
 /// Answers that go into one message, and agents whose records are changed together.
 const TOGETHER: usize = 512;
-
-/// What one gateway has told of agents of one partition and is still to be written down. What comes beyond is forgotten:
-/// who has left is silent, and who is back speaks again.
-const SIGNS: usize = 16_384;
 
 /// Messages to a gateway that wait; then the slow gateway is waited for.
 const WAITING: usize = 256;
@@ -171,7 +169,6 @@ struct Conversation {
     by: Option<NodeId>,
     down: mpsc::Sender<Result<Downward, Status>>,
     answers: mpsc::Sender<Answered>,
-    /// One for each partition, so that one without a quorum keeps none of the others waiting.
     signs: Arc<Signs>,
     places: Arc<Semaphore>,
 }
@@ -348,7 +345,8 @@ impl Conversation {
             if presences.introduction {
                 partition.introduced(&self.hello.gateway, &batch);
             } else {
-                self.to_note(partition, partition.heard(&self.hello.gateway, &batch));
+                let back = partition.heard(&self.hello.gateway, &batch);
+                self.signs.queue(&self.node, partition, back);
             }
         }
     }
@@ -358,22 +356,7 @@ impl Conversation {
             && let Some(partition) = self.replicas().of(uid)
         {
             let sign = partition.closed(uid, closed.connection, closed.clean);
-            self.to_note(partition, sign);
-        }
-    }
-
-    fn to_note(&self, partition: &Partition, signs: impl IntoIterator<Item = (Uid, Sign)>) {
-        for sign in signs {
-            let mut queues = self.signs.lock().unwrap_or_else(PoisonError::into_inner);
-            let queue = queues.entry(partition.number()).or_insert_with(|| {
-                let (queue, queued) = mpsc::channel(SIGNS);
-                let noting = note(self.node.clone(), partition.number(), queued);
-                tokio::spawn(self.node.stopping().run_until_cancelled_owned(noting));
-                queue
-            });
-            if queue.try_send(sign).is_err() {
-                self.node.gateways.unnoted.fetch_add(1, Ordering::Relaxed);
-            }
+            self.signs.queue(&self.node, partition, sign);
         }
     }
 
@@ -444,17 +427,6 @@ impl Conversation {
             if changes.changed().await.is_err() {
                 return;
             }
-        }
-    }
-}
-
-/// Stores what one gateway tells of a partition's agents, until its stream has ended.
-async fn note(node: Arc<Node>, partition: usize, mut queued: mpsc::Receiver<(Uid, Sign)>) {
-    let mut signs = Vec::new();
-    while queued.recv_many(&mut signs, TOGETHER).await > 0 {
-        let signs = signs.drain(..);
-        if let Some(replica) = node.replica(partition) {
-            replica.note(signs).await;
         }
     }
 }

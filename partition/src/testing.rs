@@ -25,18 +25,15 @@ use crate::{Config, Count, Counted, Partition};
 
 /// An empty partition that leads and holds a lease. No background task runs.
 pub async fn leader() -> Arc<Partition> {
+    leader_with(Config::default()).await
+}
+
+/// As [`leader`], with other settings.
+pub async fn leader_with(config: Config) -> Arc<Partition> {
     let index = Index::default();
     let log = Arc::new(MemoryLog::new(index.mirror()));
     let notices = tokio::sync::broadcast::channel(1).0;
-    let partition = Partition::new(
-        0,
-        log,
-        index,
-        Control::default(),
-        Config::default(),
-        notices,
-        false,
-    );
+    let partition = Partition::new(0, log, index, Control::default(), config, notices, false);
     crate::tasks::take_lead(&partition, 1).await;
     partition.renew_lease(Instant::now()).await;
     Arc::new(partition)

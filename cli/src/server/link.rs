@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use futures::Stream;
 use gateway::{Link, LinkError};
+use node::edge::Signs;
 use node::partition::{Error, chain};
 use node::{Node, RegionReplicas};
 use proto::edge;
@@ -23,13 +24,18 @@ pub struct Embedded {
     node: Arc<Node>,
     /// Those of the first region. One process runs all of them for as long as it lives.
     replicas: RegionReplicas,
+    signs: Signs,
 }
 
 impl Embedded {
     /// Over this node.
     pub fn new(node: Arc<Node>) -> Self {
         let replicas = node.region_replicas("");
-        Embedded { node, replicas }
+        Embedded {
+            node,
+            replicas,
+            signs: Signs::default(),
+        }
     }
 }
 
@@ -68,7 +74,7 @@ impl Link for Embedded {
             .filter_map(|presence| Some((Uid::from_wire(&presence.instance_uid).ok()?, presence)));
         for (partition, batch) in self.replicas.split(agents) {
             let back = partition.heard(super::serve::NAME, &batch);
-            partition.note(back).await;
+            self.signs.queue(&self.node, partition, back);
         }
     }
 
@@ -86,7 +92,7 @@ impl Link for Embedded {
     async fn closed(&self, uid: Uid, connection: u64, clean: bool) {
         if let Some(partition) = self.replicas.of(uid) {
             let sign = partition.closed(uid, connection, clean);
-            partition.note(sign).await;
+            self.signs.queue(&self.node, partition, sign);
         }
     }
 

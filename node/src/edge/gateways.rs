@@ -6,13 +6,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use proto::cluster::GatewayDescription;
 use proto::edge::{Answered, Downward};
-use proto::uid::Uid;
 use raft::NodeId;
 use tokio::sync::{Semaphore, mpsc};
 use tonic::Status;
 
-use super::REPORTS;
-use crate::partition::Sign;
+use super::{REPORTS, Signs};
 
 /// The gateways that are connected, with the streams of each: a new one may begin before the old one ends.
 #[derive(Default)]
@@ -33,9 +31,6 @@ pub(super) struct Queues {
     pub(super) region: String,
     pub(super) signs: Weak<Signs>,
 }
-
-/// One stream's queues of link changes, by partition.
-pub(super) type Signs = Mutex<BTreeMap<usize, mpsc::Sender<(Uid, Sign)>>>;
 
 /// The streams of all gateways together.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -116,13 +111,7 @@ impl Gateways {
             all.reports += REPORTS.saturating_sub(queues.places.available_permits());
             all.answers += waiting(&queues.answers);
             all.messages += waiting(&queues.down);
-            if let Some(signs) = queues.signs.upgrade() {
-                let signs = signs.lock().unwrap_or_else(PoisonError::into_inner);
-                all.signs += signs
-                    .values()
-                    .map(|queue| waiting(&queue.downgrade()))
-                    .sum::<usize>();
-            }
+            all.signs += queues.signs.upgrade().map_or(0, |signs| signs.waiting());
         }
         all
     }
@@ -137,7 +126,7 @@ fn waiting<T>(queue: &mpsc::WeakSender<T>) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{SIGNS, WAITING};
+    use super::super::WAITING;
     use super::*;
 
     #[test]
@@ -145,9 +134,8 @@ mod tests {
         let gateways = Gateways::default();
         let (down, _taken) = mpsc::channel(WAITING);
         let (answers, _answered) = mpsc::channel::<Answered>(REPORTS);
-        let (signs, _told) = mpsc::channel(SIGNS);
         let places = Arc::new(Semaphore::new(REPORTS));
-        let by_partition = Arc::new(Mutex::new(BTreeMap::from([(0, signs.clone())])));
+        let by_partition = Arc::new(Signs::default());
         let queues = Queues {
             region: String::new(),
             address: "10.0.0.7".to_owned(),

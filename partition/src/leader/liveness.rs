@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use futures::StreamExt;
 use proto::edge::{Presence, Report, notice};
-use proto::store::Link;
+use proto::store::{Agent, Link};
 use proto::uid::Uid;
 use state::partition::conversation::Known;
 use state::partition::liveness::{self, Late};
@@ -87,7 +87,7 @@ impl Partition {
                     Sign::Back => self.link(uid, Link::Connected, "heard again").await,
                     Sign::Left { connection } => {
                         let detail = "connection closed by the agent";
-                        let came_elsewhere = || !self.owns(uid, connection);
+                        let came_elsewhere = |_: &Agent| !self.owns(uid, connection);
                         self.link_unless(came_elsewhere, uid, Link::Left, detail)
                             .await;
                     }
@@ -186,17 +186,24 @@ impl Partition {
     }
 
     async fn link(&self, uid: Uid, link: Link, detail: &str) {
-        self.link_unless(
-            || link == Link::Lost && !self.core().is_lost(uid, self.monotonic_ms()),
-            uid,
-            link,
-            detail,
-        )
-        .await;
+        let is_past = |agent: &Agent| link == Link::Lost && !self.is_still_lost(uid, agent);
+        self.link_unless(is_past, uid, link, detail).await;
+    }
+
+    /// Presence learns of a report only after it is stored. Until then, only the record shows that the agent has just arrived.
+    fn is_still_lost(&self, uid: Uid, agent: &Agent) -> bool {
+        now_ms().abs_diff(agent.last_seen_ms) >= self.lost_after_ms()
+            && self.core().is_lost(uid, self.monotonic_ms())
     }
 
     /// `is_past`: it is not so any more. Asked each time before it is stored.
-    async fn link_unless(&self, is_past: impl Fn() -> bool, uid: Uid, link: Link, detail: &str) {
+    async fn link_unless(
+        &self,
+        is_past: impl Fn(&Agent) -> bool,
+        uid: Uid,
+        link: Link,
+        detail: &str,
+    ) {
         let through = match link {
             // It has said so itself.
             Link::Left => Through::Leader,
@@ -204,7 +211,7 @@ impl Partition {
         };
         let changed = self
             .change_through(through, uid, (String::new(), vec![]), |agent| {
-                if is_past() {
+                if is_past(agent) {
                     return None;
                 }
                 liveness::link(agent, link, detail, now_ms())
@@ -313,8 +320,35 @@ mod tests {
         let partition = with_agent().await;
         partition.heard("g", &speaks(1, 1));
         for (link, back) in [(Link::Left, 0), (Link::Lost, 1)] {
-            partition.link_unless(|| false, uid(), link, "").await;
+            partition.link_unless(|_| false, uid(), link, "").await;
             assert_eq!(partition.heard("g", &speaks(1, 1)).len(), back, "{link:?}");
+        }
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn an_agent_is_not_lost_between_the_commit_of_its_registration_and_the_response() {
+        let partition = testing::leader_with(crate::Config {
+            agent_interval: Duration::from_secs(1),
+            ..crate::Config::default()
+        })
+        .await;
+        // Until then, the leader's own grace period covers every agent.
+        let timeout_ms = partition.lost_after_ms();
+        tokio::time::sleep(Duration::from_millis(timeout_ms)).await;
+        for (byte, age_ms, link) in [(1, 0, Link::Connected), (2, timeout_ms, Link::Lost)] {
+            let uid = Uid::from_wire(&[byte; 16]).unwrap();
+            let agent = Agent {
+                uid: uid.as_bytes().to_vec(),
+                link: Link::Connected.into(),
+                last_seen_ms: now_ms() - age_ms,
+                ..Agent::default()
+            };
+            let write = put(table::AGENT, *uid.as_bytes(), 0, &agent);
+            let stored = partition.ledger.propose(entry(vec![write], vec![]));
+            stored.await.unwrap();
+            assert!(partition.is_lost_after(uid, 0), "presence has not seen it");
+            partition.link(uid, Link::Lost, "silent").await;
+            assert_eq!(partition.agent(uid).unwrap().unwrap().1.link(), link);
         }
     }
 

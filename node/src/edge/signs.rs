@@ -1,0 +1,109 @@
+//! Queues the returns and departures that one gateway reports until they are stored.
+//!
+//! Presence must never wait for these writes. Every other agent of that gateway would look silent meanwhile, be marked lost,
+//! and add two more writes.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use proto::uid::Uid;
+use tokio::sync::mpsc;
+
+use super::TOGETHER;
+use crate::local::Node;
+use crate::partition::{Partition, Sign};
+
+/// The length of one partition's queue. Further signs are dropped: an agent that left times out, and one that is back
+/// reports again.
+const QUEUED_MAX: usize = 16_384;
+
+type Queue = mpsc::Sender<(Uid, Sign)>;
+
+/// One queue for each partition, so that one without quorum does not delay the others.
+#[derive(Default)]
+pub struct Signs(Mutex<BTreeMap<usize, Queue>>);
+
+impl Signs {
+    /// Returns at once. A background task stores the signs in order, unless the node stops first.
+    pub fn queue(
+        &self,
+        node: &Arc<Node>,
+        partition: &Partition,
+        signs: impl IntoIterator<Item = (Uid, Sign)>,
+    ) {
+        for sign in signs {
+            let mut queues = self.queues();
+            let queue = queues.entry(partition.number()).or_insert_with(|| {
+                let (queue, queued) = mpsc::channel(QUEUED_MAX);
+                let storing = store(node.clone(), partition.number(), queued);
+                tokio::spawn(node.stopping().run_until_cancelled_owned(storing));
+                queue
+            });
+            if queue.try_send(sign).is_err() {
+                node.gateways.unnoted.fetch_add(1, Ordering::Relaxed);
+            }
+        }
+    }
+
+    pub(super) fn waiting(&self) -> usize {
+        let waiting = |queue: &Queue| queue.max_capacity() - queue.capacity();
+        self.queues().values().map(waiting).sum()
+    }
+
+    fn queues(&self) -> MutexGuard<'_, BTreeMap<usize, Queue>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+async fn store(node: Arc<Node>, partition: usize, mut queued: mpsc::Receiver<(Uid, Sign)>) {
+    let mut signs = Vec::new();
+    while queued.recv_many(&mut signs, TOGETHER).await > 0 {
+        let signs = signs.drain(..);
+        if let Some(replica) = node.replica(partition) {
+            replica.note(signs).await;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use proto::store::{Agent, Link};
+
+    use super::*;
+    use crate::ledger::{entry, put, table};
+
+    // On one thread, the background task runs only while the test awaits.
+    #[tokio::test]
+    async fn signs_are_stored_in_the_background_and_a_full_queue_drops_the_rest() {
+        let directory = tempfile::tempdir().unwrap();
+        let node = Node::alone(directory.path()).await;
+        let uid = Uid::from_wire(&[7; 16]).unwrap();
+        let partition = node.partition(uid);
+        let lost = Agent {
+            uid: uid.as_bytes().to_vec(),
+            link: Link::Lost.into(),
+            ..Agent::default()
+        };
+        let write = put(table::AGENT, *uid.as_bytes(), 0, &lost);
+        let stored = partition.ledger.propose(entry(vec![write], vec![]));
+        stored.await.unwrap();
+        let link = || partition.agent(uid).unwrap().unwrap().1.link();
+
+        let signs = Signs::default();
+        signs.queue(&node, &partition, vec![(uid, Sign::Back); QUEUED_MAX + 2]);
+        assert_eq!((signs.waiting(), link()), (QUEUED_MAX, Link::Lost));
+        assert_eq!(node.gateways.streams().unnoted, 2);
+
+        let drained = async {
+            while signs.waiting() > 0 || link() != Link::Connected {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        };
+        let drained = tokio::time::timeout(Duration::from_secs(30), drained).await;
+        assert!(drained.is_ok(), "{} waiting, {:?}", signs.waiting(), link());
+        node.stop().await;
+    }
+}
