@@ -222,6 +222,29 @@ async fn a_snapshot_lets_the_log_go_and_is_found_again() {
     assert!(published.lock().unwrap().values().all(|value| value == "3"));
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn groups_that_are_due_together_all_get_their_snapshots_even_if_one_stops() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = open(dir.path());
+    let config = GroupConfig {
+        snapshot_entries: 100,
+        ..Default::default()
+    };
+    let mut groups = Vec::new();
+    for id in 1..=5 {
+        groups.push(start_with(&store, id, config.clone()).await.0);
+    }
+    for round in 1..=2 {
+        for group in &groups {
+            let entries = (0..200).map(|n| entry(n, round)).collect();
+            assert!(group.propose_many(entries).await.iter().all(Result::is_ok));
+        }
+        groups.remove(0).shutdown().await;
+        let is_covered = |group: &Group<Kv>| group.status().snapshot >= Some(round * 200 - 100);
+        eventually("a snapshot of each", || groups.iter().all(is_covered)).await;
+    }
+}
+
 /// As [`Kv`], one version older.
 #[derive(Default)]
 struct OldKv(Kv);

@@ -236,12 +236,17 @@ fn place(
     }
 }
 
-/// Leaders, so that no node leads two groups more than another one that could.
+/// The work of leading a group. The control group counts for less than a partition, whose leader evaluates every report.
+fn weight(group: u32) -> usize {
+    if group == 0 { 1 } else { 2 }
+}
+
+/// Moves leaders for as long as that makes the nodes' work more even.
 fn spread(now: &mut Cluster, steps: &mut Vec<Step>) {
     let mut leads: BTreeMap<u64, usize> = now.nodes.keys().map(|node| (*node, 0)).collect();
-    for state in now.groups.values() {
+    for (group, state) in &now.groups {
         if let Some(leader) = state.leader {
-            *leads.entry(leader).or_default() += 1;
+            *leads.entry(leader).or_default() += weight(*group);
         }
     }
     let fit = now.nodes.keys().copied().filter(|node| now.may_lead(*node));
@@ -267,7 +272,7 @@ fn spread(now: &mut Cluster, steps: &mut Vec<Step>) {
                 .filter(|node| **node != from && fit.contains(node))
                 .min_by_key(|node| (lacks(node), of(node)))?;
             let forced = !fit.contains(&from) || lacks(&from) && !lacks(to);
-            let fairer = of(&from) >= of(to) + 2 && (!lacks(to) || lacks(&from));
+            let fairer = of(&from) > of(to) + weight(*group) && (!lacks(to) || lacks(&from));
             (forced || fairer).then_some((of(&from), *group, from, *to))
         });
         let Some((_, group, from, to)) =
@@ -279,8 +284,8 @@ fn spread(now: &mut Cluster, steps: &mut Vec<Step>) {
         if let Some(state) = now.groups.get_mut(&group) {
             state.leader = Some(to);
         }
-        *leads.entry(from).or_default() -= 1;
-        *leads.entry(to).or_default() += 1;
+        *leads.entry(from).or_default() -= weight(group);
+        *leads.entry(to).or_default() += weight(group);
     }
 }
 
@@ -434,6 +439,16 @@ mod tests {
             assert_eq!(leads(&cluster, node), 3);
         }
         assert_eq!(by_itself(&cluster), None);
+    }
+
+    #[test]
+    fn no_node_of_nine_leads_two_of_the_eight_partitions() {
+        let mut cluster = carried_out(founded());
+        cluster.nodes.extend((4..=9).map(|node| (node, HERE)));
+        let cluster = carried_out(cluster);
+        let partitions = cluster.groups.range(1..);
+        let leaders: BTreeSet<_> = partitions.map(|(_, group)| group.leader).collect();
+        assert_eq!(leaders.len(), 8, "{cluster:#?}");
     }
 
     #[test]

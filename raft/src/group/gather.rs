@@ -21,9 +21,9 @@ use crate::{ProposeError, StateMachine};
 /// processors are busy, more is gathered meanwhile than a longer wait would save.
 const GATHER: Duration = Duration::from_millis(100);
 
-/// Longest pause after a batch of several entries. Each batch has a fixed cost, so the group waits as long as the commit
-/// took for the proposers that it just answered to join the next one.
-const LINGER: Duration = Duration::from_millis(25);
+/// Longest pause after a batch of several entries. Each batch has a fixed cost, so the group waits twice as long as the
+/// commit took for the proposers that it just answered to join the next one.
+const LINGER: Duration = Duration::from_millis(100);
 
 /// Gathered at most: entries, and the size with which no more are added.
 const ENTRIES_MAX: usize = 4096;
@@ -86,7 +86,7 @@ pub(super) async fn run<M: StateMachine>(
         });
         let _under_way = tokio::time::timeout(GATHER, answered).await;
         if lingers {
-            tokio::time::sleep(began.elapsed().min(LINGER)).await;
+            tokio::time::sleep((2 * began.elapsed()).min(LINGER)).await;
         }
     }
 }

@@ -86,6 +86,7 @@ async fn run<M: StateMachine>(
             config.clone(),
             Arc::clone(&parts.backlog),
             shelf.clone(),
+            Arc::clone(&store.snapshot_turn),
         ))
         .abort_handle(),
     ];
@@ -275,6 +276,7 @@ async fn trigger<M: StateMachine>(
     config: GroupConfig,
     backlog: Arc<AtomicU64>,
     shelf: Weak<Shelf>,
+    turn: Arc<tokio::sync::Mutex<()>>,
 ) {
     let mut tick = tokio::time::interval(TRIGGER_INTERVAL);
     tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -285,10 +287,21 @@ async fn trigger<M: StateMachine>(
         let applied = metrics.last_applied.map_or(0, |id| id.index + 1);
         let entries = applied.saturating_sub(covered);
         let size = shelf.upgrade().map_or(0, |shelf| shelf.bytes());
-        let due = is_snapshot_due(&config, entries, backlog.load(Ordering::Relaxed), size);
-        if due && raft.trigger().snapshot().await.is_err() {
+        if !is_snapshot_due(&config, entries, backlog.load(Ordering::Relaxed), size) {
+            continue;
+        }
+        let _turn = turn.lock().await;
+        // The leader may have sent one meanwhile.
+        if current(&raft).snapshot != metrics.snapshot {
+            continue;
+        }
+        if raft.trigger().snapshot().await.is_err() {
             return;
         }
+        let wait = raft.wait(Some(config.snapshot_timeout));
+        let built = wait.metrics(|now| now.snapshot != metrics.snapshot, "build a snapshot");
+        // If it takes too long or the core stops, the next group gets its turn all the same.
+        let _late_or_stopped = built.await;
     }
 }
 

@@ -86,6 +86,9 @@ pub(crate) struct Shared {
     pub queue: Arc<Queue>,
     pub stop: Arc<FailStop>,
     pub snapshots: PathBuf,
+    /// Held while a group builds a routine snapshot. Groups with equal load are due together, and a thread for each would
+    /// take the cores from the threads that serve requests.
+    pub snapshot_turn: Arc<tokio::sync::Mutex<()>>,
     /// See [`Store::on_commit`].
     pub commit_observer: OnceLock<CommitObserver>,
     id: StoreId,
@@ -153,6 +156,7 @@ impl Store {
             queue,
             stop,
             snapshots,
+            snapshot_turn: Arc::default(),
             id,
             incoming,
             running: Mutex::new(BTreeSet::new()),
