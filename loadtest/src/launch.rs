@@ -26,6 +26,7 @@ use tokio::sync::{oneshot, watch};
 use crate::cli::scenario::{Common, Output, ReportArgs, ScenarioCommand};
 use crate::run;
 
+const BAD_OPTION: u8 = 2;
 const FAILED_CHECK: u8 = 3;
 /// Time for the workers to start before the plan does.
 const HEAD_START: Duration = Duration::from_millis(500);
@@ -60,11 +61,31 @@ pub async fn scenario(args: &ScenarioCommand) -> anyhow::Result<ExitCode> {
     if let (Some(index), Some(start)) = (common.worker, common.start_at) {
         return work(args, &args.plan(start)?, index).await;
     }
+    if let Err(error) = check_options(args) {
+        eprintln!("error: {error:#}");
+        return Ok(ExitCode::from(BAD_OPTION));
+    }
     let probes = probes(common).await?;
     let start = common.start_at.unwrap_or(SystemTime::now() + HEAD_START);
     let plan = args.plan(start)?;
+    let results = Box::pin(coordinate(args, &plan, start, probes)).await?;
+    if plan.shards == 1 {
+        return conclude(&results, &common.output);
+    }
+    write(common.output.json.as_deref(), || {
+        Ok(serde_json::to_string(&results)?)
+    })?;
+    eprintln!(
+        "This shard is done. For the verdict, run `muster-loadtest report` on the files of all shards."
+    );
+    Ok(ExitCode::SUCCESS)
+}
+
+fn check_options(args: &ScenarioCommand) -> anyhow::Result<()> {
+    let (common, now) = (args.common(), SystemTime::now());
+    args.plan(now)?;
     ensure!(
-        start > SystemTime::now(),
+        common.start_at.is_none_or(|start| start > now),
         "--start-at is in the past: give a later time, in UTC"
     );
     for path in [&common.output.json, &common.output.html]
@@ -80,17 +101,7 @@ pub async fn scenario(args: &ScenarioCommand) -> anyhow::Result<ExitCode> {
             path.display()
         );
     }
-    let results = Box::pin(coordinate(args, &plan, start, probes)).await?;
-    if plan.shards == 1 {
-        return conclude(&results, &common.output);
-    }
-    write(common.output.json.as_deref(), || {
-        Ok(serde_json::to_string(&results)?)
-    })?;
-    eprintln!(
-        "This shard is done. For the verdict, run `muster-loadtest report` on the files of all shards."
-    );
-    Ok(ExitCode::SUCCESS)
+    Ok(())
 }
 
 pub fn report(args: &ReportArgs) -> anyhow::Result<ExitCode> {

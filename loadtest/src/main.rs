@@ -12,6 +12,10 @@ use muster_loadtest::bench::{self, Outcome, Plan, bare::BareServer};
 
 use cli::{Cli, Command};
 
+/// With glibc's allocator, a tenth of a large fleet's CPU goes into allocation.
+#[global_allocator]
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+
 #[tokio::main]
 async fn main() -> ExitCode {
     tracing_subscriber::fmt()

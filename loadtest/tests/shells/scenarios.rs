@@ -224,6 +224,21 @@ async fn without_a_command_only_the_lost_regions_connections_close() {
 }
 
 #[tokio::test]
+async fn options_that_contradict_each_other_exit_with_2() {
+    let dir = tempdir().unwrap();
+    let regions = "--region east=http://127.0.0.1:1 --region west=http://127.0.0.1:1";
+    for (options, message) in [
+        ("--lose north", "--lose north is not a region"),
+        ("--lose east --outage 1h", "--outage"),
+        ("--lose east --json none/out.json", "cannot write"),
+    ] {
+        let words = format!("scenario region-loss {QUICK} {regions} {options}");
+        let text = ends_with(2, start(dir.path(), &words, &[])).await;
+        assert!(text.contains(message), "{text}");
+    }
+}
+
+#[tokio::test]
 async fn an_interrupted_region_loss_is_repaired_and_fails() {
     let (east, west, dir) = (
         Server::start().await,
