@@ -128,7 +128,7 @@ impl fmt::Display for Obstacle {
                 "it is an opamp-bridge, and the config is not a set of OpenTelemetryCollector resources",
             ),
             Obstacle::Unlisted => f.write_str(
-                "the bridge has not listed its collectors: enable its ReportsHealth capability",
+                "the bridge has not listed its collectors: it needs the ReportsHealth capability, good health and at most 256 collectors",
             ),
             Obstacle::WouldDelete(keys) => {
                 let mut named = keys[..keys.len().min(NAMED_MAX)].join(", ");

@@ -150,7 +150,12 @@ fn wave(wave: &WaveRollout, waits: Option<&str>, look: &Look) -> Vec<String> {
     );
     // Of a wave that has not begun there is nothing more to say, of one that passed no more than its exceptions.
     if sum(&counts, Kind::Waiting) < wave.agents && sum(&counts, Kind::Good) < wave.agents {
-        line += &format!("  {}", words(&counts, look));
+        let counted = match counts == Default::default() {
+            // Its members are in partitions that could not be read.
+            true => "not counted".to_owned(),
+            false => words(&counts, look),
+        };
+        line += &format!("  {counted}");
     }
     let mut lines = vec![line];
     let below = match (wave.state.as_str(), remark(wave), waits) {

@@ -18,7 +18,7 @@ pub fn plans(answer: &api::ListPlansResponse, look: &Look) -> String {
     table(
         &headers,
         answer.plans.iter().map(|plan| {
-            let mut waves: Vec<String> = plan.waves.iter().map(|wave| clean(wave)).collect();
+            let mut waves = waves(plan);
             waves.extend(plan.implicit_last_wave.then(|| "rest".to_owned()));
             let mut row = vec![
                 clean(&plan.name),
@@ -41,10 +41,10 @@ pub fn plan(plan: &api::Plan, look: &Look) -> String {
         text += ", urgent";
     }
     text += &format!("\nroles go {}\n", roles(plan.interleave));
-    for (index, wave) in plan.waves.iter().enumerate() {
+    for (index, wave) in waves(plan).iter().enumerate() {
         let gate = plan.gates.get(index).map(|gate| clean(gate));
         let gate = gate.unwrap_or_default();
-        text += &format!("  wave {}: {}; {gate}\n", index + 1, clean(wave));
+        text += &format!("  wave {}: {wave}; {gate}\n", index + 1);
     }
     if plan.implicit_last_wave {
         let last = plan.waves.len();
@@ -54,6 +54,25 @@ pub fn plan(plan: &api::Plan, look: &Look) -> String {
         );
     }
     text + &format!("when a gate fails: {}\n", clean(&plan.on_stop))
+}
+
+fn waves(plan: &api::Plan) -> Vec<String> {
+    let waves = plan.waves.iter().enumerate();
+    waves
+        .map(|(at, wave)| clean(wave) + &scope(plan.wave_specs.get(at)))
+        .collect()
+}
+
+/// The selector and zone that a wave is limited to, each with a leading space.
+pub fn scope(wave: Option<&api::WaveSpec>) -> String {
+    let mut text = String::new();
+    if let Some(wave) = wave.filter(|wave| !wave.selector.is_empty()) {
+        text += &format!(" where `{}`", clean(&wave.selector));
+    }
+    if let Some(wave) = wave.filter(|wave| !wave.zone.is_empty()) {
+        text += &format!(" in zone {}", clean(&wave.zone));
+    }
+    text
 }
 
 fn roles(interleave: bool) -> &'static str {
@@ -85,6 +104,22 @@ mod tests {
             "asks\nroles go one after the other\n  wave 1: 1 soak 1s; 99% converged, person `ben` passes\n  \
              wave 2: 100% soak 0s; 99% converged\nwhen a gate fails: hold\n"
         );
+    }
+
+    #[test]
+    fn a_wave_shows_its_selector_and_zone() {
+        let limited = api::Plan {
+            waves: vec!["100% soak 1s".into()],
+            wave_specs: vec![api::WaveSpec {
+                selector: "region = eu".into(),
+                zone: "eu-1".into(),
+                ..Default::default()
+            }],
+            ..Default::default()
+        };
+        let text = plan(&limited, &Look::default());
+        let wave = "wave 1: 100% soak 1s where `region = eu` in zone eu-1;";
+        assert!(text.contains(wave), "{text}");
     }
 
     #[test]

@@ -153,7 +153,11 @@ fn role(place: usize, role: &api::RolePreview, look: &Look) -> String {
         let size = if wave.size.is_empty() {
             String::new()
         } else {
-            format!(" ({})", clean(&wave.size))
+            format!(
+                " ({}{})",
+                clean(&wave.size),
+                super::plans::scope(wave.spec.as_ref())
+            )
         };
         let examples = look.names.such_as(&wave.examples);
         text += &format!(

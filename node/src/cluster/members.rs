@@ -656,6 +656,13 @@ mod tests {
     }
 
     #[test]
+    fn a_change_that_reached_a_former_leader_waits_for_the_election() {
+        let moved = raft::ChangeError::NotLeader { leader: None };
+        assert!(is_leaderless(&moved.to_string()) && is_leaderless(NO_LEADER));
+        assert!(!is_leaderless("no such group"));
+    }
+
+    #[test]
     fn a_founder_that_was_lost_before_it_registered_can_be_removed() {
         let mut documents = Documents::default();
         let unknown = removal(&documents, 3, false, "ana", "").unwrap_err();

@@ -7,6 +7,7 @@ use proto::api::{Cluster, ClusterGroup, ClusterRegion};
 use state::layout::{REGIONS_MAX, Region};
 
 use crate::cluster::plan;
+use crate::local::group_of;
 
 /// Adds regions, zones and their problems to a status whose groups are in order of their IDs.
 pub(super) fn describe(cluster: &mut Cluster, state: &plan::Cluster) {
@@ -78,6 +79,12 @@ pub(super) fn remarks(state: &plan::Cluster) -> Vec<String> {
     let mut remarks = Vec::new();
     for region in regions {
         remarks.extend(ignored_options(state, region));
+        remarks.extend(zone_majority(state, region).map(|zone| {
+            format!(
+                "zone {zone} has a majority of a partition's voters, so losing it stops that partition: put the nodes of region {} in three zones, then `muster cluster apply`",
+                region.name
+            )
+        }));
         let nodes = storing(state, &region.name).count();
         // A cluster of fewer than three nodes has a remark of its own.
         if nodes < region.replication_factor && state.staying().count() >= 3 {
@@ -96,6 +103,7 @@ pub(super) fn remarks(state: &plan::Cluster) -> Vec<String> {
             )
         }));
     }
+    remarks.extend(conflicting_options(state));
     let is_new = |node| state.layout.region(state.region_of(node)).is_none();
     if state
         .staying()
@@ -127,15 +135,56 @@ fn ignored_options(state: &plan::Cluster, region: &Region) -> Option<String> {
     ))
 }
 
+/// Nodes of a region that is yet to be created, which disagree on a setting that cannot be changed afterwards.
+fn conflicting_options(state: &plan::Cluster) -> Vec<String> {
+    let mut given: BTreeMap<(&str, &str), BTreeSet<u32>> = BTreeMap::new();
+    for node in state.staying() {
+        let region = state.region_of(node);
+        let placement = state.placements.get(&node);
+        let Some(placement) = placement.filter(|_| state.layout.region(region).is_none()) else {
+            continue;
+        };
+        for (flag, value) in [
+            ("--partitions", placement.partitions),
+            ("--replication-factor", placement.replication_factor),
+        ] {
+            let values = given.entry((region, flag)).or_default();
+            values.extend((value != 0).then_some(value));
+        }
+    }
+    let conflicts = given.into_iter().filter(|(_, values)| values.len() > 1);
+    conflicts
+        .map(|((region, flag), _)| {
+            format!(
+                "the nodes of region {region} differ in {flag}: restart them with one value before you create the region"
+            )
+        })
+        .collect()
+}
+
+/// A zone whose loss would leave one of the region's partitions without a quorum, if the region has several zones.
+fn zone_majority<'a>(state: &'a plan::Cluster, region: &Region) -> Option<&'a str> {
+    let zone_of = |node: u64| state.placements.get(&node).map_or("", |p| p.zone.as_str());
+    let zones: BTreeSet<&str> = storing(state, &region.name).map(zone_of).collect();
+    let mut groups = (region.partitions.clone()).filter_map(|at| state.groups.get(&group_of(at).0));
+    let majority =
+        groups.find_map(|group| majority(&group.voters, zone_of).filter(|zone| !zone.is_empty()));
+    majority.filter(|_| zones.len() > 1)
+}
+
 /// The region whose loss would leave the control group without a quorum.
 fn control_majority(state: &plan::Cluster) -> Option<&str> {
-    let voters = &state.groups.get(&0)?.voters;
-    let mut by_region: BTreeMap<&str, usize> = BTreeMap::new();
+    majority(&state.groups.get(&0)?.voters, |node| state.region_of(node))
+}
+
+/// The failure domain that has at least half of the voters.
+fn majority<'a>(voters: &BTreeSet<u64>, domain_of: impl Fn(u64) -> &'a str) -> Option<&'a str> {
+    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     for voter in voters {
-        *by_region.entry(state.region_of(*voter)).or_default() += 1;
+        *counts.entry(domain_of(*voter)).or_default() += 1;
     }
-    let mut regions = by_region.into_iter();
-    regions.find_map(|(region, count)| (2 * count >= voters.len()).then_some(region))
+    let mut domains = counts.into_iter();
+    domains.find_map(|(domain, count)| (2 * count >= voters.len()).then_some(domain))
 }
 
 #[cfg(test)]
@@ -148,6 +197,11 @@ mod tests {
     /// Nodes with these options, whose control group has one voter.
     fn status(placements: &[Placement]) -> Cluster {
         let (mut cluster, mut state) = (Cluster::default(), plan::Cluster::default());
+        let partition = plan::GroupState {
+            voters: (1..).take(placements.len().min(3)).collect(),
+            ..plan::GroupState::default()
+        };
+        state.groups.insert(1, partition);
         for (id, placement) in (1..).zip(placements) {
             let responding = plan::NodeState {
                 answers: true,
@@ -183,6 +237,35 @@ mod tests {
             ]
         );
         assert_eq!(waits_for(2), Vec::<String>::new(), "there are no others");
+    }
+
+    #[test]
+    fn a_zone_with_a_majority_of_voters_is_named_where_there_are_several_zones() {
+        let remarks = |zones: [&str; 3]| {
+            let placement = |zone: &str| Placement {
+                zone: zone.to_owned(),
+                ..Placement::default()
+            };
+            status(&zones.map(placement)).remarks.concat()
+        };
+        assert!(remarks(["a", "b", "b"]).starts_with("zone b has a majority"));
+        for zones in [["a", "b", "c"], ["a", "a", "a"], ["", "", "a"]] {
+            assert_eq!(remarks(zones), "", "{zones:?}");
+        }
+    }
+
+    #[test]
+    fn nodes_of_a_new_region_that_differ_in_their_partition_count_are_named() {
+        let remarks = |counts: [u32; 2]| {
+            let placement = |partitions| Placement {
+                region: "eu".to_owned(),
+                partitions,
+                ..Placement::default()
+            };
+            status(&counts.map(placement)).remarks.concat()
+        };
+        assert!(remarks([4, 16]).starts_with("the nodes of region eu differ in --partitions"));
+        assert_eq!(remarks([4, 4]) + &remarks([4, 0]), "");
     }
 
     #[test]
