@@ -36,6 +36,9 @@ const CALL: Duration = Duration::from_secs(2);
 /// The same for a verb, which waits until nothing contrary can be sent any more.
 const VERB: Duration = Duration::from_secs(7);
 
+/// Each verb must succeed more often than this.
+const FEW_VERBS: usize = 1;
+
 /// An operator at one of the gateways.
 struct Client {
     number: usize,
@@ -131,7 +134,13 @@ impl Client {
     async fn run_verbs(self, rollout: String, until: Instant) {
         let verbs = [Op::Pause, Op::Resume, Op::Halt, Op::Pause, Op::Resume];
         for (turn, verb) in verbs.into_iter().cycle().enumerate().skip(self.number) {
-            if Instant::now() >= until {
+            // A verb takes seconds and clients undo each other's, so a fixed time can pass with too few of one kind.
+            let has_enough = |verb: &Op| self.history.count(*verb, Outcome::Ok) > FEW_VERBS;
+            let end = match verbs.iter().all(has_enough) {
+                true => until,
+                false => until + RUN,
+            };
+            if Instant::now() >= end {
                 return;
             }
             self.order(&rollout, verb, format!("c{}-{turn}", self.number))
@@ -245,7 +254,7 @@ async fn is_one_history(clients: Vec<JoinHandle<()>>, history: &History, checker
     for client in clients {
         client.await.unwrap();
     }
-    let verbs = [Op::Pause, Op::Resume, Op::Halt].map(|verb| (verb, 1));
+    let verbs = [Op::Pause, Op::Resume, Op::Halt].map(|verb| (verb, FEW_VERBS));
     for (op, few) in [(Op::Read, 50), (Op::Write, 50)].into_iter().chain(verbs) {
         let done = history.count(op, Outcome::Ok);
         assert!(done > few, "{done} × {op:?}: too few to show anything");

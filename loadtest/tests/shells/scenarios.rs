@@ -230,7 +230,7 @@ async fn options_that_contradict_each_other_exit_with_2() {
     for (options, message) in [
         ("--lose north", "--lose north is not a region"),
         ("--lose east --outage 1h", "--outage"),
-        ("--lose east --json none/out.json", "cannot write"),
+        ("--lose east --html none/out.html", "cannot write"),
     ] {
         let words = format!("scenario region-loss {QUICK} {regions} {options}");
         let text = ends_with(2, start(dir.path(), &words, &[])).await;
