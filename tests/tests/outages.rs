@@ -1,0 +1,1 @@
+//! Gates tell a bad revision from an outage.

@@ -1,0 +1,1 @@
+//! Diffs, previews, imports and lists say what is true.

@@ -1,0 +1,1 @@
+//! Muster behind load balancers, and with identity providers and object stores as they really behave.
