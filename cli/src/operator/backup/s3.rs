@@ -273,7 +273,9 @@ fn connect(bucket: &str, variables: &[(String, String)]) -> Result<AmazonS3, Fai
     };
     let mut builder = AmazonS3Builder::new()
         .with_client_options(options)
-        .with_retry(retry);
+        .with_retry(retry)
+        // The library would send `POST ?delete` even for one object, which some S3-compatible stores lack.
+        .with_disable_bulk_delete(true);
     for (name, value) in variables {
         let Ok(key) = name.to_lowercase().parse() else {
             continue;
