@@ -137,12 +137,11 @@ test('new keys work at once, withdrawn ones stop, and known ones outlast an outa
   expect((await whoIs(server, tokens[0] ?? '')).status).toBe(200)
 })
 
-test('a wrong issuer URL stops the start', async ({ site }) => {
+test('a provider that calls itself by another URL stops the start', async ({ site }) => {
   const server = await Server.create(true)
   const issuer = { name: 'corp', clientId: CLIENT_ID, roles: [{ group: 'staff', role: 'viewer' }] }
-  for (const url of [`${site.people.url}/`, `${site.people.url}/typo`]) {
-    await expect(server.start({ sso: { issuers: [{ ...issuer, url }] } })).rejects.toThrow('issuers[0].url')
-  }
+  const url = `${site.people.url}/`
+  await expect(server.start({ sso: { issuers: [{ ...issuer, url }] } })).rejects.toThrow('issuers[0].url')
   await server.dispose()
 })
 

@@ -13,6 +13,15 @@ use crate::http_client::secure_url;
 const ISSUERS_MAX: usize = 16;
 /// A caller's roles travel to the node in one header.
 const RULES_MAX: usize = 1_000;
+/// The domains of Entra ID's issuers, in the global and national clouds.
+const ENTRA_DOMAINS: [&str; 6] = [
+    ".microsoftonline.com",
+    ".microsoftonline.us",
+    ".microsoftonline.cn",
+    ".chinacloudapi.cn",
+    ".windows.net",
+    ".ciamlogin.com",
+];
 
 /// The trusted issuers.
 #[derive(Debug, Deserialize)]
@@ -33,6 +42,7 @@ pub(crate) struct IssuerConfig {
     name_claim: Option<String>,
     groups_claim: Option<String>,
     pub ca_file: Option<PathBuf>,
+    pub token_file: Option<PathBuf>,
     pub roles: Vec<Rule>,
 }
 
@@ -131,6 +141,21 @@ impl IssuerConfig {
         self.name_claim.as_deref().unwrap_or(default)
     }
 
+    /// Whether a token that names these clients, in `aud` and `azp`, is a workload's and not a person's sign-in.
+    pub fn is_for_workloads(&self, names: impl Fn(&str) -> bool) -> bool {
+        let named = |client: &Option<String>| client.as_deref().is_some_and(&names);
+        named(&self.audience) && !named(&self.client_id) && !named(&self.cli_client_id)
+    }
+
+    /// Whether callers are named by a claim that the provider documents as unfit for authorisation.
+    pub fn has_mutable_names(&self) -> bool {
+        let url = secure_url(&self.url).ok();
+        let host = url.as_ref().and_then(|url| url.host_str()).unwrap_or("");
+        let mutable = ["email", "preferred_username", "upn", "unique_name", "name"];
+        ENTRA_DOMAINS.iter().any(|domain| host.ends_with(domain))
+            && mutable.contains(&self.name_claim())
+    }
+
     pub fn groups_claim(&self) -> &str {
         self.groups_claim.as_deref().unwrap_or("groups")
     }
@@ -172,6 +197,22 @@ impl Rule {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn entra_id_needs_an_immutable_name_claim() {
+        for (host, claim, is_mutable) in [
+            ("login.microsoftonline.com", "", true),
+            ("sts.windows.net", "nameClaim: upn,", true),
+            ("login.microsoftonline.com", "nameClaim: oid,", false),
+            ("id.example", "", false),
+        ] {
+            let text = format!(
+                "issuers: [{{name: a, url: 'https://{host}/t', clientId: m, {claim} roles: [{{group: g, role: admin}}]}}]"
+            );
+            let config = Config::parse(&text).unwrap();
+            assert_eq!(config.issuers[0].has_mutable_names(), is_mutable, "{text}");
+        }
+    }
 
     #[test]
     fn a_mistake_is_named_with_its_key() {

@@ -7,9 +7,9 @@ use oauth2::basic::{
 };
 use oauth2::url::form_urlencoded;
 use oauth2::{
-    ClientId, DeviceAuthorizationUrl, ErrorResponse, RefreshToken, RequestTokenError, Scope,
-    StandardDeviceAuthorizationResponse, StandardRevocableToken, StandardTokenResponse,
-    TokenResponse, TokenUrl,
+    ClientId, DeviceAuthorizationUrl, ErrorResponse, PkceCodeChallenge, RefreshToken,
+    RequestTokenError, Scope, StandardDeviceAuthorizationResponse, StandardRevocableToken,
+    StandardTokenResponse, TokenResponse, TokenUrl,
 };
 use serde::{Deserialize, Serialize};
 
@@ -92,9 +92,13 @@ impl Session {
         let client = Client::new(ClientId::new(settings.cli_client_id.clone()))
             .set_device_authorization_url(DeviceAuthorizationUrl::from_url(device_url))
             .set_token_uri(provider.token_url()?);
+        // Keycloak requires PKCE here too if the client requires it. Other providers ignore unknown parameters.
+        let (challenge, verifier) = PkceCodeChallenge::new_random_sha256();
         let device: StandardDeviceAuthorizationResponse = client
             .exchange_device_code()
             .add_scopes(settings.scopes.iter().cloned().map(Scope::new))
+            .add_extra_param("code_challenge", challenge.as_str())
+            .add_extra_param("code_challenge_method", challenge.method().as_str())
             .request_async(&provider.http)
             .await
             .map_err(failed)?;
@@ -105,6 +109,7 @@ impl Session {
         });
         let issued = client
             .exchange_device_access_token(&device)
+            .add_extra_param("code_verifier", verifier.secret().as_str())
             .request_async(&provider.http, tokio::time::sleep, None)
             .await
             .map_err(failed)?;

@@ -1,5 +1,6 @@
 //! Requests to a provider: bounded in time and size, and without redirects.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use reqwest::{Certificate, Url};
@@ -14,13 +15,19 @@ pub enum Error {
     /// It may succeed later.
     #[error("{0}")]
     Unavailable(String),
+    /// A document that should be public got 401 or 403.
+    #[error("{0}")]
+    Forbidden(String),
     /// It will fail again until a setting changes or the person signs in again.
     #[error("{0}")]
     Refused(String),
 }
 
-/// A client for one provider or server.
-pub struct HttpClient(reqwest::Client);
+/// A client for one provider.
+pub(crate) struct HttpClient {
+    client: reqwest::Client,
+    token_file: Option<PathBuf>,
+}
 
 /// Parses a URL that is https, or http on loopback.
 pub(crate) fn secure_url(text: &str) -> Result<Url, String> {
@@ -65,12 +72,42 @@ impl HttpClient {
             // A system without CA certificates would fail to load them.
             builder = builder.tls_certs_only(Vec::new());
         }
-        builder.build().map(HttpClient).map_err(failed)
+        Ok(HttpClient {
+            client: builder.build().map_err(failed)?,
+            token_file: None,
+        })
     }
 
-    /// Fetches a JSON document. Only a 404 is final: a proxy in front of a restarting server can send anything else.
+    /// Makes [`HttpClient::get`] send the bearer token in this file. Fails if the file cannot be read now.
+    pub fn with_token_file(self, token_file: Option<PathBuf>) -> Result<Self, Error> {
+        let http = HttpClient { token_file, ..self };
+        http.authorization()?;
+        Ok(http)
+    }
+
+    /// Read for each request, because Kubernetes replaces a service account's token every hour.
+    fn authorization(&self) -> Result<Option<http::HeaderValue>, Error> {
+        let Some(path) = &self.token_file else {
+            return Ok(None);
+        };
+        let failed = |why: &str| Error::Unavailable(format!("tokenFile {}: {why}", path.display()));
+        let token = std::fs::read_to_string(path).map_err(|error| failed(&error.to_string()))?;
+        if token.trim().is_empty() {
+            return Err(failed("the file is empty"));
+        }
+        let header = http::HeaderValue::from_str(&format!("Bearer {}", token.trim()));
+        let mut header = header.map_err(|_| failed("the token contains invalid characters"))?;
+        header.set_sensitive(true);
+        Ok(Some(header))
+    }
+
+    /// Fetches a JSON document. No status is final: a proxy in front of a server that is down can send any, even 404.
     pub async fn get<T: DeserializeOwned>(&self, url: &str) -> Result<T, Error> {
-        let request = http::Request::get(url).body(Vec::new());
+        let mut request = http::Request::get(url);
+        if let Some(token) = self.authorization()? {
+            request = request.header(http::header::AUTHORIZATION, token);
+        }
+        let request = request.body(Vec::new());
         let request = request.map_err(|error| Error::Refused(format!("`{url}`: {error}")))?;
         let response = self.send(request).await?;
         let unexpected = format!("{url} responded with {}", response.status());
@@ -78,7 +115,9 @@ impl HttpClient {
             http::StatusCode::OK => serde_json::from_slice(response.body()).map_err(|error| {
                 Error::Unavailable(format!("{url} sent an unexpected document: {error}"))
             }),
-            http::StatusCode::NOT_FOUND => Err(Error::Refused(unexpected)),
+            http::StatusCode::UNAUTHORIZED | http::StatusCode::FORBIDDEN => {
+                Err(Error::Forbidden(unexpected))
+            }
             _ => Err(Error::Unavailable(unexpected)),
         }
     }
@@ -90,7 +129,10 @@ impl HttpClient {
         let failed = |error: reqwest::Error| Error::Unavailable(with_causes(&error));
         let url = secure_url(&request.uri().to_string()).map_err(Error::Refused)?;
         let (parts, body) = request.into_parts();
-        let request = self.0.request(parts.method, url).headers(parts.headers);
+        let request = self
+            .client
+            .request(parts.method, url)
+            .headers(parts.headers);
         let mut received = request.body(body).send().await.map_err(failed)?;
         let mut response = http::Response::new(Vec::new());
         *response.status_mut() = received.status();

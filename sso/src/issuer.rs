@@ -49,6 +49,7 @@ impl Issuer {
             std::fs::read(path).map_err(|error| format!("caFile {}: {error}", path.display()))
         });
         let http = HttpClient::new(&config.url, roots.transpose()?.as_deref());
+        let http = http.and_then(|http| http.with_token_file(config.token_file.clone()));
         Ok(Issuer {
             http: http.map_err(|error| error.to_string())?,
             config,
@@ -76,9 +77,18 @@ impl Issuer {
         outcome
     }
 
+    /// Whether a fetch has ever succeeded.
+    pub fn has_keys(&self) -> bool {
+        self.published.load().is_some()
+    }
+
     async fn fetch(&self) -> Result<Published, Error> {
         let discovery = Discovery::fetch(&self.http, &self.config.url).await?;
-        let set: KeySet = self.http.get(&discovery.jwks_uri).await?;
+        // A bad `jwks_uri` is the provider's fault, and no reason to stop the server.
+        let set: KeySet = match self.http.get(&discovery.jwks_uri).await {
+            Err(Error::Refused(why)) => return Err(Error::Unavailable(format!("jwks_uri: {why}"))),
+            fetched => fetched?,
+        };
         let keys = set.keys.into_iter().filter_map(signing_key);
         let keys = keys.take(KEYS_MAX).collect();
         Ok(Published { discovery, keys })

@@ -12,7 +12,7 @@ mod rules;
 mod verifier;
 
 pub use config::{Config, SignIn};
-pub use http_client::{Error, HttpClient};
+pub use http_client::Error;
 pub use rules::Identity;
 pub use verifier::{Refusal, Verifier, is_jwt};
 

@@ -19,16 +19,47 @@ pub struct Identity {
 }
 
 pub(crate) fn identify(issuer: &IssuerConfig, claims: &Value) -> Result<Identity, String> {
-    let name = format!("{}:{}", issuer.name, name(issuer.name_claim(), claims)?);
+    let name = format!(
+        "{}:{}",
+        issuer.name,
+        name(name_claim(issuer, claims), claims)?
+    );
     let matching = issuer.roles.iter();
     let matching = matching.filter(|rule| matches(rule, issuer.groups_claim(), claims));
     let grants: Grants = matching.flat_map(Rule::grant).collect();
-    if grants.iter().next().is_none() {
-        return Err(format!(
-            "{name} has no role in Muster: ask an admin to map one of its groups or claims in --sso-config"
-        ));
+    if grants.iter().next().is_some() {
+        return Ok(Identity { name, grants });
     }
-    Ok(Identity { name, grants })
+    Err(match has_group_overage(issuer.groups_claim(), claims) {
+        true => format!(
+            "{name} has no role in Muster, because the provider left its groups out of the token (group overage): \
+             ask an admin to use app roles, with `groupsClaim: roles` in --sso-config"
+        ),
+        false => format!(
+            "{name} has no role in Muster: ask an admin to map one of its groups or claims in --sso-config"
+        ),
+    })
+}
+
+/// A workload's token that lacks the issuer's name claim is named by `sub`. A person's never is: they would have two
+/// names, and could approve their own revision.
+fn name_claim<'a>(issuer: &'a IssuerConfig, claims: &Value) -> &'a str {
+    let names = |client: &str| {
+        let mut found = ["aud", "azp"].into_iter().flat_map(|key| claims.get(key));
+        found.any(|found| has(found, &Value::from(client)))
+    };
+    let is_unnamed = claim(claims, issuer.name_claim()).is_none_or(Value::is_null);
+    match is_unnamed && issuer.is_for_workloads(names) {
+        true => "sub",
+        false => issuer.name_claim(),
+    }
+}
+
+/// Above 200 groups, Entra ID replaces the claim with a reference to its Graph API, or with `hasgroups`.
+fn has_group_overage(groups_claim: &str, claims: &Value) -> bool {
+    let is_distributed = claims["_claim_names"].get(groups_claim).is_some();
+    let is_flagged = groups_claim == "groups" && has(&claims["hasgroups"], &Value::Bool(true));
+    claim(claims, groups_claim).is_none() && (is_distributed || is_flagged)
 }
 
 fn name(key: &str, claims: &Value) -> Result<String, String> {
@@ -104,6 +135,7 @@ mod tests {
 - name: corp
   url: https://id.example
   clientId: muster
+  audience: jobs
   roles:
   - {group: staff, role: viewer}
   - {group: web, claims: {/org/id: 7}, role: editor, team: web}";
@@ -119,6 +151,32 @@ mod tests {
         assert!(identity(&claims).unwrap().ends_with(" viewer,editor@web"));
         claims["groups"] = json!("staffing");
         assert!(identity(&claims).unwrap_err().contains("has no role"));
+    }
+
+    #[test]
+    fn only_a_workload_without_the_name_claim_is_named_by_its_subject() {
+        let mut claims = json!({"aud": "jobs", "sub": "deployer", "groups": "staff"});
+        assert_eq!(identity(&claims).unwrap(), "corp:deployer viewer");
+        for (key, value) in [("aud", json!(["jobs", "muster"])), ("azp", json!("muster"))] {
+            let mut person = claims.clone();
+            person[key] = value;
+            assert!(identity(&person).unwrap_err().contains("no `email` claim"));
+        }
+        claims["email"] = json!("ci@example.com");
+        assert_eq!(identity(&claims).unwrap(), "corp:ci@example.com viewer");
+    }
+
+    #[test]
+    fn a_group_overage_is_named() {
+        for claims in [
+            json!({"email": "a@b", "_claim_names": {"groups": "src1"}}),
+            json!({"email": "a@b", "hasgroups": true}),
+        ] {
+            let refusal = identity(&claims).unwrap_err();
+            assert!(refusal.contains("`groupsClaim: roles`"), "{refusal}");
+        }
+        let other = json!({"email": "a@b", "_claim_names": {"address": "src1"}});
+        assert!(identity(&other).unwrap_err().contains("map one of its"));
     }
 
     #[test]

@@ -14,6 +14,8 @@ use crate::rules::Identity;
 
 /// A key that the provider withdraws stops working within this time.
 const REFRESH: Duration = Duration::from_secs(300);
+/// Until the first fetch succeeds. The console needs the provider's endpoints before any token asks for a key.
+const RETRY: Duration = Duration::from_secs(15);
 
 /// All trusted issuers.
 pub struct Verifier {
@@ -32,6 +34,9 @@ pub enum Refusal {
     /// It needs a key that cannot be fetched.
     #[error("the keys of issuer `{0}` cannot be fetched: try again, or see the server's log")]
     Unavailable(String),
+    /// As `Unavailable`, but trying again will not help.
+    #[error("the keys of issuer `{0}` cannot be fetched: {1}")]
+    Misconfigured(String, &'static str),
 }
 
 /// Whether a bearer token is meant as a JWT. Muster's own operator tokens have no dots.
@@ -51,9 +56,18 @@ impl Verifier {
         })
     }
 
-    /// Fetches all keys, and fails on a wrong URL. An unreachable provider is only logged, so that agents and tokens do
-    /// not depend on it.
+    /// Fetches all keys, and fails only if a provider calls itself by another URL. Any other failure is logged, so that
+    /// agents and tokens do not depend on a provider.
     pub async fn start(&self) -> Result<(), String> {
+        for Issuer { config, .. } in &self.issuers {
+            if config.has_mutable_names() {
+                tracing::warn!(
+                    issuer = config.name,
+                    claim = config.name_claim(),
+                    "Entra ID lets this claim change, and a renamed person can approve their own revision: set `nameClaim: oid`"
+                );
+            }
+        }
         let outcomes = join_all(self.issuers.iter().map(refresh)).await;
         for (at, outcome) in outcomes.into_iter().enumerate() {
             if let Err(Error::Refused(why)) = outcome {
@@ -65,10 +79,7 @@ impl Verifier {
 
     /// Keeps the keys current until dropped.
     pub async fn run(&self) {
-        loop {
-            tokio::time::sleep(REFRESH).await;
-            join_all(self.issuers.iter().map(refresh)).await;
-        }
+        join_all(self.issuers.iter().map(keep_current)).await;
     }
 
     /// Verifies with the keys in memory.
@@ -80,10 +91,19 @@ impl Verifier {
     /// As [`Verifier::verify`], but fetches the issuer's keys if none of them fits.
     pub async fn verify_fetching(&self, token: &str) -> Result<Identity, Refusal> {
         let (issuer, header) = self.issuer_of(token)?;
+        let name = || issuer.config.name.clone();
         match issuer.verify(token, &header) {
             Err(Refusal::UnknownKey) => match refresh(issuer).await {
                 Ok(()) => issuer.verify(token, &header),
-                Err(_) => Err(Refusal::Unavailable(issuer.config.name.clone())),
+                Err(Error::Unavailable(_)) => Err(Refusal::Unavailable(name())),
+                Err(Error::Forbidden(_)) => Err(Refusal::Misconfigured(
+                    name(),
+                    "it denies Muster access; ask an admin to check its `tokenFile` in --sso-config",
+                )),
+                Err(Error::Refused(_)) => Err(Refusal::Misconfigured(
+                    name(),
+                    "it calls itself by another URL; ask an admin to check its `url` in --sso-config",
+                )),
             },
             verified => verified,
         }
@@ -119,6 +139,13 @@ impl Verifier {
         let issuer = issuers.find(|issuer| issuer.config.url == claimed.iss);
         let issuer = issuer.ok_or_else(|| invalid("its issuer is not in --sso-config"))?;
         Ok((issuer, header))
+    }
+}
+
+async fn keep_current(issuer: &Issuer) {
+    loop {
+        tokio::time::sleep(if issuer.has_keys() { REFRESH } else { RETRY }).await;
+        let _logged = refresh(issuer).await;
     }
 }
 

@@ -2,6 +2,8 @@
 //!
 //! Every change carries an idempotency key, so a call the server was unable to answer is made again with the same key.
 
+mod token;
+
 use std::pin::pin;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
@@ -22,11 +24,13 @@ use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
 use crate::args::Connection;
-use crate::exit::Failure;
-use crate::operator::address::{endpoint, is_loopback, read};
+use crate::exit::{Code, Failure};
+use crate::operator::address::{endpoint, is_loopback};
 use crate::operator::output::talk;
 use crate::operator::session::{Saved, until_refresh};
-use crate::operator::trouble::{refused, unreachable};
+use crate::operator::trouble::{oversized, refused, unreachable};
+
+use token::{Bearer, Source, bearer};
 
 /// Waits before a call is made again; about the time in which a partition finds a new leader.
 const RETRIES: [Duration; 3] = [
@@ -47,14 +51,14 @@ pub struct Client {
     server: String,
     channel: Channel,
     credentials: Credentials,
-    signed_in: bool,
+    source: Source,
 }
 
 /// Who asks.
 #[derive(Clone)]
 pub struct Credentials {
     user: Option<MetadataValue<Ascii>>,
-    authorization: Arc<RwLock<Option<MetadataValue<Ascii>>>>,
+    authorization: Arc<RwLock<Bearer>>,
 }
 
 // === impl Client ===
@@ -62,18 +66,16 @@ pub struct Credentials {
 impl Client {
     /// Connects, or says why not.
     pub async fn connect(connection: &Connection) -> Result<Self, Failure> {
-        let credentials = Credentials::read(connection)?;
         let endpoint = endpoint(connection)?;
-        // A token that was asked for and is empty must not become the person's own sign-in.
-        let has_token = connection.token.is_some() || connection.token_file.is_some();
-        let saved = Saved::of(&connection.server).filter(|saved| !has_token && saved.exists());
-        let signed_in = saved.is_some();
-        if let Some(saved) = saved {
+        let (source, credentials) = (Source::of(connection), Credentials::new());
+        if let Source::SignIn(saved) = &source {
             let session = saved.current().await?;
             credentials.sign_in(&session);
-            let credentials = credentials.clone();
+            let (credentials, saved) = (credentials.clone(), saved.clone());
             // Not a task: the command's only thread blocks while it waits for a confirmation.
             std::thread::spawn(move || credentials.renew(&saved, session));
+        } else {
+            credentials.set(Box::pin(source.read()).await?);
         }
         if credentials.authorization().is_some()
             && endpoint.uri().scheme_str() == Some("http")
@@ -89,23 +91,73 @@ impl Client {
             server: connection.server.clone(),
             channel,
             credentials,
-            signed_in,
+            source,
         })
     }
 
     /// Whether it uses the sign-in of `muster login`, whose ID token is replaced while it runs.
     pub fn is_signed_in(&self) -> bool {
-        self.signed_in
+        matches!(self.source, Source::SignIn(_))
     }
 
-    /// Makes a call, again while the server is for a moment unable to answer. `doing` completes "cannot …".
+    /// The token that the next call sends.
+    pub fn token(&self) -> Bearer {
+        self.credentials.authorization()
+    }
+
+    /// Reads the token's source again. Returns whether it now has another token than the `refused` one.
+    pub async fn renew(&self, refused: &Bearer) -> Result<bool, Failure> {
+        if !self.source.is_renewable() {
+            return Ok(false);
+        }
+        let token = Box::pin(self.source.read()).await?;
+        let is_new = token.is_some() && token != *refused;
+        if is_new {
+            self.credentials.set(token);
+        }
+        Ok(is_new)
+    }
+
+    /// As [`Client::renew`], but allows a few seconds for a file that is being rewritten or a command that fails once.
+    pub async fn await_renewal(&self, refused: &Bearer) -> Result<bool, Failure> {
+        for pause in RETRIES.iter().filter(|_| self.source.is_renewable()) {
+            if matches!(self.renew(refused).await, Ok(true)) {
+                return Ok(true);
+            }
+            tokio::time::sleep(*pause).await;
+        }
+        self.renew(refused).await
+    }
+
+    /// Makes a call, again while the server is briefly unavailable, and once more with a renewed token. `doing`
+    /// completes "cannot …".
     pub async fn call<T>(
         &self,
         doing: &str,
-        call: impl AsyncFnMut() -> Result<Response<T>, Status>,
+        mut call: impl AsyncFnMut() -> Result<Response<T>, Status>,
     ) -> Result<T, Failure> {
+        let mut renewed = false;
+        loop {
+            let token = self.token();
+            let status = match self.attempt(doing, &mut call).await {
+                Ok(response) => return Ok(response.into_inner()),
+                Err(status) => status,
+            };
+            let may_renew = status.code() == tonic::Code::Unauthenticated && !renewed;
+            if !(may_renew && self.renew(&token).await?) {
+                return Err(self.failure(doing, &status));
+            }
+            renewed = true;
+        }
+    }
+
+    async fn attempt<T>(
+        &self,
+        doing: &str,
+        call: &mut impl AsyncFnMut() -> Result<Response<T>, Status>,
+    ) -> Result<Response<T>, Status> {
         let mut call = pin!(patiently(call));
-        let answered = match tokio::time::timeout(SILENT, &mut call).await {
+        match tokio::time::timeout(SILENT, &mut call).await {
             Ok(answered) => answered,
             Err(_) => {
                 talk(format!(
@@ -114,16 +166,23 @@ impl Client {
                 ));
                 call.await
             }
-        };
-        answered
-            .map(Response::into_inner)
-            .map_err(|status| self.failure(doing, &status))
+        }
     }
 
     /// What the server answered while this client tried to `doing`.
     pub fn failure(&self, doing: &str, status: &Status) -> Failure {
         let authorization = self.credentials.authorization();
         let bearer = authorization.as_ref().and_then(|value| value.to_str().ok());
+        if let Some(failure) = oversized(doing, status, bearer.map_or(0, str::len)) {
+            return failure;
+        }
+        if status.code() == tonic::Code::Unauthenticated
+            && authorization.is_none()
+            && let Some(why) = self.source.why_empty()
+        {
+            return Failure::new(Code::Permission, format!("cannot {doing}: {why}"))
+                .hint("the server requires a token: check the step that should have supplied it");
+        }
         if bearer.is_some_and(|bearer| sso::is_jwt(bearer.trim_start_matches("Bearer "))) {
             // The usual hints are about Muster's own tokens.
             let failure = Failure::from_status(doing, status);
@@ -206,38 +265,29 @@ impl Client {
 // === impl Credentials ===
 
 impl Credentials {
-    fn read(connection: &Connection) -> Result<Self, Failure> {
-        let token = match &connection.token_file {
-            Some(path) => Some(read(path, "token file")?),
-            None => connection.token.clone(),
-        };
-        // Editors add byte order marks, and secret stores add newlines.
-        let authorization = token
-            .as_deref()
-            .map(|token| token.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}'))
-            .filter(|token| !token.is_empty())
-            .map(|token| format!("Bearer {token}").parse())
-            .transpose()
-            .map_err(|_| Failure::usage("the token contains invalid characters"))?;
+    fn new() -> Self {
         let user = std::env::var("USER")
             .ok()
             .filter(|user| !user.is_empty())
             .and_then(|user| user.parse().ok());
-        Ok(Credentials {
+        Credentials {
             user,
-            authorization: Arc::new(RwLock::new(authorization)),
-        })
+            authorization: Arc::default(),
+        }
     }
 
-    fn authorization(&self) -> Option<MetadataValue<Ascii>> {
+    fn authorization(&self) -> Bearer {
         let current = self.authorization.read();
         current.unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    fn sign_in(&self, session: &Session) {
+    fn set(&self, token: Bearer) {
         let current = self.authorization.write();
-        *current.unwrap_or_else(PoisonError::into_inner) =
-            format!("Bearer {}", session.id_token).parse().ok();
+        *current.unwrap_or_else(PoisonError::into_inner) = token;
+    }
+
+    fn sign_in(&self, session: &Session) {
+        self.set(bearer(&session.id_token).unwrap_or_default());
     }
 
     /// Runs until the process ends. If the sign-in cannot be renewed, the server refuses the next call and says why.
@@ -268,7 +318,7 @@ impl Interceptor for Credentials {
 
 /// Makes a call, again while the server is for a moment unable to answer.
 async fn patiently<T>(
-    mut call: impl AsyncFnMut() -> Result<Response<T>, Status>,
+    call: &mut impl AsyncFnMut() -> Result<Response<T>, Status>,
 ) -> Result<Response<T>, Status> {
     for pause in RETRIES {
         match call().await {
@@ -292,44 +342,26 @@ mod tests {
 
     use super::*;
     use crate::args::Cli;
-    use crate::exit::Code;
 
     fn connection(options: &str) -> Connection {
         let line = format!("muster {options} agents list");
         Cli::parse_from(line.split_whitespace()).connection
     }
 
-    #[test]
-    fn token_file_counts_before_the_token() {
-        let file = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(file.path(), "from-file\n").unwrap();
-        let connection = connection(&format!(
-            "--token given --token-file {}",
-            file.path().display()
-        ));
-        assert_eq!(
-            Credentials::read(&connection)
-                .unwrap()
-                .authorization()
-                .unwrap(),
-            "Bearer from-file"
-        );
-    }
-
     #[tokio::test]
     async fn unable_server_is_asked_again_and_a_refusal_is_final() {
         let mut calls = 0;
-        let answer = patiently(async || {
+        let mut call = async || {
             calls += 1;
             if calls == 1 {
                 Err(Status::unavailable("no leader"))
             } else {
                 Ok(Response::new(7))
             }
-        });
-        assert_eq!(answer.await.unwrap().into_inner(), 7);
+        };
+        assert_eq!(patiently(&mut call).await.unwrap().into_inner(), 7);
         let mut calls = 0;
-        let refused: Result<Response<()>, _> = patiently(async || {
+        let refused: Result<Response<()>, _> = patiently(&mut async || {
             calls += 1;
             Err(Status::not_found("no x"))
         })

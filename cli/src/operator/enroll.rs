@@ -45,7 +45,7 @@ pub async fn run(args: EnrollArgs, connection: &Connection, out: Output) -> Resu
             "--token-env does not apply: the credential is written into the config",
         ));
     }
-    if connection.token.is_none() && connection.token_file.is_none() {
+    if !connection.has_token() {
         return Err(Failure::usage("no enrolment token was given")
             .hint("pass --token-file FILE, or set MUSTER_TOKEN"));
     }

@@ -1,8 +1,12 @@
 //! `muster login`, `muster logout` and `muster whoami`.
 
+use std::time::Duration;
+
+use axum::http::{Request, StatusCode};
 use proto::api;
+use sso::SignIn;
 use sso::device::Session;
-use sso::{HttpClient, SignIn};
+use tower::ServiceExt;
 
 use crate::args::Connection;
 use crate::exit::{Code, Failure};
@@ -10,7 +14,11 @@ use crate::operator::address;
 use crate::operator::client::Client;
 use crate::operator::output::{Output, talk};
 use crate::operator::session::Saved;
+use crate::operator::trouble::unreachable;
 use crate::render::text::clean;
+
+const SETTINGS_TIMEOUT: Duration = Duration::from_secs(10);
+const SETTINGS_BYTES_MAX: usize = 1 << 20;
 
 fn saved(connection: &Connection) -> Result<Saved, Failure> {
     Saved::of(&connection.server).ok_or_else(|| {
@@ -20,23 +28,42 @@ fn saved(connection: &Connection) -> Result<Saved, Failure> {
 
 fn failed(error: &sso::Error) -> Failure {
     let code = match error {
-        sso::Error::Unavailable(_) => Code::Unreachable,
+        sso::Error::Unavailable(_) | sso::Error::Forbidden(_) => Code::Unreachable,
         sso::Error::Refused(_) => Code::Permission,
     };
     Failure::new(code, format!("cannot sign in: {error}"))
 }
 
+/// Connects as for an API call, so that proxies and load balancers that pass one also pass the other.
 async fn settings(connection: &Connection) -> Result<SignIn, Failure> {
     let server = connection.server.trim_end_matches('/');
-    let roots = match server.starts_with("https:") {
-        true => Some(address::roots(connection.ca_file.as_deref())?),
-        false => None,
+    let endpoint = address::endpoint(connection)?;
+    if endpoint.uri().scheme_str() == Some("http") && !address::is_loopback(&endpoint) {
+        return Err(Failure::usage(format!(
+            "cannot sign in: `{server}` must use https, unless it is on loopback"
+        )));
+    }
+    let channel = endpoint.connect().await;
+    let channel = channel.map_err(|error| unreachable(server, &error))?;
+    let fetch = async {
+        let request = Request::get(sso::SIGN_IN_PATH).body(tonic::body::Body::empty())?;
+        let response = channel.oneshot(request).await?;
+        let status = response.status();
+        anyhow::ensure!(status == StatusCode::OK, "it responded with {status}");
+        let body = axum::body::Body::new(response.into_body());
+        let body = axum::body::to_bytes(body, SETTINGS_BYTES_MAX).await?;
+        anyhow::Ok(serde_json::from_slice::<Option<SignIn>>(&body)?)
     };
-    let http = HttpClient::new(server, roots.as_ref().map(String::as_bytes));
-    let http = http.map_err(|error| Failure::usage(format!("cannot sign in: {error}")))?;
-    let found: Result<Option<SignIn>, _> =
-        http.get(&format!("{server}{}", sso::SIGN_IN_PATH)).await;
-    found.map_err(|error| failed(&error))?.ok_or_else(|| {
+    let found = tokio::time::timeout(SETTINGS_TIMEOUT, fetch).await;
+    let found = found
+        .unwrap_or_else(|late| Err(late.into()))
+        .map_err(|error| {
+            let why = clean(&format!("{error:#}"));
+            let what = format!("cannot read the sign-in settings of {server}: {why}");
+            Failure::new(Code::Unreachable, what)
+                .hint("check that --server is Muster's operator API, by default port 4321")
+        })?;
+    found.ok_or_else(|| {
         Failure::new(Code::Failed, format!("{server} has no single sign-on"))
             .hint("use --token-file, or start the server with an issuer that has a clientId in --sso-config")
     })
@@ -58,6 +85,7 @@ pub async fn login(connection: &Connection, out: Output) -> Result<(), Failure> 
     let signed_in = Connection {
         token: Some(session.id_token.clone()),
         token_file: None,
+        token_command: None,
         ..connection.clone()
     };
     let caller = caller(&Client::connect(&signed_in).await?).await?;
@@ -67,9 +95,9 @@ pub async fn login(connection: &Connection, out: Output) -> Result<(), Failure> 
             "warning: the provider gave no refresh token, so the sign-in ends when its ID token expires",
         );
     }
-    if connection.token.is_some() || connection.token_file.is_some() {
+    if connection.has_token() {
         talk(
-            "warning: MUSTER_TOKEN and MUSTER_TOKEN_FILE take precedence over the sign-in; unset them",
+            "warning: MUSTER_TOKEN, MUSTER_TOKEN_FILE and MUSTER_TOKEN_COMMAND take precedence over the sign-in; unset them",
         );
     }
     out.show(&caller, |caller, _| {

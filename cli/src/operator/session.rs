@@ -86,10 +86,12 @@ impl Saved {
         match session.refreshed().await {
             Ok(refreshed) => self.write(&refreshed).map(|()| refreshed),
             Err(_) if !remaining(&session).is_zero() => Ok(session),
-            Err(error @ sso::Error::Unavailable(_)) => Err(Failure::new(
-                Code::Unreachable,
-                format!("cannot renew your sign-in: {error}"),
-            )),
+            Err(error @ (sso::Error::Unavailable(_) | sso::Error::Forbidden(_))) => {
+                Err(Failure::new(
+                    Code::Unreachable,
+                    format!("cannot renew your sign-in: {error}"),
+                ))
+            }
             Err(error) => Err(Failure::new(
                 Code::Permission,
                 format!("your sign-in has expired: {error}"),

@@ -55,6 +55,9 @@ const EXPLAINED: [(&str, &str, &str); 9] = [
     ),
 ];
 
+/// The smallest header limit that is common in proxies. A shorter token is not the cause of a failure.
+const LARGE_TOKEN_BYTES: usize = 8 << 10;
+
 /// How a patch begins.
 const PATCH: [&str; 2] = ["--- ", "diff --git "];
 
@@ -82,7 +85,7 @@ pub fn refused(doing: &str, status: &Status, server: &str, with_token: bool) -> 
     if let Some(source) = std::error::Error::source(status) {
         return broken(doing, source, server);
     }
-    if let Some(http) = proxy_failure(status) {
+    if let Some(http @ 502..=504) = http_status(status) {
         return Failure::new(
             Code::Unreachable,
             format!("cannot {doing}: the server at {server} is unavailable (HTTP {http})"),
@@ -117,6 +120,29 @@ pub fn refused(doing: &str, status: &Status, server: &str, with_token: bool) -> 
         ),
         _ => failure,
     }
+}
+
+/// The failure of a request whose headers were too large, if it was one. `token_bytes` is the size of its token.
+pub fn oversized(doing: &str, status: &Status, token_bytes: usize) -> Option<Failure> {
+    let http = http_status(status);
+    // Far beyond its limit, an HTTP/2 server closes the connection instead of responding. Proxies also send 400.
+    let is_reset = std::error::Error::source(status).is_some()
+        && matches!(
+            status.code(),
+            tonic::Code::ResourceExhausted | tonic::Code::Internal
+        );
+    let why = if http == Some(431) {
+        "the request's headers are too large (HTTP 431)"
+    } else if token_bytes > LARGE_TOKEN_BYTES && (is_reset || matches!(http, Some(400 | 413))) {
+        "the request was rejected, probably because its headers are too large"
+    } else {
+        return None;
+    };
+    let what = format!("cannot {doing}: {why}; its token has {token_bytes} bytes");
+    Some(Failure::new(Code::Unreachable, what).hint(
+        "have the provider put fewer groups in the token, or raise the server's limit, such as with\n\
+         --limit header_bytes=64KiB, and that of any proxy in front of it",
+    ))
 }
 
 /// An answer of several lines: reasons, one a line, and behind them perhaps a patch, which is given as it is, so that
@@ -163,8 +189,8 @@ fn broken(doing: &str, source: &dyn std::error::Error, server: &str) -> Failure 
     }
 }
 
-/// The HTTP status of a proxy that could not reach the server. tonic only reports it in the message.
-fn proxy_failure(status: &Status) -> Option<u16> {
+/// The HTTP status of a response that was not gRPC, such as a proxy's. tonic only reports it in the message.
+pub fn http_status(status: &Status) -> Option<u16> {
     let marks = [
         "mapped from HTTP status code ",
         "while receiving response with status: ",
@@ -172,10 +198,7 @@ fn proxy_failure(status: &Status) -> Option<u16> {
     let (_, rest) = marks
         .iter()
         .find_map(|mark| status.message().split_once(mark))?;
-    rest.get(..3)?
-        .parse()
-        .ok()
-        .filter(|http| (502..=504).contains(http))
+    rest.get(..3)?.parse().ok()
 }
 
 /// Whether something else than a gRPC server answered, e.g. a web server or the OpAMP port.

@@ -8,17 +8,19 @@ use std::time::Duration;
 use indicatif::{ProgressBar, ProgressStyle};
 use proto::api::{Rollout, WatchRolloutRequest};
 use tokio::time::Instant;
+use tonic::Status;
 
 use crate::exit::{Code, Failure};
 use crate::operator::client::Client;
 use crate::operator::names;
 use crate::operator::output::{Output, now_ms, talk};
 use crate::operator::rollout::{self, Until};
+use crate::operator::trouble::http_status;
 use crate::render::rollout as render;
 use crate::render::text::{clean, timestamp};
 use crate::render::{Look, frame, progress};
 
-/// A server that is gone for longer ends the watch.
+/// A watch ends when its stream has failed for this long without a message in between.
 const GONE_MAX: Duration = Duration::from_secs(60);
 /// Pause before the stream is opened again.
 const REOPEN: Duration = Duration::from_secs(1);
@@ -51,52 +53,105 @@ async fn follow(
     client: &Client,
     screen: &mut Screen,
 ) -> Result<Rollout, Failure> {
-    let doing = format!("watch rollout {}", now.id);
     let request = WatchRolloutRequest { id: now.id.clone() };
     screen.update(&now, client).await?;
-    let mut answered = Instant::now();
+    let mut retries = Retries::default();
     while !is_over(&now, through_halts) {
+        let token = client.token();
         let ended = match client.rollouts().watch_rollout(request.clone()).await {
             Ok(stream) => {
                 let mut stream = stream.into_inner();
                 loop {
-                    match stream.message().await {
-                        Ok(Some(next)) => {
-                            answered = Instant::now();
-                            screen.update(&next, client).await?;
-                            now = next;
-                            if is_over(&now, through_halts) {
-                                return Ok(now);
-                            }
-                        }
-                        Ok(None) => {
-                            break tonic::Status::unavailable("the server closed the watch");
-                        }
-                        // The stream outlived its ID token, which has been renewed since.
-                        Err(status)
-                            if status.code() == tonic::Code::Unauthenticated
-                                && client.is_signed_in() =>
-                        {
-                            answered = Instant::now();
-                            break tonic::Status::unavailable(status.message());
-                        }
+                    let next = match stream.message().await {
+                        Ok(Some(next)) => next,
+                        Ok(None) => break Status::unavailable("the server closed the watch"),
                         Err(status) => break status,
+                    };
+                    retries.received();
+                    // A new stream starts with the current state, and a quiet one repeats it.
+                    if next != now {
+                        screen.update(&next, client).await?;
+                        now = next;
+                    }
+                    if is_over(&now, through_halts) {
+                        return Ok(now);
                     }
                 }
             }
             Err(status) => status,
         };
-        let for_a_while = matches!(
-            ended.code(),
-            tonic::Code::Unavailable | tonic::Code::Unknown | tonic::Code::Cancelled
-        );
-        if !for_a_while || answered.elapsed() > GONE_MAX {
-            return Err(client.failure(&doing, &ended));
+        match retries.after(&ended, Instant::now()) {
+            Next::Reopen { first: true } => screen.note("connection to the server lost, retrying"),
+            Next::Reopen { first: false } => {}
+            Next::Renew if client.await_renewal(&token).await? => {}
+            Next::Renew | Next::Stop => return Err(stopped(&now.id, &ended, client)),
         }
-        screen.note("connection to the server lost, retrying");
         tokio::time::sleep(REOPEN).await;
     }
     Ok(now)
+}
+
+fn stopped(id: &str, status: &Status, client: &Client) -> Failure {
+    let failure = client.failure(&format!("watch rollout {id}"), status);
+    let again = format!("the rollout continues; watch it again: muster rollout watch {id}");
+    match status.code() {
+        tonic::Code::Unauthenticated if !client.is_signed_in() => failure.hint(format!(
+            "{again}\nto outlast a short-lived token, use --token-command, or keep the file of --token-file current"
+        )),
+        _ if failure.code() == Code::Unreachable => failure.hint(again),
+        _ => failure,
+    }
+}
+
+/// Decides what follows the end of a stream.
+#[derive(Default)]
+struct Retries {
+    has_received: bool,
+    /// The first failure since the last message. The silence before it does not count.
+    failing_since: Option<Instant>,
+    /// Whether the last stream was the first with a new token.
+    just_renewed: bool,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+enum Next {
+    Reopen { first: bool },
+    Renew,
+    Stop,
+}
+
+impl Retries {
+    fn received(&mut self) {
+        *self = Retries {
+            has_received: true,
+            ..Retries::default()
+        };
+    }
+
+    fn after(&mut self, ended: &Status, now: Instant) -> Next {
+        use tonic::Code::*;
+        let just_renewed = std::mem::take(&mut self.just_renewed);
+        let is_temporary = match ended.code() {
+            Unauthenticated if just_renewed => false,
+            Unauthenticated => {
+                self.just_renewed = true;
+                return Next::Renew;
+            }
+            // A stream that a load balancer resets ends as `Internal`.
+            Unavailable | Unknown | Cancelled | DeadlineExceeded | Internal => true,
+            // The server may still count the broken stream against the caller's limit.
+            ResourceExhausted => self.has_received,
+            // Some proxies respond with 404 while no backend is ready.
+            Unimplemented => http_status(ended).is_some(),
+            _ => false,
+        };
+        let first = self.failing_since.is_none();
+        let since = *self.failing_since.get_or_insert(now);
+        match is_temporary && now.duration_since(since) <= GONE_MAX {
+            true => Next::Reopen { first },
+            false => Next::Stop,
+        }
+    }
 }
 
 /// Where the figures go.
@@ -229,6 +284,50 @@ mod tests {
             state: state.into(),
             ..Default::default()
         }
+    }
+
+    #[test]
+    fn the_time_limit_counts_from_the_first_failure_after_a_message() {
+        let (mut retries, start) = (Retries::default(), Instant::now());
+        let lost = Status::unavailable("lost");
+        for quiet_s in [3600, 7200] {
+            retries.received();
+            let mut fail = |s: u64| retries.after(&lost, start + Duration::from_secs(quiet_s + s));
+            assert_eq!(fail(0), Next::Reopen { first: true });
+            assert_eq!(fail(60), Next::Reopen { first: false });
+            assert_eq!(fail(61), Next::Stop);
+        }
+    }
+
+    #[test]
+    fn what_a_proxy_does_to_a_stream_is_retried_and_a_refusal_is_not() {
+        let no_backend = "grpc-status header missing, mapped from HTTP status code 404";
+        for (status, is_retried) in [
+            (Status::internal("h2 protocol error"), true),
+            (Status::deadline_exceeded("stream timeout"), true),
+            (Status::unimplemented(no_backend), true),
+            (Status::resource_exhausted("too many watches"), true),
+            (Status::unimplemented("no such method"), false),
+            (Status::permission_denied("another team's"), false),
+            (Status::not_found("no such rollout"), false),
+        ] {
+            let mut retries = Retries::default();
+            retries.received();
+            let next = retries.after(&status, Instant::now());
+            assert_eq!(next != Next::Stop, is_retried, "{status}");
+        }
+        let full = Status::resource_exhausted("too many watches");
+        assert_eq!(Retries::default().after(&full, Instant::now()), Next::Stop);
+    }
+
+    #[test]
+    fn a_token_is_renewed_again_only_after_the_new_one_worked() {
+        let (mut retries, now) = (Retries::default(), Instant::now());
+        let expired = Status::unauthenticated("expired");
+        assert_eq!(retries.after(&expired, now), Next::Renew);
+        retries.received();
+        assert_eq!(retries.after(&expired, now), Next::Renew);
+        assert_eq!(retries.after(&expired, now), Next::Stop);
     }
 
     #[test]
