@@ -6,6 +6,9 @@ image:
   repository: ""
   # Default: supervisor.version.
   tag: ""
+  # The image's architecture, such as arm64: pods run only on such hosts. `any` for a multi-architecture image.
+  # Default: amd64 at install. An upgrade keeps what the release has.
+  architecture: ""
   pullPolicy: IfNotPresent
   pullSecrets: []
 
@@ -97,7 +100,7 @@ cluster:
   affinity: {}
   priorityClassName: ""
 
-# For every pod.
+# For every pod. On OpenShift, set runAsUser, runAsGroup and fsGroup to null.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 65532

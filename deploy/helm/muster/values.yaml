@@ -6,6 +6,8 @@ image:
   repository: ""
   # Default: the chart's appVersion.
   tag: ""
+  # The image's architecture, such as amd64 or arm64: pods run only on such hosts. `any` if all hosts can run it.
+  architecture: any
   pullPolicy: IfNotPresent
   pullSecrets: []
 
@@ -36,11 +38,15 @@ certificates:
 
 # The StatefulSet: the server in single mode, the nodes in cluster mode.
 server:
+  # Both are fixed at install. docs/operate/kubernetes.md describes how to grow the volumes.
   storage:
     size: 10Gi
+    # Required if the cluster has no default StorageClass, like a new one on EKS.
     className: ""
   resources:
     requests: {cpu: 500m, memory: 1Gi}
+  # For the sidecar that gives a node its key. Default: requests and limits of 50m and 32Mi.
+  sidecarResources: {}
   extraArgs: []
   extraEnv: []
   extraVolumes: []
@@ -71,9 +77,11 @@ cluster:
   rebalance: true
   # Confirms that the nodes above `nodes` were removed with `muster cluster remove` and `apply`.
   allowShrink: false
-  # DoNotSchedule or ScheduleAnyway, when an even spread of nodes is impossible.
+  # DoNotSchedule leaves a pod Pending rather than break the rule. ScheduleAnyway only prefers it.
   spread:
+    # Each node has its own host.
     hosts: DoNotSchedule
+    # The nodes are spread evenly over at least three zones.
     zones: ScheduleAnyway
 
 # Cluster mode only.
@@ -101,7 +109,7 @@ service:
   type: ClusterIP
   annotations: {}
 
-# An Ingress is created for each host that is set. The backends speak TLS, and the CLI needs gRPC.
+# An Ingress is created for each host that is set. examples/ has values for GKE, AWS and nginx.
 ingress:
   className: ""
   opamp: {host: "", tlsSecret: "", annotations: {}}
@@ -109,6 +117,12 @@ ingress:
 
 # Addresses or CIDR ranges of the proxies, such as Ingress controllers, whose X-Forwarded-For names the client.
 trustedProxies: []
+
+# Values of --limit for the pods that agents and operators connect to, such as {keep_alive: 620s}.
+limits: {}
+
+# More objects to create with the release, such as a BackendConfig on GKE.
+extraObjects: []
 
 # The peer port accepts only this release's pods. Each list holds NetworkPolicy peers; an empty one allows everyone.
 networkPolicy:
@@ -171,10 +185,12 @@ monitoring:
 jobs:
   resources:
     requests: {cpu: 100m, memory: 128Mi}
+  # Such as HTTPS_PROXY, for S3.
+  extraEnv: []
   nodeSelector: {}
   tolerations: []
 
-# For every pod.
+# For every pod. On OpenShift, use examples/openshift.yaml.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 65532

@@ -2,6 +2,17 @@
 {{- $this := list $ $role }}
 {{- $name := include "collectors.name" $this }}
 {{- $config := include "collectors.supervisor" $this }}
+{{- $kind := eq $role "agent" | ternary "DaemonSet" "Deployment" }}
+{{- /* An upgrade must not move a release that runs on Arm hosts to amd64. */}}
+{{- $architecture := "amd64" }}
+{{- with lookup "apps/v1" $kind $.Release.Namespace $name }}
+{{- $architecture = dig "spec" "template" "spec" "nodeSelector" "kubernetes.io/arch" "any" . }}
+{{- end }}
+{{- $architecture = $.Values.image.architecture | default $architecture }}
+{{- $platform := dict "kubernetes.io/os" "linux" }}
+{{- if ne $architecture "any" }}
+{{- $_ := set $platform "kubernetes.io/arch" $architecture }}
+{{- end }}
 ---
 apiVersion: v1
 kind: ConfigMap
@@ -10,7 +21,7 @@ data:
   supervisor.yaml: | {{- $config | nindent 4 }}
 ---
 apiVersion: apps/v1
-kind: {{ eq $role "agent" | ternary "DaemonSet" "Deployment" }}
+kind: {{ $kind }}
 metadata: {{- include "collectors.metadata" $this | nindent 2 }}
 spec:
   {{- if eq $role "gateway" }}
@@ -35,7 +46,8 @@ spec:
       {{- with $.Values.image.pullSecrets }}
       imagePullSecrets: {{- toYaml . | nindent 8 }}
       {{- end }}
-      {{- range $key, $value := pick $values "nodeSelector" "tolerations" "affinity" "priorityClassName" }}
+      nodeSelector: {{- mergeOverwrite $platform ($values.nodeSelector | default dict) | toYaml | nindent 8 }}
+      {{- range $key, $value := pick $values "tolerations" "affinity" "priorityClassName" }}
       {{- if $value }}
       {{- toYaml (dict $key $value) | nindent 6 }}
       {{- end }}

@@ -17,7 +17,14 @@ case " $BOOTSTRAPPING_PODS " in
 esac
 [ -z "${ZONE:-}" ] || set -- "$@" --zone "$ZONE"
 
+# The sidecar copies it. If there is none after 20 s, Muster says so and exits.
+n=0
+while [ ! -e /etc/muster/peer/tls.crt ] && [ "$n" -lt 20 ]; do
+    sleep 1
+    n=$((n + 1))
+done
+
 exec muster "$@" \
-    --peer-cert "/etc/muster/peer/$ordinal/tls.crt" \
-    --peer-key "/etc/muster/peer/$ordinal/tls.key" \
-    --peer-ca "/etc/muster/peer/$ordinal/ca.crt"
+    --peer-cert /etc/muster/peer/tls.crt \
+    --peer-key /etc/muster/peer/tls.key \
+    --peer-ca /etc/muster/peer/ca.crt

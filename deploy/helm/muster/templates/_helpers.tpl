@@ -66,6 +66,13 @@ labels: {{- include "muster.labels" (initial .) | nindent 2 }}
 {{- toJson $all }}
 {{- end }}
 
+{{/* The bytes in a quantity. The API server rewrites quantities, such as 1.5Gi to 1536Mi. */}}
+{{- define "muster.bytes" -}}
+{{- $units := dict "" 1 "m" 0.001 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "P" 1e15 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 "Pi" 1125899906842624 }}
+{{- $number := regexFind "^[0-9.]+" . }}
+{{- printf "%.0f" (mulf $number (get $units (trimPrefix $number .))) }}
+{{- end }}
+
 {{/* Takes {size, className}. */}}
 {{- define "muster.claimSpec" -}}
 accessModes: [ReadWriteOnce]

@@ -7,7 +7,12 @@ securityContext: {{- toYaml $values.podSecurityContext | nindent 2 }}
 {{- with $values.image.pullSecrets }}
 imagePullSecrets: {{- toYaml . | nindent 2 }}
 {{- end }}
-{{- range $key, $value := pick (last .) "nodeSelector" "tolerations" "affinity" "priorityClassName" }}
+{{- $platform := dict "kubernetes.io/os" "linux" }}
+{{- if ne ($values.image.architecture | default "any") "any" }}
+{{- $_ := set $platform "kubernetes.io/arch" $values.image.architecture }}
+{{- end }}
+nodeSelector: {{- mergeOverwrite $platform ((last .).nodeSelector | default dict) | toYaml | nindent 2 }}
+{{- range $key, $value := pick (last .) "tolerations" "affinity" "priorityClassName" }}
 {{- if $value }}
 {{ toYaml (dict $key $value) }}
 {{- end }}
@@ -31,9 +36,7 @@ resources: {{- toYaml (last .).resources | nindent 2 }}
 {{- define "muster.podMetadata" -}}
 {{- $section := get (first .).Values (last .) -}}
 labels: {{- merge (include "muster.labels" . | fromYaml) $section.podLabels | toYaml | nindent 2 }}
-{{- with $section.podAnnotations }}
-annotations: {{- toYaml . | nindent 2 }}
-{{- end }}
+annotations: {{- mergeOverwrite (dict "kubectl.kubernetes.io/default-container" "muster") ($section.podAnnotations | default dict) | toYaml | nindent 2 }}
 {{- end }}
 
 {{- define "muster.probes" -}}
@@ -50,20 +53,6 @@ readinessProbe:
   httpGet: {path: /readyz, port: metrics}
   periodSeconds: 2
   timeoutSeconds: 2
-{{- end }}
-
-{{/* Takes (list $ COMPONENT {hosts, zones}). */}}
-{{- define "muster.spread" -}}
-{{- $selector := include "muster.selector" (initial .) -}}
-topologySpreadConstraints:
-  {{- range $key, $when := dict "kubernetes.io/hostname" (last .).hosts "topology.kubernetes.io/zone" (last .).zones }}
-  - topologyKey: {{ $key }}
-    maxSkew: 1
-    whenUnsatisfiable: {{ $when }}
-    nodeTaintsPolicy: Honor
-    labelSelector:
-      matchLabels: {{- $selector | nindent 8 }}
-  {{- end }}
 {{- end }}
 
 {{- define "muster.commonArgs" -}}
@@ -88,6 +77,10 @@ topologySpreadConstraints:
 - --tls-key=/etc/muster/tls/tls.key
 {{- range .Values.trustedProxies }}
 - {{ printf "--trusted-proxy=%s" . | quote }}
+{{- end }}
+{{- range $limit, $value := .Values.limits }}
+{{- /* Helm reads a number as a float, and would print a large one with an exponent. */}}
+- {{ printf "--limit=%s=%v" $limit (kindIs "string" $value | ternary $value (int64 $value)) | quote }}
 {{- end }}
 {{- end }}
 
@@ -117,6 +110,10 @@ topologySpreadConstraints:
       - secret:
           name: {{ include "muster.adminSecret" . | quote }}
           items: [{key: token, path: token}]
+{{- end }}
+
+{{- define "muster.jobEnv" -}}
+{{- with .Values.jobs.extraEnv }}{{ toYaml . }}{{ end }}
 {{- end }}
 
 {{/* The next four give the backup and restore Jobs their storage: a bucket, or the backup claim. */}}

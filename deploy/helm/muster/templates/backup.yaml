@@ -57,6 +57,7 @@ spec:
                 - {name: PREFIX, value: {{ quote $name }}}
                 - {name: KEEP, value: {{ quote $backup.keep }}}
                 {{- end }}
+                {{- include "muster.jobEnv" . | nindent 16 }}
               volumeMounts:
                 {{- include "muster.clientMount" . | nindent 16 }}
                 {{- include "muster.backupMounts" (list . false) | nindent 16 }}

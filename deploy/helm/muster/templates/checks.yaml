@@ -17,7 +17,9 @@
 {{- end }}
 {{- range $listener := list "opamp" "api" }}
 {{- $ingress := get $.Values.ingress $listener }}
-{{- if and $ingress.host (not $ingress.tlsSecret) }}
+{{- /* An AWS load balancer takes its certificate from ACM. */}}
+{{- $acm := get ($ingress.annotations | default dict) "alb.ingress.kubernetes.io/certificate-arn" }}
+{{- if and $ingress.host (not $ingress.tlsSecret) (not $acm) }}
 {{- fail (printf "ingress.%s.tlsSecret is not set, so tokens would travel unencrypted: name a TLS Secret for %s" $listener $ingress.host) }}
 {{- end }}
 {{- end }}
@@ -99,6 +101,19 @@
 {{- if $value }}
 {{- fail (printf "cluster.%s has no effect on a single server: set mode to cluster" $key) }}
 {{- end }}
+{{- end }}
+{{- end }}
+
+{{- /* Kubernetes refuses these changes too, but only after Helm has applied the other objects. */}}
+{{- range dig "spec" "volumeClaimTemplates" list (lookup "apps/v1" "StatefulSet" .Release.Namespace $name) }}
+{{- $storage := $.Values.server.storage }}
+{{- $class := .spec.storageClassName | default "" }}
+{{- if ne $class ($storage.className | default "") }}
+{{- fail (printf "server.storage.className is fixed at install: set it back to %q. If the claims are still Pending, uninstall, delete them and install again" $class) }}
+{{- end }}
+{{- $size := toString .spec.resources.requests.storage }}
+{{- if ne (include "muster.bytes" $size) (include "muster.bytes" $storage.size) }}
+{{- fail (printf "server.storage.size is fixed at install: set it back to %s. To grow the volumes, resize each claim, run `kubectl delete statefulset %s --cascade=orphan` and upgrade again" $size $name) }}
 {{- end }}
 {{- end }}
 

@@ -15,7 +15,9 @@ spec:
   {{- end }}
   tls:
     - hosts: [{{ quote $ingress.host }}]
-      secretName: {{ quote $ingress.tlsSecret }}
+      {{- with $ingress.tlsSecret }}
+      secretName: {{ quote . }}
+      {{- end }}
   rules:
     - host: {{ quote $ingress.host }}
       http:

@@ -26,6 +26,7 @@ template:
           - {name: HOSTS, value: {{ join " " $hosts | quote }}}
           - {name: NODE_IDS, value: {{ join " " $ids | quote }}}
           - {name: REPLACED_IDS, value: {{ join " " $replaced | quote }}}
+          {{- include "muster.jobEnv" . | nindent 10 }}
         volumeMounts: {{- include "muster.clientMount" . | nindent 10 }}
     volumes: {{- include "muster.clientVolume" . | nindent 6 }}
 {{- end }}

@@ -32,8 +32,12 @@ spec:
             {{- if .Values.backup.keySecret }}
             - --key-file=/etc/muster/backup/key
             {{- end }}
-          {{- if .Values.backup.s3.url }}
-          env: {{- include "muster.s3Env" . | nindent 12 }}
+          {{- if or .Values.backup.s3.url .Values.jobs.extraEnv }}
+          env:
+            {{- if .Values.backup.s3.url }}
+            {{- include "muster.s3Env" . | nindent 12 }}
+            {{- end }}
+            {{- include "muster.jobEnv" . | nindent 12 }}
           {{- end }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/muster}

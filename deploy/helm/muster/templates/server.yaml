@@ -21,7 +21,7 @@ spec:
   template:
     metadata: {{- include "muster.podMetadata" (list . "server") | nindent 6 }}
     spec:
-      {{- include "muster.pod" (list . $server) | nindent 6 }}
+      {{- include "muster.pod" (list . (set (omit $server "affinity") "affinity" (include "muster.nodeAffinity" . | fromJson))) | nindent 6 }}
       {{- if $isCluster }}
       {{- include "muster.spread" (list . "server" $cluster.spread) | nindent 6 }}
       {{- end }}
@@ -88,15 +88,37 @@ spec:
             - {name: data, mountPath: /var/lib/muster}
             - {name: tmp, mountPath: /tmp}
             {{- include "muster.clientMount" . | nindent 12 }}
-            - {name: certificates, mountPath: /etc/muster/{{ ternary "peer" "tls" $isCluster }}, readOnly: true}
-            {{- if not $isCluster }}
+            {{- if $isCluster }}
+            - {name: own-certificate, mountPath: /etc/muster/peer, readOnly: true}
+            {{- else }}
+            - {name: certificates, mountPath: /etc/muster/tls, readOnly: true}
             {{- include "muster.ssoMount" . | nindent 12 }}
             {{- end }}
             {{- with $server.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
+        {{- if $isCluster }}
+        - name: copy-key
+          {{- /* Equal requests and limits keep the pod's QoS class. `--reuse-values` would miss a default in values.yaml. */}}
+          {{- $small := dict "cpu" "50m" "memory" "32Mi" }}
+          {{- $resources := $server.sidecarResources | default (dict "requests" $small "limits" $small) }}
+          {{- include "muster.container" (list . (dict "resources" $resources)) | nindent 10 }}
+          command:
+            - /bin/sh
+            - -c
+            - | {{- .Files.Get "files/copy-key.sh" | nindent 14 }}
+          env:
+            - name: POD_NAME
+              valueFrom: {fieldRef: {fieldPath: metadata.name}}
+          volumeMounts:
+            - {name: certificates, mountPath: /etc/muster/peers, readOnly: true}
+            - {name: own-certificate, mountPath: /etc/muster/peer}
+        {{- end }}
       volumes:
         - {name: tmp, emptyDir: {sizeLimit: 64Mi}}
+        {{- if $isCluster }}
+        - {name: own-certificate, emptyDir: {medium: Memory, sizeLimit: 8Mi}}
+        {{- end }}
         {{- include "muster.clientVolume" . | nindent 8 }}
         - name: certificates
           {{- if $isCluster }}
