@@ -92,7 +92,10 @@ fn encode(value: &mut Value) {
                 *queue = Value::Map(Map::from([("enabled".to_owned(), Value::Bool(false))]));
             }
             settings.retain(|key, value| match value {
-                Value::String(text) => !text.is_empty() || key == "value" || key == "replacement",
+                Value::String(text) => {
+                    !text.is_empty()
+                        || ["value", "replacement", "replace_with"].contains(&key.as_str())
+                }
                 // An empty map can turn a feature on. A sizer is printed as one, whatever its value.
                 Value::Map(_) => key != "sizer",
                 other => !is_empty(other),

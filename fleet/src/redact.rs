@@ -14,15 +14,16 @@
 //! - **by position** (`paths`, `arguments`): generated tokens in URL paths, and the argument after a flag such as
 //!   `--password`.
 //! - **what stays**: references (`${env:X}`, not the default in `${env:X:-default}`), names of files, types, ids and
-//!   the like (`key_file`, `token_url`, `secret_name`), component ids, `auth: {authenticator: x}`, and the rules of
-//!   the `redaction` processor, which name secrets but are none.
+//!   the like (`key_file`, `token_url`, `secret_name`), component ids, `auth: {authenticator: x}`, and the patterns
+//!   and replacements of masking rules (`rules`), which name secrets but are none.
 //!
 //! Invariants: never panics; `redact` of something redacted changes nothing; only strings, numbers and keys change, the
 //! shape of the tree stays.
 
-use crate::value::{Map, Value};
+use crate::value::{Map, Path, Value};
 use keys::Class;
 use place::Place;
+use std::ops::Range;
 
 mod arguments;
 mod authored;
@@ -32,7 +33,9 @@ mod pairs;
 mod paths;
 mod place;
 mod prose;
+mod rules;
 mod shapes;
+mod statement;
 mod text;
 
 pub use authored::{literal_secrets, redact_changes};
@@ -40,8 +43,11 @@ pub use text::redact_text;
 
 /// What stands in the place of a secret; the collector's own `configopaque` writes the same.
 pub const REDACTED: &str = "[REDACTED]";
+/// What stands in the place of a secret in a rule that rewrites telemetry, where [`REDACTED`] can be the author's text.
+pub const HIDDEN: &str = "[REDACTED_SECRET]";
 /// What other software writes for a secret: Prometheus.
 pub(crate) const FOREIGN_MARKER: &str = "<secret>";
+const MARKS: [&str; 3] = [REDACTED, HIDDEN, FOREIGN_MARKER];
 /// Passes until a text has to be stable. Two are usual: one that changes it, one that finds nothing.
 const PASSES_MAX: usize = 8;
 
@@ -72,7 +78,21 @@ pub fn redact(document: &Value) -> Value {
 
 /// True if something in the text was redacted, here or by the agent.
 pub fn is_marked(text: &str) -> bool {
-    text.contains(REDACTED) || text.contains(FOREIGN_MARKER)
+    MARKS.iter().any(|mark| text.contains(mark))
+}
+
+/// Whether the setting rewrites telemetry. There, [`REDACTED`] is an ordinary replacement text.
+pub(crate) fn rewrites_data(path: &Path) -> bool {
+    Place::of(path).rule_key().is_some()
+}
+
+/// Whether the text at this path is a statement that lost its end to a redaction mark.
+pub(crate) fn is_cut_statement(path: &Path, text: &str) -> bool {
+    let place = Place::of(path);
+    let purpose = place
+        .rule_key()
+        .map(|key| rules::Purpose::of_key(key, place.class()));
+    purpose == Some(rules::Purpose::Text) && rules::is_cut(text)
 }
 
 /// True if two texts, of which at least one is marked, can be the same text: what stands before the first marker and
@@ -85,13 +105,12 @@ pub fn may_agree(one: &str, other: &str) -> bool {
 
 /// The text before the first marker and behind the last; twice the whole text if there is none.
 fn visible(text: &str) -> (&str, &str) {
-    let markers = [REDACTED, FOREIGN_MARKER];
-    let head = markers
+    let head = MARKS
         .iter()
         .filter_map(|marker| text.find(marker))
         .min()
         .unwrap_or(text.len());
-    let tail = markers
+    let tail = MARKS
         .iter()
         .filter_map(|marker| text.rfind(marker).map(|at| at + marker.len()))
         .max()
@@ -103,8 +122,13 @@ fn walk(node: &Value, place: &Place) -> Value {
     match node {
         Value::Map(map) => walk_map(map, place),
         Value::List(list) => walk_list(list, &place.item()),
-        Value::String(text) => Value::String(redact_string(text, place.class())),
-        Value::Int(_) | Value::Float(_) if place.hides_numbers() => Value::from(REDACTED),
+        Value::String(text) => Value::String(match place.rule_key() {
+            Some(key) => rules::redact(text, key, place.class()),
+            None => redact_string(text, place.class()),
+        }),
+        Value::Int(_) | Value::Float(_) if place.hides_numbers() => {
+            Value::from(place.rule_key().map_or(REDACTED, |_| HIDDEN))
+        }
         other => other.clone(),
     }
 }
@@ -140,7 +164,7 @@ fn walk_map(map: &Map, place: &Place) -> Value {
     let named = name_of(map);
     let under = |key: &str, value: &Value| {
         if place.is_redaction_processor() && RULE_KEYS.contains(&key) {
-            value.clone()
+            rules::redact_list(value)
         } else if key == LAST_APPLIED && value.as_str().is_some() {
             Value::from(REDACTED)
         } else if let Some(name) = named.filter(|_| is_value_key(key)) {
@@ -199,13 +223,17 @@ fn redact_string(text: &str, class: Class) -> String {
 /// One pass over one line.
 fn pass(text: &str, class: Class) -> String {
     let opaque = hide::opaque(text);
-    let masked = hide::mask(text, &opaque);
-    let mut found = shapes::find(&masked, class == Class::Connection);
-    found.extend(pairs::find(&masked, pairs::Mode::Value));
-    if shapes::is_secret_as_a_whole(&masked, class) {
-        found.push(0..text.len());
+    hide::replace(text, &opaque, find(&hide::mask(text, &opaque), class))
+}
+
+/// The secrets in one line of masked text.
+fn find(masked: &str, class: Class) -> Vec<Range<usize>> {
+    let mut found = shapes::find(masked, class == Class::Connection);
+    found.extend(pairs::find(masked, pairs::Mode::Value));
+    if shapes::is_secret_as_a_whole(masked, class) {
+        found.push(0..masked.len());
     }
-    hide::replace(text, &opaque, found)
+    found
 }
 
 /// Repeats `pass` until it finds nothing more, which makes redaction idempotent.

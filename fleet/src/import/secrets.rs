@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::redact::{FOREIGN_MARKER, REDACTED, is_marked};
-use crate::validate::marks::rewrites_data;
+use crate::redact::{FOREIGN_MARKER, HIDDEN, REDACTED, is_marked, rewrites_data};
 use crate::value::{Path, Segment, Value};
 
 /// An environment variable that the operator must set on every host.
@@ -50,13 +49,21 @@ impl Secrets {
                     self.walk(item, &path.index(at), label);
                 }
             }
-            Value::String(text) if is_marked(text) && rewrites_data(path) => self.warn(path),
             Value::String(text) if is_marked(text) => {
-                let marked = text.replace(FOREIGN_MARKER, REDACTED);
-                let mut parts = marked.split(REDACTED);
+                // In a rule, only Muster's own mark is known to stand for a secret.
+                let marked = match rewrites_data(path) {
+                    true => text.clone(),
+                    false => text
+                        .replace(FOREIGN_MARKER, HIDDEN)
+                        .replace(REDACTED, HIDDEN),
+                };
+                let mut parts = marked.split(HIDDEN);
                 *text = parts.next().unwrap_or_default().to_owned();
                 for part in parts {
                     *text += &format!("${{env:{}}}{part}", self.variable(path, label));
+                }
+                if is_marked(text) {
+                    self.warn(path);
                 }
             }
             _ => {}

@@ -23,7 +23,7 @@ pub fn redact_changes(changes: &[Change], before: &Value, after: &Value) -> Vec<
         let side = |value: &Option<Value>, document: &Value| {
             let value = value.as_ref()?;
             let in_document = document.get(&change.path).cloned();
-            Some(in_document.unwrap_or_else(|| walk(value, &place_of(&change.path))))
+            Some(in_document.unwrap_or_else(|| walk(value, &Place::of(&change.path))))
         };
         Change {
             path: redact_path(&change.path),
@@ -33,15 +33,6 @@ pub fn redact_changes(changes: &[Change], before: &Value, after: &Value) -> Vec<
         }
     };
     changes.iter().map(redact_one).collect()
-}
-
-fn place_of(path: &Path) -> Place {
-    path.segments()
-        .iter()
-        .fold(Place::root(), |place, segment| match segment {
-            Segment::Key(key) => place.key(key),
-            Segment::Index(_) => place.item(),
-        })
 }
 
 fn redact_path(path: &Path) -> Path {

@@ -4,7 +4,7 @@
 //! `${env:X:-default}` is a literal like any other. `${yaml:…}` is inline content and no reference, neither is `$${X}`,
 //! which the collector does not expand, nor anything with white space or an `@`.
 
-use super::REDACTED;
+use super::{HIDDEN, REDACTED};
 use std::ops::Range;
 
 /// Stands for each byte of a reference or marker in a masked text: belongs to a value, is no separator.
@@ -45,6 +45,7 @@ pub(super) fn opaque(text: &str) -> Vec<Range<usize>> {
     while at < bytes.len() {
         let end = match bytes[at] {
             b'[' if text[at..].starts_with(REDACTED) => at + REDACTED.len(),
+            b'[' if text[at..].starts_with(HIDDEN) => at + HIDDEN.len(),
             b'$' if bytes.get(at + 1) == Some(&b'$') => {
                 at += 2;
                 continue;
@@ -119,7 +120,17 @@ pub(super) fn mask(text: &str, opaque: &[Range<usize>]) -> String {
 }
 
 /// The text with the literal parts of `found` hidden. Ranges may overlap and come in any order.
-pub(super) fn replace(text: &str, opaque: &[Range<usize>], mut found: Vec<Range<usize>>) -> String {
+pub(super) fn replace(text: &str, opaque: &[Range<usize>], found: Vec<Range<usize>>) -> String {
+    replace_with(REDACTED, text, opaque, found)
+}
+
+/// As [`replace`], with this mark.
+pub(super) fn replace_with(
+    mark: &str,
+    text: &str,
+    opaque: &[Range<usize>],
+    mut found: Vec<Range<usize>>,
+) -> String {
     found.sort_by_key(|range| (range.start, range.end));
     let (mut out, mut at, mut next) = (String::with_capacity(text.len()), 0, 0);
     for Range { start, end } in found {
@@ -137,11 +148,11 @@ pub(super) fn replace(text: &str, opaque: &[Range<usize>], mut found: Vec<Range<
             .collect();
         at = start;
         for range in &inside {
-            hide_literal(&text[at..range.start.max(at)], true, &mut out);
+            hide_literal(mark, &text[at..range.start.max(at)], true, &mut out);
             push(&text[range.start.max(at)..range.end], &mut out);
             at = range.end;
         }
-        hide_literal(&text[at..end.max(at)], !inside.is_empty(), &mut out);
+        hide_literal(mark, &text[at..end.max(at)], !inside.is_empty(), &mut out);
         at = end.max(at);
     }
     out.push_str(&text[at..]);
@@ -149,18 +160,18 @@ pub(super) fn replace(text: &str, opaque: &[Range<usize>], mut found: Vec<Range<
 }
 
 /// White space stays, and so does a scheme beside a reference: `Bearer ${env:TOKEN}`.
-fn hide_literal(literal: &str, beside_opaque: bool, out: &mut String) {
+fn hide_literal(mark: &str, literal: &str, beside_opaque: bool, out: &mut String) {
     let word = literal.trim();
     if word.is_empty() || beside_opaque && is_scheme(word) {
         out.push_str(literal)
     } else {
-        push(REDACTED, out)
+        push(mark, out)
     }
 }
 
 /// Two markers in a row are one.
 fn push(part: &str, out: &mut String) {
-    if part != REDACTED || !out.ends_with(REDACTED) {
+    if ![REDACTED, HIDDEN].contains(&part) || !out.ends_with(part) {
         out.push_str(part);
     }
 }

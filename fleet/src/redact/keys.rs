@@ -15,7 +15,7 @@ pub(super) enum Class {
 }
 
 /// Words with spaces between them.
-pub(super) struct Words(&'static str);
+pub(super) struct Words(pub(super) &'static str);
 
 impl Words {
     pub(super) fn contains(&self, word: &str) -> bool {

@@ -1,6 +1,12 @@
 //! Where the walk through a document is, as far as it matters for what is secret there.
 
 use super::keys::{Class, HEADER_WORDS, classify, is_about, qualifies, words};
+use crate::value::{Path, Segment};
+
+/// Endings of the settings that hold a credential in a processor or connector.
+const CREDENTIALS: [&str; 7] = [
+    "password", "secret", "token", "_key", "_pem", "endpoint", "url",
+];
 
 /// Where the walk through a document is, as far as it matters.
 #[derive(Debug, Clone)]
@@ -14,9 +20,20 @@ pub(super) struct Place {
     /// A list item, where `key` and `name` are settings and no header names.
     item: bool,
     redaction_processor: bool,
+    rules: Rules,
     parent: String,
     depth: usize,
     section: String,
+}
+
+/// Whether the settings here rewrite telemetry.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Rules {
+    No,
+    /// In a processor or connector, where all but credentials do.
+    Component,
+    /// In a receiver's operators or relabel configs.
+    Receiver,
 }
 
 // === impl Place ===
@@ -30,10 +47,35 @@ impl Place {
             headers: false,
             item: false,
             redaction_processor: false,
+            rules: Rules::No,
             parent: String::new(),
             depth: 0,
             section: String::new(),
         }
+    }
+
+    /// Without the names that siblings give a value.
+    pub(super) fn of(path: &Path) -> Self {
+        let segments = path.segments().iter();
+        segments.fold(Place::root(), |place, segment| match segment {
+            Segment::Key(key) => place.key(key),
+            Segment::Index(_) => place.item(),
+        })
+    }
+
+    /// The nearest key, if the setting here rewrites telemetry.
+    pub(super) fn rule_key(&self) -> Option<&str> {
+        let is_credential = || {
+            CREDENTIALS
+                .iter()
+                .any(|ending| self.parent.ends_with(ending))
+        };
+        let is_rule = match self.rules {
+            Rules::No => false,
+            Rules::Component => self.depth > 1 && !is_credential(),
+            Rules::Receiver => true,
+        };
+        is_rule.then_some(&self.parent)
     }
 
     pub(super) fn class(&self) -> Class {
@@ -94,7 +136,17 @@ impl Place {
     }
 
     fn under(&self, key: &str, class: Class, numbers: bool) -> Self {
-        let is_processor = self.depth == 1 && self.section == "processors";
+        let is_processor = self.rules == Rules::Component && self.parent == "processors";
+        // An opamp-bridge has its collectors' configs under `spec.config`.
+        let is_section = self.depth == 0 || self.parent == "config";
+        let rules = match (self.rules, key) {
+            (Rules::No, "processors" | "connectors") if is_section => Rules::Component,
+            (Rules::No, _) if key == "operators" || key.ends_with("relabel_configs") => {
+                Rules::Receiver
+            }
+            (Rules::Component, "headers") => Rules::No,
+            (rules, _) => rules,
+        };
         Self {
             class,
             numbers,
@@ -102,6 +154,7 @@ impl Place {
             headers: words(key).last().is_some_and(|word| word == "headers"),
             item: false,
             redaction_processor: is_processor && key.split('/').next() == Some("redaction"),
+            rules,
             parent: key.to_owned(),
             depth: self.depth + 1,
             section: if self.depth == 0 {

@@ -4,7 +4,7 @@
 //! plain: block scalars and lists under a secret key, and private keys, also when the text begins inside one.
 
 use super::keys::{self, Class};
-use super::{REDACTED, hide, pairs, settle, shapes};
+use super::{REDACTED, hide, pairs, rules, settle, shapes, statement};
 
 /// No rule takes a word of so few letters for a secret.
 const PLAIN_WORD_MAX: usize = 14;
@@ -88,6 +88,12 @@ fn without_cut_key(text: &str) -> std::borrow::Cow<'_, str> {
 }
 
 fn redact_line(line: &str) -> String {
+    let item = line.trim_start_matches([' ', '\t', '-', '\'']);
+    if statement::is_rule(item)
+        && let Some(redacted) = rules::statement_pass(item)
+    {
+        return format!("{}{redacted}", &line[..line.len() - item.len()]);
+    }
     let opaque = hide::opaque(line);
     let masked = hide::mask(line, &opaque);
     let mut found = shapes::find(&masked, false);

@@ -1,25 +1,31 @@
 //! Redaction marks that were copied from an effective config and would replace a working secret.
 
 use super::Finding;
-use crate::redact::is_marked;
+use crate::redact::{HIDDEN, is_cut_statement, is_marked, rewrites_data};
 use crate::value::{Path, Segment, Value};
 
-/// Endings of the settings that hold a credential in a processor or connector.
-const CREDENTIALS: [&str; 7] = [
-    "password", "secret", "token", "_key", "_pem", "endpoint", "url",
-];
-
-pub(super) fn check(config: &Value) -> Vec<Finding> {
-    let marked = config.leaves().into_iter().filter(|(path, leaf)| {
-        leaf.as_str().is_some_and(|text| is_mark(path, text)) && !rewrites_data(path)
-    });
-    let finding = |(path, _)| {
-        let message = format!(
-            "{path} contains a redaction mark such as [REDACTED], which would replace the real secret: use a reference such as ${{env:NAME}}"
-        );
-        Finding::error(path, message)
+pub(crate) fn check(config: &Value) -> Vec<Finding> {
+    let finding = |(path, leaf): (Path, &Value)| {
+        let text = leaf.as_str().unwrap_or_default();
+        let is_marked_key =
+            |segment: &Segment| matches!(segment, Segment::Key(key) if is_marked(key));
+        let has_marked_key = path.segments().iter().any(is_marked_key);
+        let message = if !has_marked_key && !is_mark(&path, text) {
+            return None;
+        } else if is_cut_statement(&path, text) {
+            format!(
+                "{path} is cut off at [REDACTED], so the collector cannot parse it: copy the statement from the host's config"
+            )
+        } else if text.contains(HIDDEN) || !rewrites_data(&path) {
+            format!(
+                "{path} contains a redaction mark such as [REDACTED], which would replace the real secret: use a reference such as ${{env:NAME}}"
+            )
+        } else {
+            return None;
+        };
+        Some(Finding::error(path, message))
     };
-    marked.map(finding).collect()
+    config.leaves().into_iter().filter_map(finding).collect()
 }
 
 /// Without quotes, YAML reads `[REDACTED]` as a list. In a URL, a mark may be percent-encoded.
@@ -33,24 +39,4 @@ fn is_mark(path: &Path, text: &str) -> bool {
                 .replace(&escape.to_ascii_lowercase(), sign)
         });
     is_marked(&decoded) || is_item && is_marked(&format!("[{text}]"))
-}
-
-/// Whether the setting rewrites telemetry. There, `[REDACTED]` is an ordinary replacement text.
-pub(crate) fn rewrites_data(path: &Path) -> bool {
-    let keys: Vec<&str> = path
-        .segments()
-        .iter()
-        .filter_map(|segment| match segment {
-            Segment::Key(key) => Some(key.as_str()),
-            Segment::Index(_) => None,
-        })
-        .collect();
-    match keys[..] {
-        ["processors" | "connectors", .., last] => {
-            !keys.contains(&"headers") && !CREDENTIALS.iter().any(|ending| last.ends_with(ending))
-        }
-        _ => keys
-            .iter()
-            .any(|key| *key == "operators" || key.ends_with("relabel_configs")),
-    }
 }

@@ -120,6 +120,7 @@ fn what_breaks_a_supervised_collector_is_an_error() {
         r#"{exporters: {debug: {endpoint: "https://u:%5BREDACTED%5D@h"}}}"#,
         r#"{exporters: {debug: {endpoint: "https://u:%3csecret%3e@h"}}}"#,
         r#"{processors: {batch: {hmac_key: "[REDACTED]"}}}"#,
+        r#"{exporters: {debug: {weights: {"http://u:[REDACTED]@h": 1}}}}"#,
     ] {
         assert_eq!(worst(file, &[]), Some(Severity::Error), "{file}");
     }
