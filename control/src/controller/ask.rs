@@ -156,7 +156,7 @@ impl Asker {
                 Some("no Prometheus is configured: start the server with --prometheus URL")
             }
             Check::Webhook(_) if self.0.config.webhook_hosts.is_empty() => {
-                Some("no host may be called: start the server with --webhook-hosts HOST")
+                Some("no host may be called: start the server with --webhook-hosts HOST:PORT")
             }
             _ => None,
         }

@@ -92,7 +92,7 @@ async fn without_a_prometheus_and_without_allowed_hosts_nobody_is_asked_and_the_
         said,
         [
             "inconclusive: no Prometheus is configured: start the server with --prometheus URL",
-            "inconclusive: webhooks to 10.0.0.1 are not allowed: start the server with --webhook-hosts 10.0.0.1",
+            "inconclusive: webhooks to 10.0.0.1:80 are not allowed: add 10.0.0.1:80 to the server's --webhook-hosts",
         ]
     );
 }

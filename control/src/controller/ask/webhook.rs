@@ -82,10 +82,21 @@ fn allowed(hosts: &[Host], url: &str) -> Result<Uri, String> {
     };
     match hosts.iter().any(|allowed| allowed.is_of(&uri)) {
         true => Ok(uri),
-        false => Err(format!(
-            "webhooks to {host} are not allowed: start the server with --webhook-hosts {host}"
-        )),
+        false => {
+            // The advice names the port, since a host without one allows every port.
+            let target = format!("{host}:{}", port(&uri));
+            Err(format!(
+                "webhooks to {target} are not allowed: add {target} to the server's --webhook-hosts"
+            ))
+        }
     }
+}
+
+fn port(uri: &Uri) -> u16 {
+    uri.port_u16().unwrap_or(match uri.scheme_str() {
+        Some("https") => 443,
+        _ => 80,
+    })
 }
 
 /// What the webhook is told.
@@ -141,14 +152,7 @@ fn read(status: StatusCode, body: &[u8]) -> Result<Answer, String> {
 
 impl Host {
     pub(super) fn is_of(&self, uri: &Uri) -> bool {
-        let usual = match uri.scheme_str() {
-            Some("https") => 443,
-            _ => 80,
-        };
-        let same_port = self
-            .0
-            .port_u16()
-            .is_none_or(|port| port == uri.port_u16().unwrap_or(usual));
+        let same_port = self.0.port_u16().is_none_or(|allowed| allowed == port(uri));
         let same_host = uri
             .host()
             .is_some_and(|host| host.eq_ignore_ascii_case(self.0.host()));
@@ -183,10 +187,23 @@ mod tests {
     }
 
     #[test]
+    fn the_advice_for_a_refused_url_opens_only_its_port() {
+        for (url, advised) in [
+            ("http://ci:9090/gate", "ci:9090"),
+            ("https://ci/gate", "ci:443"),
+            ("http://[::1]:81/", "[::1]:81"),
+        ] {
+            let refusal = allowed(&hosts(&["ci:8080"]), url).unwrap_err();
+            assert!(refusal.contains(&format!("add {advised} to")), "{refusal}");
+            assert!(allowed(&hosts(&[advised]), url).is_ok());
+        }
+    }
+
+    #[test]
     fn no_host_is_asked_that_was_not_named_at_the_start_of_the_server() {
         assert_eq!(
             allowed(&[], "http://169.254.169.254/latest").unwrap_err(),
-            "webhooks to 169.254.169.254 are not allowed: start the server with --webhook-hosts 169.254.169.254"
+            "webhooks to 169.254.169.254:80 are not allowed: add 169.254.169.254:80 to the server's --webhook-hosts"
         );
         let named = hosts(&["hooks.example.com", "ci:8080"]);
         for url in [
