@@ -51,6 +51,17 @@ pub fn merge(bodies: &BTreeMap<String, Value>) -> Result<Value, Error> {
     Ok(Value::Map(merged))
 }
 
+/// The entries of a reported effective config that make up what runs. The opamp extension can add the entry `raw`, a
+/// copy of the config before references are resolved. It counts only where nothing else is reported.
+pub fn in_effect<T>(
+    entries: impl IntoIterator<Item = T, IntoIter: ExactSizeIterator>,
+    name: impl Fn(&T) -> &str,
+) -> impl Iterator<Item = T> {
+    let entries = entries.into_iter();
+    let is_alone = entries.len() == 1;
+    entries.filter(move |entry| is_alone || name(entry) != "raw")
+}
+
 /// The body with its `::` keys written as nested maps.
 pub fn expand(body: &Map) -> Map {
     expand_within(body, EXPANDED_DEPTH_MAX)

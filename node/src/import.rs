@@ -27,7 +27,7 @@ pub fn imported(detail: &api::AgentDetail) -> Result<Import, &'static str> {
     if detail.effective.is_empty() {
         return Err("it has not reported an effective config; enable reports_effective_config");
     }
-    let Some(Value::Map(effective)) = merged(&detail.effective) else {
+    let Some(Value::Map(effective)) = merged(&in_effect(&detail.effective)) else {
         return Err(
             "its effective config is too large or is not a YAML map; copy the config from the host",
         );
@@ -58,6 +58,12 @@ pub fn imported(detail: &api::AgentDetail) -> Result<Import, &'static str> {
         Some(_) => Ok(import),
         None => Err("it runs no pipeline; choose an agent that has a config"),
     }
+}
+
+/// The entries of a reported effective config that make up what runs: see [`fleet::merge::in_effect`].
+pub fn in_effect(effective: &[api::ConfigFile]) -> Vec<api::ConfigFile> {
+    let files = fleet::merge::in_effect(effective, |file| &file.name);
+    files.cloned().collect()
 }
 
 fn merged(files: &[api::ConfigFile]) -> Option<Value> {

@@ -23,7 +23,7 @@ pub enum Part {
 /// `agents get`.
 pub fn detail(answer: &api::AgentDetail, part: Part, look: &Look) -> String {
     match part {
-        Part::Effective => files(&answer.effective),
+        Part::Effective => files(&node::import::in_effect(&answer.effective)),
         Part::Delivered => files(&answer.delivered),
         Part::All => whole(answer, "", look),
     }

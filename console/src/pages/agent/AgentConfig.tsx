@@ -2,6 +2,7 @@ import { useMemo } from 'react'
 import { ConfigFiles } from '../../components/ConfigFiles'
 import type { AgentDetail, ConfigFile } from '../../gen/muster/v1/agents_pb'
 import { diffTexts } from '../../model/diff'
+import { inEffect } from '../../model/effective'
 import { normalize } from '../../model/yaml'
 import { DiffView } from '../../ui/DiffView'
 import { Empty } from '../../ui/Notice'
@@ -47,7 +48,7 @@ export function AgentConfig({ detail: { delivered, effective } }: { detail: Agen
 }
 
 function Comparison({ delivered, effective }: Pick<AgentDetail, 'delivered' | 'effective'>) {
-  const lines = useMemo(() => diffTexts(joined(delivered), joined(effective)), [delivered, effective])
+  const lines = useMemo(() => diffTexts(joined(delivered), joined(inEffect(effective))), [delivered, effective])
   return (
     <Card title="Delivered → effective" aside="Keys are sorted and comments removed" flush>
       <DiffView label="Differences between the delivered and the effective config" lines={lines} />

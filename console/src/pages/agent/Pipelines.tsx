@@ -4,6 +4,7 @@ import { useMemo } from 'react'
 import { Link } from 'react-router'
 import type { AgentDetail, Health } from '../../gen/muster/v1/agents_pb'
 import type { AgentUsageDetail, ComponentUsage } from '../../gen/muster/v1/usage_pb'
+import { inEffect } from '../../model/effective'
 import { healthLeaves, pipelineGraph, type PipelineGraph } from '../../model/pipeline'
 import type { Status } from '../../model/status'
 import { componentFlow, noUsageLabel } from '../../model/usage'
@@ -62,7 +63,7 @@ function arrange({ nodes, edges }: PipelineGraph, withRates: boolean) {
 export function Pipelines({ detail, usage }: { detail: AgentDetail; usage?: AgentUsageDetail }) {
   const { effective, delivered, health } = detail
   const summary = usage?.usage
-  const files = effective.length > 0 ? effective : delivered
+  const files = useMemo(() => (effective.length > 0 ? inEffect(effective) : delivered), [effective, delivered])
   const graph = useMemo(
     () =>
       pipelineGraph(
@@ -80,7 +81,7 @@ export function Pipelines({ detail, usage }: { detail: AgentDetail; usage?: Agen
       aside={
         files.length > 0 && (
           <>
-            From the {files === effective ? 'effective' : 'delivered'} config
+            From the {effective.length > 0 ? 'effective' : 'delivered'} config
             {summary && (
               <Link to={paths.agentUsage(summary.uid)}>
                 {summary.current ? 'Rates in items per second' : `No rates: ${noUsageLabel(summary.reason)}`}

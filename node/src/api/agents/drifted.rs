@@ -149,6 +149,7 @@ fn delivers(revision: &store::Revision, role: &str, hash: Digest) -> bool {
 
 /// What an agent reports to run as one document; none: some of it was not kept, or is no YAML.
 fn merged(effective: &[api::ConfigFile]) -> Option<Value> {
+    let effective = crate::import::in_effect(effective);
     let is_lacking = |file: &api::ConfigFile| !file.note.is_empty() || file.body.trim().is_empty();
     if effective.is_empty() || effective.iter().any(is_lacking) {
         return None;

@@ -46,7 +46,8 @@ fn compare(sent: &ConfigMap, reported: &AgentConfigMap) -> Match {
 
 /// The merged document, unredacted.
 fn document(map: &AgentConfigMap) -> Option<Value> {
-    let parsed = map.config_map.iter().filter_map(|(name, object)| {
+    let entries = fleet::merge::in_effect(&map.config_map, |entry| entry.0);
+    let parsed = entries.filter_map(|(name, object)| {
         let text = std::str::from_utf8(&object.body).ok()?;
         Some((name.clone(), proto::yaml::parse(text).ok()?))
     });
