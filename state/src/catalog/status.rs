@@ -4,13 +4,17 @@ use std::sync::Arc;
 
 use fleet::bucket::UNHEALTHY_AFTER_MS;
 use fleet::family::stop_delivery;
+use fleet::offer::State;
 use fleet::program::{Condition, Desired, Place, Program, Reason};
+use fleet::restored::Doubt;
 use proto::opamp::AgentCapabilities;
-use proto::store::Link;
+use proto::store::{Link, Match};
 
 use crate::drift::{Norms, Seen};
 use crate::inventory::{Columns, Row};
-use crate::partition::{Beside, claimed_beside, desired_of, is_quiet, place_of, state_of};
+use crate::partition::{
+    Beside, claimed_beside, desired_of, excluded_text, is_quiet, place_of, state_of,
+};
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub struct Status {
@@ -62,7 +66,9 @@ impl Status {
             .iter()
             .chain(&claims)
             .map(Condition::name);
-        let mut conditions: Vec<_> = decided.chain(flags(row, now_ms)).collect();
+        let mut conditions: Vec<_> = decided
+            .chain(flags(row, program, place, &desired, now_ms))
+            .collect();
         conditions.sort_unstable();
         conditions.dedup();
         let drift = fleet::drift::drift(&Seen::of(row).subject(&desired));
@@ -127,16 +133,30 @@ impl Status {
     }
 }
 
-/// Conditions that follow from the row alone.
-pub const FLAGS: [&str; 5] = [
+/// The conditions that are not among [`Condition::NAMES`].
+pub const FLAGS: [&str; 9] = [
     "conflict",
     "duplicate uid",
     "unverifiable",
     "many collectors",
     "restart loop",
+    "local config",
+    "restored",
+    "excluded",
+    "config withheld",
 ];
 
-fn flags(row: &Row, now_ms: u64) -> impl Iterator<Item = &'static str> {
+fn flags(
+    row: &Row,
+    program: &Program,
+    place: Option<Place<'_>>,
+    desired: &Desired,
+    now_ms: u64,
+) -> impl Iterator<Item = &'static str> + use<> {
+    let delivery = row.delivery.as_deref();
+    let runs_more =
+        delivery.is_some_and(|d| d.state == State::Applied && d.effective == Match::More);
+    let is_new = desired.delivery != delivery.map(|last| last.hash);
     let set = [
         row.word().conflict.is_some(),
         row.duplicate,
@@ -144,6 +164,13 @@ fn flags(row: &Row, now_ms: u64) -> impl Iterator<Item = &'static str> {
             && !row.can(AgentCapabilities::ReportsRemoteConfig),
         row.many_collectors(),
         row.in_restart_loop(now_ms),
+        runs_more && !row.many_collectors(),
+        matches!(
+            row.word().doubt(program.epoch.incarnation()),
+            Doubt::Unheard
+        ),
+        place.is_some_and(|place| excluded_text(row, program, &place, desired).is_some()),
+        is_new && crate::bridge::withheld(row, program, desired).is_some(),
     ];
     FLAGS
         .into_iter()

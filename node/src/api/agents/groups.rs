@@ -209,7 +209,8 @@ impl Api {
             ));
         }
         let query = GroupBy {
-            filter: Filter::new(&request.selector, &request.text, &request.state)?
+            filter: self
+                .filter(&request.selector, &request.text, &request.state)?
                 .with_family(&request.family),
             norms: crate::drift::norms(&self.node),
             by: request.by.clone(),

@@ -218,7 +218,8 @@ impl Api {
                 request.attributes.len()
             )));
         }
-        let filter = Filter::new(selector, text, state)?
+        let filter = self
+            .filter(selector, text, state)?
             .with_error(error)
             .with_family(family);
         let in_bucket = bucket.replace('_', " ");
