@@ -127,6 +127,9 @@ pub struct VerbArgs {
     /// Reason to record in the audit log
     #[arg(long, default_value = "", hide_default_value = true)]
     reason: String,
+    /// Accepted for scripts; this command does not ask for confirmation
+    #[arg(short = 'y', long = "yes")]
+    _yes: bool,
 }
 
 #[derive(Clone, Copy)]
