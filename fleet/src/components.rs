@@ -1,10 +1,12 @@
 //! The component matrix: which component types a config uses, and whether an agent's build has them.
 //!
-//! What it is not: a check of the config itself (that is `validate`), nor of versions or stability.
+//! What it is not: a check of the config itself (that is `validate`), nor of components' versions or stability.
 //!
 //! A type counts as used when it is defined, also without a pipeline: a collector refuses to start on an unknown type
 //! wherever it stands. An agent that reports nothing of a kind is *unknown* there, which is neither present nor missing.
 
+use crate::selector::Facts;
+use crate::telemetry::{FIRST_RELEASE, is_too_old};
 use crate::value::{Map, Value};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -43,6 +45,8 @@ pub struct Used {
     pub exporters: BTreeSet<String>,
     pub extensions: BTreeSet<String>,
     pub connectors: BTreeSet<String>,
+    /// The config has the reader that `spec.telemetry` generates.
+    pub own_metrics: bool,
 }
 
 /// The component types that an agent reports; `None` where it reports none, which says nothing.
@@ -79,6 +83,19 @@ pub fn lacking(used: &Used, available: &Available) -> Option<String> {
     let lacks = missing(used, available);
     let names = lacks.iter().map(|(kind, name)| format!("{kind} {name}"));
     (!lacks.is_empty()).then(|| names.collect::<Vec<_>>().join(", "))
+}
+
+/// What keeps an agent from running a config, in words: a collector that is too old for `telemetry`, or else
+/// [`lacking`] components. What the agent does not report is no obstacle.
+pub fn unmet(used: &Used, available: Option<&Available>, agent: &impl Facts) -> Option<String> {
+    too_old(used, agent).or_else(|| lacking(used, available?))
+}
+
+/// The part of [`unmet`] that does not depend on the agent's component list.
+pub fn too_old(used: &Used, agent: &impl Facts) -> Option<String> {
+    let (major, minor) = FIRST_RELEASE;
+    (used.own_metrics && agent.get("service.version").is_some_and(is_too_old))
+        .then(|| format!("support for `telemetry` (collector {major}.{minor} or newer)"))
 }
 
 /// True if both are names of one component type, deprecated or not.
@@ -149,6 +166,7 @@ impl Used {
             exporters: types(Kind::Exporter),
             extensions: types(Kind::Extension),
             connectors: types(Kind::Connector),
+            own_metrics: false,
         }
     }
 

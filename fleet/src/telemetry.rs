@@ -8,7 +8,25 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::RangeInclusive;
 
+use crate::selector::Version;
 use crate::value::{Map, Value};
+
+mod blind;
+
+pub use blind::{blind_spots, why_ignored};
+
+/// The first collector release that can run the reader. Earlier ones crash on its unset header, or ignore its client
+/// certificate.
+pub const FIRST_RELEASE: (u64, u64) = (0, 122);
+
+/// No collector before this release has the opamp extension, so a lower version is a distribution's own numbering.
+const FIRST_WITH_OPAMP: (u64, u64) = (0, 80);
+
+/// Whether a collector that reports this `service.version` is known to be too old for the reader.
+pub fn is_too_old(version: &str) -> bool {
+    let release = Version::parse(version).map(|version| version.release());
+    release.is_some_and(|release| (FIRST_WITH_OPAMP..FIRST_RELEASE).contains(&release))
+}
 
 /// Name of the generated file. It sorts after ordinary names, so the Supervisor merges it over them.
 pub const FILE: &str = "~muster-telemetry.yaml";
@@ -68,6 +86,10 @@ pub enum Silence {
     LevelNone,
     /// The host's Supervisor config does not set [`ENDPOINT_VARIABLE`].
     EndpointNotSet,
+    /// Its exports do not have its uid in `service.instance.id`.
+    OwnInstanceId,
+    /// A view drops the process metrics, without which an export is ignored.
+    Views,
 }
 
 const METRICS: [&str; 3] = ["service", "telemetry", "metrics"];
@@ -255,6 +277,8 @@ impl fmt::Display for Silence {
             Silence::NoReader => "its config has no reader for own metrics: set `telemetry: true` in its family",
             Silence::LevelNone => "service.telemetry.metrics.level is `none` in its config or its collector's arguments: use `basic` or higher",
             Silence::EndpointNotSet => "its Supervisor config does not set MUSTER_METRICS_ENDPOINT: generate it again with `muster supervisor-config`, or set `telemetry.endpoint` in its family",
+            Silence::OwnInstanceId => "its config replaces the agent's uid in service.instance.id, so Muster ignores its metrics: remove that from service.telemetry.resource",
+            Silence::Views => "service.telemetry.metrics.views drops or renames its otelcol_process_* metrics, so Muster ignores its exports: narrow the view's selector",
         })
     }
 }
@@ -288,6 +312,16 @@ mod tests {
         let config = with_metrics(&format!("{{readers: [{own}]}}"));
         assert_eq!(readers(&config), [flow(own), ours.clone()]);
         assert_eq!(readers(&with_metrics("{readers: []}")), [ours]);
+    }
+
+    #[test]
+    fn only_upstream_releases_before_the_first_are_too_old() {
+        for old in ["0.120.0", "v0.121.1", "0.99.0"] {
+            assert!(is_too_old(old), "{old}");
+        }
+        for other in ["0.122.0", "1.2.0", "v0.43.0", "dev", ""] {
+            assert!(!is_too_old(other), "{other}");
+        }
     }
 
     #[test]

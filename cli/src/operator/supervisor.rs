@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use clap::Args;
 use proto::telemetry::{
-    AUTHORIZATION_VARIABLE, CA_FILE_VARIABLE, ENDPOINT_VARIABLE, READY_ATTRIBUTE,
+    AUTHORIZATION_VARIABLE, CA_FILE_VARIABLE, ENDPOINT_VARIABLE, FIRST_RELEASE, READY_ATTRIBUTE,
 };
 
 /// Last version that needs `reports_remote_config`.
@@ -118,6 +118,14 @@ impl fmt::Display for Release {
     }
 }
 
+/// What a collector of the Supervisor's own release cannot do.
+pub fn warning(args: &SupervisorArgs) -> Option<String> {
+    let (major, minor) = FIRST_RELEASE;
+    (args.release < Release { major, minor }).then(|| {
+        format!("`telemetry` needs collector {major}.{minor} or newer: a family that sets it leaves older collectors out")
+    })
+}
+
 /// The config, with the reasons beside the keys.
 pub fn config(args: &SupervisorArgs) -> String {
     let mut text = format!(
@@ -153,6 +161,7 @@ pub fn config(args: &SupervisorArgs) -> String {
             text += &format!("    {key}: {}\n", quoted(&path.display().to_string()));
         }
     }
+    text.extend(warning(args).map(|warning| format!("\n# {warning}.\n")));
     text += &agent(args);
     text += &capabilities(args.release);
     text += &format!(

@@ -39,14 +39,19 @@ pub fn candidates(
     Ok((all, unknown))
 }
 
-/// Leaves out the candidates that are absent or lack components. Returns how many do not report their components.
-fn leave_out(candidates: &mut [Candidate], revision: &store::Revision) -> u64 {
+/// Leaves out the candidates that are absent or cannot run their config. Returns how many do not report their components.
+fn leave_out(
+    partition: &Partition,
+    candidates: &mut [Candidate],
+    revision: &store::Revision,
+) -> u64 {
     let used = |stored: &store::Role| {
         let config = config_map(&stored.config);
         needs(delivery_hash(&config), &config)
     };
     let used: Vec<Arc<Used>> = revision.roles.iter().map(used).collect();
     let mut unknown = 0;
+    let columns = partition.index().read();
 
     // By build and role: agents share few of both.
     let mut known: BTreeMap<(*const Build, u32), Option<String>> = BTreeMap::new();
@@ -62,16 +67,20 @@ fn leave_out(candidates: &mut [Candidate], revision: &store::Revision) -> u64 {
         let Some(used) = used.get(role as usize) else {
             continue;
         };
-        let build = candidate.build.as_ref();
-        let Some((build, available)) = build.and_then(|b| Some((b, b.available()?))) else {
-            unknown += 1;
-            continue;
-        };
-        let lacks = known.entry((Arc::as_ptr(build), role));
-        let lacks = lacks.or_insert_with(|| components::lacking(used, available));
+        let row = used.own_metrics.then(|| columns.rows.get(&candidate.uid));
+        let mut lacks = row.flatten().and_then(|row| components::too_old(used, row));
+        if lacks.is_none() {
+            let build = candidate.build.as_ref();
+            let Some((build, available)) = build.and_then(|b| Some((b, b.available()?))) else {
+                unknown += 1;
+                continue;
+            };
+            let of_build = known.entry((Arc::as_ptr(build), role));
+            lacks.clone_from(of_build.or_insert_with(|| components::lacking(used, available)));
+        }
         if let Some(names) = lacks {
             candidate.left_out = Some(format!("its build lacks {names}"));
-            candidate.lacks = Some(names.clone());
+            candidate.lacks = Some(names);
             candidate.role = None;
         }
     }
@@ -94,7 +103,7 @@ impl Query for Candidates {
         partition.read_components()?;
         let mut candidates =
             partition.candidates(&self.family, self.precedence, &self.revision, |_, _| true);
-        let unknown = leave_out(&mut candidates, &self.revision);
+        let unknown = leave_out(partition, &mut candidates, &self.revision);
         Ok((candidates, unknown))
     }
 }

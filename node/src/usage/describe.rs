@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use fleet::telemetry::{DEFAULT_INTERVAL_MS, Silence, why_silent};
+use fleet::telemetry::{DEFAULT_INTERVAL_MS, Silence, why_ignored, why_silent};
 use fleet::usage::Usage;
 use fleet::usage::components::{Kind, Rates};
 use fleet::value::Value;
@@ -151,7 +151,8 @@ impl Reader {
                 NoUsageReason::ConfigUnknown,
                 "no metrics arrive, and the agent reports no effective config that would show why".to_owned(),
             ),
-            Reader::Silent(silence @ Silence::LevelNone) => (NoUsageReason::Disabled, silence.to_string()),
+            Reader::Silent(silence @ (Silence::LevelNone | Silence::Views)) => (NoUsageReason::Disabled, silence.to_string()),
+            Reader::Silent(silence @ Silence::OwnInstanceId) => (NoUsageReason::OwnInstanceId, silence.to_string()),
             Reader::Silent(silence) => (NoUsageReason::NotConfigured, silence.to_string()),
             Reader::Every { interval_ms } if waited_ms < interval_ms.saturating_add(START_MS) => (
                 NoUsageReason::Waiting,
@@ -169,7 +170,7 @@ fn reader(partition: &Partition, uid: Uid) -> Reader {
     let Some(config) = effective_config(partition, uid) else {
         return Reader::Unknown;
     };
-    if let Some(silence) = why_silent(&config) {
+    if let Some(silence) = why_silent(&config).or_else(|| why_ignored(&config, &uid.to_string())) {
         return Reader::Silent(silence);
     }
     let readers = config.at(&["service", "telemetry", "metrics", "readers"]);

@@ -234,7 +234,10 @@ pub fn needs(delivery: Digest, config: &ConfigMap) -> Arc<Used> {
         known.clear();
     }
     let used = merged_config(config).map(|config| Used::by(&config));
-    let needs = Arc::new(used.unwrap_or_default());
+    let needs = Arc::new(Used {
+        own_metrics: config.contains_key(fleet::telemetry::FILE),
+        ..used.unwrap_or_default()
+    });
     known.insert(delivery, Arc::clone(&needs));
     needs
 }

@@ -59,7 +59,7 @@ export function AgentUsageTab({ uid }: { uid: string }) {
 }
 
 function NoUsage({ usage: { reason, reasonText, family } }: { usage: AgentUsage }) {
-  const broken = [NoUsageReason.NOT_ARRIVING, NoUsageReason.WRONG_TOKEN].includes(reason)
+  const broken = [NoUsageReason.NOT_ARRIVING, NoUsageReason.WRONG_TOKEN, NoUsageReason.OWN_INSTANCE_ID].includes(reason)
   return (
     <Notice
       tone={broken ? 'warn' : 'info'}
