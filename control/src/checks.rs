@@ -139,7 +139,30 @@ pub fn by_itself(precedences: &Precedences, family: &FamilySpec) -> Vec<Finding>
     }
     // What a config lacks depends on the hosts: see `incomplete`.
     findings.extend(configs_where(family, |found| !found.incomplete));
+    findings.extend(blind_spots(family));
     findings
+}
+
+/// Warns of settings in the configs of a family with `telemetry` that keep own metrics from the flow check.
+pub fn blind_spots(family: &FamilySpec) -> Vec<Finding> {
+    if family.settings.telemetry.is_none() {
+        return vec![];
+    }
+    let of_role = |role: &Role| {
+        let files = role.config.values();
+        let bodies = files.filter_map(|file| proto::yaml::parse(&file.body).ok());
+        let found = bodies.flat_map(|body| fleet::telemetry::blind_spots(&body));
+        told(role, found.collect())
+    };
+    family.roles.iter().flat_map(of_role).collect()
+}
+
+/// Warns of the safeguards of revision `number`, which is `before`, that `after` removes or loosens.
+pub fn weakened(number: u64, before: &FamilySpec, after: &FamilySpec) -> Vec<Finding> {
+    let found = manifest::weakened(before, after).into_iter();
+    found
+        .map(|what| warning("", format!("compared with r{number}, {what}")))
+        .collect()
 }
 
 /// What is to be said of its configs by themselves.
@@ -150,9 +173,10 @@ pub fn configs(family: &FamilySpec) -> Vec<Finding> {
 fn configs_where(family: &FamilySpec, keep: fn(&validate::Finding) -> bool) -> Vec<Finding> {
     let always: Vec<Policy> = family.policies.iter().filter(is_always).cloned().collect();
     let of_role = |role: &Role| {
-        let mut found = config("config", &role.config, &always);
+        let path = |key| family.paths.of(&role.name, key);
+        let mut found = config("config", path("config"), &role.config, &always);
         if !role.baseline.is_empty() {
-            found.extend(config("baseline", &role.baseline, &[]));
+            found.extend(config("baseline", path("baseline"), &role.baseline, &[]));
         }
         found.extend(bridge_role(role));
         found.retain(keep);
@@ -244,7 +268,13 @@ impl Precedences {
     }
 }
 
-fn config(what: &str, config: &ConfigMap, policies: &[Policy]) -> Vec<validate::Finding> {
+/// `path` is the file that the manifest names, which messages use instead of the name in the config map.
+fn config(
+    what: &str,
+    path: Option<&str>,
+    config: &ConfigMap,
+    policies: &[Policy],
+) -> Vec<validate::Finding> {
     let error = |message: String| {
         vec![validate::Finding::error(
             fleet::value::Path::root(),
@@ -253,9 +283,10 @@ fn config(what: &str, config: &ConfigMap, policies: &[Policy]) -> Vec<validate::
     };
     let (mut findings, mut bodies) = (Vec::new(), BTreeMap::new());
     for (name, file) in config {
+        let shown = path.unwrap_or(name);
         if file.body.trim().is_empty() {
             return error(format!(
-                "{what} `{name}` is empty, which would stop the collector: give it a body"
+                "{what} `{shown}` is empty, which would stop the collector: give it a body"
             ));
         }
         match proto::yaml::parse(&file.body) {
@@ -263,7 +294,7 @@ fn config(what: &str, config: &ConfigMap, policies: &[Policy]) -> Vec<validate::
                 findings.extend(validate::check_file(&body));
                 bodies.insert(name.clone(), body);
             }
-            Err(found) => return error(format!("{what} `{name}` is no YAML: {found}")),
+            Err(found) => return error(format!("{what} `{shown}` is no YAML: {found}")),
         }
     }
     findings.extend(validate::check_nested_keys(&bodies));

@@ -6,6 +6,7 @@ mod baseline;
 mod groups;
 mod kept;
 mod matrix;
+mod settings;
 mod telemetry;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -176,6 +177,9 @@ fn compute(cx: &Context, asked: &api::PreviewRequest, plan: PlanSpec) -> Result<
         roles: &roles,
         shown: api::PreviewResponse::default(),
     };
+    // A copy, so that the control group is not locked while configs are parsed.
+    let documents = cx.control.read().clone();
+    settings::describe(&documents, &stored, &mut maker.shown);
     if unknown > 0 {
         let message = format!(
             "{unknown} agents do not report their components: whether they can run this is unknown"

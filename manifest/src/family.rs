@@ -12,7 +12,7 @@ use fleet::{components, drift, versions};
 
 use super::reader::{Reader, join};
 use super::scalar::{integer, selector};
-use super::{FamilySpec, telemetry};
+use super::{ConfigPaths, FamilySpec, telemetry};
 use state::control::Settings;
 
 /// Most approvals that a family may ask for: more people than that do not look.
@@ -76,11 +76,25 @@ pub(super) fn family(
         name,
         owner,
         precedence: precedence?,
+        paths: config_paths(spec, &roles),
         roles,
         policies,
         approvals,
         settings,
     })
+}
+
+fn config_paths(spec: &Map, roles: &[Role]) -> ConfigPaths {
+    let written = spec.get("roles").and_then(Value::as_list);
+    let mut paths = BTreeMap::new();
+    for (role, fields) in roles.iter().zip(written.unwrap_or_default()) {
+        for key in ["config", "baseline"] {
+            if let Some(path) = fields.at(&[&format!("{key}File")]).and_then(Value::as_str) {
+                paths.insert((role.name.clone(), key), path.to_owned());
+            }
+        }
+    }
+    ConfigPaths(paths)
 }
 
 fn precedence(spec: &Map, reader: &mut Reader) -> Option<i64> {

@@ -1,10 +1,12 @@
 //! Manifests: YAML documents of `apiVersion: muster/v1` to domain types. Unknown keys are errors, all mistakes are told.
 
 mod budget;
+mod changes;
 mod family;
 mod inline;
 mod plan;
 mod reader;
+mod safeguards;
 mod scalar;
 mod settings;
 mod telemetry;
@@ -20,15 +22,18 @@ use fleet::family::Role;
 use fleet::rollout::PlanSpec;
 use fleet::validate::Policy;
 
+pub use changes::{change_text, changes, setting_changes};
 pub use family::policy_text;
 pub use inline::inline;
 pub use plan::size_text;
+pub use safeguards::{weakened, weakened_plan};
 pub use settings::{
     drift_word, missing_word, owner_change_word, settings_change, settings_text, versions_text,
 };
 pub use write::{files, patch};
 
-use state::control::Settings;
+use proto::store;
+use state::control::{Settings, policy, revision_settings, role};
 
 /// One manifest.
 #[derive(Clone, Debug, PartialEq)]
@@ -63,6 +68,39 @@ pub struct FamilySpec {
     pub approvals: u32,
     /// What it does by itself.
     pub settings: Settings,
+    /// Where its configs were read from.
+    pub paths: ConfigPaths,
+}
+
+/// The values of `configFile` and `baselineFile`, for messages. They are not stored, and do not make families unequal.
+#[derive(Clone, Debug, Default)]
+pub struct ConfigPaths(BTreeMap<(String, &'static str), String>);
+
+impl ConfigPaths {
+    /// The path from which a role's `config` or `baseline` was read. `None` if it is written in the manifest.
+    pub fn of(&self, role: &str, key: &'static str) -> Option<&str> {
+        self.0.get(&(role.to_owned(), key)).map(String::as_str)
+    }
+}
+
+impl PartialEq for ConfigPaths {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+/// A stored revision as its author wrote it.
+pub fn spec_of(family: &store::Family, revision: &store::Revision) -> FamilySpec {
+    FamilySpec {
+        name: family.name.clone(),
+        owner: family.owner.clone(),
+        precedence: revision.precedence,
+        roles: revision.roles.iter().filter_map(role).collect(),
+        policies: revision.policies.iter().filter_map(policy).collect(),
+        approvals: revision.approvals,
+        settings: revision_settings(family, revision),
+        paths: ConfigPaths::default(),
+    }
 }
 
 // === impl FamilySpec ===

@@ -81,6 +81,7 @@ fn family(spec: &FamilySpec, mut files: Beside<'_>) -> Map {
     let FamilySpec {
         name,
         owner: _,
+        paths: _,
         precedence,
         roles,
         policies,

@@ -1,1 +1,12 @@
 //! Diffs, previews, imports and lists say what is true.
+
+mod agents;
+mod settings;
+
+use system_tests::manifest::{family, role};
+
+/// The family `edge` with one role for the agents of a scene, and these further lines of `spec`.
+fn edge(config: &str, spec: &[&str]) -> String {
+    let spec: String = spec.iter().map(|line| format!("  {line}\n")).collect();
+    family("edge", 10, &[role("agent", "role = agent", config)]) + &spec
+}

@@ -3,6 +3,7 @@
 use comfy_table::Cell;
 use proto::api;
 
+use crate::render::applied::findings;
 use crate::render::family::drift;
 use crate::render::table::table;
 use crate::render::text::{clean, clean_lines, cut, indent, or_dash, revision, thousands};
@@ -96,7 +97,11 @@ pub fn diff(answer: &api::DiffRevisionsResponse, look: &Look) -> String {
         .iter()
         .filter(|role| !role.text.is_empty() || !role.changes.is_empty())
         .collect();
-    if roles.is_empty() {
+    text += &findings(&answer.findings, look);
+    if !answer.setting_changes.is_empty() {
+        text += &format!("\n{}\n", look.paint(Tone::Title, "settings"));
+        text += &indent(&settings(&answer.setting_changes, look), 2);
+    } else if roles.is_empty() {
         text += "no difference\n";
     }
     for role in roles {
@@ -115,6 +120,19 @@ pub fn diff(answer: &api::DiffRevisionsResponse, look: &Look) -> String {
         text += &unified(&role.text, look);
     }
     text
+}
+
+/// One line for each changed setting.
+pub fn settings(changes: &[api::ConfigChange], look: &Look) -> String {
+    let line = |change: &api::ConfigChange| {
+        let [path, before, after] = [&change.path, &change.before, &change.after].map(|t| clean(t));
+        match change.kind() {
+            api::ChangeKind::Added => format!("+ {path}: {after}\n"),
+            api::ChangeKind::Removed => format!("- {path}: {before}\n"),
+            _ => format!("~ {path}: {before} → {after}\n"),
+        }
+    };
+    unified(&changes.iter().map(line).collect::<String>(), look)
 }
 
 /// A unified diff with its lines in colours.
@@ -220,6 +238,7 @@ mod tests {
             from: 3,
             to: 4,
             roles: vec![role],
+            ..Default::default()
         };
         assert_eq!(
             diff(&answer, &Look::default()),
@@ -243,7 +262,7 @@ mod tests {
         let answer = api::DiffRevisionsResponse {
             from: 3,
             to: 3,
-            roles: vec![],
+            ..Default::default()
         };
         assert_eq!(diff(&answer, &Look::default()), "r3 → r3\nno difference\n");
     }

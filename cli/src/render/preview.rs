@@ -3,7 +3,7 @@
 use proto::api;
 
 use crate::render::applied::findings;
-use crate::render::families::unified;
+use crate::render::families::{settings, unified};
 use crate::render::text::{clean, head, indent, plural, shell_word, short, thousands};
 use crate::render::{Look, Tone};
 
@@ -33,6 +33,10 @@ pub fn preview(preview: &api::PreviewResponse, full: bool, look: &Look) -> Strin
     let each = |items: &[String]| items.iter().map(|i| format!("{}\n", clean(i))).collect();
     section("Needs", each(&preview.needs));
     section("Findings", findings(&preview.findings, look));
+    section(
+        &format!("Settings, compared with r{}", preview.compared_revision),
+        settings(&preview.setting_changes, look),
+    );
     section("Agents that match two roles", several(&preview.conflicts));
     section("Taken from other families", several(&preview.takeovers));
     section(

@@ -1,7 +1,9 @@
 import { rpc } from '../../api/client'
 import { POLL, useApi } from '../../api/query'
 import { ConfigChanges } from '../../components/ConfigChanges'
-import type { RevisionSummary } from '../../gen/muster/v1/families_pb'
+import { Findings } from '../../components/Findings'
+import { SettingChanges } from '../../components/SettingChanges'
+import type { DiffRevisionsResponse, RevisionSummary } from '../../gen/muster/v1/families_pb'
 import { parseUnified } from '../../model/diff'
 import { parseRevision, revision } from '../../model/format'
 import { DiffView } from '../../ui/DiffView'
@@ -41,23 +43,27 @@ export function RevisionDiff({ family, to, revisions }: { family: string; to: bi
         </div>
         <Tabs compact label="Diff format" param="mode" options={MODES} />
       </div>
-      <Loaded query={query}>
-        {({ roles }) =>
-          roles.length === 0 ? (
-            <Empty title="No role differs" />
+      <Loaded query={query}>{(diff) => <Differences diff={diff} asText={mode === 'text'} />}</Loaded>
+    </>
+  )
+}
+
+function Differences({ diff, asText }: { diff: DiffRevisionsResponse; asText: boolean }) {
+  const roles = diff.roles.filter(({ text, configChanges }) => text !== '' || configChanges.length > 0)
+  if (roles.length === 0 && diff.settingChanges.length === 0) return <Empty title="No difference" />
+  return (
+    <>
+      <Findings findings={diff.findings} />
+      <SettingChanges from={diff.from} changes={diff.settingChanges} />
+      {roles.map(({ role, text, configChanges }) => (
+        <Card key={role} title={`Role ${role}`} flush>
+          {asText ? (
+            <DiffView label={`Changes to role ${role}`} lines={parseUnified(text)} />
           ) : (
-            roles.map(({ role, text, configChanges }) => (
-              <Card key={role} title={`Role ${role}`} flush>
-                {mode === 'text' ? (
-                  <DiffView label={`Changes to role ${role}`} lines={parseUnified(text)} />
-                ) : (
-                  <ConfigChanges label={`Changes to role ${role}`} changes={configChanges} />
-                )}
-              </Card>
-            ))
-          )
-        }
-      </Loaded>
+            <ConfigChanges label={`Changes to role ${role}`} changes={configChanges} />
+          )}
+        </Card>
+      ))}
     </>
   )
 }

@@ -3,6 +3,7 @@ import { rpc } from '../../api/client'
 import { POLL, useApi } from '../../api/query'
 import { AgentLinks } from '../../components/AgentLinks'
 import { Findings } from '../../components/Findings'
+import { SettingChanges } from '../../components/SettingChanges'
 import type { PreviewResponse } from '../../gen/muster/v1/families_pb'
 import { RequirementKind } from '../../gen/muster/v1/types_pb'
 import { capitalize, count, plural, revision, shortHash, sum, timestamp } from '../../model/format'
@@ -111,6 +112,7 @@ function Preview({ preview }: { preview: PreviewResponse }) {
           />
         </Card>
       )}
+      <SettingChanges from={preview.comparedRevision} changes={preview.settingChanges} />
       <DiffGroups preview={preview} />
       {preview.roles.map((role) => (
         <RolePreviewCard key={role.role} role={role} />

@@ -17,17 +17,22 @@ use super::{input, sources};
 use crate::checks;
 use crate::control::BUDGET_KEY;
 use crate::control::{
-    Doc, Documents, Settings, budget_to_store, is_draft, plan_spec, plan_to_store, policy,
-    policy_to_store, revision_key, revision_settings, role, role_to_store, settings,
-    settings_in_force, settings_to_store,
+    Doc, Documents, budget_to_store, is_draft, plan_spec, plan_to_store, policy_to_store,
+    revision_key, role_to_store, settings, settings_to_store,
 };
 use crate::ledger::{act, now_ms, put, table};
-use crate::manifest::{FamilySpec, Manifest, patch, settings_change, settings_text};
+pub(super) use crate::manifest::spec_of;
+use crate::manifest::{
+    FamilySpec, Manifest, change_text, changes, patch, settings_text, weakened_plan,
+};
 
 /// Kinds of objects, as sources know them.
 pub(super) const FAMILY: &str = "family";
 pub(super) const PLAN: &str = "plan";
 pub(super) const BUDGET: &str = "budget";
+
+/// Of the changes that one audit entry lists.
+const AUDITED_BYTES_MAX: usize = 16 << 10;
 
 /// Who applies, for what, and as what.
 #[derive(Clone, Copy, Default)]
@@ -224,19 +229,6 @@ pub(super) fn stored_manifest(documents: &Documents, object: &Object) -> Option<
     }
 }
 
-/// A family as somebody has written this revision.
-pub(super) fn spec_of(family: &store::Family, revision: &store::Revision) -> FamilySpec {
-    FamilySpec {
-        name: family.name.clone(),
-        owner: family.owner.clone(),
-        precedence: revision.precedence,
-        roles: revision.roles.iter().filter_map(role).collect(),
-        policies: revision.policies.iter().filter_map(policy).collect(),
-        approvals: revision.approvals,
-        settings: revision_settings(family, revision),
-    }
-}
-
 /// What API and console do to each object; or, as patches, what has to be committed instead.
 fn edits(
     documents: &Documents,
@@ -294,8 +286,21 @@ impl Change {
         fate: source::Change,
         order: &Order<'_>,
     ) {
+        let mut findings = Vec::new();
         if fate != source::Change::Keep {
             let before = documents.plans.get(name);
+            let old = before.map(|before| plan_spec(&before.value));
+            let lost = old.iter().flat_map(|old| weakened_plan(old, spec));
+            findings.extend(lost.map(|what| checks::warning("", what)));
+            let manifest = |spec| Manifest::Plan {
+                name: name.to_owned(),
+                spec,
+            };
+            let changes = audited(
+                old.map(manifest).as_ref(),
+                &manifest(spec.clone()),
+                &findings,
+            );
             let stored = store::Plan {
                 source: order.source.unwrap_or_default().to_owned(),
                 ..plan_to_store(name, spec)
@@ -306,10 +311,16 @@ impl Change {
                 order.actor,
                 "plan.apply",
                 format!("plan/{name}"),
-                word(fate).to_owned(),
+                format!("{}{changes}", word(fate)),
             ));
         }
-        self.result("Plan", name, word(fate));
+        self.results.push(apply_response::Result {
+            kind: "Plan".to_owned(),
+            name: name.to_owned(),
+            change: word(fate).to_owned(),
+            findings,
+            ..apply_response::Result::default()
+        });
     }
 
     fn budget(
@@ -328,8 +339,10 @@ impl Change {
             let version = before.map_or(0, |b| b.version);
             let write = put(table::BUDGET, BUDGET_KEY, version, &stored);
             self.writes.push(write);
+            let old = documents.budget().map(Manifest::Budget);
+            let changes = audited(old.as_ref(), &Manifest::Budget(budget.clone()), &[]);
             let detail = format!(
-                "{} of each {}, {} for urgent rollouts",
+                "{} of each {}, {} for urgent rollouts{changes}",
                 crate::manifest::size_text(budget.size),
                 budget.label,
                 crate::manifest::size_text(budget.urgent)
@@ -367,7 +380,13 @@ impl Change {
             (source::Change::Keep, true) if draft.is_some() && !stays => "validated",
             (fate, _) => word(fate),
         };
+        let mut lost = Vec::new();
         if fate != source::Change::Keep {
+            let old = stored_manifest(documents, &object(FAMILY, &family.name));
+            if let Some(Manifest::Family(old)) = &old {
+                lost = checks::weakened(last, old, family);
+            }
+            let new = Manifest::Family(Box::new(family.clone()));
             let stored = store::Family {
                 name: family.name.clone(),
                 owner: family.owner.clone(),
@@ -392,7 +411,7 @@ impl Change {
                 format!(
                     "{word}: revision {number} ({hash}){}{}",
                     draft_words(is_draft),
-                    settings_words(before, &family.settings)
+                    audited(old.as_ref(), &new, &lost)
                 ),
             ));
         }
@@ -428,7 +447,7 @@ impl Change {
             change: word.to_owned(),
             revision: number,
             draft: is_draft,
-            findings,
+            findings: [findings, lost].concat(),
             ..apply_response::Result::default()
         });
     }
@@ -444,13 +463,22 @@ impl Change {
     }
 }
 
-/// For the audit: what will change once the revision is stable.
-fn settings_words(before: Option<&Doc<store::Family>>, after: &Settings) -> String {
-    let before = before.map(|family| settings_in_force(&family.value));
-    match settings_change(&before.unwrap_or_default(), after) {
-        none if none.is_empty() => none,
-        change => format!(", with {change}"),
+/// For the audit log: the lost safeguards, then every changed setting. Empty for a new object.
+fn audited(before: Option<&Manifest>, after: &Manifest, warnings: &[api::Finding]) -> String {
+    if before.is_none() {
+        return String::new();
     }
+    let warnings = warnings.iter().map(|w| format!("warning: {}", w.message));
+    let changes = changes(before, after);
+    let mut parts = warnings.chain(changes.iter().map(change_text));
+    let mut text = String::new();
+    while let Some(part) = parts.next() {
+        if text.len() + part.len() > AUDITED_BYTES_MAX {
+            return format!("{text}; and {} more", parts.count() + 1);
+        }
+        text += &format!("; {part}");
+    }
+    text
 }
 
 fn draft_words(is_draft: bool) -> &'static str {

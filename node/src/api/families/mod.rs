@@ -2,6 +2,7 @@
 
 mod apply;
 mod collectors;
+mod diff;
 mod input;
 mod lent;
 mod manifests;
@@ -502,7 +503,7 @@ impl FamilyService for Api {
         // A copy, so that the control group is not locked while the diff runs.
         let documents = self.node.control.read().clone();
         let diff = heavy::run(|| {
-            show::revision_diff(&documents, request.get_ref(), Api::hides_secrets(&request))
+            diff::revision_diff(&documents, request.get_ref(), Api::hides_secrets(&request))
         })?;
         Ok(Response::new(diff))
     }
@@ -516,6 +517,9 @@ impl FamilyService for Api {
         if request.back {
             let documents = self.node.control.read();
             let (family, to) = (&request.family, request.revision);
+            if let Some(stored) = documents.families.get(family) {
+                diff::revision(&documents, &stored.value, to)?;
+            }
             take_way_back(&documents, family, to, &mut request.plan)?;
         }
         how(&request.supersede)?;

@@ -1,7 +1,6 @@
 //! Families, revisions and plans as people see them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
 
 use fleet::family::delivery_hash;
 use fleet::program::OwnerChange;
@@ -9,7 +8,6 @@ use fleet::waves::{Size, WHOLE};
 use proto::api;
 use proto::store::{self, RevisionState};
 use state::partition::quotas::Load;
-use tonic::Status;
 
 use super::super::Api;
 use crate::checks;
@@ -20,12 +18,11 @@ use crate::control::{
     settings, settings_in_force,
 };
 use crate::inventory::List;
-use crate::manifest::text_diff::{self, invisible_change, normalized};
 use crate::manifest::{
     drift_word, duration_text, missing_word, owner_change_word, policy_text, settings_text,
     size_text, versions_text,
 };
-use crate::partition::{Partition, is_failing, merged_config};
+use crate::partition::{Partition, is_failing};
 use crate::typed;
 
 impl Api {
@@ -319,122 +316,5 @@ pub(in crate::api) fn on_stop_word(on_stop: fleet::rollout::OnStop) -> &'static 
         fleet::rollout::OnStop::Hold => "hold",
         fleet::rollout::OnStop::RollBackWave => "roll back the wave",
         fleet::rollout::OnStop::RollBackAll => "roll back all",
-    }
-}
-
-/// How long the search for the smallest diff may take, for all roles together.
-const DIFF_TIME: Duration = Duration::from_millis(500);
-
-/// What differs between two revisions of a family, role by role.
-pub(super) fn revision_diff(
-    documents: &Documents,
-    request: &api::DiffRevisionsRequest,
-    hides_secrets: bool,
-) -> Result<api::DiffRevisionsResponse, Status> {
-    let name = &request.family;
-    let unknown = || {
-        Status::not_found(format!(
-            "there is no family `{name}`: list them with `muster families list`"
-        ))
-    };
-    let family = &documents.families.get(name).ok_or_else(unknown)?.value;
-    let to = if request.to == 0 {
-        family.latest
-    } else {
-        request.to
-    };
-    let last = documents.last_stable(family);
-    let from = match request.from {
-        0 if last != to => last,
-        0 => before(documents, name, to),
-        from => from,
-    };
-    let (mut old, mut new) = (
-        roles_of(documents, family, from)?,
-        roles_of(documents, family, to)?,
-    );
-    if hides_secrets {
-        crate::api::secrets::hide_in_roles(old.values_mut().chain(new.values_mut()));
-    }
-    let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
-    let time = DIFF_TIME / u32::try_from(names.len().max(1)).unwrap_or(u32::MAX);
-    let roles = names
-        .into_iter()
-        .map(|name| role_diff(name, old.get(name), new.get(name), time))
-        .collect();
-    Ok(api::DiffRevisionsResponse { from, to, roles })
-}
-
-/// The revision before this one; 0: it is the first. A family that was gone for a while does not begin with 1.
-fn before(documents: &Documents, family: &str, number: u64) -> u64 {
-    let earlier = (family.to_owned(), 0)..(family.to_owned(), number);
-    let last = documents.revisions.range(earlier).next_back();
-    last.map_or(0, |((_, number), _)| *number)
-}
-
-fn roles_of(
-    documents: &Documents,
-    family: &store::Family,
-    number: u64,
-) -> Result<BTreeMap<String, store::Role>, Status> {
-    if number == 0 {
-        return Ok(BTreeMap::new());
-    }
-    let missing = || {
-        Status::not_found(format!(
-            "family {} has no revision {number}: its latest is {}",
-            family.name, family.latest
-        ))
-    };
-    let revision = documents
-        .revision(&family.name, number)
-        .ok_or_else(missing)?;
-    let roles = revision.value.roles.iter();
-    Ok(roles
-        .map(|role| (role.name.clone(), role.clone()))
-        .collect())
-}
-
-fn role_diff(
-    name: &str,
-    before: Option<&store::Role>,
-    after: Option<&store::Role>,
-    time: Duration,
-) -> api::diff_revisions_response::RoleDiff {
-    let text = |role: Option<&store::Role>| {
-        let Some(role) = role else {
-            return String::new();
-        };
-        let mut text = format!(
-            "selector: {}\nafter: [{}]\n",
-            role.selector,
-            role.after.join(", ")
-        );
-        for (file, config) in &role.config {
-            text.push_str(&format!("--- {file}\n{}", config.body));
-            if !config.body.ends_with('\n') {
-                text.push('\n');
-            }
-        }
-        text
-    };
-    let (old, new) = (text(before), text(after));
-    let unified = text_diff::unified(&normalized(&old), &normalized(&new), Instant::now() + time);
-    let value = |role: Option<&store::Role>| {
-        role.and_then(|r| merged_config(&crate::control::config_map(&r.config)))
-            .unwrap_or(fleet::value::Value::Null)
-    };
-    let diff = fleet::diff::diff(&value(before), &value(after));
-    let changes = diff
-        .changes()
-        .iter()
-        .map(ToString::to_string)
-        .chain(invisible_change(&old, &new))
-        .collect();
-    api::diff_revisions_response::RoleDiff {
-        role: name.to_owned(),
-        text: unified,
-        changes,
-        config_changes: diff.changes().iter().map(typed::change).collect(),
     }
 }

@@ -246,7 +246,9 @@ fn settings_are_part_of_a_revision_and_not_in_force_before_it_is_stable() {
     assert_eq!(words(&change), ["Family web new revision"]);
     let said = acts(&change);
     assert!(
-        said[0].ends_with("), with owner change auto instead of ask, versions from 0.150.0, at most 2 releases behind the newest instead of any"),
+        said[0].ends_with(
+            r#"; ownerChange: ask → auto; versions added: {behind: 2, from: "0.150.0"}"#
+        ),
         "{said:?}"
     );
     assert_eq!(fleet.family("web").settings, None);

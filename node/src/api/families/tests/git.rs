@@ -151,7 +151,7 @@ fn a_family_that_comes_back_goes_on_counting() {
         family: "db".to_owned(),
         ..Default::default()
     };
-    let diff = show::revision_diff(&documents, &request, false).unwrap();
+    let diff = super::super::diff::revision_diff(&documents, &request, false).unwrap();
     assert_eq!((diff.from, diff.to), (0, 2));
 }
 

@@ -1,0 +1,150 @@
+//! The settings that differ between two manifests.
+//!
+//! The exported documents are compared, so a setting that can be exported cannot be missed. Configs appear as their
+//! hashes, which keeps their secrets out of the audit log.
+
+use std::collections::BTreeSet;
+
+use fleet::diff::{Change, Kind};
+use fleet::family::delivery_hash;
+use fleet::redact::redact_changes;
+use fleet::value::{Map, Path, Segment, Value};
+
+use super::write::document;
+use super::{FamilySpec, Manifest, drift_word, missing_word, owner_change_word};
+
+/// Hex digits shown of a config's hash.
+const HASH_DIGITS: usize = 12;
+
+/// Every setting that differs, ordered by its path below `spec`. Without `before`, all that `after` sets.
+pub fn changes(before: Option<&Manifest>, after: &Manifest) -> Vec<Change> {
+    let old = before.map_or_else(|| Value::Map(Map::new()), settings);
+    let new = settings(after);
+    let mut changes = Vec::new();
+    compare(Some(&old), Some(&new), Path::root(), &mut changes);
+    match (before, after) {
+        (Some(Manifest::Family(before)), Manifest::Family(after)) => {
+            changes.extend(role_order(before, after));
+            changes
+        }
+        // A webhook's URL can hold a token.
+        (_, Manifest::Plan { .. }) => redact_changes(&changes, &old, &new),
+        _ => changes,
+    }
+}
+
+/// As [`changes`], for callers that show the differences of the roles' configs themselves.
+pub fn setting_changes(before: Option<&FamilySpec>, after: &FamilySpec) -> Vec<Change> {
+    let manifest = |family: &FamilySpec| Manifest::Family(Box::new(family.clone()));
+    let mut changes = changes(before.map(manifest).as_ref(), &manifest(after));
+    changes.retain(|change| {
+        !matches!(change.path.segments(), [Segment::Key(roles), _, Segment::Key(key)] if roles == "roles" && key == "config")
+    });
+    changes
+}
+
+/// One change as a line of text: `approvals: 2 → 0`.
+pub fn change_text(change: &Change) -> String {
+    let path = &change.path;
+    match (&change.before, &change.after) {
+        (Some(before), Some(after)) => format!("{path}: {before} → {after}"),
+        (Some(before), None) => format!("{path} removed (was {before})"),
+        (None, Some(after)) => format!("{path} added: {after}"),
+        (None, None) => path.to_string(),
+    }
+}
+
+fn settings(manifest: &Manifest) -> Value {
+    let (_, document) = document(manifest, None);
+    let spec = document.at(&["spec"]).and_then(Value::as_map);
+    let mut spec = spec.cloned().unwrap_or_default();
+    if let Manifest::Family(family) = manifest {
+        let roles = roles_by_name(family, spec.get("roles"));
+        spec.insert("roles".to_owned(), Value::Map(roles));
+        // An export omits defaults, but `approvals: 2 → 0` is clearer than a removed key.
+        let settings = &family.settings;
+        for (key, default) in [
+            ("owner", family.owner.clone().into()),
+            ("approvals", Value::Int(0)),
+            ("policies", Value::List(vec![])),
+            ("telemetry", Value::Bool(false)),
+            ("drift", drift_word(settings.drift).into()),
+            ("missingComponents", missing_word(settings.missing).into()),
+            (
+                "ownerChange",
+                owner_change_word(settings.owner_change).into(),
+            ),
+        ] {
+            spec.entry(key.to_owned()).or_insert(default);
+        }
+    }
+    Value::Map(spec)
+}
+
+fn roles_by_name(family: &FamilySpec, exported: Option<&Value>) -> Map {
+    let exported = exported.and_then(Value::as_list).unwrap_or_default();
+    let mut roles = Map::new();
+    for (role, fields) in family.roles.iter().zip(exported) {
+        let mut fields = fields.as_map().cloned().unwrap_or_default();
+        fields.remove("name");
+        for (key, config) in [("config", &role.config), ("baseline", &role.baseline)] {
+            if let Some(body) = fields.get_mut(key) {
+                *body = format!("hash {}", &delivery_hash(config).to_hex()[..HASH_DIGITS]).into();
+            }
+        }
+        roles.insert(role.name.clone(), Value::Map(fields));
+    }
+    roles
+}
+
+/// Roles that `after` does not order go as they are written.
+fn role_order(before: &FamilySpec, after: &FamilySpec) -> Option<Change> {
+    let shared = |family: &FamilySpec, other: &FamilySpec| {
+        let names = family.roles.iter().map(|role| role.name.as_str());
+        let names = names.filter(|name| other.roles.iter().any(|role| role.name == *name));
+        Value::List(names.map(Value::from).collect())
+    };
+    let (old, new) = (shared(before, after), shared(after, before));
+    (old != new).then(|| Change {
+        path: Path::of(["roles"]),
+        kind: Kind::Changed,
+        before: Some(old),
+        after: Some(new),
+    })
+}
+
+/// Unlike [`fleet::diff::diff`], this names the items that a list gains or loses, and gives redaction marks no meaning.
+fn compare(before: Option<&Value>, after: Option<&Value>, path: Path, changes: &mut Vec<Change>) {
+    match (before, after) {
+        _ if before == after => {}
+        (Some(Value::Map(old)), Some(Value::Map(new))) => {
+            for key in old.keys().chain(new.keys()).collect::<BTreeSet<_>>() {
+                compare(old.get(key), new.get(key), path.key(key), changes);
+            }
+        }
+        (Some(Value::List(old)), Some(Value::List(new)))
+            if old.iter().chain(new).any(Value::is_container) =>
+        {
+            // Equal items at the end are skipped, so that a removed item does not change all that follow it.
+            let pairs = old.iter().rev().zip(new.iter().rev());
+            let same = pairs.take_while(|(old, new)| old == new).count();
+            let (old, new) = (&old[..old.len() - same], &new[..new.len() - same]);
+            for at in 0..old.len().max(new.len()) {
+                compare(old.get(at), new.get(at), path.index(at), changes);
+            }
+        }
+        _ => changes.push(Change {
+            path,
+            kind: match (before, after) {
+                (None, _) => Kind::Added,
+                (_, None) => Kind::Removed,
+                _ => Kind::Changed,
+            },
+            before: before.cloned(),
+            after: after.cloned(),
+        }),
+    }
+}
+
+#[cfg(test)]
+mod tests;

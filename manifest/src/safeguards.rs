@@ -1,0 +1,133 @@
+//! Warnings for changes that remove or loosen a safeguard.
+
+use std::collections::BTreeSet;
+
+use fleet::program::OwnerChange;
+use fleet::redact::redact_text;
+use fleet::rollout::PlanSpec;
+use fleet::{components, drift, versions};
+use state::control::Settings;
+
+use super::{FamilySpec, versions_text};
+
+/// One sentence for each safeguard of `before` that `after` removes or loosens.
+pub fn weakened(before: &FamilySpec, after: &FamilySpec) -> Vec<String> {
+    // Every field is named, so that a new one does not compile until it is considered here.
+    let FamilySpec {
+        name: _,
+        owner: _,
+        precedence: _,
+        paths: _,
+        roles,
+        policies,
+        approvals,
+        settings:
+            Settings {
+                identity: _,
+                owner_change,
+                drift,
+                versions,
+                missing,
+                telemetry,
+            },
+    } = before;
+    let now = &after.settings;
+    let kept: BTreeSet<_> = after.policies.iter().collect();
+    let removed = policies.iter().filter(|policy| !kept.contains(policy));
+    let mut found: Vec<String> = removed
+        .map(|policy| format!("the policy \"{policy}\" is removed"))
+        .collect();
+    if after.approvals < *approvals {
+        found.push(format!(
+            "required approvals drop from {approvals} to {}",
+            after.approvals
+        ));
+    }
+    if *owner_change == OwnerChange::Ask && now.owner_change == OwnerChange::Auto {
+        found.push(
+            "ownerChange becomes `auto`: relabelled agents can change family without an operator"
+                .to_owned(),
+        );
+    }
+    if *drift == drift::Policy::ReOffer && now.drift != *drift {
+        found.push(
+            "drift becomes `report`: a drifted agent is no longer sent its config again".to_owned(),
+        );
+    }
+    if *missing == components::Policy::Block && now.missing != *missing {
+        found.push("missingComponents becomes `exclude`: a rollout can complete without the agents that lack a component".to_owned());
+    }
+    if allows_more(versions, &now.versions) {
+        found.push(format!(
+            "the version policy \"{}\" is removed or loosened",
+            versions_text(versions)
+        ));
+    }
+    if telemetry.is_some() && now.telemetry.is_none() {
+        found.push(
+            "telemetry is turned off: rollouts no longer check that data still flows".to_owned(),
+        );
+    }
+    for new in &after.roles {
+        let name = &new.name;
+        if let (Some(old), Some(now)) = (telemetry, &now.telemetry)
+            && now.may_drop(name) > old.may_drop(name)
+        {
+            found.push(format!(
+                "telemetry.mayDrop rises for role {name}: the flow check accepts more lost data"
+            ));
+        }
+        let Some(old) = roles.iter().find(|old| old.name == *name) else {
+            continue;
+        };
+        if !old.baseline.is_empty() && new.baseline.is_empty() {
+            found.push(format!(
+                "the baseline of role {name} is removed: a rollback gives a no-op pipeline to agents that have no earlier revision"
+            ));
+        }
+        for first in old.after.iter().filter(|first| !new.after.contains(first)) {
+            if after.roles.iter().any(|role| role.name == *first) {
+                found.push(format!("role {name} no longer waits for role {first}"));
+            }
+        }
+    }
+    found
+}
+
+/// One sentence for each check that fewer waves of the plan enforce.
+pub fn weakened_plan(before: &PlanSpec, after: &PlanSpec) -> Vec<String> {
+    let enforced = |plan: &PlanSpec| -> Vec<String> {
+        let checks = plan.waves.iter().flat_map(|wave| &wave.gate.checks);
+        let checks = checks.filter(|spec| !spec.observe);
+        checks.map(|spec| spec.check.to_string()).collect()
+    };
+    let (old, new) = (enforced(before), enforced(after));
+    let waves = |checks: &[String], check: &String| checks.iter().filter(|c| *c == check).count();
+    let mut found = Vec::new();
+    for check in old.iter().collect::<BTreeSet<_>>() {
+        let (was, is) = (waves(&old, check), waves(&new, check));
+        // A check that every wave still enforces is not lost with a removed wave.
+        if is < was && is < after.waves.len() {
+            found.push(format!(
+                "check {} is enforced in {is} of the waves instead of {was}",
+                redact_text(check)
+            ));
+        }
+    }
+    if after.urgent && !before.urgent {
+        found.push(
+            "the plan becomes urgent: its rollouts pass freezes and use the raised budget"
+                .to_owned(),
+        );
+    }
+    found
+}
+
+fn allows_more(before: &versions::Policy, after: &versions::Policy) -> bool {
+    fn raised<T: Ord>(before: Option<&T>, after: Option<&T>) -> bool {
+        before.is_some_and(|before| after.is_none_or(|after| after > before))
+    }
+    after.from < before.from
+        || raised(before.below.as_ref(), after.below.as_ref())
+        || raised(before.behind_max.as_ref(), after.behind_max.as_ref())
+}
