@@ -1,4 +1,4 @@
-"""Stands in for the kubelets, the volume provisioner and the DNS of a three-node cluster."""
+"""Stands in for the kubelets, the volume provisioner and the DNS of a four-node cluster."""
 
 import threading
 import time
@@ -10,7 +10,9 @@ from images import Image
 from pods import Pod
 from volumes import Objects
 
-NODES = ("a", "b", "c")
+# Only labels: every pod runs on this machine. Arm hosts are tainted, as on GKE.
+NODES = {"a": "amd64", "b": "amd64", "c": "amd64", "d": "arm64"}
+ARM_TAINT = {"key": "kubernetes.io/arch", "value": "arm64", "effect": "NoSchedule"}
 
 
 class Kubelet:
@@ -19,13 +21,18 @@ class Kubelet:
         self._pods: dict[str, Pod] = {}
         self._provisioned: set[str] = set()
         self.objects = Objects({}, {})
-        for node in NODES:
-            labels = {"kubernetes.io/hostname": f"node-{node}", "topology.kubernetes.io/zone": f"zone-{node}"}
+        for node, architecture in NODES.items():
+            labels = {
+                "kubernetes.io/hostname": f"node-{node}",
+                "kubernetes.io/os": "linux",
+                "kubernetes.io/arch": architecture,
+                "topology.kubernetes.io/zone": f"zone-{node}",
+            }
             capacity = {"cpu": "64", "memory": "256Gi", "pods": "110"}
             status = {"capacity": capacity, "conditions": [{"type": "Ready", "status": "True"}]}
-            api.call(
-                "POST", "/api/v1/nodes", {"metadata": {"name": f"node-{node}", "labels": labels}, "status": status}
-            )
+            spec = {"taints": [ARM_TAINT] if architecture == "arm64" else []}
+            metadata = {"name": f"node-{node}", "labels": labels}
+            api.call("POST", "/api/v1/nodes", {"metadata": metadata, "spec": spec, "status": status})
         threading.Thread(target=self._run, daemon=True).start()
 
     def pods(self, namespace: str) -> list[Pod]:

@@ -15,6 +15,7 @@ import images
 import test_bridge
 import test_collectors
 import test_compose
+import test_images
 import test_muster
 import test_rendering
 from containers import Network
@@ -43,7 +44,7 @@ def abort(failure: threading.ExceptHookArgs) -> None:
 def main(filters: list[str]) -> int:
     tests = [
         test
-        for module in (test_collectors, test_muster, test_bridge, test_compose, test_rendering)
+        for module in (test_collectors, test_muster, test_bridge, test_compose, test_images, test_rendering)
         for name, test in vars(module).items()
         if name.startswith("test_") and any(part in name for part in filters or [""])
     ]

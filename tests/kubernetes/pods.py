@@ -56,18 +56,25 @@ class Pod:
         self.container: Container | None = None
         # The exit code of each run, including the one that a deletion ended.
         self.exits: list[int] = []
+        self.sidecar_exits: list[int] = []
         self._api, self._network = api, network
         self._volumes = directory / self.namespace / metadata["uid"]
         self._path = f"/api/v1/namespaces/{self.namespace}/pods/{self.name}"
         self._reported: tuple[str, bool] | None = None
-        (self._spec,) = manifest["spec"]["containers"]
+        # The containers after the first are sidecars: they have no probes, and must run until the pod is deleted.
+        self._spec, *self._sidecar_specs = manifest["spec"]["containers"]
+        self._sidecars: dict[str, Container] = {}
         manifest["status"]["podIP"] = self.host.ip
 
     def run(self, images: dict[str, Image], objects: Callable[[], volumes.Objects]) -> None:
         self._report("Pending", ready=False)
         while not self.deleted:
             try:
-                self.container = self._start(images[self._spec["image"]], objects())
+                for spec in self._sidecar_specs:
+                    if (name := spec["name"]) not in self._sidecars:
+                        log = self.log.with_name(f"{self.name}-{name}.log")
+                        self._sidecars[name] = self._start(spec, images, objects(), log)
+                self.container = self._start(self._spec, images, objects(), self.log)
             except volumes.Missing:
                 time.sleep(1)
                 continue
@@ -76,20 +83,23 @@ class Pod:
                 break
             self._report("Running", ready=False)
             time.sleep(0 if self.deleted else 2)
+        grace = self.manifest["spec"]["terminationGracePeriodSeconds"]
+        self.sidecar_exits = [sidecar.stop(grace) for sidecar in self._sidecars.values()]
         self._report("Succeeded" if self.exits[-1:] == [0] else "Failed", ready=False)
         while not self.deleted:
             time.sleep(TICK)
         options = {"gracePeriodSeconds": 0, "preconditions": {"uid": self.manifest["metadata"]["uid"]}}
         self._api.call("DELETE", self._path, options, tolerate=(404, 409))
 
-    def _start(self, image: Image, objects: volumes.Objects) -> Container:
-        mounts = volumes.sync(self.manifest, objects, self._volumes)
-        env = volumes.environment(self.manifest, objects)
-        arguments = self._spec.get("args", [] if "command" in self._spec else image.command)
-        command = [volumes.expand(word, env) for word in self._spec.get("command", image.entrypoint) + arguments]
+    def _start(self, spec: Json, images: dict[str, Image], objects: volumes.Objects, log: Path) -> Container:
+        image = images[spec["image"]]
+        mounts = volumes.mounts(spec, volumes.sync(self.manifest, objects, self._volumes))
+        env = volumes.environment(self.manifest, spec, objects)
+        arguments = spec.get("args", [] if "command" in spec else image.command)
+        command = [volumes.expand(word, env) for word in spec.get("command", image.entrypoint) + arguments]
         context = self.manifest["spec"]["securityContext"]
         user = (context["runAsUser"], context["runAsGroup"])
-        return Container(self._network, self.host, image, command, env, mounts, user, self.log)
+        return Container(self._network, self.host, image, command, env, mounts, user, log)
 
     def _supervise(self, container: Container, objects: Callable[[], volumes.Objects]) -> int:
         startup, liveness, readiness = (
@@ -102,7 +112,8 @@ class Pod:
                 return container.stop(self.manifest["spec"]["terminationGracePeriodSeconds"])
             for probe in (liveness, readiness) if startup.passing else (startup,):
                 probe.poll()
-            self._report("Running", ready=startup.passing and readiness.passing)
+            sidecars_run = all(sidecar.exit_code() is None for sidecar in self._sidecars.values())
+            self._report("Running", ready=startup.passing and readiness.passing and sidecars_run)
             if objects().data != synced.data:
                 synced = objects()
                 # A running pod keeps the files of a deleted Secret.

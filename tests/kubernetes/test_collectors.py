@@ -39,6 +39,27 @@ def copy_starter(directory: Path) -> Path:
     return directory
 
 
+def test_agents_run_only_on_hosts_of_their_architecture_and_an_upgrade_keeps_it(world: World) -> None:
+    """The token's Secret is missing, so no process starts."""
+    namespace = Namespace(world, "architecture")
+
+    def runs_on(*hosts: str) -> None:
+        def found() -> list[str]:
+            pods = namespace.get("pods", "-l", "app.kubernetes.io/component=agent")["items"]
+            return sorted(pod["spec"].get("nodeName", "") for pod in pods)
+
+        eventually(f"agents on {hosts}", lambda: found() == [f"node-{host}" for host in hosts])
+
+    muster = {"endpoint": "wss://a/v1/opamp", "tokenSecret": "missing"}
+    namespace.install("muster-collectors", {"clusterName": "test", "muster": muster})
+    runs_on("a", "b", "c")
+    namespace.upgrade("muster-collectors", "image.architecture=any")
+    runs_on("a", "b", "c", "d")
+    namespace.upgrade("muster-collectors", "image.architecture=")
+    pod = namespace.get("daemonset", "muster-collectors-agent")["spec"]["template"]["spec"]
+    assert pod["nodeSelector"] == {"kubernetes.io/os": "linux"}
+
+
 def test_a_rollout_completes_through_a_rolling_restart(world: World) -> None:
     namespace = Namespace(world, "fleet")
     namespace.install("muster", {"mode": "cluster"}, "--wait")

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from common import DEPLOY, MUSTER, Json, assert_refused, attempt, eventually, run
 from containers import request
+from kubelet import ARM_TAINT
 from storage import Storage
 from world import Namespace, World
 
@@ -131,7 +132,8 @@ def test_a_cluster_replaces_a_lost_volume_and_grows_without_restarts(world: Worl
     namespace = Namespace(world, "growth")
     namespace.kubectl("create", "secret", "generic", "own", f"--from-literal=token={secrets.token_hex(32)}")
     values = {"mode": "cluster", "adminToken": {"existingSecret": "own"}, "gateway": {"replicas": 1}}
-    namespace.install("muster", values, "--wait")
+    # The fourth node needs the fourth host.
+    namespace.install("muster", {**values, "server": {"tolerations": [ARM_TAINT]}}, "--wait")
     admin = namespace.admin("own")
     admin.run("tokens", "create", "made-on-three-nodes")
     first = namespace.pods("muster", "server", "gateway")
@@ -139,6 +141,11 @@ def test_a_cluster_replaces_a_lost_volume_and_grows_without_restarts(world: Worl
     for pod in first:
         code, metrics = request(pod.host.ip, 4323, "/metrics")
         assert code == 200 and "muster_" in metrics, metrics
+    for pod in namespace.pods("muster", "server"):
+        assert pod.container
+        keys = pod.container.execute("busybox", "find", "/etc/muster", "-name", "*.key").split()
+        assert keys == ["/etc/muster/peer/tls.key"], keys
+        assert pod.container.execute("cat", *keys) == namespace.secret(f"{pod.name}-tls", "tls.key")
     eventually("the budget", lambda: namespace.get("pdb", "muster-server")["status"]["disruptionsAllowed"] == 1)
 
     namespace.kubectl("delete", "pvc/data-muster-2", "pod/muster-2", "--timeout=60s")
@@ -154,6 +161,11 @@ def test_a_cluster_replaces_a_lost_volume_and_grows_without_restarts(world: Worl
     assert {node for group in voters(status) for node in group} == {1, 3, 4, 102}, status
     assert [pod.name for pod in first if pod.deleted or pod.exits] == ["muster-2"]
 
+    namespace.kubectl("delete", "secret", "muster-3-tls")
+    namespace.upgrade("muster", "cluster.nodes=4")
+    log = namespace.directory / "muster-3.log"
+    eventually("the renewed certificate", lambda: "certificate replaced" in log.read_text())
+
     # An initial member still lists node 2 at the address of node 102.
     namespace.kubectl("delete", "pod", "muster-1", "--timeout=60s")
     admin.wait_until_healthy()
@@ -164,8 +176,39 @@ def test_a_cluster_replaces_a_lost_volume_and_grows_without_restarts(world: Worl
         ("cluster.initialMembers=1", "cluster.initialMembers is fixed"),
         ("cluster.name=other", "cluster.name is fixed"),
         ("cluster.replacements.2=0", "cannot decrease"),
+        ("server.storage.className=fast", "server.storage.className is fixed"),
+        ("server.storage.size=20Gi", "--cascade=orphan"),
     ]:
         assert_refused(namespace.attempt_upgrade("muster", settings), reason)
+    run("helm", "-n", namespace.name, "uninstall", "muster")
+
+
+def test_nodes_wait_for_hosts_of_their_own_unless_they_already_share_one(world: World) -> None:
+    """The Secrets are missing, so no process starts."""
+    namespace = Namespace(world, "placement")
+
+    def hosts() -> list[str]:
+        pods = namespace.get("pods", "-l", "app.kubernetes.io/component=server")["items"]
+        judged = [pod for pod in pods if pod["spec"].get("nodeName") or pod["status"].get("conditions")]
+        return sorted(pod["spec"].get("nodeName", "") for pod in judged)
+
+    # The API server stores this size as 1536Mi, which an upgrade must not take for a change.
+    server = {"nodeSelector": {"kubernetes.io/hostname": "node-a"}, "storage": {"size": "1.5Gi"}}
+    values = {"mode": "cluster", "certificates": {"source": "existing"}, "server": server}
+    namespace.install("muster", values)
+    eventually("two pods without a host", lambda: hosts() == ["", "", "node-a"])
+
+    run("helm", "-n", namespace.name, "uninstall", "muster")
+    eventually("the pods to go", lambda: not hosts())
+    namespace.install("muster", {**values, "cluster": {"spread": {"hosts": "ScheduleAnyway"}}})
+    eventually("three pods on one host", lambda: hosts() == ["node-a"] * 3)
+    upgraded = namespace.attempt_upgrade("muster", "cluster.spread.hosts=DoNotSchedule")
+    assert upgraded.returncode == 0 and "several nodes run on one host" in upgraded.stdout, upgraded
+    assert "affinity" not in namespace.get("statefulset", "muster")["spec"]["template"]["spec"]
+
+    namespace.kubectl("delete", "statefulset", "muster", "--cascade=orphan", "--wait=false")
+    eventually("the deletion", lambda: not namespace.get("statefulsets")["items"])
+    namespace.upgrade("muster", "server.storage.size=2Gi")
     run("helm", "-n", namespace.name, "uninstall", "muster")
 
 

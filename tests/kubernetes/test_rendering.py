@@ -1,5 +1,6 @@
 """What the charts render or refuse without a cluster."""
 
+import json
 import subprocess
 
 import yaml
@@ -23,6 +24,9 @@ REFUSED = {
         ("certificates.issuerRef.name=a", "set certificates.source"),
         ("certificates.source=cert-manager", "not installed"),
         ("ingress.api.host=a.example.com", "ingress.api.tlsSecret is not set"),
+        ("image.architecture=x86_64", "/image/architecture"),
+        ("limits.keep_alive=true", "/limits/keep_alive"),
+        ("extraObjects[0].kind=BackendConfig", "/extraObjects/0"),
         ("backup.keep=0", "/backup/keep"),
         ("backup.s3.url=a/b", "/backup/s3/url"),
         ("backup.s3.url=s3://a/b", "backup.s3 has no credentials"),
@@ -53,15 +57,26 @@ REFUSED = {
 }
 
 
-def template(chart: str, settings: str) -> subprocess.CompletedProcess[str]:
-    return attempt("helm", "template", chart, DEPLOY / "helm" / chart, "--set", f"{REQUIRED[chart]},{settings}")
+def template(chart: str, settings: str, *options: str) -> subprocess.CompletedProcess[str]:
+    path = DEPLOY / "helm" / chart
+    return attempt("helm", "template", chart, path, "--set", f"{REQUIRED[chart]},{settings}", *options)
 
 
-def render(chart: str, settings: str, kind: str, name: str) -> Json:
-    result = template(chart, settings)
+def example(name: str) -> str:
+    return f"--values={DEPLOY}/helm/muster/examples/{name}.yaml"
+
+
+def render(chart: str, settings: str, kind: str, name: str, *options: str) -> Json:
+    result = template(chart, settings, *options)
     assert result.returncode == 0, result.stderr
     objects: list[Json] = [item for item in yaml.safe_load_all(result.stdout) if item]
     (found,) = (item for item in objects if (item["kind"], item["metadata"]["name"]) == (kind, name))
+    return found
+
+
+def pod(chart: str, settings: str, kind: str, name: str, *options: str) -> Json:
+    spec = render(chart, settings, kind, name, *options)["spec"]
+    found: Json = (spec["jobTemplate"]["spec"] if kind == "CronJob" else spec)["template"]["spec"]
     return found
 
 
@@ -106,6 +121,74 @@ def test_rendering_gives_the_sso_file_to_the_listeners_and_restarts_them_when_it
         )
         assert "--sso-config=/etc/muster/sso/config.yaml" in admin["containers"][0]["args"]
         assert admin["volumes"] != viewer["volumes"]
+
+
+def test_rendering_mounts_the_keys_of_all_nodes_only_in_the_sidecar(_: World) -> None:
+    spec = pod("muster", "mode=cluster", "StatefulSet", "muster")
+    (keys,) = (volume["name"] for volume in spec["volumes"] if "tls.key" in json.dumps(volume))
+    (reader,) = (it for it in spec["containers"] if keys in [mount["name"] for mount in it["volumeMounts"]])
+    assert reader["name"] == "copy-key" and "ports" not in reader
+
+
+def test_rendering_keeps_nodes_apart_and_adds_to_the_given_affinity(_: World) -> None:
+    required = "requiredDuringSchedulingIgnoredDuringExecution"
+    settings = f"mode=cluster,server.affinity.podAntiAffinity.{required}[0].topologyKey=rack"
+
+    def rules(more: str) -> tuple[list[str], list[int | None]]:
+        spec = pod("muster", f"{settings},{more}", "StatefulSet", "muster")
+        apart = [term["topologyKey"] for term in spec["affinity"]["podAntiAffinity"][required]]
+        return apart, [rule.get("minDomains") for rule in spec["topologySpreadConstraints"]]
+
+    assert rules("") == (["rack", "kubernetes.io/hostname"], [None, None])
+    assert rules("cluster.spread.hosts=ScheduleAnyway,cluster.spread.zones=DoNotSchedule") == (["rack"], [None, 3])
+
+
+def test_rendering_selects_hosts_that_can_run_the_image(_: World) -> None:
+    for chart, settings, kind, name, architecture in [
+        ("muster-collectors", "", "DaemonSet", "muster-collectors-agent", "amd64"),
+        ("muster-collectors", "image.architecture=arm64", "Deployment", "muster-collectors-cluster", "arm64"),
+        ("muster-collectors", "image.architecture=any", "DaemonSet", "muster-collectors-agent", None),
+        ("muster", "", "StatefulSet", "muster", None),
+        ("muster", "image.architecture=amd64,backup.enabled=true", "CronJob", "muster-backup", "amd64"),
+    ]:
+        selector = pod(chart, settings, kind, name)["nodeSelector"]
+        assert (selector["kubernetes.io/os"], selector.get("kubernetes.io/arch")) == ("linux", architecture), settings
+
+
+def test_rendering_gives_the_jobs_their_extra_variables(_: World) -> None:
+    settings = "jobs.extraEnv[0].name=HTTPS_PROXY,jobs.extraEnv[0].value=a,backup.enabled=true"
+    for storage in ("", "backup.s3.url=s3://a,backup.s3.credentialsSecret=a"):
+        backup = pod("muster", f"{settings},{storage}", "CronJob", "muster-backup")
+        restore = pod("muster", f"{settings},restore.file=b,{storage}", "Job", "muster-restore")
+        for job in (backup, restore):
+            assert job["containers"][0]["env"][-1] == {"name": "HTTPS_PROXY", "value": "a"}
+
+
+def test_rendering_the_examples_for_load_balancers(_: World) -> None:
+    for name, secret in [("gke", "muster-public"), ("alb", None), ("nginx", "muster-public")]:
+        for listener in ("opamp", "api"):
+            ingress = render("muster", "", "Ingress", f"muster-{listener}", example(name))
+            assert ingress["spec"]["tls"][0].get("secretName") == secret
+
+    service = render("muster", "", "Service", "muster", example("gke"))
+    annotations = {key: json.loads(value) for key, value in service["metadata"]["annotations"].items()}
+    assert set(annotations["cloud.google.com/app-protocols"]) == {port["name"] for port in service["spec"]["ports"]}
+    name = annotations["cloud.google.com/backend-config"]["default"]
+    assert (
+        render("muster", "", "BackendConfig", name, example("gke"))["spec"]["healthCheck"]["requestPath"] == "/readyz"
+    )
+    for mode, kind, name in [("single", "StatefulSet", "muster"), ("cluster", "Deployment", "muster-gateway")]:
+        spec = pod("muster", f"mode={mode}", kind, name, example("gke"), "--set-json=limits.sessions=4000000")
+        assert {"--limit=keep_alive=620s", "--limit=sessions=4000000"} <= set(spec["containers"][0]["args"])
+
+
+def test_rendering_leaves_the_ids_to_openshift(_: World) -> None:
+    for chart, kind, name in [
+        ("muster", "StatefulSet", "muster"),
+        ("muster-collectors", "DaemonSet", "muster-collectors-agent"),
+    ]:
+        context = pod(chart, "", kind, name, example("openshift"))["securityContext"]
+        assert context["runAsNonRoot"] and not context.keys() & {"runAsUser", "runAsGroup", "fsGroup"}, context
 
 
 def test_rendering_agrees_with_supervisor_config(_: World) -> None:

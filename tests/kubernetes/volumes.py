@@ -33,9 +33,9 @@ class Objects:
         return {item["path"]: found[item["key"]] for item in reference["items"]} if "items" in reference else found
 
 
-def environment(pod: Json, objects: Objects) -> dict[str, str]:
+def environment(pod: Json, container: Json, objects: Objects) -> dict[str, str]:
     variables: dict[str, str] = {}
-    for variable in pod["spec"]["containers"][0].get("env", []):
+    for variable in container.get("env", []):
         match variable.get("valueFrom"):
             case None:
                 value = expand(variable.get("value", ""), variables)
@@ -58,8 +58,8 @@ def expand(text: str, variables: dict[str, str]) -> str:
     return re.sub(r"\$\$|\$\(([^)]*)\)", lambda match: variables.get(match[1], match[0]) if match[1] else "$", text)
 
 
-def sync(pod: Json, objects: Objects, directory: Path) -> list[Mount]:
-    """Creates or updates the volumes, and returns the container's mounts."""
+def sync(pod: Json, objects: Objects, directory: Path) -> dict[str, Path]:
+    """Creates or updates the volumes, and returns their directories by name."""
     group = pod["spec"]["securityContext"]["fsGroup"]
     paths = {}
     for volume in pod["spec"]["volumes"]:
@@ -77,9 +77,13 @@ def sync(pod: Json, objects: Objects, directory: Path) -> list[Mount]:
                 for name, text in objects.read(kind, pod, source[kind]).items():
                     write(path / name, text)
         paths[volume["name"]] = path
+    return paths
+
+
+def mounts(container: Json, paths: dict[str, Path]) -> list[Mount]:
     return [
         Mount(paths[mount["name"]], mount["mountPath"], mount.get("readOnly", False))
-        for mount in pod["spec"]["containers"][0]["volumeMounts"]
+        for mount in container["volumeMounts"]
         if not mount["name"].startswith("kube-api-access-")
     ]
 

@@ -77,6 +77,7 @@ class Namespace:
         """No container has restarted, and the deleted ones exited cleanly within their grace period."""
         for pod in self.pods(chart, *components):
             assert pod.exits == [] or (pod.deleted and pod.exits == [0]), f"{pod.log}: exit codes {pod.exits}"
+            assert not any(pod.sidecar_exits), f"{pod.log}: exit codes of sidecars {pod.sidecar_exits}"
 
     def admin(self, token_secret: str = "muster-admin") -> "Cli":
         """Keeps the current token and CA, so later calls also show that an upgrade preserved both."""
