@@ -1,6 +1,7 @@
 //! Reads host lists as people save them. Where a file could mean two things, it is refused with the fix.
 
-mod kubernetes;
+mod json;
+mod rows;
 mod table;
 
 use std::collections::{BTreeMap, HashMap};
@@ -15,6 +16,10 @@ pub const HOSTS_MAX: usize = 100_000;
 pub const FILE_BYTES_MAX: usize = 30 << 20;
 const ENVIRONMENT_BYTES_MAX: usize = 63;
 const ENVIRONMENTS_SHOWN: usize = 10;
+/// Of a value that is kept while a file is read: more than any host name or environment.
+const VALUE_BYTES_MAX: usize = 300;
+/// How databases and command-line tools write a missing value.
+const NULLS: [&str; 8] = ["", "-", "\\n", "null", "none", "<none>", "n/a", "#n/a"];
 
 /// A parsed file.
 #[derive(Debug, Default)]
@@ -42,9 +47,12 @@ pub fn parse(file: &HostListFile) -> Result<HostList, String> {
         ));
     }
     let text = decode(&file.content)?;
+    if let Some(advice) = text.lines().find_map(other_format) {
+        return Err(advice.to_owned());
+    }
     let mut list = HostList::default();
     let entries = match text.trim_start().starts_with(['{', '[']) {
-        true => kubernetes::read(&text, &file.environment_column, &mut list)?,
+        true => json::read(&text, &file.environment_column, &mut list)?,
         false => table::read(&text, file, &mut list)?,
     };
     let mut seen: HashMap<String, usize> = HashMap::new();
@@ -54,14 +62,17 @@ pub fn parse(file: &HostListFile) -> Result<HostList, String> {
         environment,
     } in &entries
     {
-        if name.is_empty() {
-            return Err(format!(
-                "{place} has no host name: add one, or comment the line out with #"
-            ));
+        if is_null(name) {
+            return Err(format!("{place} has no host name: add one, or remove it"));
         }
         let name = host_name(name).ok_or_else(|| {
-            format!("{place}: {} is not a host name: correct it, comment the line out with #, or choose another column with --host-column", quoted(name))
+            format!("{place}: {} is not a host name: correct or remove it, or choose another column with --host-column", quoted(name))
         })?;
+        let environment = if is_null(environment) {
+            ""
+        } else {
+            environment
+        };
         let environment = environment_name(environment).map_err(|why| format!("{place}: {why}"))?;
         match seen.get(&name).map(|index| &list.hosts[*index].environment) {
             Some(first) if *first != environment => {
@@ -87,6 +98,46 @@ pub fn parse(file: &HostListFile) -> Result<HostList, String> {
         .extend((duplicates > 0).then(|| format!("ignored {}", plural(duplicates, "duplicate"))));
     list.notes.extend(environments(&list.hosts));
     Ok(list)
+}
+
+/// Advice, if this line marks a file whose lines are not hosts.
+fn other_format(line: &str) -> Option<&'static str> {
+    let section = line
+        .trim()
+        .strip_prefix('[')
+        .and_then(|rest| rest.strip_suffix(']'));
+    let is_group = |name: &str| {
+        name.starts_with(char::is_alphabetic)
+            && name
+                .chars()
+                .all(|c| c.is_alphanumeric() || "_-:".contains(c))
+    };
+    if section.is_some_and(is_group) || matches!(line.trim(), "all:" | "children:" | "ungrouped:") {
+        Some(
+            "the file is an Ansible inventory: save the output of `ansible all -i FILE --list-hosts` instead",
+        )
+    } else if line.starts_with("-[ RECORD ") {
+        Some("the file is psql's expanded output: run psql with --csv instead of -x")
+    } else if line.starts_with("RESERVATIONS\t")
+        || line.trim_start().starts_with("\"Reservations\":")
+    {
+        Some(
+            "the file is the whole output of `aws ec2 describe-instances`: add `--query \
+             'Reservations[].Instances[].PrivateDnsName' --output json`",
+        )
+    } else {
+        None
+    }
+}
+
+fn is_null(value: &str) -> bool {
+    NULLS
+        .iter()
+        .any(|null| null.eq_ignore_ascii_case(value.trim()))
+}
+
+fn shortened(value: &str) -> &str {
+    &value[..value.floor_char_boundary(VALUE_BYTES_MAX)]
 }
 
 /// Hosts by environment, which shows a misspelt one.
@@ -138,22 +189,20 @@ fn decode(bytes: &[u8]) -> Result<String, String> {
             "the file is not text: save a spreadsheet as CSV, and unpack an archive".to_owned(),
         );
     }
-    let text: String = text
-        .replace("\r\n", "\n")
-        .chars()
-        .filter_map(plain)
-        .collect();
-    // Markdown fences come along when a list is copied from a page.
-    let lines = text
-        .lines()
-        .map(|line| if line.starts_with("```") { "" } else { line });
-    Ok(lines.collect::<Vec<_>>().join("\n"))
+    let mut cleaned = String::with_capacity(text.len());
+    for line in text.lines().flat_map(|line| line.split('\r')) {
+        // Markdown fences come along when a list is copied from a page.
+        if !line.trim_start_matches('\u{feff}').starts_with("```") {
+            cleaned.extend(line.chars().filter_map(plain));
+        }
+        cleaned.push('\n');
+    }
+    Ok(cleaned)
 }
 
 /// The character that a look-alike stands for. None: it is invisible.
 fn plain(c: char) -> Option<char> {
     match c {
-        '\r' => Some('\n'),
         '\u{a0}' => Some(' '),
         '\u{feff}' | '\u{200b}' | '\u{1a}' => None,
         // Full-width forms of ASCII.
@@ -164,7 +213,7 @@ fn plain(c: char) -> Option<char> {
 
 /// The normalised name in a cell, without kubectl's `node/` prefix or a port.
 fn host_name(cell: &str) -> Option<String> {
-    let name = normalise(cell.trim().trim_matches(['"', '\'']));
+    let name = normalise(shortened(cell.trim().trim_matches(['"', '\''])));
     if is_address(&name) {
         return Some(name);
     }

@@ -114,3 +114,131 @@ fn what_is_ambiguous_or_broken_is_refused_with_its_place() {
         "web-1 web-2"
     );
 }
+
+#[test]
+fn the_output_of_common_tools_is_read_whole() {
+    for (text, hosts) in [
+        (
+            "control-plane worker-a worker2",
+            "control-plane worker-a worker2",
+        ),
+        (
+            "a.ec2.internal\tb.ec2.internal\nc.ec2.internal\n",
+            "a.ec2.internal b.ec2.internal c.ec2.internal",
+        ),
+        ("[\n  \"web-1\",\n  \"db\"\n]\n", "web-1 db"),
+        (
+            "web-1\tprod\nweb-2\tprod\ndb-1\t\\N\n",
+            "web-1=prod web-2=prod db-1",
+        ),
+        ("host,env\nweb-1,NULL\nweb-2,None\n", "web-1 web-2"),
+        (
+            " hostname | env \n---------+-----\n web-1 | prod\n db-1 | lab\n(2 rows)\n\n",
+            "web-1=prod db-1=lab",
+        ),
+        (" hostname\n----------\n web-1\n(1 row)\n", "web-1"),
+        (
+            "+------+\n| host |\n+------+\n| db-1 |\n+------+\n1 row in set (0.00 sec)\n",
+            "db-1",
+        ),
+        ("  hosts (2):\n    web-1\n    db\n", "web-1 db"),
+        ("\"Ticket\",\"Host\"\n\"#4711\",\"web-1\"\n", "web-1"),
+        ("host,env\n#web-0,prod\nweb-1,prod\n", "web-1=prod"),
+        ("owner,host\n# ops,web-0\n//#1,web-0\nops,web-1\n", "web-1"),
+        (
+            "10.0.0.1 web-1\n#10.0.0.2 web-2\n# old racks\n10.0.0.3 web-3\n",
+            "web-1 web-3",
+        ),
+        ("10.0.0.1 web-1\n", "web-1"),
+        ("alpha\nserver\nbeta\n", "alpha server beta"),
+        ("bastion\nweb-1\nweb-2\n", "bastion web-1 web-2"),
+        (
+            "Name,Hostname,FQDN\nshop,web-1,web-1.example.com\n",
+            "web-1",
+        ),
+        ("host,service\nweb-1,nginx\nweb-1,redis\n", "web-1"),
+        ("host,env,note\nweb-1,prod,old, slow\n", "web-1=prod"),
+        (
+            "n-1   Ready   master   9d\nn-2   Ready   worker   9d\n",
+            "n-1 n-2",
+        ),
+    ] {
+        assert_eq!(read(text).as_deref(), Ok(hosts), "{text:?}");
+    }
+}
+
+#[test]
+fn a_layout_that_could_hide_or_invent_hosts_is_refused_with_the_fix() {
+    let machines =
+        "VM,DNS Name,Host\nweb-1,web-1.example.com,esx-1\nweb-2,web-2.example.com,esx-2\n";
+    for (text, reason) in [
+        (
+            "Ticket,Hostname\n#4711,web-1\nCHG-2,web-2\n",
+            "line 2 starts with #",
+        ),
+        (
+            "Ticket  Host\n#4711   web-1\nCHG-2   web-2\n",
+            "line 2 starts with #",
+        ),
+        ("host,env\nweb-1,prod\n#N/A,prod\n", "line 3 starts with #"),
+        (
+            "-[ RECORD 1 ]---\nhostname | web-1\nenvironment | prod\n",
+            "--csv",
+        ),
+        ("hostname|web-1\nenvironment|prod\n", "the name of a field"),
+        (
+            "Name : web-1\nOS : linux\n\nName : web-2\nOS : linux\n",
+            "the name of a field",
+        ),
+        (
+            "db-1\nhostname\nweb-1\n",
+            "line 2: `hostname` is the name of a field",
+        ),
+        ("RESERVATIONS\t1\tr-1\nINSTANCES\ti-1\tweb-1\n", "--query"),
+        (machines, "`Host` and `DNS Name` could both hold the hosts"),
+        (
+            "Name,Private IP DNS name\nshop,web-1.internal\n",
+            "--host-column",
+        ),
+        ("Name,Instance ID\nshop,i-1\nshop,i-2\n", "--host-column"),
+        ("Asset\nweb-1\nweb-2\n", "line 1: `Asset` may be a header"),
+        ("Asset\nalpha\nbeta\n", "line 1: `Asset` may be a header"),
+        ("[web]\nweb-1\n\n[db]\ndb-1\n", "--list-hosts"),
+        ("all:\n  hosts:\n    web-1: {}\n", "--list-hosts"),
+        (
+            "name,host_name\nweb-1,web-1\nweb-2,\n",
+            "--host-column name",
+        ),
+        ("web-1\nNone\n", "line 2 has no host name"),
+        ("No resources found\n", "cannot tell which column"),
+        ("web-1\tbastion\ndb-1\tmail\n", "cannot tell which column"),
+        ("alpha,rack-1\nbeta,rack-2\n", "cannot tell which column"),
+        ("web-1,web-2\nweb-3\nweb-4\n", "lines 1 and 2"),
+        ("hosts\nweb-1 web-2\nweb-3\n", "lines 1 and 2"),
+        ("owner,host\nops, berlin,web-1\n", "lines 1 and 2"),
+        (
+            "host,note\nweb-1,\"a\nweb-2,\"b\nweb-3,c\n",
+            "line 2 opens a quote",
+        ),
+        (
+            " hostname\n----\n web-1\n(3 rows)\n",
+            "the footer counts 3 rows",
+        ),
+        ("[[\"web-1\", \"prod\"]]", "nested array"),
+        ("[\"web-1\", null]", "item 2 has no host name"),
+        (
+            r#"{"items": [{"metadata": {"name": "a"}}], "kind": "PodList"}"#,
+            "`PodList`",
+        ),
+    ] {
+        let error = read(text).expect_err(text);
+        assert!(error.contains(reason), "{text:?}: {error}");
+    }
+    assert_eq!(read_with(machines, "VM").unwrap(), "web-1 web-2");
+}
+
+#[test]
+fn thousands_of_columns_are_refused_at_once() {
+    let text = "word  ".repeat(20_000) + &"\nweb-1  prod".repeat(20_000);
+    assert!(read(text).unwrap_err().contains("more than 500 columns"));
+}
