@@ -32,6 +32,10 @@ pub struct Agent {
     /// Its host and node names, after [`normalise`].
     pub hosts: Vec<String>,
     pub status: Status,
+    /// Why the collector of a connected agent does not work. The status is then `Silent`, which older nodes also read as
+    /// a gap.
+    #[serde(default)]
+    pub down: Option<String>,
 }
 
 /// An entry of a host list.
@@ -53,17 +57,19 @@ pub struct Match<'a> {
 
 impl Agent {
     pub fn is_connected(&self) -> bool {
-        !matches!(self.status, Status::Silent(_))
+        self.down.is_some() || !matches!(self.status, Status::Silent(_))
+    }
+
+    /// Best first. A connected agent explains a gap better than the record of one that has gone.
+    fn rank(&self) -> (bool, &Status) {
+        (!self.is_connected(), &self.status)
     }
 }
 
 impl<'a> Match<'a> {
     /// The agent that decides the host's status. None: the host is missing.
     pub fn best(&self) -> Option<&'a Agent> {
-        self.agents
-            .iter()
-            .copied()
-            .min_by(|a, b| a.status.cmp(&b.status))
+        self.agents.iter().copied().min_by_key(|agent| agent.rank())
     }
 }
 
@@ -125,7 +131,7 @@ pub fn match_hosts<'a>(hosts: &[Host], agents: &[&'a Agent]) -> Vec<Match<'a>> {
 /// agent of that name is connected.
 pub fn fill_count<'a>(count: u64, agents: &[&'a Agent]) -> Vec<&'a Agent> {
     let mut ranked = agents.to_vec();
-    ranked.sort_by(|a, b| (&a.status, &a.name, a.uid).cmp(&(&b.status, &b.name, b.uid)));
+    ranked.sort_by(|a, b| (a.rank(), &a.name, a.uid).cmp(&(b.rank(), &b.name, b.uid)));
     let mut names = BTreeSet::new();
     ranked.retain(|agent| names.insert(agent.name.as_str()) || agent.is_connected());
     ranked.truncate(usize::try_from(count).unwrap_or(usize::MAX));
@@ -142,6 +148,7 @@ mod tests {
             name: name.to_owned(),
             hosts: vec![normalise(name)],
             status,
+            down: None,
         }
     }
 
@@ -172,6 +179,21 @@ mod tests {
         assert_eq!(found("a.eu.example a.us.example", "a"), "??");
         assert_eq!(found("a.eu.example a.us.example", "a a.us.example"), "?y");
         assert_eq!(found("10.0.0.1 10.0.0.2", "10 10.0.0.2"), "ny");
+    }
+
+    #[test]
+    fn a_collector_that_is_down_ranks_between_a_working_and_a_departed_one() {
+        let down = Agent {
+            down: Some("the collector was stopped".to_owned()),
+            ..agent("b", Status::Silent(Reverse(1)))
+        };
+        let (departed, working) = (
+            agent("a", Status::Silent(Reverse(9))),
+            agent("c", Status::Unmanaged),
+        );
+        let ranked = fill_count(3, &[&departed, &down, &working]);
+        let names: Vec<&str> = ranked.iter().map(|agent| agent.name.as_str()).collect();
+        assert_eq!(names, ["c", "b", "a"]);
     }
 
     #[test]

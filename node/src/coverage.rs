@@ -5,8 +5,10 @@ pub mod hosts;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashSet};
 
+use fleet::bucket::UNHEALTHY_AFTER_MS;
 use fleet::coverage::{Agent, Host, Status, fill_count, match_hosts, normalise};
 use fleet::drift::Drift;
+use fleet::family::stop_delivery;
 use fleet::selector::{Facts, Selector};
 use proto::api::{CoverageCounts, CoverageGap, GapKind};
 use proto::store::{self, Link};
@@ -15,7 +17,7 @@ use proto::uid::Uid;
 use crate::client::Query;
 use crate::drift::Norms;
 use crate::inventory::Row;
-use crate::ledger::{Fatal, View, table};
+use crate::ledger::{Fatal, View, now_ms, table};
 use crate::local::Node;
 use crate::partition::{Partition, desired_of, place_of};
 
@@ -219,7 +221,14 @@ fn gap_of(agent: &Agent) -> Option<CoverageGap> {
         Status::Covered => return None,
         Status::Outdated(why) => (GapKind::Outdated, 0, why.as_str()),
         Status::Unmanaged => (GapKind::Unmanaged, 0, "no family owns this agent"),
-        Status::Silent(since) => (GapKind::Silent, since.0, "the agent stopped reporting"),
+        Status::Silent(since) => {
+            let detail = agent.down.as_deref();
+            (
+                GapKind::Silent,
+                since.0,
+                detail.unwrap_or("the agent stopped reporting"),
+            )
+        }
     };
     Some(CoverageGap {
         kind: kind.into(),
@@ -262,7 +271,7 @@ impl Query for Matching {
                 .find_map(outdated)
                 .map_or(Status::Covered, Status::Outdated)
         };
-        let (mut agents, mut connected) = (Vec::new(), 0);
+        let (mut agents, mut connected, now_ms) = (Vec::new(), 0, now_ms());
         for row in columns.rows.values().filter(|row| !row.alias) {
             connected += u64::from(row.link == Link::Connected);
             let matching = self
@@ -272,6 +281,7 @@ impl Query for Matching {
                 .filter(|(_, selector)| selector.matches(row));
             let bits = matching.fold(0, |bits, (index, _)| bits | (1u128 << index));
             if bits != 0 {
+                let down = down(row, now_ms);
                 let agent = Agent {
                     uid: *row.uid.as_bytes(),
                     name: row.name(),
@@ -280,12 +290,31 @@ impl Query for Matching {
                         .filter_map(|key| row.get(key))
                         .map(normalise)
                         .collect(),
-                    status: status(row),
+                    status: down
+                        .map_or_else(|| status(row), |(_, since)| Status::Silent(Reverse(since))),
+                    down: down.map(|(why, _)| why.to_owned()),
                 };
                 agents.push((bits, agent));
             }
         }
         (agents, connected)
+    }
+}
+
+/// Why the collector of a connected agent does not work, and since when (0: unknown).
+fn down(row: &Row, now_ms: u64) -> Option<(&'static str, u64)> {
+    let delivery = row.delivery.as_ref();
+    let stop = delivery.filter(|delivery| delivery.hash == stop_delivery());
+    if row.link != Link::Connected {
+        None
+    } else if row.stopped || stop.is_some() {
+        let since_ms = stop.map_or(0, |stop| stop.offered_ms);
+        Some(("the collector was stopped", since_ms))
+    } else if !row.healthy && now_ms.saturating_sub(row.health_since_ms) >= UNHEALTHY_AFTER_MS {
+        Some(("the collector became unhealthy", row.health_since_ms))
+    } else {
+        let loops = row.in_restart_loop(now_ms);
+        loops.then_some(("the collector keeps restarting", 0))
     }
 }
 

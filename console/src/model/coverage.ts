@@ -5,7 +5,7 @@ import { gapStatus } from './status'
 /** `id` is the field of CoverageCounts and the value in the URL. */
 export const GAPS = [
   { id: 'missing', kind: GapKind.MISSING, note: 'not in the inventory' },
-  { id: 'silent', kind: GapKind.SILENT, note: 'lost or left' },
+  { id: 'silent', kind: GapKind.SILENT, note: 'lost, stopped or unhealthy' },
   { id: 'outdated', kind: GapKind.OUTDATED, note: 'old version or config' },
   { id: 'unmanaged', kind: GapKind.UNMANAGED, note: 'no family owns it' },
 ] as const

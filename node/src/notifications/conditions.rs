@@ -252,9 +252,14 @@ fn gap(gap: &CoverageGap) -> Condition {
         "" => String::new(),
         environment => format!(" in {environment}"),
     };
+    // The other kinds have one cause each, or one that their name conveys.
+    let cause = match gap.kind() {
+        GapKind::Silent => format!(": {}", one_line(&gap.detail)),
+        _ => String::new(),
+    };
     Condition {
         key: key(&[&gap.expectation, kind, &gap.name]),
-        text: format!("{kind}{environment}: {name} ({})", gap.expectation),
+        text: format!("{kind}{environment}: {name} ({}){cause}", gap.expectation),
         data: json!({
             "kind": kind,
             "expectation": gap.expectation,

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use system_tests::cli::Cli;
 use system_tests::manifest::{config, family, role};
 use system_tests::raw::{Http, Script};
-use system_tests::scene::Scene;
+use system_tests::scene::{PATIENCE, Scene};
 use system_tests::server::Server;
 use system_tests::wait::{SOON, eventually, holds};
 
@@ -142,4 +142,72 @@ async fn a_long_list_is_paged_and_only_editors_declare_one() {
         (2500, &json!(["", "GAP_KIND_UNMANAGED", "node-0007", 1]))
     );
     assert!(viewer.ok(&["audit", "list"]).contains("expectation.set"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stopped_or_unhealthy_collector_covers_nothing() {
+    let scene = Scene::of(3).await;
+    let cli = &scene.cli;
+    scene.stable("one").await;
+    let file = scene
+        .server
+        .write("hosts.txt", "agent-000000\nagent-000001\nagent-000002\n");
+    cli.ok(&[
+        "coverage",
+        "set",
+        "hosts",
+        "--hosts",
+        file.to_str().unwrap(),
+    ]);
+    cli.ok(&["coverage", "set", "count", "--count", "3"]);
+    scene.fleet.agent(0).fail("out of memory").await;
+    scene.several_polls().await;
+    assert_eq!(
+        gaps(cli, &[]),
+        (0, vec![]),
+        "a moment of ill health is no gap"
+    );
+
+    cli.ok(&[
+        "agents",
+        "stop",
+        "agent-000001",
+        "--reason",
+        "noisy",
+        "--yes",
+    ]);
+    let expected = [
+        json!([
+            "GAP_KIND_SILENT",
+            "agent-000000",
+            "the collector became unhealthy"
+        ]),
+        json!([
+            "GAP_KIND_SILENT",
+            "agent-000001",
+            "the collector was stopped"
+        ]),
+    ];
+    for expectation in ["hosts", "count"] {
+        eventually(PATIENCE, "both gaps", async || {
+            let output = cli.run(&["coverage", "--expectation", expectation, "-o", "json"]);
+            let report: Value = serde_json::from_str(&output.stdout).unwrap();
+            let gaps = report["gaps"].as_array().unwrap().iter();
+            let gaps: Vec<_> = gaps
+                .map(|gap| json!([gap["kind"], gap["name"], gap["detail"]]))
+                .collect();
+            let counts = (&report["total"]["covered"], &report["undeclared"]);
+            holds(
+                gaps == expected && output.code == 9 && counts == (&json!(1), &json!(0)),
+                &report,
+            )
+        })
+        .await;
+    }
+    scene.fleet.agent(0).recover().await;
+    eventually(SOON, "the recovered collector to count", async || {
+        let (_, gaps) = gaps(cli, &["--expectation", "hosts"]);
+        holds(gaps.len() == 1, gaps)
+    })
+    .await;
 }
