@@ -17,7 +17,7 @@ use crate::guard::Guard;
 use crate::link::{Access, Link};
 use crate::listen::{Shared, Socket};
 use crate::metrics::Metrics;
-use crate::opamp::{Edge, http};
+use crate::opamp::{Edge, Ready, http};
 use crate::otlp::{self, Forward, Ingest};
 use crate::session::Sessions;
 use crate::session::exchange::Exchange;
@@ -67,6 +67,7 @@ impl Gateway {
             revocations: Default::default(),
             path: config.path,
             ingest: Ingest::new(&limits),
+            ready: Default::default(),
             budget: Budget::new(limits.in_flight_bytes, metrics.in_flight_bytes.clone()),
         };
         if !tokens_required || socket.tls.is_none() {
@@ -94,6 +95,11 @@ impl<L: Link, A: Access> Bound<L, A> {
     /// What is counted; to be registered by whoever serves `/metrics`.
     pub fn metrics(&self) -> Metrics {
         self.shared.metrics.clone()
+    }
+
+    /// Makes `/readyz` report this, for load balancers that probe the port they forward to. Call it at most once.
+    pub fn report_readiness(&self, ready: Ready) {
+        self.edge.ready.get_or_init(|| ready);
     }
 
     /// Turns on forwarding: the collectors' metrics requests, for another backend. Call it at most once.

@@ -81,7 +81,7 @@ pub enum LinkError {
 
 /// Who may speak. Decided elsewhere, asked here: answers come from memory.
 pub trait Access: Send + Sync + 'static {
-    /// The name of the enrolment token, or empty where none is needed.
+    /// The name of the agent token or credential, or empty where none is needed.
     fn agent(&self, bearer: Option<&str>) -> Result<String, Denied>;
 
     /// The operator behind a token.
@@ -108,6 +108,12 @@ pub trait Access: Send + Sync + 'static {
     /// Reports for the audit log that a request had no valid token. Must not block.
     fn denied(&self, listener: &'static str, peer: std::net::IpAddr) {
         let _ = (listener, peer);
+    }
+
+    /// As [`Access::denied`], for a valid token of the wrong kind.
+    fn misused(&self, listener: &'static str, peer: std::net::IpAddr, cause: &'static str) {
+        let _ = cause;
+        self.denied(listener, peer);
     }
 }
 

@@ -165,7 +165,7 @@ pub struct FleetArgs {
     /// Random seed for UIDs and attributes; the same seed produces the same fleet.
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
-    /// Enrolment token, sent as `Authorization: Bearer`.
+    /// Agent token, sent as `Authorization: Bearer`.
     #[arg(long, env = "MUSTER_LOADTEST_TOKEN", hide_env_values = true)]
     pub token: Option<String>,
     /// CA certificates (PEM) to trust for https and wss.
@@ -237,7 +237,7 @@ pub struct Bench {
     /// Duration of the measurement; an upper bound for bench-register, and for bench-change after registration.
     #[arg(long, value_parser = proto::duration::parse, default_value = "10s")]
     pub duration: Duration,
-    /// Enrolment token, sent as `Authorization: Bearer`.
+    /// Agent token, sent as `Authorization: Bearer`.
     #[arg(long, env = "MUSTER_LOADTEST_TOKEN", hide_env_values = true)]
     pub token: Option<String>,
     /// Random seed for UIDs [default: random, so that the agents are new].

@@ -45,7 +45,7 @@ impl Node {
         };
         admitted
             .then_some(())
-            .ok_or_else(|| "a valid enrolment token is required".to_owned())
+            .ok_or_else(|| "a valid agent token is required".to_owned())
     }
 
     /// The operator that a gateway names, with the role of the stored token if the cluster requires tokens.

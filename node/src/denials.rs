@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use fleet::governance::denials::Window;
 use prometheus_client::metrics::counter::Counter;
+use proto::edge::Denials;
 use proto::store::Act;
 
 use crate::ledger::{act, entry};
@@ -30,22 +31,40 @@ impl Node {
     /// Records that an operator lacked the permission for an API method.
     pub async fn audit_forbidden(&self, actor: &str, method: &str, reason: &str) {
         self.denied.forbidden.inc();
-        if let Some(event) = self.denial(actor, format!("api/{method}"), reason, 1) {
-            self.append_denials(vec![event]).await;
+        let object = format!("api/{method}");
+        if self.denial_window().admit(actor, &object, 1) {
+            self.append_denials(vec![denial(actor, object, reason)])
+                .await;
         }
     }
 
     /// Records requests without a valid token, in the background.
     pub fn audit_unauthenticated(self: &Arc<Self>, listener: &str, peer: &str, count: u64) {
-        self.denied.unauthenticated.inc_by(count);
-        let reason = format!("missing, unknown, expired or revoked token from {peer}");
-        if let Some(event) = self.denial(
-            UNAUTHENTICATED,
-            format!("listener/{listener}"),
-            &reason,
+        self.audit_refused_tokens(&Denials {
+            listener: listener.to_owned(),
+            peer: peer.to_owned(),
             count,
-        ) {
-            let node = self.clone();
+            cause: String::new(),
+        });
+    }
+
+    /// As [`Node::audit_unauthenticated`]. Each cause gets an event of its own in a window.
+    pub fn audit_refused_tokens(self: &Arc<Self>, denials: &Denials) {
+        let Denials {
+            listener,
+            peer,
+            count,
+            cause,
+        } = denials;
+        self.denied.unauthenticated.inc_by(*count);
+        let reason = match cause.as_str() {
+            "" => format!("missing, unknown, expired or revoked token from {peer}"),
+            cause => format!("wrong kind of token from {peer}; {cause}"),
+        };
+        let object = format!("listener/{listener}");
+        let key = format!("{object}{cause}");
+        if self.denial_window().admit(UNAUTHENTICATED, &key, *count) {
+            let (node, event) = (self.clone(), denial(UNAUTHENTICATED, object, &reason));
             tokio::spawn(async move { node.append_denials(vec![event]).await });
         }
     }
@@ -64,12 +83,6 @@ impl Node {
             .await;
     }
 
-    fn denial(&self, actor: &str, object: String, reason: &str, count: u64) -> Option<Act> {
-        let admitted = self.denial_window().admit(actor, &object, count);
-        let reason = &reason[..reason.floor_char_boundary(DETAIL_BYTES_MAX)];
-        admitted.then(|| act(actor, ACTION, object, reason.to_owned()))
-    }
-
     fn denial_window(&self) -> MutexGuard<'_, Window> {
         self.denials.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -81,4 +94,9 @@ impl Node {
             tracing::warn!(error = %chain(&error), "cannot write denied requests to the audit log");
         }
     }
+}
+
+fn denial(actor: &str, object: String, reason: &str) -> Act {
+    let reason = &reason[..reason.floor_char_boundary(DETAIL_BYTES_MAX)];
+    act(actor, ACTION, object, reason.to_owned())
 }

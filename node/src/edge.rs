@@ -243,10 +243,7 @@ impl Conversation {
                     self.node.record_samples(&self.hello.region, batch.samples);
                 }
                 Some(upward::What::Closed(closed)) => self.closed(&closed),
-                Some(upward::What::Denials(denials)) => {
-                    self.node
-                        .audit_unauthenticated(&denials.listener, &denials.peer, denials.count)
-                }
+                Some(upward::What::Denials(denials)) => self.node.audit_refused_tokens(&denials),
                 Some(upward::What::Hello(_)) | None => {}
             }
         }

@@ -69,6 +69,15 @@ impl Access for Tokens {
         self.node
             .audit_unauthenticated(listener, &peer.to_string(), 1);
     }
+
+    fn misused(&self, listener: &'static str, peer: std::net::IpAddr, cause: &'static str) {
+        self.node.audit_refused_tokens(&proto::edge::Denials {
+            listener: listener.to_owned(),
+            peer: peer.to_string(),
+            count: 1,
+            cause: cause.to_owned(),
+        });
+    }
 }
 
 /// Tells the services who calls, in their words.

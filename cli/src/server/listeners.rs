@@ -60,6 +60,7 @@ pub async fn listen<L: Link, A: Access + Clone>(
         limits: limits.clone(),
     };
     let bound = Gateway::bind(opamp, behind.link, behind.access)?;
+    bound.report_readiness(behind.ready.clone());
     if let Some(backend) = options.forwarding.backend()? {
         let forwarding = super::forward::run(backend, bound.forwards(), bound.metrics().exports);
         tokio::spawn(stop.clone().run_until_cancelled_owned(forwarding));

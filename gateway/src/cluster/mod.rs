@@ -69,7 +69,7 @@ pub struct Cluster {
     was_ready: AtomicBool,
     tokens: ArcSwap<tokens::Valid>,
     /// Not yet reported, by listener.
-    denials: Mutex<BTreeMap<&'static str, edge::Denials>>,
+    denials: Mutex<BTreeMap<(&'static str, &'static str), edge::Denials>>,
     notices: mpsc::Sender<Vec<edge::Notice>>,
     heard: Mutex<Option<mpsc::Receiver<Vec<edge::Notice>>>>,
     /// Reports that had to wait for a leader, and those that were sent more than once.

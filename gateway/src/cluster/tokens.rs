@@ -145,6 +145,10 @@ impl Access for Tokens {
     }
 
     fn denied(&self, listener: &'static str, peer: std::net::IpAddr) {
+        self.misused(listener, peer, "");
+    }
+
+    fn misused(&self, listener: &'static str, peer: std::net::IpAddr, cause: &'static str) {
         let mut denials = self
             .cluster
             .denials
@@ -154,8 +158,9 @@ impl Access for Tokens {
             listener: listener.to_owned(),
             peer: peer.to_string(),
             count: 0,
+            cause: cause.to_owned(),
         };
-        denials.entry(listener).or_insert_with(first).count += 1;
+        denials.entry((listener, cause)).or_insert_with(first).count += 1;
     }
 
     fn is_known(&self) -> bool {

@@ -83,7 +83,7 @@ async fn route<L: Link, A: Access>(
         );
     }
     if request.uri().path() != edge.path {
-        return text(StatusCode::NOT_FOUND, "not found\n");
+        return probe(edge, connection, request);
     }
     let busy = edge.exchange.reports.available_permits() == 0;
     // A body of unknown length counts as a large one: it would be received and inflated only to be refused.
@@ -98,9 +98,7 @@ async fn route<L: Link, A: Access>(
             return draining();
         }
         edge.exchange.metrics.refused.unauthorised.inc();
-        edge.access
-            .denied("opamp", connection.client(request.headers()).ip());
-        return unauthorised();
+        return unauthorised(edge.deny(connection, request.headers()));
     };
     if !negotiate::is_protobuf(request.headers()) {
         return ws::upgrade(edge, connection.clone(), token, request, busy);
@@ -113,6 +111,21 @@ async fn route<L: Link, A: Access>(
         return answer;
     }
     post(edge, connection, token, request).await
+}
+
+/// Answers a path that is not OpAMP's.
+fn probe<L, A>(edge: &Edge<L, A>, connection: &Connection, request: &Request<Incoming>) -> Answer {
+    let reads = matches!(*request.method(), Method::GET | Method::HEAD);
+    match request.uri().path() {
+        "/healthz" if reads => text(StatusCode::OK, "ok\n"),
+        "/readyz" if reads && connection.shared().drain.is_cancelled() => draining(),
+        "/readyz" if reads => match edge.ready.get().map_or(Ok(()), |ready| ready()) {
+            Ok(()) => text(StatusCode::OK, "ready\n"),
+            // Without the reason, which can name nodes: this port often faces the internet.
+            Err(_) => text(StatusCode::SERVICE_UNAVAILABLE, "not ready\n"),
+        },
+        _ => text(StatusCode::NOT_FOUND, "not found\n"),
+    }
 }
 
 async fn post<L: Link, A: Access>(
@@ -265,11 +278,8 @@ fn protobuf(headers: &HeaderMap, reply: Reply, gzip_from: usize) -> Answer {
     answer
 }
 
-fn unauthorised() -> Answer {
-    let mut answer = text(
-        StatusCode::UNAUTHORIZED,
-        "a valid enrolment token is needed\n",
-    );
+fn unauthorised(why: &str) -> Answer {
+    let mut answer = text(StatusCode::UNAUTHORIZED, format!("{why}\n"));
     answer.headers_mut().insert(
         header::WWW_AUTHENTICATE,
         HeaderValue::from_static("Bearer realm=\"muster\""),

@@ -12,11 +12,20 @@ pub mod reply;
 pub mod wire;
 pub mod ws;
 
+use std::sync::{Arc, OnceLock};
+
+use ::http::HeaderMap;
+
 use crate::budget::Budget;
-use crate::guard::Guard;
+use crate::guard::{self, Guard};
+use crate::link::Access;
+use crate::listen::Connection;
 use crate::otlp::Ingest;
 use crate::revocation::Revocations;
 use crate::session::exchange::Exchange;
+
+/// Whether this process can do its work. The error says what it waits for.
+pub type Ready = Arc<dyn Fn() -> Result<(), String> + Send + Sync>;
 
 /// What all requests of agents share.
 pub struct Edge<L, A> {
@@ -27,4 +36,26 @@ pub struct Edge<L, A> {
     pub path: String,
     pub budget: Budget,
     pub ingest: Ingest,
+    /// Unset: always ready.
+    pub ready: OnceLock<Ready>,
+}
+
+impl<L, A: Access> Edge<L, A> {
+    /// Audits a request whose token is not an agent's, and returns the reason to give the client.
+    pub fn deny(&self, connection: &Connection, headers: &HeaderMap) -> &'static str {
+        let peer = connection.client(headers).ip();
+        let cause = match self.access.operator(guard::bearer(headers)) {
+            // Only an enrolment token has no role.
+            Ok(holder) if holder.grants.as_deref() == Some("") => {
+                "this is an enrolment token: trade it for a credential with `muster enroll`, or use an agent token"
+            }
+            Ok(_) => "this is an operator token: agents need an agent token",
+            Err(_) => {
+                self.access.denied("opamp", peer);
+                return "a valid agent token is needed: authorization: Bearer <token>";
+            }
+        };
+        self.access.misused("opamp", peer, cause);
+        cause
+    }
 }

@@ -222,9 +222,7 @@ async fn export<'a, L: Link, A: Access>(
         if !edge.access.is_known() {
             return shed();
         }
-        edge.access
-            .denied("opamp", connection.client(request.headers()).ip());
-        let message = "send the agent's enrolment token in an `Authorization: Bearer` header";
+        let message = edge.deny(connection, request.headers());
         let mut answer = error(StatusCode::UNAUTHORIZED, Code::Unauthenticated, message);
         let challenge = HeaderValue::from_static("Bearer realm=\"muster\"");
         answer
