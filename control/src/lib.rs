@@ -10,6 +10,7 @@ pub mod controller;
 pub mod drift;
 pub mod folding;
 pub mod preview;
+pub mod preview_quota;
 pub mod typed;
 
 use std::sync::Arc;

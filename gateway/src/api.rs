@@ -19,12 +19,16 @@ use crate::limits::Limits;
 use crate::link::{Access, Operator, Role};
 use crate::listen::{Connection, Shared, Socket};
 use crate::metrics::Metrics;
-use crate::{exposition, json, revocation};
+use crate::{exposition, json, request, revocation};
 
 /// Names the person where no tokens are needed.
 const USER_HEADER: &str = "muster-user";
 const USER_LENGTH_MAX: usize = 64;
 
+/// The HTTP library refuses large headers without saying why, so it accepts this many times the limit.
+const HEADER_MARGIN: usize = 4;
+
+const AGENT_TOKEN: &str = "this is an agent's token: the API needs an operator token";
 const NO_TOKEN: &str = "a valid operator token is needed: authorization: Bearer <token>";
 
 /// What the operators' listener serves.
@@ -51,6 +55,7 @@ struct Api<A> {
     access: Arc<A>,
     guard: Guard,
     cors: CorsLayer,
+    header_bytes: usize,
 }
 
 /// Checks the settings, takes the address and reads the certificate. Needs a runtime.
@@ -64,6 +69,11 @@ pub fn bind<A: Access>(
     let socket = Socket::bind(listener)?;
     let guard = Guard::new(listener, socket.address, access.tokens_required());
     let cors = cors(guard.clone());
+    let header_bytes = limits.header_bytes;
+    let limits = Limits {
+        header_bytes: header_bytes.saturating_mul(HEADER_MARGIN),
+        ..limits
+    };
     let shared = Shared::new(Arc::new(limits), Metrics::default());
     Ok(BoundApi {
         socket,
@@ -73,6 +83,7 @@ pub fn bind<A: Access>(
             access,
             guard,
             cors,
+            header_bytes,
         }),
     })
 }
@@ -155,6 +166,9 @@ impl<A: Access> Api<A> {
             _ => {}
         }
         let is_json = json::is_call(&request);
+        if let Some(refusal) = self.large_headers(request.headers(), is_json) {
+            return refusal;
+        }
         match self.operator(request.headers()) {
             Some(operator) => {
                 request.extensions_mut().insert(operator);
@@ -169,6 +183,11 @@ impl<A: Access> Api<A> {
                         None
                     }
                     Some(Err(refusal)) => Some(refusal),
+                    None if bearer.is_some() && self.access.agent(bearer.as_deref()).is_ok() => {
+                        self.access.misused("api", peer.ip(), AGENT_TOKEN);
+                        let refusal = tonic::Status::unauthenticated(AGENT_TOKEN);
+                        return unauthenticated(request.headers(), is_json, &refusal);
+                    }
                     None => Some(tonic::Status::unauthenticated(NO_TOKEN)),
                 };
                 if let Some(refusal) = refusal {
@@ -185,6 +204,14 @@ impl<A: Access> Api<A> {
             }
             return exposition::respond(&self.services.registry, request.headers());
         }
+        let path = request.uri().path();
+        if request.method() != Method::POST && request::method(path).is_some() {
+            let why = "API methods take POST, with `content-type: application/json` or as gRPC\n";
+            let mut answer = plain(StatusCode::METHOD_NOT_ALLOWED, why);
+            let allowed = HeaderValue::from_static("POST");
+            answer.headers_mut().insert(header::ALLOW, allowed);
+            return answer;
+        }
         let (api, headers) = (self.clone(), request.headers().clone());
         let is_watched =
             (is_json || is_grpc(&headers)) && request.extensions().get::<Operator>().is_some();
@@ -194,10 +221,13 @@ impl<A: Access> Api<A> {
         };
         let router = ServiceExt::<Request<Body>>::map_response(self.services.router.clone(), watch);
         if !is_json && !is_grpc_web(request.headers()) {
-            return router
-                .oneshot(request)
-                .await
-                .unwrap_or_else(|never| match never {});
+            let speaks_grpc = is_grpc(request.headers());
+            let Ok(answer) = router.oneshot(request).await;
+            // Unknown paths end at the gRPC services, whose errors have the HTTP status 200.
+            return match !speaks_grpc && is_grpc(answer.headers()) {
+                true => plain(StatusCode::NOT_FOUND, "not found\n"),
+                false => answer,
+            };
         }
         let inner =
             router.map_request(|request: Request<tonic::body::Body>| request.map(Body::new));
@@ -208,6 +238,29 @@ impl<A: Access> Api<A> {
             Ok(answer) => answer.map(Body::new),
             Err(never) => match never {},
         }
+    }
+
+    fn large_headers(&self, headers: &HeaderMap, is_json: bool) -> Option<Response<Body>> {
+        let sizes = headers.iter();
+        let bytes: usize = sizes
+            .map(|(name, value)| name.as_str().len() + value.len())
+            .sum();
+        if bytes <= self.header_bytes {
+            return None;
+        }
+        let status = tonic::Status::invalid_argument(format!(
+            "the request's headers have {bytes} bytes, but the server's limit `header_bytes` is {}: use a token with fewer \
+             groups, or start the server with a higher `--limit header_bytes=SIZE`",
+            self.header_bytes
+        ));
+        as_grpc(headers, status.clone()).or_else(|| {
+            let mut answer = match is_json {
+                true => json::error(&status),
+                false => plain(StatusCode::OK, format!("{}\n", status.message())),
+            };
+            *answer.status_mut() = StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE;
+            Some(answer)
+        })
     }
 
     fn operator(&self, headers: &HeaderMap) -> Option<Operator> {

@@ -13,7 +13,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
 use tonic::Code;
 
-use crate::json::DESCRIPTORS;
+use crate::json::{DESCRIPTORS, Preflight, ends_preflight};
 
 /// The label of every path that is not a public method, so that clients cannot create series.
 const OTHER: &str = "other";
@@ -71,15 +71,18 @@ impl ApiMetrics {
         let method = METHODS.get(request.uri().path());
         let method = method.map_or(OTHER, String::as_str);
         let began = Instant::now();
+        let is_preflight = request.extensions().get::<Preflight>().is_some();
         let response = next.run(request).await;
-        metrics.durations.series(method).record(began.elapsed());
         // A call that fails before its first message has its status in the headers.
         let code = match response.headers().get("grpc-status") {
             Some(status) => Code::from_bytes(status.as_bytes()),
             None if response.status().is_success() => Code::Ok,
             None => Code::Unknown,
         };
-        metrics.requests(method, code).inc();
+        if !is_preflight || ends_preflight(code) {
+            metrics.durations.series(method).record(began.elapsed());
+            metrics.requests(method, code).inc();
+        }
         response
     }
 

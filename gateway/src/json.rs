@@ -7,21 +7,27 @@ use bytes::{Buf, BufMut, Bytes};
 use futures::StreamExt;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
 use prost::Message;
-use prost_reflect::{
-    DescriptorPool, DynamicMessage, MessageDescriptor, MethodDescriptor, SerializeOptions,
-};
+use prost_reflect::{DescriptorPool, DynamicMessage, MessageDescriptor, SerializeOptions};
 use serde_json::json;
 use tonic::client::GrpcService;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::{Code, Status};
 use tonic_types::StatusExt;
 
-const API: &str = "/muster.v1.";
+use crate::heartbeat::Heartbeat;
+use crate::request::{self, API};
+
 const JSON: &str = "application/json";
 const JSON_LINES: &str = "application/x-ndjson";
 
-/// As for gRPC: manifests with their files.
-const REQUEST_BYTES_MAX: usize = 32 << 20;
+/// A larger body is parsed only once the caller is known to be allowed to call the method.
+const UNAUTHORISED_BYTES_MAX: usize = 16 << 10;
+/// Of the parser's error, which can quote the request.
+const ERROR_BYTES_MAX: usize = 1000;
+
+/// Marks a call without a message, which only asks whether the caller may call the method.
+#[derive(Clone)]
+pub struct Preflight;
 
 pub static DESCRIPTORS: LazyLock<DescriptorPool> = LazyLock::new(|| {
     DescriptorPool::decode(proto::DESCRIPTORS).expect("the build compiled these descriptors")
@@ -65,12 +71,12 @@ where
         .unwrap_or_else(|status| error(&status))
 }
 
-async fn transcode<S>(services: S, request: Request<Body>) -> Result<Response<Body>, Status>
+async fn transcode<S>(mut services: S, request: Request<Body>) -> Result<Response<Body>, Status>
 where
     S: GrpcService<tonic::body::Body, ResponseBody = Body>,
 {
     let (parts, body) = request.into_parts();
-    let (method, path) = method(parts.uri.path())
+    let (method, path) = request::method(parts.uri.path())
         .zip(parts.uri.path().parse().ok())
         .ok_or_else(|| {
             Status::unimplemented(format!(
@@ -78,13 +84,10 @@ where
                 parts.uri.path()
             ))
         })?;
-    let body = axum::body::to_bytes(body, REQUEST_BYTES_MAX)
-        .await
-        .map_err(|error| {
-            Status::out_of_range(format!(
-                "cannot read the request: {error}; send at most {REQUEST_BYTES_MAX} bytes"
-            ))
-        })?;
+    let body = request::collect(&method, body, 0).await?;
+    if body.len() > UNAUTHORISED_BYTES_MAX {
+        authorize(&mut services, parts.clone()).await?;
+    }
     let input = method.input();
     let message = off_runtime(move || from_json(&input, &body)).await?;
 
@@ -104,9 +107,14 @@ where
         .server_streaming(request, path, Raw)
         .await?
         .into_inner();
+    let has_empty_heartbeat = Heartbeat::of(method.name()) == Some(Heartbeat::Empty);
     let lines = messages.then(move |message| {
         let output = output.clone();
         async move {
+            // White space before the next line keeps the connection busy, and JSON parsers skip it.
+            if has_empty_heartbeat && message.as_ref().is_ok_and(Bytes::is_empty) {
+                return Ok(" ".to_owned());
+            }
             Ok::<_, std::convert::Infallible>(
                 match off_runtime(move || to_json(output, message?)).await {
                     Ok(text) => format!("{{\"result\":{text}}}\n"),
@@ -122,12 +130,34 @@ where
     ))
 }
 
-fn method(path: &str) -> Option<MethodDescriptor> {
-    let (service, method) = path.strip_prefix('/')?.split_once('/')?;
-    DESCRIPTORS
-        .get_service_by_name(service)?
-        .methods()
-        .find(|known| known.name() == method)
+/// Only the node knows what a role may do. It decides before it reads the message, so this sends none.
+async fn authorize<S>(services: &mut S, parts: http::request::Parts) -> Result<(), Status>
+where
+    S: GrpcService<tonic::body::Body, ResponseBody = Body>,
+{
+    let mut call = Request::from_parts(parts, tonic::body::Body::empty());
+    *call.version_mut() = http::Version::HTTP_2;
+    *call.headers_mut() = HeaderMap::from_iter([(
+        header::CONTENT_TYPE,
+        HeaderValue::from_static("application/grpc"),
+    )]);
+    call.extensions_mut().insert(Preflight);
+    let not_ready = |_| Status::unavailable("the API is not ready: try again");
+    let ready = std::future::poll_fn(|context| services.poll_ready(context));
+    ready.await.map_err(not_ready)?;
+    let response = services.call(call).await.map_err(not_ready)?;
+    match Status::from_header_map(response.headers()) {
+        Some(status) if ends_preflight(status.code()) => Err(status),
+        _ => Ok(()),
+    }
+}
+
+/// Whether this answer to a [`Preflight`] is the answer to the call. Any other is about the missing message.
+pub fn ends_preflight(code: Code) -> bool {
+    matches!(
+        code,
+        Code::PermissionDenied | Code::Unauthenticated | Code::Unavailable
+    )
 }
 
 /// Messages can be megabytes, and the runtime's threads answer agents.
@@ -144,13 +174,16 @@ fn from_json(input: &MessageDescriptor, body: &[u8]) -> Result<Bytes, Status> {
     if body.trim_ascii().is_empty() {
         return Ok(Bytes::new());
     }
+    request::check_json(body)?;
     let mut json = serde_json::Deserializer::from_slice(body);
     let message = DynamicMessage::deserialize(input.clone(), &mut json)
         .and_then(|message| json.end().map(|()| message));
     let message = message.map_err(|error| {
+        let error = error.to_string();
         Status::invalid_argument(format!(
-            "the body is not a valid {}: {error}",
-            input.full_name()
+            "the body is not a valid {}: {}",
+            input.full_name(),
+            &error[..error.floor_char_boundary(ERROR_BYTES_MAX)]
         ))
     })?;
     Ok(message.encode_to_vec().into())

@@ -9,9 +9,11 @@ pub mod api_metrics;
 pub mod cluster;
 pub mod config;
 pub mod exposition;
+pub mod heartbeat;
 pub mod limits;
 pub mod link;
 pub mod metrics;
+pub mod request;
 
 mod budget;
 mod forwarded;

@@ -45,6 +45,10 @@ pub enum Error {
     Nowhere { message: String },
     #[error("the text has {documents} YAML documents where one is expected: remove the others")]
     Documents { documents: usize },
+    #[error(
+        "the text has more than {limit} keys and values, counting those that anchors and aliases repeat: split it"
+    )]
+    TooManyNodes { limit: usize },
 }
 
 /// Reads one document; an empty text is [`Value::Null`].
@@ -66,11 +70,20 @@ pub fn parse(text: &str) -> Result<Value, Error> {
 ///
 /// [`Error`], also for a repeated key, or beyond the limits.
 pub fn parse_all(text: &str) -> Result<Vec<Value>, Error> {
+    parse_all_within(text, NODES_MAX)
+}
+
+/// As [`parse_all`], but stops at `nodes_max` keys and values.
+///
+/// # Errors
+///
+/// As [`parse_all`].
+pub fn parse_all_within(text: &str, nodes_max: usize) -> Result<Vec<Value>, Error> {
     if text.len() > TEXT_BYTES_MAX {
         return Err(Error::TooLarge { bytes: text.len() });
     }
-    let documents: Vec<Node> = serde_saphyr::from_multiple_with_options(text, options())
-        .map_err(|error| Error::of(&error, text))?;
+    let documents: Vec<Node> = serde_saphyr::from_multiple_with_options(text, options(nodes_max))
+        .map_err(|error| Error::of(&error, text, nodes_max))?;
     Ok(documents.into_iter().map(|Node(value)| value).collect())
 }
 
@@ -81,12 +94,13 @@ pub fn to_yaml(value: &Value) -> String {
     text
 }
 
-fn options() -> Options {
+fn options(nodes_max: usize) -> Options {
     serde_saphyr::options! {
         budget: serde_saphyr::budget! {
             max_depth: DEPTH_MAX,
             flow_nesting_limit: DEPTH_MAX,
-            max_nodes: NODES_MAX,
+            max_nodes: nodes_max,
+            max_recorded_anchor_events: nodes_max,
             max_events: 3 * NODES_MAX,
             max_total_scalar_bytes: SCALAR_BYTES_MAX,
             max_recorded_anchor_bytes: SCALAR_BYTES_MAX,
@@ -105,8 +119,13 @@ fn options() -> Options {
 }
 
 impl Error {
-    fn of(error: &serde_saphyr::Error, text: &str) -> Self {
-        let message = reword(error.without_snippet().to_string());
+    fn of(error: &serde_saphyr::Error, text: &str, nodes_max: usize) -> Self {
+        let message = error.without_snippet().to_string();
+        if message.contains("breached: Nodes") || message.contains("breached: RecordedAnchorEvents")
+        {
+            return Self::TooManyNodes { limit: nodes_max };
+        }
+        let message = reword(message);
         let Some(place) = error.location().filter(|place| place.line() > 0) else {
             return Self::Nowhere { message };
         };

@@ -229,6 +229,10 @@ impl Server {
         self.again();
     }
 
+    pub fn pid(&self) -> u32 {
+        self.process.0.as_ref().unwrap().id()
+    }
+
     /// Where supervisors poll.
     pub fn http_url(&self) -> String {
         format!("http://{}/v1/opamp", self.opamp)

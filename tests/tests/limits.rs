@@ -1,1 +1,359 @@
-//! What one caller can make the server spend.
+//! What one request can make the server spend: peak memory under the worst bodies that the size limit admits.
+
+use std::io::{Read, Write};
+use std::process::{Command, Stdio};
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use prost::Message;
+use proto::api::{ApplyRequest, HostListFile, Manifest, SetExpectationRequest};
+use serde_json::json;
+use system_tests::manifest::{config, family, role};
+use system_tests::server::Server;
+
+const MIB: usize = 1 << 20;
+/// What a small request may add, whatever its size.
+const ALLOWANCE: usize = 96 * MIB;
+const APPLY: &str = "FamilyService/Apply";
+const EXPLAIN: &str = "FamilyService/ExplainApply";
+const HOSTS: &str = "CoverageService/SetExpectation";
+
+#[derive(Clone, Copy, Debug)]
+enum Form {
+    Json,
+    Grpc,
+    GrpcWeb,
+}
+
+/// Sends one body to a new server. Its answer must contain `expected`, and its peak memory must stay within bounds.
+fn measure(name: &str, role: &str, (form, method): (Form, &str), body: &[u8], expected: &str) {
+    let server = Server::start(&["--require-tokens"]);
+    let admin = std::fs::read_to_string(server.data.join("admin.token")).unwrap();
+    let admin = server.cli().with_token(admin.trim());
+    let token = admin.ok(&[
+        "tokens", "create", "t", "--kind", "operator", "--role", role,
+    ]);
+    let (content_type, version) = match form {
+        Form::Json => ("application/json", "--http1.1"),
+        Form::Grpc => ("application/grpc", "--http2-prior-knowledge"),
+        Form::GrpcWeb => ("application/grpc-web+proto", "--http1.1"),
+    };
+    // Resets the peak to the present size.
+    std::fs::write(format!("/proc/{}/clear_refs", server.pid()), "5").unwrap();
+    let before = peak(&server);
+    let mut curl = Command::new("curl")
+        .args([
+            "--silent",
+            "--include",
+            "--noproxy",
+            "*",
+            "--max-time",
+            "300",
+            version,
+        ])
+        .args([
+            "--data-binary",
+            "@-",
+            "--header",
+            &format!("content-type: {content_type}"),
+        ])
+        .args([
+            "--header",
+            &format!("authorization: Bearer {}", token.trim()),
+        ])
+        .arg(format!("{}/muster.v1.{method}", server.api_url()))
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
+    curl.stdin.take().unwrap().write_all(body).unwrap();
+    let mut answer = Vec::new();
+    curl.stdout
+        .take()
+        .unwrap()
+        .read_to_end(&mut answer)
+        .unwrap();
+    curl.wait().unwrap();
+    let added = peak(&server).saturating_sub(before);
+    let mib = |bytes: usize| bytes as f64 / MIB as f64;
+    println!(
+        "{name}, {form:?}: {:.1} MiB added {:.0} MiB, {:.1} times",
+        mib(body.len()),
+        mib(added),
+        mib(added) / mib(body.len())
+    );
+    let answer = String::from_utf8_lossy(&answer).replace("%20", " ");
+    assert!(answer.contains(expected), "{name}: {answer:.1000}");
+    assert!(added <= ALLOWANCE.max(10 * body.len()), "{name}");
+}
+
+/// VmHWM, in bytes.
+fn peak(server: &Server) -> usize {
+    let status = std::fs::read_to_string(format!("/proc/{}/status", server.pid())).unwrap();
+    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
+    line.unwrap()
+        .trim_end_matches("kB")
+        .trim()
+        .parse::<usize>()
+        .unwrap()
+        << 10
+}
+
+fn framed(message: &[u8]) -> Vec<u8> {
+    [&gateway::request::prefix(message), message].concat()
+}
+
+/// `unit`, repeated to about this size.
+fn fill(unit: &str, bytes: usize) -> String {
+    unit.repeat(bytes / unit.len())
+}
+
+fn manifest(yaml: String) -> Manifest {
+    Manifest {
+        yaml,
+        ..Manifest::default()
+    }
+}
+
+/// A family whose roles all have this config file.
+fn sharing(number: usize, roles: usize, config: String) -> Manifest {
+    let role =
+        |n| json!({"name": format!("r{n}"), "selector": format!("n = {n}"), "configFile": "c"});
+    let spec = json!({"precedence": number, "roles": (0..roles).map(role).collect::<Vec<_>>()});
+    let family = json!({"apiVersion": "muster/v1", "kind": "Family", "metadata": {"name": format!("f{number}")}, "spec": spec});
+    Manifest {
+        files: [("c".to_owned(), config)].into(),
+        ..manifest(family.to_string())
+    }
+}
+
+/// The idempotency key makes the server decode the request once more.
+fn apply(name: &str, method: &str, manifests: Vec<Manifest>, expected: &str) {
+    let request = ApplyRequest {
+        manifests,
+        idempotency_key: "k".to_owned(),
+        ..ApplyRequest::default()
+    };
+    measure(
+        name,
+        "editor",
+        (Form::Grpc, method),
+        &framed(&request.encode_to_vec()),
+        expected,
+    );
+}
+
+#[test]
+fn a_caller_without_the_permission_has_nothing_parsed() {
+    let body = format!(r#"{{"manifests":[{}{{}}]}}"#, fill("{},", 28 * MIB));
+    measure(
+        "empty manifests, viewer",
+        "viewer@payments",
+        (Form::Json, APPLY),
+        body.as_bytes(),
+        " 403 ",
+    );
+    let body = framed(fill("\n\0", 28 * MIB).as_bytes());
+    measure(
+        "empty manifests, viewer",
+        "viewer",
+        (Form::GrpcWeb, APPLY),
+        &body,
+        "grpc-status: 7",
+    );
+}
+
+#[test]
+fn requests_are_bounded_in_every_encoding() {
+    let send =
+        |name, call, body: &[u8], expected| measure(name, "editor@payments", call, body, expected);
+    let many = "more than 50000 fields";
+    let body = format!(r#"{{"manifests":[{}{{}}]}}"#, fill("{},", 28 * MIB));
+    send(
+        "empty manifests",
+        (Form::Json, APPLY),
+        body.as_bytes(),
+        many,
+    );
+    let mut body = framed(fill("\n\0", 28 * MIB).as_bytes());
+    send("empty manifests", (Form::Grpc, APPLY), &body, many);
+    send("empty manifests", (Form::GrpcWeb, APPLY), &body, many);
+    body[0] = 1;
+    send(
+        "compressed",
+        (Form::Grpc, APPLY),
+        &body,
+        "compressed requests are not supported",
+    );
+    let body = framed(fill("\n\0", 4 * MIB).as_bytes());
+    send(
+        "empty UIDs",
+        (Form::Grpc, "AgentService/RestartAgents"),
+        &body,
+        many,
+    );
+    let body = format!(r#"{{"dryRun":"{}"}}"#, fill("\x7f", 4 * MIB));
+    send(
+        "a string for a flag",
+        (Form::Json, APPLY),
+        body.as_bytes(),
+        "invalid type",
+    );
+    let list = (Form::Json, "AgentService/ListAgents");
+    let selector = |bytes| json!({"selector": fill("é,", bytes)}).to_string();
+    send(
+        "a long selector",
+        list,
+        selector(3 * MIB).as_bytes(),
+        "the limit is 128 KiB",
+    );
+    send(
+        "too large",
+        list,
+        selector(5 * MIB).as_bytes(),
+        "4 MiB that ListAgents accepts",
+    );
+}
+
+#[test]
+fn manifests_are_bounded_before_they_expand() {
+    let nodes = "more than 100000 keys and values";
+    let maps = format!("[{}]", fill("a: ,", MIB - 8));
+    apply("small maps", APPLY, vec![manifest(maps.clone()); 30], nodes);
+    apply(
+        "small maps in configs",
+        APPLY,
+        (0..30).map(|n| sharing(n, 1, maps.clone())).collect(),
+        "too many values",
+    );
+    let anchors: String = (0..60).map(|n| format!("&a{n} [")).collect();
+    apply(
+        "nested anchors",
+        APPLY,
+        vec![manifest(anchors + &"1,".repeat(90_000) + &"]".repeat(60)); 100],
+        nodes,
+    );
+    let padded = config("a") + &fill("#", 1_000_000);
+    apply(
+        "a shared file",
+        APPLY,
+        (0..30).map(|n| sharing(n, 32, padded.clone())).collect(),
+        "several roles share",
+    );
+    let keys: String = (0..45_000).map(|n| format!("k{n}: 1\n")).collect();
+    apply(
+        "unknown keys",
+        EXPLAIN,
+        vec![manifest(keys); 60],
+        "too many errors",
+    );
+    let undefined = |key: &str| {
+        let names: Vec<String> = (0..50_000).map(|n| format!("r{n}")).collect();
+        format!(
+            "service:\n  pipelines:\n    ? logs/{key}\n    : {{receivers: [{}]}}",
+            names.join(",")
+        )
+    };
+    apply(
+        "undefined components",
+        EXPLAIN,
+        (0..80).map(|n| sharing(n, 1, undefined("a"))).collect(),
+        "too many errors",
+    );
+    apply(
+        "a long key",
+        APPLY,
+        vec![sharing(0, 1, undefined(&fill("a", MIB / 2)))],
+        "very long keys",
+    );
+    let patterns: Vec<String> = (0..64)
+        .map(|n| format!("k{n} =~ '(a{{100}}){{50}}'"))
+        .collect();
+    let selective = family("f", 1, &[role("agent", &patterns.join(", "), &config("a"))]);
+    apply(
+        "large patterns",
+        APPLY,
+        vec![manifest(selective); 10_000],
+        "compile to more than",
+    );
+}
+
+#[test]
+fn the_largest_valid_apply_stays_within_ten_times_its_size() {
+    let padded = config("a") + &fill("#", 1_000_000);
+    let families = (0..31).map(|n| sharing(n, 1, padded.clone()));
+    let manifests: Vec<_> = families
+        .map(|sent| json!({"yaml": sent.yaml, "files": sent.files}))
+        .collect();
+    let body = json!({"manifests": manifests, "idempotencyKey": "k"}).to_string();
+    for (name, method) in [
+        ("large configs", APPLY),
+        ("large configs, explained", EXPLAIN),
+    ] {
+        measure(
+            name,
+            "editor",
+            (Form::Json, method),
+            body.as_bytes(),
+            "too large for one apply",
+        );
+    }
+}
+
+#[test]
+fn host_lists_are_bounded_while_they_are_read() {
+    let size = 23 * MIB;
+    let labels: String = (0..1_500_000).map(|n| format!(r#""{n:x}":"","#)).collect();
+    let wide = "host".to_owned() + &",x".repeat(48) + "\n";
+    let wide = (0..100_000).fold(wide, |text, n| {
+        text + &format!("h{n}{}\n", ",xx".repeat(48))
+    });
+    let cases: [(&str, Vec<u8>, &str); 7] = [
+        (
+            "empty nodes",
+            format!(r#"{{"items":[{}{{}}]}}"#, fill("{},", size)).into(),
+            "no metadata.name",
+        ),
+        (
+            "many labels",
+            format!(r#"{{"metadata":{{"name":"a","labels":{{{labels}"a":""}}}}}}"#).into(),
+            "sampleHosts",
+        ),
+        ("empty lines", fill("\n", size).into(), "lists no hosts"),
+        ("short lines", fill("a\n", size).into(), "more than"),
+        ("commas", fill("a,", size).into(), "more than 5000000 cells"),
+        ("a wide table", wide.into(), r#""expected":"100000""#),
+        (
+            "one Latin-1 cell",
+            [b"host,x\na,".to_vec(), vec![0xe9; size]].concat(),
+            "sampleHosts",
+        ),
+    ];
+    for (name, content, expected) in cases {
+        let hosts = json!({"content": STANDARD.encode(content)});
+        let body = json!({"name": "a", "hosts": hosts, "idempotencyKey": "k"}).to_string();
+        measure(
+            name,
+            "editor",
+            (Form::Json, HOSTS),
+            body.as_bytes(),
+            expected,
+        );
+    }
+    let request = SetExpectationRequest {
+        name: "a".to_owned(),
+        hosts: Some(HostListFile {
+            content: fill("a1,", 14 * MIB).into(),
+            ..HostListFile::default()
+        }),
+        ..SetExpectationRequest::default()
+    };
+    let body = framed(&request.encode_to_vec());
+    measure(
+        "one long line",
+        "editor",
+        (Form::Grpc, HOSTS),
+        &body,
+        "more than 100,000 hosts",
+    );
+}

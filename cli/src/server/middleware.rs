@@ -2,16 +2,14 @@
 
 use std::sync::Arc;
 
-use axum::body::{Body, Bytes};
+use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
+use gateway::request::{self, PREFIX_BYTES, prefix};
 use node::Node;
-use node::api::{Actor, Api, REQUEST_BYTES_MAX, Role, idempotency, teams};
+use node::api::{Actor, Api, Role, apply_limits, idempotency, teams};
 use tonic::{Code, Status};
-
-/// The compression flag and length before a gRPC message.
-const PREFIX_BYTES: usize = 5;
 
 /// Audits calls that end in PERMISSION_DENIED.
 pub async fn audit_denials(
@@ -30,7 +28,7 @@ pub async fn audit_denials(
     response
 }
 
-/// Chooses the caller's role for this call, and keeps a team's role to its team.
+/// Chooses the caller's role for this call, keeps a team's role to its team, and checks the request's size.
 pub async fn authorize(State(node): State<Arc<Node>>, request: Request, next: Next) -> Response {
     match authorized(node, request).await {
         Ok(request) => next.run(request).await,
@@ -39,22 +37,26 @@ pub async fn authorize(State(node): State<Arc<Node>>, request: Request, next: Ne
 }
 
 async fn authorized(node: Arc<Node>, request: Request) -> Result<Request, Status> {
-    // The handlers refuse a call without a caller.
-    let (Some(caller), method) = caller_and_method(&request) else {
-        return Ok(request);
+    let (caller, method) = caller_and_method(&request);
+    let caller = caller.ok_or_else(node::api::unauthenticated)?;
+    let Some(descriptor) = request::method(request.uri().path()) else {
+        return Err(Status::unimplemented(format!(
+            "there is no method `{}`: see the API reference",
+            request.uri().path()
+        )));
     };
-    let (mut parts, mut body) = request.into_parts();
-    let mut message = Bytes::new();
-    if teams::reads_message(&caller, &method) {
-        let framed = read_body(body).await?;
-        message = framed.slice(PREFIX_BYTES.min(framed.len())..);
-        if !framed.starts_with(&prefix(&message)) {
-            let why = "the request must be one uncompressed message";
-            return Err(Status::invalid_argument(why));
-        }
-        body = Body::from(framed);
-    }
-    let authorized = Api::new(node).authorize(&caller, &method, &message)?;
+    let api = Api::new(node);
+    // Only a team's role that may call the method needs the message for the decision.
+    let decided = match teams::reads_message(&caller, &method) {
+        true => None,
+        false => Some(api.authorize(&caller, &method, &[])?),
+    };
+    let (mut parts, body) = request.into_parts();
+    let framed = request::read(&descriptor, body).await?;
+    let message = &framed[PREFIX_BYTES..];
+    let authorized = decided.map_or_else(|| api.authorize(&caller, &method, message), Ok)?;
+    apply_limits::check(&method, message).await?;
+    let mut body = Body::from(framed);
     if let Some(message) = authorized.message {
         parts.headers.remove(axum::http::header::CONTENT_LENGTH);
         body = Body::from([&prefix(&message)[..], &message].concat());
@@ -78,7 +80,9 @@ async fn run_bound(node: &Node, request: Request, next: Next) -> Result<Response
         return Ok(next.run(request).await);
     };
     let (parts, body) = request.into_parts();
-    let body = read_body(body).await?;
+    // `authorize` has bounded it.
+    let body = axum::body::to_bytes(body, usize::MAX).await;
+    let body = body.map_err(|error| Status::internal(error.to_string()))?;
     let message = body.clone();
     let keyed = tokio::task::spawn_blocking(move || read(message.get(PREFIX_BYTES..)?)).await;
     let binding = match keyed.map_err(|error| Status::internal(error.to_string()))? {
@@ -92,22 +96,7 @@ async fn run_bound(node: &Node, request: Request, next: Next) -> Result<Response
     Ok(response)
 }
 
-async fn read_body(body: Body) -> Result<Bytes, Status> {
-    let read = axum::body::to_bytes(body, PREFIX_BYTES + REQUEST_BYTES_MAX);
-    read.await.map_err(|error| {
-        Status::out_of_range(format!(
-            "cannot read the request: {error}; send at most {REQUEST_BYTES_MAX} bytes"
-        ))
-    })
-}
-
-fn prefix(message: &[u8]) -> [u8; PREFIX_BYTES] {
-    let length = u32::try_from(message.len()).unwrap_or(u32::MAX);
-    let [a, b, c, d] = length.to_be_bytes();
-    [0, a, b, c, d]
-}
-
-fn caller_and_method(request: &Request) -> (Option<Actor>, String) {
+pub fn caller_and_method(request: &Request) -> (Option<Actor>, String) {
     let method = request.uri().path().rsplit('/').next().unwrap_or_default();
     (request.extensions().get().cloned(), method.to_owned())
 }

@@ -3,6 +3,7 @@
 
 mod access;
 mod admin_token;
+mod callers;
 mod forward;
 mod gates;
 pub mod gateway;
@@ -77,6 +78,10 @@ fn operators(node: &Arc<Node>) -> axum::Router {
         .into_axum_router()
         .layer(from_fn_with_state(node.clone(), middleware::bind_keys))
         .layer(from_fn_with_state(node.clone(), middleware::authorize))
+        .layer(from_fn_with_state(
+            callers::Callers::default(),
+            callers::limit,
+        ))
         .layer(from_fn_with_state(node.clone(), middleware::audit_denials))
         .layer(axum::middleware::map_response(finish_error))
 }

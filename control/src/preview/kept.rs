@@ -9,6 +9,7 @@ use proto::{api, store};
 
 use super::Error;
 use crate::Context;
+use crate::preview_quota::PreviewQuota;
 use partition::control::{Documents, rollout_state};
 use partition::ledger::{entry, now_ms, put, table};
 
@@ -61,9 +62,12 @@ fn weight(preview: &store::Preview) -> usize {
 
 /// Keeps a preview so that an activation can be bound to it; old ones go.
 pub async fn keep(cx: &Context, preview: &store::Preview) -> Result<(), Error> {
+    let replaced = PreviewQuota::charge(&preview.id, weight(preview));
     let old: Vec<store::Write> = {
         let documents = cx.control.read();
-        let mut newest: Vec<_> = documents.previews.values().map(|p| &p.value).collect();
+        let all = documents.previews.values().map(|p| &p.value);
+        let (replaced, mut newest): (Vec<_>, Vec<_>) =
+            all.partition(|p| replaced.iter().any(|id| id == whole_id(&p.id)));
         newest.sort_by_key(|p| std::cmp::Reverse(p.created_ms));
         let mut members = weight(preview);
         let old = newest.into_iter().enumerate().filter(|(i, p)| {
@@ -74,8 +78,9 @@ pub async fn keep(cx: &Context, preview: &store::Preview) -> Result<(), Error> {
         let open = documents.rollouts.values().map(|r| &r.value);
         let open = open.filter(|r| !rollout_state(r.state()).is_final() && !r.prepared);
         let bound: BTreeSet<&str> = open.map(|r| r.preview.as_str()).collect();
-        let old = old.filter(|(_, p)| !bound.contains(p.id.split('/').next().unwrap_or("")));
-        old.map(|(_, p)| partition::ledger::delete_any(table::PREVIEW, p.id.as_str()))
+        let old = old.map(|(_, p)| p).chain(replaced);
+        let old = old.filter(|p| !bound.contains(whole_id(&p.id)));
+        old.map(|p| partition::ledger::delete_any(table::PREVIEW, p.id.as_str()))
             .collect()
     };
     let mut parts = preview.members.chunks(PART);
@@ -116,6 +121,11 @@ pub fn kept(documents: &Documents, id: &str) -> Option<store::Preview> {
         whole.members.extend_from_slice(&part.value.members);
     }
     Some(whole)
+}
+
+/// The ID of the preview that this document is, or is a part of.
+fn whole_id(id: &str) -> &str {
+    id.split_once('/').map_or(id, |(whole, _)| whole)
 }
 
 fn part_id(id: &str, part: usize) -> String {

@@ -82,6 +82,14 @@ impl Pattern {
         Ok(Pattern { source, compiled })
     }
 
+    /// Roughly the memory that it takes. The regex crate tells only whether a pattern fits a limit.
+    pub fn compiled_bytes(&self) -> usize {
+        let fits = |limit: &usize| compile_within(self.compiled.as_str(), *limit).is_ok();
+        let limit = [2 << 10, 8 << 10, 32 << 10].into_iter().find(fits);
+        // One automaton for each direction, and a table for capture groups.
+        3 * limit.unwrap_or(COMPILED_BYTES_MAX)
+    }
+
     pub(super) fn matches(&self, value: &str) -> bool {
         self.compiled.is_match(value.as_bytes())
     }
@@ -102,12 +110,16 @@ impl Pattern {
     }
 }
 
-/// Without Unicode classes `\w` and `\d` are ASCII, as in PromQL, and compile to a few states.
 fn compile(regex: &str) -> Result<Regex, String> {
+    compile_within(regex, COMPILED_BYTES_MAX)
+}
+
+/// Without Unicode classes `\w` and `\d` are ASCII, as in PromQL, and compile to a few states.
+fn compile_within(regex: &str, bytes_max: usize) -> Result<Regex, String> {
     let compiled = RegexBuilder::new(regex)
         .unicode(false)
         .dot_matches_new_line(true)
-        .size_limit(COMPILED_BYTES_MAX)
+        .size_limit(bytes_max)
         .dfa_size_limit(COMPILED_BYTES_MAX)
         .build();
     compiled.map_err(|error| match error {

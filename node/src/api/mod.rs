@@ -3,6 +3,7 @@
 pub mod admin;
 mod agents;
 mod answers;
+pub mod apply_limits;
 mod audit;
 mod cluster;
 mod coverage;
@@ -28,6 +29,7 @@ mod watch;
 
 use std::sync::Arc;
 
+pub use ::control::preview_quota::PreviewQuota;
 use fleet::governance::actor;
 pub use fleet::governance::actor::Role;
 use fleet::governance::grants::{Grant, Grants, Teams};
@@ -103,7 +105,7 @@ pub const SERVICES: [&str; 10] = [
 ];
 
 /// Bytes of a request: manifests with their files.
-pub const REQUEST_BYTES_MAX: usize = 32 << 20;
+const REQUEST_BYTES_MAX: usize = 32 << 20;
 
 impl Api {
     /// Over this node.
@@ -148,12 +150,13 @@ impl Api {
 
     fn caller<T>(&self, request: &Request<T>) -> Result<Actor, Status> {
         let caller = request.extensions().get::<Actor>().cloned();
-        caller.ok_or_else(|| {
-            Status::unauthenticated(
-                "the request is not authenticated: pass a token with --token-file",
-            )
-        })
+        caller.ok_or_else(unauthenticated)
     }
+}
+
+/// The refusal of a call that names no [`Actor`].
+pub fn unauthenticated() -> Status {
+    Status::unauthenticated("the request is not authenticated: pass a token with --token-file")
 }
 
 /// A response that can leave partitions out.

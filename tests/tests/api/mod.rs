@@ -1,9 +1,11 @@
 //! The typed API, called with curl as protobuf JSON.
 
 mod json;
+mod listeners;
 mod lists;
 mod manifests;
 mod rollouts;
+mod watches;
 
 use std::io::{BufRead, BufReader};
 use std::net::SocketAddr;
