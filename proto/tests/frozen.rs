@@ -602,6 +602,7 @@ fn revisions_are_frozen() {
             plan_name: text("careful"),
             at_ms: 31,
             reason: text("looked at it"),
+            caveat: String::new(),
         }],
         rejected: text("by cleo: no"),
         versions: texts(&["0.155.0"]),
@@ -742,6 +743,7 @@ fn rollouts_are_frozen() {
         }),
         approvals: 2,
         start_key: text("k1"),
+        takes_from: vec![],
         failures_since: 0,
         held_by_person: false,
         first_epoch: 0,
@@ -937,6 +939,33 @@ fn by_which_call_a_token_was_made_is_frozen() {
 }
 
 #[test]
+fn caveats_rotators_takeovers_and_inherited_pins_are_frozen() {
+    let approval = store::Approval {
+        caveat: text("a"),
+        ..store::Approval::default()
+    };
+    frozen("approval-caveat", &approval);
+    let token = store::Token {
+        rotations: vec![store::Rotation {
+            by: text("a"),
+            at_ms: 2,
+        }],
+        ..store::Token::default()
+    };
+    frozen("token-rotations", &token);
+    let rollout = store::Rollout {
+        takes_from: texts(&["a"]),
+        ..store::Rollout::default()
+    };
+    frozen("rollout-takes-from", &rollout);
+    let pin = store::Pin {
+        predecessors: vec![vec![7]],
+        ..store::Pin::default()
+    };
+    frozen("pin-predecessors", &pin);
+}
+
+#[test]
 fn freezes_pins_budgets_and_sources_are_frozen() {
     let freeze = store::Freeze {
         name: text("xmas"),
@@ -960,6 +989,7 @@ fn freezes_pins_budgets_and_sources_are_frozen() {
         created_by: text("ana"),
         created_ms: 85,
         ended: true,
+        predecessors: vec![],
     };
     frozen("pin", &pin);
     let budget = store::Budget {

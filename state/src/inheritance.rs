@@ -1,13 +1,15 @@
-//! What a successor inherits: its predecessor's operator labels, refused hashes and pins.
+//! What a successor inherits: its predecessor's operator labels, refused hashes and pins. An agent that moves to another
+//! region succeeds its own record there, and also keeps its owner and orders.
 
 use std::collections::BTreeMap;
 
 use fleet::churn::Identity;
 use fleet::digest::Digest;
+use fleet::family::stop_delivery;
 use fleet::governance::pin;
 use fleet::program::{Program, matching};
 use fleet::selector::Facts;
-use proto::store::{self, Link};
+use proto::store::{self, DeliveryState, Link};
 use proto::uid::Uid;
 
 use crate::inventory::Row;
@@ -183,4 +185,136 @@ pub fn inherit(successor: &mut store::Agent, predecessor: &store::Agent) {
         }
     }
     successor.predecessor.clone_from(&predecessor.uid);
+}
+
+/// Earlier holders that a pin remembers: the agent that it was set on, and the most recent ones.
+const PIN_PREDECESSORS_MAX: usize = 4;
+
+/// The pin after `successor` has inherited it.
+pub fn pass_pin(pin: &store::Pin, successor: Uid) -> store::Pin {
+    let mut pin = pin.clone();
+    let holder = std::mem::replace(&mut pin.uid, successor.as_bytes().to_vec());
+    pin.predecessors.push(holder);
+    if pin.predecessors.len() > PIN_PREDECESSORS_MAX {
+        pin.predecessors.remove(1);
+    }
+    pin
+}
+
+/// The pin after an earlier holder has returned, and so was not replaced. None: this agent is no earlier holder.
+pub fn return_pin(pin: &store::Pin, returned: Uid) -> Option<store::Pin> {
+    let mut holders = pin.predecessors.iter();
+    let at = holders.position(|uid| uid == returned.as_bytes())?;
+    Some(store::Pin {
+        uid: returned.as_bytes().to_vec(),
+        predecessors: pin.predecessors[..at].to_vec(),
+        ..pin.clone()
+    })
+}
+
+/// How much the clocks of two regions may differ.
+const SKEW_MS: u64 = 2_000;
+
+/// Of two records of one agent, the one that ranks higher is in the region that it reports to.
+pub fn rank(record: &store::Agent) -> (bool, u64) {
+    match record.link() {
+        Link::Connected => (true, record.link_since_ms),
+        _ => (false, record.last_seen_ms),
+    }
+}
+
+/// Whether the agent has left the region of its `old` record, which saw it last at `seen_ms`. If it has not, two agents
+/// share the uid, or one alternates between regions.
+pub fn has_moved(old: &store::Agent, seen_ms: u64, new: &store::Agent, lost_after_ms: u64) -> bool {
+    // Otherwise two agents with one uid would keep removing each other's record.
+    let just_arrived =
+        old.predecessor == old.uid && new.link_since_ms < old.first_seen_ms + lost_after_ms;
+    old.link() != Link::Connected || seen_ms <= new.link_since_ms + SKEW_MS && !just_arrived
+}
+
+/// Copies what operators have decided about an agent to its record in another region. What that one has stays.
+pub fn carry_over(new: &mut store::Agent, old: &store::Agent) {
+    // A stop that the agent had carried out is copied once, so that a later start is not undone.
+    let delivered = old.delivery.as_ref();
+    let has_stopped = delivered.is_some_and(|last| last.hash == stop_delivery().as_bytes());
+    new.stopped |= old.stopped && !(has_stopped && new.predecessor == new.uid);
+    new.restart_pending |= old.restart_pending && new.predecessor != new.uid;
+    inherit(new, old);
+    if new.delivery.is_some() {
+        return;
+    }
+    new.delivery.clone_from(&old.delivery);
+    new.granted.clone_from(&old.granted);
+    new.kept_from.clone_from(&old.kept_from);
+    new.resolved_epoch = old.resolved_epoch;
+    // The other region's offer can no longer be answered. It is adopted or made again.
+    if let Some(last) = &mut new.delivery
+        && matches!(
+            last.state(),
+            DeliveryState::Offered | DeliveryState::Applying
+        )
+    {
+        last.set_state(DeliveryState::Withdrawn);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn uid(n: u8) -> Uid {
+        Uid::from_wire(&[n; 16]).unwrap()
+    }
+
+    #[test]
+    fn a_pin_remembers_its_first_holder_and_only_an_earlier_holder_takes_it_back() {
+        let set = store::Pin {
+            uid: vec![1; 16],
+            ..store::Pin::default()
+        };
+        let passed = (2..=9).fold(set.clone(), |pin, n| pass_pin(&pin, uid(n)));
+        assert_eq!(passed.predecessors, [1, 6, 7, 8].map(|n| vec![n; 16]));
+        let returned = return_pin(&passed, uid(7)).unwrap();
+        assert_eq!(return_pin(&returned, uid(8)), None);
+        assert_eq!(return_pin(&returned, uid(1)), Some(set));
+    }
+
+    fn connected(since_ms: u64) -> store::Agent {
+        store::Agent {
+            uid: vec![1; 16],
+            link: Link::Connected.into(),
+            link_since_ms: since_ms,
+            first_seen_ms: since_ms,
+            ..store::Agent::default()
+        }
+    }
+
+    #[test]
+    fn a_record_that_is_still_in_use_is_not_taken_for_a_move() {
+        let (mut old, new) = (connected(1_000), connected(10_000));
+        assert!(has_moved(&old, 9_000, &new, 90_000));
+        assert!(!has_moved(&old, 20_000, &new, 90_000));
+        carry_over(&mut old, &connected(0));
+        assert!(!has_moved(&old, 9_000, &new, 90_000));
+        old.set_link(Link::Lost);
+        assert!(has_moved(&old, 20_000, &new, 90_000));
+    }
+
+    #[test]
+    fn a_start_after_a_move_is_not_undone_by_the_old_record() {
+        let old = store::Agent {
+            stopped: true,
+            delivery: Some(store::Delivery {
+                hash: stop_delivery().as_bytes().to_vec(),
+                ..store::Delivery::default()
+            }),
+            ..connected(1)
+        };
+        let mut new = connected(2);
+        carry_over(&mut new, &old);
+        assert!(new.stopped && new.delivery == old.delivery);
+        new.stopped = false;
+        carry_over(&mut new, &old);
+        assert!(!new.stopped);
+    }
 }

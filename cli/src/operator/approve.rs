@@ -11,8 +11,9 @@ use crate::render::governance as render;
 
 const APPROVE_EXAMPLES: &str = "\
 An approval covers one revision with one plan; editing either invalidates it. You cannot approve
-your own revision. On a terminal, the command prompts for confirmation unless you pass --hash. A
-rollout that is waiting for this approval starts immediately.
+your own revision, and a token counts as the admin who issued it. On a terminal, the command
+prompts for confirmation unless you pass --hash. A rollout that is waiting for this approval starts
+immediately.
 
 Examples:
   muster approve pii-redaction

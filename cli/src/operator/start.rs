@@ -34,6 +34,7 @@ Examples:
   muster rollout start pii-redaction
   muster rollout start pii-redaction --plan careful --wait
   muster rollout start pii-redaction --preview 01JD... --reach 9447
+  muster rollout start --preview 01JD...                           # its family, revision and plan
   muster rollout start pii-redaction --supersede continue          # replace the open rollout
   muster rollout start pii-redaction --plan urgent --break-glass 'INC-4711: card numbers leak'
   muster rollout start pii-redaction --yes --wait --timeout 2h     # in a pipeline";
@@ -50,12 +51,13 @@ Examples:
 
 #[derive(Args)]
 pub struct StartArgs {
-    /// Name of the family
-    family: String,
-    /// Rollout plan [default: waves of 1, 1%, 10%, 50%, rest]
+    /// Name of the family [default: the preview's]
+    #[arg(required_unless_present = "preview")]
+    family: Option<String>,
+    /// Rollout plan [default: the preview's, or waves of 1, 1%, 10%, 50%, rest]
     #[arg(long, default_value = "", hide_default_value = true)]
     plan: String,
-    /// Revision to roll out [default: the latest]
+    /// Revision to roll out [default: the preview's, or the latest]
     #[arg(long, value_name = "N", value_parser = revision, default_value = "0", hide_default_value = true)]
     revision: u64,
     /// Start an urgent plan without its required approvals and record this reason (admins only)
@@ -72,7 +74,7 @@ pub struct BackArgs {
     /// Revision to return to; must have been active before
     #[arg(value_parser = revision)]
     revision: u64,
-    /// Rollout plan [default: one canary, then all other agents]
+    /// Rollout plan [default: the preview's, or one canary, then all other agents]
     #[arg(long, default_value = "", hide_default_value = true)]
     plan: String,
     #[command(flatten)]
@@ -122,7 +124,7 @@ pub async fn run(args: StartArgs, client: &Client, out: Output) -> Result<(), Fa
         how,
     } = args;
     let request = api::StartRolloutRequest {
-        family,
+        family: family.unwrap_or_default(),
         revision,
         plan,
         break_glass: break_glass.unwrap_or_default(),
@@ -162,7 +164,10 @@ async fn go(
         None => agree(&mut request, how.yes, client, out).await?,
     }
     request.idempotency_key = idempotency_key();
-    let doing = format!("start a rollout of family {}", request.family);
+    let doing = match request.family.as_str() {
+        "" => format!("start a rollout from preview {}", request.preview),
+        family => format!("start a rollout of family {family}"),
+    };
     let rollout = client
         .call(&doing, async || {
             client.rollouts().start_rollout(request.clone()).await

@@ -37,6 +37,11 @@ pub fn asks(
         None => String::new(),
     };
     let follows = match waits {
+        Some(waits) if waits.plan != plan => format!(
+            " Rollout {} waits for an approval of plan {}.",
+            clean(&waits.id),
+            clean(&waits.plan)
+        ),
         Some(waits) => format!(
             " Rollout {} waits for it and may begin at once{instead}.",
             clean(&waits.id)
@@ -73,7 +78,11 @@ pub fn approved(family: &str, answer: &api::RevisionSummary, look: &Look) -> Str
     let found = u64::try_from(with.len()).unwrap_or(u64::MAX);
     let people: Vec<String> = with.into_iter().map(clean).collect();
     let missing = u64::from(answer.approvals).saturating_sub(found);
+    let warnings = |path: &'static str| answer.findings.iter().filter(move |it| it.path == path);
     let follows = match missing {
+        0 if warnings("plan").next().is_some() => {
+            look.paint(Tone::Moving, "the waiting rollout does not start")
+        }
         0 => {
             let plan = with_plan(&given.plan);
             let start = format!(
@@ -87,8 +96,12 @@ pub fn approved(family: &str, answer: &api::RevisionSummary, look: &Look) -> Str
         }
         missing => look.paint(Tone::Moving, &format!("{missing} still missing")),
     };
+    let warnings: String = warnings("plan")
+        .chain(warnings("approver"))
+        .map(|it| look.paint(Tone::Bad, &format!("warning: {}", clean(&it.message))) + "\n")
+        .collect();
     format!(
-        "{what} approved with {}\n{found} of {} ({}); {follows}\n",
+        "{what} approved with {}\n{found} of {} ({}); {follows}\n{warnings}",
         plan_words(&given.plan),
         plural(answer.approvals.into(), "approval"),
         people.join(", ")

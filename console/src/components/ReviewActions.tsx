@@ -22,8 +22,9 @@ export function Approve({
       permission={Permission.APPROVE}
       disabledReason={disabledReason}
       run={async ({ value, idempotencyKey }) => {
-        await call(rpc.approve, { ...request, reason: value('reason'), idempotencyKey })
-        return `Approved ${name}.`
+        const { findings } = await call(rpc.approve, { ...request, reason: value('reason'), idempotencyKey })
+        const warnings = findings.filter(({ path }) => path === 'plan' || path === 'approver')
+        return [`Approved ${name}.`, ...warnings.map(({ message }) => `Warning: ${message}.`)].join(' ')
       }}
     >
       <TextField label="Reason" name="reason" autoFocus />

@@ -12,10 +12,12 @@ use fleet::program::PinTarget;
 use proto::edge::notice;
 use proto::store::{self, Link};
 use proto::uid::Uid;
-use state::inheritance::{Newcomer, Predecessors, inherit, labels_evade_approvals};
+use state::inheritance::{
+    Newcomer, Predecessors, inherit, labels_evade_approvals, pass_pin, return_pin,
+};
 use tokio_util::sync::CancellationToken;
 
-use super::aside;
+use super::{aside, moves};
 use crate::Context;
 use partition::client::agents::GetRow;
 use partition::client::{Located, PartitionClient, Query};
@@ -26,20 +28,25 @@ use partition::{Error, Partition, chain, merge};
 use state::inventory::Row;
 
 /// The shortest pause between two scans.
-const PAUSE: Duration = Duration::from_millis(500);
+pub(super) const PAUSE: Duration = Duration::from_millis(500);
 
 /// In a large fleet, a pause is so many times as long as the scan.
-const REST: u32 = 30;
+pub(super) const REST: u32 = 30;
 
 /// How long an agent can still inherit after its first offer would have stopped waiting. This covers an outage of the
 /// control group.
 const LATE_MS: u64 = 600_000;
 
 /// Successors that are written at one time, so that they share their fsyncs.
-const AT_ONCE: usize = 64;
+pub(super) const AT_ONCE: usize = 64;
 
 /// Scans and writes until told to stop.
 pub async fn run(cx: Context, stop: CancellationToken) {
+    let moves = stop.run_until_cancelled(moves::run(&cx));
+    futures::future::join(follow_successors(cx.clone(), stop.clone()), moves).await;
+}
+
+async fn follow_successors(cx: Context, stop: CancellationToken) {
     let mut pause = Duration::ZERO;
     let mut bequests = Bequeathed::new();
     while stop
@@ -53,6 +60,11 @@ pub async fn run(cx: Context, stop: CancellationToken) {
         (pairs, bequests) = scanned.await.unwrap_or_default();
         pause = PAUSE.max(began.elapsed() * REST);
 
+        for agent in returned(&cx, &bequests) {
+            if let Some(Err(error)) = stop.run_until_cancelled(give_back(&cx, agent)).await {
+                tracing::warn!(error = %chain(&error), "could not give a pin back to its agent; retrying");
+            }
+        }
         for batch in pairs.chunks(AT_ONCE) {
             let mut writes = Vec::new();
             for (old, new) in batch {
@@ -105,6 +117,35 @@ fn scan(cx: &Context, bequests: &mut Bequeathed) -> Vec<(Located, Located)> {
         true => pair(cx, &predecessors, bequests),
         false => vec![],
     }
+}
+
+/// The agents from which a pin was inherited, and those that have one now.
+fn pin_holders(cx: &Context) -> (BTreeSet<Uid>, BTreeSet<Uid>) {
+    let documents = cx.control.read();
+    let pins = || documents.live_pins().map(|pin| &pin.value);
+    let earlier = pins().flat_map(|pin| &pin.predecessors);
+    (
+        earlier.flat_map(|uid| Uid::from_wire(uid)).collect(),
+        pins().flat_map(|pin| Uid::from_wire(&pin.uid)).collect(),
+    )
+}
+
+/// On the control leader, the connected agents from which a pin was inherited.
+fn returned(cx: &Context, bequests: &Bequeathed) -> Vec<Located> {
+    let (earlier, _) = pin_holders(cx);
+    if earlier.is_empty() || !cx.leads() {
+        return vec![];
+    }
+    let mut found = Vec::new();
+    for (at, rows) in bequests {
+        let connected = rows.iter().filter(|(row, _)| row.link == Link::Connected);
+        let uids = connected.map(|(row, _)| row.uid);
+        found.extend(
+            uids.filter(|uid| earlier.contains(uid))
+                .map(|uid| (*at, uid)),
+        );
+    }
+    found
 }
 
 fn pair(
@@ -191,7 +232,12 @@ fn index(cx: &Context, bequests: &Bequeathed) -> Predecessors {
         families.collect()
     };
     let mut predecessors = Predecessors::default();
+    let (earlier, holders) = pin_holders(cx);
     for (row, seen_ms) in bequests.values().flatten().cloned() {
+        // A pin still holds it, but has been passed on.
+        if earlier.contains(&row.uid) && !holders.contains(&row.uid) && !row.inheritable {
+            continue;
+        }
         let keys = row.owner().and_then(|(family, _)| keys.get(family));
         predecessors.add(keys.map_or(&[], Vec::as_slice), row, seen_ms);
     }
@@ -245,7 +291,10 @@ async fn pass_on(cx: &Context, (from, old): Located, (to, new): Located) -> Resu
         predecessor.operator_labels.clear();
         inherited = "pins and refusals";
     }
-    let moved = move_pins(cx, old, new);
+    let moved = move_pins(cx, |pin| {
+        let detail = || format!("from agent {old} to its successor {new}");
+        (pin.uid == old.as_bytes()).then(|| (pass_pin(pin, new), detail()))
+    });
     if !moved.writes.is_empty() {
         cx.control_ledger
             .propose(moved)
@@ -285,29 +334,41 @@ async fn pass_on(cx: &Context, (from, old): Located, (to, new): Located) -> Resu
     Ok(())
 }
 
-fn move_pins(cx: &Context, old: Uid, new: Uid) -> store::Entry {
+/// Gives an agent that has returned the pins that a successor had inherited from it.
+async fn give_back(cx: &Context, (at, uid): Located) -> Result<(), Error> {
+    let moved = move_pins(cx, |pin| {
+        let from = Uid::from_wire(&pin.uid).ok()?;
+        let detail = format!("from agent {from} back to agent {uid}, which has returned");
+        Some((return_pin(pin, uid)?, detail))
+    });
+    // First, since only the pins cause a retry.
+    let returned = |agent: &mut store::Agent| {
+        let successor = Uid::from_wire(&std::mem::take(&mut agent.successor)).ok()?;
+        let detail = format!("not replaced by agent {successor}");
+        Some(merge::transition(now_ms(), "returned", "", "", &detail))
+    };
+    cx.client(at).change(uid, vec![], returned).await?;
+    if !moved.writes.is_empty() {
+        let stored = cx.control_ledger.propose(moved).await;
+        stored.map_err(|source| Error::Store { uid, source })?;
+    }
+    Ok(())
+}
+
+/// `moved` returns a pin with its new holder, and the detail of the audit event.
+fn move_pins(
+    cx: &Context,
+    moved: impl Fn(&store::Pin) -> Option<(store::Pin, String)>,
+) -> store::Entry {
     let documents = cx.control.read();
-    let pins = documents
-        .pins
-        .values()
-        .filter(|pin| !pin.value.ended && pin.value.uid == old.as_bytes());
-    let (writes, acts) = pins
-        .map(|pin| {
-            let moved = store::Pin {
-                uid: new.as_bytes().to_vec(),
-                ..store::Pin::clone(&pin.value)
-            };
-            let detail = format!("from agent {old} to its successor {new}");
-            (
-                put(table::PIN, moved.name.as_str(), pin.version, &moved),
-                act(
-                    "controller",
-                    "pin.move",
-                    format!("pin/{}", moved.name),
-                    detail,
-                ),
-            )
-        })
-        .unzip();
+    let changes = documents.live_pins().filter_map(|pin| {
+        let (moved, detail) = moved(&pin.value)?;
+        let object = format!("pin/{}", moved.name);
+        Some((
+            put(table::PIN, moved.name.as_str(), pin.version, &moved),
+            act("controller", "pin.move", object, detail),
+        ))
+    });
+    let (writes, acts) = changes.unzip();
     entry(writes, acts)
 }

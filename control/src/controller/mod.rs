@@ -7,6 +7,7 @@ pub mod evidence;
 pub mod inheritance;
 mod memory;
 mod missed;
+mod moves;
 mod observe;
 pub mod prepare;
 mod quotas;
@@ -187,11 +188,11 @@ impl Controller {
         {
             observed.evidence_age_ms = None;
         }
-        observed.freeze = self
-            .cx
-            .control
-            .read()
-            .freeze(&stored.family, &rollout, now_ms());
+        observed.freeze =
+            self.cx
+                .control
+                .read()
+                .freeze(&stored.family, &stored.takes_from, &rollout, now_ms());
         // Put back only with a plan: after a refill, or an error in one, the remembered soak is void.
         let Some(mut memory) = self.memory.remove(id) else {
             return Ok(());

@@ -14,7 +14,8 @@ pub struct Identity(Digest);
 
 impl Identity {
     /// The identity by a family's `keys`, or by the default if there are none: cluster and node name where a node name is
-    /// reported, else the host name. An agent that lacks one of the attributes has no identity, and so no successor.
+    /// reported, else the host name, each with the host ID where that is reported. An agent that lacks one of the
+    /// attributes has no identity, and so no successor.
     pub fn of(keys: &[String], token: &str, facts: &(impl Facts + ?Sized)) -> Option<Self> {
         let get = |key: &str| facts.get(key).filter(|value| !value.is_empty());
         let mut parts = vec![token];
@@ -34,6 +35,10 @@ impl Identity {
                     parts.extend([key, get(key)?]);
                 }
             }
+        }
+        // Machines can share a name such as `localhost`.
+        if let Some(id) = get("host.id").filter(|_| keys.is_empty()) {
+            parts.extend(["host.id", id]);
         }
         let parts: Vec<&[u8]> = parts.into_iter().map(str::as_bytes).collect();
         Some(Identity(Digest::of("muster.identity.v1", &parts)))
@@ -71,6 +76,11 @@ mod tests {
             Identity::of(&[], "dev", &Pairs("host.name=a"))
         );
         assert_eq!(of("host.name="), None);
+        for name in ["host.name=a", "k8s.node.name=n"] {
+            let with = |id| Identity::of(&[], "prod", &Pairs(&format!("{name} host.id={id}")));
+            assert_eq!(with(1), with(1));
+            assert_ne!(with(1), with(2));
+        }
     }
 
     #[test]

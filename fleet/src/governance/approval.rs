@@ -131,7 +131,8 @@ impl Request {
         })
     }
 
-    fn covers(&self, approval: &Approval) -> bool {
+    /// Is this approval for the same revision and plan?
+    pub fn covers(&self, approval: &Approval) -> bool {
         approval.revision == self.revision && approval.plan == self.plan
     }
 }

@@ -74,20 +74,46 @@ impl Freeze {
         let about = self.families.is_empty() || self.families.iter().any(|name| name == family);
         about && (self.from_ms..self.until_ms).contains(&now_ms)
     }
+
+    fn describe(&self, now_ms: u64) -> String {
+        let minutes = (self.until_ms - now_ms).div_ceil(60_000);
+        format!("{} ({}, {minutes} minutes left)", self.name, self.reason)
+    }
+}
+
+/// The freeze on this family that ends last, in words.
+pub fn on_family(freezes: &[Freeze], family: &str, now_ms: u64) -> Option<String> {
+    let holding = freezes.iter().filter(|freeze| freeze.holds(family, now_ms));
+    let last = holding.max_by_key(|freeze| freeze.until_ms)?;
+    Some(last.describe(now_ms))
 }
 
 /// The freeze that keeps this rollout's waves from starting now, in words; none: nothing does. The one that ends last.
-pub fn blocks(freezes: &[Freeze], family: &str, rollout: &Rollout, now_ms: u64) -> Option<String> {
-    if rollout.plan.urgent || rollout.direction == Direction::Back {
+///
+/// A takeover also waits for the freezes of the families that it `takes_from`. So does a return to an earlier revision,
+/// unless the freeze is one that it passes for its own family.
+pub fn blocks(
+    freezes: &[Freeze],
+    (family, takes_from): (&str, &[String]),
+    rollout: &Rollout,
+    now_ms: u64,
+) -> Option<String> {
+    if rollout.plan.urgent {
         return None;
     }
-    let holding = freezes.iter().filter(|freeze| freeze.holds(family, now_ms));
-    let last = holding.max_by_key(|freeze| freeze.until_ms)?;
-    let minutes = (last.until_ms - now_ms).div_ceil(60_000);
-    Some(format!(
-        "{} ({}, {minutes} minutes left)",
-        last.name, last.reason
-    ))
+    let holding = freezes.iter().filter_map(|freeze| {
+        if freeze.holds(family, now_ms) {
+            return (rollout.direction != Direction::Back).then_some((freeze, None));
+        }
+        let owner = takes_from.iter().find(|from| freeze.holds(from, now_ms))?;
+        Some((freeze, Some(owner)))
+    });
+    let (last, owner) = holding.max_by_key(|(freeze, _)| freeze.until_ms)?;
+    let freeze = last.describe(now_ms);
+    Some(match owner {
+        None => freeze,
+        Some(owner) => format!("{freeze} on family {owner}, whose agents it takes over"),
+    })
 }
 
 #[cfg(test)]
@@ -121,9 +147,27 @@ mod tests {
     fn a_freeze_holds_its_families_for_its_time() {
         let freezes = [freeze()];
         let said = Some("black-friday (sales, 1 minutes left)".to_owned());
-        assert_eq!(blocks(&freezes, "web", &rollout(), 1_000), said);
-        assert_eq!(blocks(&freezes, "web", &rollout(), 61_000), None);
-        assert_eq!(blocks(&freezes, "db", &rollout(), 1_000), None);
+        assert_eq!(blocks(&freezes, ("web", &[]), &rollout(), 1_000), said);
+        assert_eq!(blocks(&freezes, ("web", &[]), &rollout(), 61_000), None);
+        assert_eq!(blocks(&freezes, ("db", &[]), &rollout(), 1_000), None);
+    }
+
+    #[test]
+    fn a_takeover_waits_for_the_freeze_of_the_old_owner_unless_it_is_urgent() {
+        let (freezes, from) = ([freeze()], ["web".to_owned()]);
+        let blocked = |rollout| blocks(&freezes, ("db", &from), &rollout, 1_000);
+        let said = "black-friday (sales, 1 minutes left) on family web, whose agents it takes over";
+        assert_eq!(blocked(rollout()).as_deref(), Some(said));
+        let back = Rollout {
+            direction: Direction::Back,
+            ..rollout()
+        };
+        assert_eq!(blocked(back).as_deref(), Some(said));
+        let urgent = Rollout {
+            plan: urgent_plan(),
+            ..rollout()
+        };
+        assert_eq!(blocked(urgent), None);
     }
 
     #[test]
@@ -152,9 +196,9 @@ mod tests {
             direction: Direction::Back,
             ..rollout()
         };
-        assert!(blocks(&freezes, "db", &rollout(), 2_000).is_some());
-        assert_eq!(blocks(&freezes, "db", &urgent, 2_000), None);
-        assert_eq!(blocks(&freezes, "db", &back, 2_000), None);
+        assert!(blocks(&freezes, ("db", &[]), &rollout(), 2_000).is_some());
+        assert_eq!(blocks(&freezes, ("db", &[]), &urgent, 2_000), None);
+        assert_eq!(blocks(&freezes, ("db", &[]), &back, 2_000), None);
     }
 
     #[test]

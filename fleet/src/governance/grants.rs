@@ -130,6 +130,14 @@ pub fn person(actor: &str) -> &str {
     actor.split_once(VIA).map_or(actor, |(person, _)| person)
 }
 
+/// The name of the token that an actor uses; none: it is signed in without one.
+pub fn token_of(actor: &str) -> Option<&str> {
+    match actor.split_once(VIA) {
+        Some((_, token)) => Some(token),
+        None => (!is_signed_in(actor)).then_some(actor),
+    }
+}
+
 /// Whether two actors are the same person, with whichever credentials.
 pub fn is_same_person(one: &str, other: &str) -> bool {
     person(one) == person(other)

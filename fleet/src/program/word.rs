@@ -89,6 +89,14 @@ pub enum Unsaid {
         /// The roles.
         roles: String,
     },
+    /// The override would have no effect.
+    #[error("agent cannot move to {to}: {why}")]
+    Blocked {
+        /// Family and role that claim it.
+        to: String,
+        /// The cause and the fix.
+        why: String,
+    },
 }
 
 /// What it comes to that an agent is to `keep` its owner, or else to go to who claims it. `claims`: on it, by the program.

@@ -412,7 +412,7 @@ impl World {
             return;
         }
         let (mut observed, _) = self.observe(id, &self.program());
-        let frozen = freeze::blocks(&self.freezes, &doc.family, &doc.memory, self.now_ms);
+        let frozen = freeze::blocks(&self.freezes, (&doc.family, &[]), &doc.memory, self.now_ms);
         observed.freeze = frozen;
         if self.is_blind() {
             observed.evidence_age_ms = None;

@@ -6,6 +6,7 @@ use proto::api;
 use proto::store;
 use tonic::Status;
 
+use super::governance::{check_independent, with_caveat};
 use super::rollouts::unknown;
 use super::{Api, broken, not_stored, short};
 use crate::control::rollout_state;
@@ -59,7 +60,13 @@ impl Api {
                     stored.id
                 )));
             }
-            let detail = said(&asked[0], request);
+            let mut detail = said(&asked[0], request);
+            if !request.fail {
+                let (documents, starter) = (self.node.control.read(), stored.actor.as_str());
+                let what = format!("pass this manual check of rollout {}", stored.id);
+                let caveat = check_independent(&documents, actor, [starter], &what)?;
+                detail = with_caveat(detail, &caveat);
+            }
             answer(&mut stored, &asked, actor, request);
             let object = format!("rollout/{}", stored.id);
             let change = store::Entry {

@@ -1,9 +1,9 @@
 //! Records approvals for deleting or deactivating a family.
 
-use fleet::governance::grants::is_same_person;
 use proto::api::{ApproveDeletionRequest, ApproveDeletionResponse};
 use proto::store;
 use state::control::deletion;
+use state::control::operators::is_one_operator;
 use tonic::Status;
 
 use crate::control::Documents;
@@ -34,7 +34,7 @@ pub(super) fn approve(
         expires_ms: now_ms() + deletion::VALID_MS,
     };
     let others = deletion::valid(&found.value, now_ms())
-        .filter(|approval| !is_same_person(&approval.by, actor));
+        .filter(|approval| !is_one_operator(documents, &approval.by, actor, now_ms()));
     let family = store::Family {
         deletion_approvals: others.cloned().chain([own]).collect(),
         ..store::Family::clone(&found.value)

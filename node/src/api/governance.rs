@@ -4,12 +4,15 @@ use std::collections::BTreeSet;
 
 use fleet::governance::actor::Act;
 use fleet::governance::approval::{self, Approval};
+use fleet::governance::grants::{is_confined, team_term};
 use fleet::governance::{freeze, pin};
 use fleet::program::RevisionNumber;
 use fleet::rollout::{PlanSpec, State};
+use fleet::selector::Selector;
 use proto::api::governance_service_server::GovernanceService;
 use proto::store::{self, RevisionState};
 use proto::{api, uid::Uid};
+use state::control::operators::{Relation, relation};
 use tonic::{Request, Response, Status};
 
 use super::cursor::Cursor;
@@ -60,6 +63,73 @@ pub fn check_handover(documents: &Documents, from: &str, to: &str) -> Result<(),
             "its family {from} requires {needed} approvals, and {to} revision {stable} has {has}: roll out a \
              revision of {to} with `approvals: {needed}` first"
         )),
+    }
+}
+
+/// Refuses an `actor` who counts as one of the `others`. Returns the caveat if one person could still hold both
+/// credentials; empty: none. `what` completes "cannot".
+pub(super) fn check_independent<'a>(
+    documents: &Documents,
+    actor: &str,
+    others: impl IntoIterator<Item = &'a str>,
+    what: &str,
+) -> Result<String, Status> {
+    let mut caveat = None;
+    for other in others {
+        match relation(documents, actor, other, now_ms()) {
+            Relation::Distinct => {}
+            Relation::Unproven(why) => {
+                caveat.get_or_insert(format!("{actor} and {other} may be one person: {why}"));
+            }
+            Relation::Same(why) => {
+                return Err(Status::failed_precondition(format!(
+                    "{actor} cannot {what}: {why}, so they count as one operator. Ask an operator whose token another \
+                     admin issued, or who signs in"
+                )));
+            }
+        }
+    }
+    Ok(caveat.unwrap_or_default())
+}
+
+/// The detail of an audit event. The caveat goes first, so that a long reason cannot hide it.
+pub(super) fn with_caveat(detail: String, caveat: &str) -> String {
+    match caveat {
+        "" => detail,
+        caveat => format!("[{caveat}] {detail}"),
+    }
+}
+
+/// Warns that a rollout of this revision waits for approvals of another plan than this one.
+fn other_plan(
+    documents: &Documents,
+    revision: &store::Revision,
+    (name, plan): (&str, &PlanSpec),
+) -> Option<api::Finding> {
+    let waiting = open_rollout(documents, revision)?;
+    let started = waiting.plan.as_ref()?;
+    let differs = control::plan_spec(started).hash() != plan.hash();
+    let message = format!(
+        "rollout {} uses plan {}, not {name}, and keeps waiting: approve it with `muster approve {} --revision {} --plan {1}`",
+        waiting.id, started.name, revision.family, revision.number
+    );
+    (differs && waiting.state() == store::RolloutState::AwaitingApproval).then(|| api::Finding {
+        path: "plan".to_owned(),
+        ..checks::warning("", message)
+    })
+}
+
+/// A selector pin of a team's family holds only that team's agents, whoever sets it.
+fn within_team(documents: &Documents, family: &str, selector: &str) -> String {
+    let team = teams::team_of(documents, family).filter(|_| !selector.is_empty());
+    let Some(team) = team else {
+        return selector.to_owned();
+    };
+    let (parsed, term) = (Selector::from_stored(selector), team_term([team.as_str()]));
+    match (is_confined(&parsed, &team), parsed.is_all()) {
+        (true, _) => selector.to_owned(),
+        (false, true) => term,
+        (false, false) => format!("{selector}, {term}"),
     }
 }
 
@@ -282,13 +352,34 @@ impl GovernanceService for Api {
                 revision: wanted.revision,
                 plan: wanted.plan,
             };
+            let mismatch = other_plan(documents, revision, (plan_name, &plan));
+            let response = |revision: &store::Revision| {
+                let mut response = summary(revision);
+                // By the stable revision, or for agents of other families, it may be more than it asks for itself.
+                response.approvals = wanted.needed;
+                response.findings.extend(mismatch.clone());
+                let same_plan = revision
+                    .given
+                    .iter()
+                    .filter(|it| it.plan == wanted.plan.as_bytes());
+                let caveats = same_plan.filter(|it| !it.caveat.is_empty());
+                response.findings.extend(caveats.map(|it| api::Finding {
+                    path: "approver".to_owned(),
+                    ..checks::warning("", it.caveat.clone())
+                }));
+                response
+            };
             match wanted.add(&given, &approval) {
-                Err(approval::Refused::Twice { .. }) => {
-                    return Ok((None, (store::Revision::clone(revision), wanted.needed)));
-                }
+                Err(approval::Refused::Twice { .. }) => return Ok((None, response(revision))),
                 Err(refused) => return Err(Status::failed_precondition(refused.to_string())),
                 Ok(()) => {}
             }
+            let earlier = given.iter().filter(|it| wanted.covers(it));
+            let others = [revision.author.as_str()]
+                .into_iter()
+                .chain(earlier.map(|it| it.by.as_str()));
+            let what = format!("approve {}", wanted.what);
+            let caveat = check_independent(documents, &actor, others, &what)?;
             let mut next = store::Revision::clone(revision);
             next.given.push(store::Approval {
                 by: actor.clone(),
@@ -297,6 +388,7 @@ impl GovernanceService for Api {
                 plan_name: plan_name.to_owned(),
                 at_ms: now_ms(),
                 reason: request.reason.clone(),
+                caveat: caveat.clone(),
             });
             if check_approvals(documents, &next, &plan, needs).is_ok()
                 && next.state() == RevisionState::Validated
@@ -317,15 +409,11 @@ impl GovernanceService for Api {
                 because(&request.reason)
             );
             let object = format!("family/{}", next.family);
+            let detail = with_caveat(detail, &caveat);
             let acts = vec![act(&actor, "revision.approve", object, detail)];
-            Ok((Some(entry(vec![write], acts)), (next, wanted.needed)))
+            Ok((Some(entry(vec![write], acts)), response(&next)))
         });
-        let (revision, needed) = approved.await?;
-        Ok(Response::new(api::RevisionSummary {
-            // By the stable revision, or for agents of other families, it may be more than it asks for itself.
-            approvals: needed,
-            ..summary(&revision)
-        }))
+        Ok(Response::new(approved.await?))
     }
 
     async fn approve_deletion(
@@ -556,7 +644,7 @@ impl GovernanceService for Api {
                 name: request.name.clone(),
                 family: request.family.clone(),
                 uid: uid.clone(),
-                selector: selector.clone(),
+                selector: within_team(documents, &request.family, &selector),
                 revision,
                 reason: request.reason.clone(),
                 owner: match request.owner.as_str() {
@@ -567,6 +655,7 @@ impl GovernanceService for Api {
                 created_by: actor.clone(),
                 created_ms: now_ms(),
                 ended: false,
+                predecessors: vec![],
             };
             let known = (request.family.clone(), 0)..=(request.family.clone(), u64::MAX);
             let known = documents.revisions.range(known);
@@ -629,7 +718,7 @@ impl GovernanceService for Api {
             ));
             let whom = match Uid::from_wire(&uid) {
                 Ok(uid) => format!("agent {uid}"),
-                Err(_) => format!("agents with `{selector}`"),
+                Err(_) => format!("agents with `{}`", stored.selector),
             };
             let detail = format!(
                 "{whom} at {} revision {revision} until {}, {} answers for it{}",

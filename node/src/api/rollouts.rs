@@ -16,6 +16,7 @@ use tonic::{Request, Response, Status};
 
 use super::cursor::Cursor;
 use super::families::on_stop_word;
+use super::governance::{check_independent, with_caveat};
 use super::start::schedule_lines;
 use super::teams;
 use super::watch::Watch;
@@ -111,6 +112,16 @@ impl Api {
             .iter()
             .zip(&stored.roles)
             .map(|(role, progress)| role_view(&domain, role, progress, &observed, &measured));
+        let mut roles: Vec<_> = roles.collect();
+        let mut total = counts_view(&total);
+        if domain.state == State::AwaitingApproval {
+            // It has no member list yet, so these are the counts of its preview.
+            for (role, progress) in roles.iter_mut().zip(&stored.roles) {
+                role.members = progress.members;
+            }
+            total.members = roles.iter().map(|role| role.members).sum();
+            total.waiting = total.members;
+        }
         let going_back = stored
             .roll_back
             .as_ref()
@@ -131,8 +142,8 @@ impl Api {
             state: domain.state.name().to_owned(),
             cause: stored.cause.clone(),
             actor: stored.actor.clone(),
-            roles: roles.collect(),
-            total: Some(counts_view(&total)),
+            roles,
+            total: Some(total),
             waiting: waiting_reasons
                 .iter()
                 .map(|why| why.message.clone())
@@ -500,12 +511,15 @@ impl RolloutService for Api {
             let author = revision.map_or("", |revision| &revision.value.author);
             owed.review(&actor, author, &format!("rollout {}", next.id))
                 .map_err(|refused| Status::failed_precondition(refused.to_string()))?;
+            let what = format!("review rollout {}", next.id);
+            let caveat = check_independent(documents, &actor, [author, &owed.actor], &what)?;
             debt.reviewed_by.clone_from(&actor);
             debt.reviewed_ms = now_ms();
             debt.note.clone_from(&request.note);
             let write = put(table::ROLLOUT, next.id.as_str(), found.version, &next);
             let object = format!("rollout/{}", next.id);
-            let acts = vec![act(&actor, "rollout.review", object, request.note.clone())];
+            let detail = with_caveat(request.note.clone(), &caveat);
+            let acts = vec![act(&actor, "rollout.review", object, detail)];
             Ok((Some(entry(vec![write], acts)), next))
         });
         Ok(Response::new(self.rollout_view(&reviewed.await?)))

@@ -4,6 +4,7 @@ use fleet::governance::grants::{is_same_person, is_signed_in};
 use proto::api::{RotateTokenRequest, RotateTokenResponse};
 use proto::store;
 use proto::token::{OPERATOR, SCOPED_OPERATOR};
+use state::control::operators::note_rotation;
 use state::control::tokens::{self, RETIRED_MAX};
 use tonic::Status;
 
@@ -36,7 +37,8 @@ impl Api {
                 ))
             })?;
             let token = rotated(&found.value, request, &hash, is_retry)?;
-            let token = taken_over(token, request, actor)?;
+            let mut token = taken_over(token, request, actor)?;
+            note_rotation(&mut token, actor, now_ms());
             let detail = format!(
                 "overlap {}s",
                 request.overlap_s.unwrap_or(DEFAULT_OVERLAP_S)

@@ -6,12 +6,13 @@ use fleet::membership::{Reach, check_reach};
 use fleet::program::RevisionNumber;
 use fleet::revisions::{Life, check_forward, check_further, check_moves, way_back};
 use fleet::rollout::{PlanSpec, Rollout, State, schedule};
+use prost::Message;
 use proto::api;
 use proto::store::{self, RevisionState, RolloutState};
 use tonic::Status;
 
 use super::governance::asked_by_owners;
-use super::{Actor, Api, broken, details, not_stored, short};
+use super::{Actor, Api, broken, details, not_stored, short, teams};
 use crate::approvals::check_approvals;
 use crate::checks;
 use crate::control::{Doc, Documents, plan_to_store, rollout_state};
@@ -154,6 +155,55 @@ fn check_goes_forward(
     .map_err(|error| refused(&error))
 }
 
+/// Fills in what the request leaves out from the preview that it names.
+fn fill_from_preview(
+    documents: &Documents,
+    request: &mut api::StartRolloutRequest,
+) -> Result<(), Status> {
+    if request.preview.is_empty() {
+        return Ok(());
+    }
+    let Some(saved) = documents.previews.get(&request.preview) else {
+        // With a family, this may be the retry of a start that has succeeded.
+        return match request.family.is_empty() {
+            true => Err(expired(request)),
+            false => Ok(()),
+        };
+    };
+    let saved = &saved.value;
+    if request.family.is_empty() {
+        request.family.clone_from(&saved.family);
+    }
+    if request.family != saved.family {
+        return Ok(()); // refused by `bind`
+    }
+    if request.revision == 0 {
+        request.revision = saved.revision;
+    }
+    let shown = api::PreviewResponse::decode(saved.shown.as_slice()).unwrap_or_default();
+    let asked = shown.request.unwrap_or_default();
+    if request.plan.is_empty() {
+        request.plan = asked.plan;
+    }
+    if request.supersede.is_empty() {
+        request.supersede = asked.supersede;
+    }
+    request.back |= asked.back;
+    Ok(())
+}
+
+fn expired(request: &api::StartRolloutRequest) -> Status {
+    Status::failed_precondition(format!(
+        "preview `{}` has expired or does not exist: create one with `{}`",
+        request.preview,
+        preview_again(request, request.revision)
+    ))
+}
+
+fn previous_owners(takeovers: &[(String, u64)]) -> Vec<String> {
+    takeovers.iter().map(|(family, _)| family.clone()).collect()
+}
+
 impl Start {
     fn of(documents: &Documents, mut request: api::StartRolloutRequest) -> Result<Start, Status> {
         let how = how(&request.supersede)?;
@@ -183,9 +233,15 @@ impl Api {
     /// Opens a rollout, or has it wait for its approvals.
     pub(super) async fn start(
         &self,
-        request: api::StartRolloutRequest,
+        mut request: api::StartRolloutRequest,
         caller: &Actor,
     ) -> Result<api::Rollout, Status> {
+        {
+            let documents = self.node.control.read();
+            fill_from_preview(&documents, &mut request)?;
+            // The team's rule has checked the request as it was sent.
+            teams::check_revision(&documents, caller, &request.family, request.revision)?;
+        }
         let key = start_key(&request);
         let started = self.node.control_ledger.has_done(&key);
         if started.map_err(|error| broken(&error))? {
@@ -231,17 +287,8 @@ impl Api {
             self.keep_preview(&now.kept).await?;
             return Ok(now);
         }
-        let before = {
-            let documents = self.node.control.read();
-            let gone = || {
-                Status::failed_precondition(format!(
-                    "preview `{}` has expired or does not exist: create one with `{}`",
-                    request.preview,
-                    preview_again(request, request.revision)
-                ))
-            };
-            preview::kept(&documents, &request.preview).ok_or_else(gone)?
-        };
+        let before = preview::kept(&self.node.control.read(), &request.preview);
+        let before = before.ok_or_else(|| expired(request))?;
         if before.family != request.family {
             return Err(Status::invalid_argument(format!(
                 "preview {} is for family {}, not {}",
@@ -267,7 +314,10 @@ impl Api {
 
 /// The command that shows what this start would do now.
 fn preview_again(request: &api::StartRolloutRequest, revision: u64) -> String {
-    let mut command = format!("muster preview {}", request.family);
+    let mut command = match request.family.as_str() {
+        "" => "muster preview FAMILY".to_owned(),
+        family => format!("muster preview {family}"),
+    };
     if request.back {
         command += &format!(" --revision {revision} --back");
     } else if request.revision != 0 {
@@ -292,8 +342,7 @@ impl Api {
     ) {
         let documents = self.node.control.read();
         shown.schedule = schedule_lines(rollout);
-        let at_least = asked_by_owners(&documents, takeovers);
-        shown.requirements = needs(&documents, request, shown.revision, (rollout, at_least));
+        shown.requirements = needs(&documents, request, shown.revision, (rollout, takeovers));
         let reach = Reach {
             family: request.family.clone(),
             owned: shown.owned,
@@ -314,7 +363,7 @@ fn needs(
     documents: &Documents,
     request: &api::PreviewRequest,
     revision: u64,
-    (rollout, at_least): (&Rollout, u32),
+    (rollout, takeovers): (&Rollout, &[(String, u64)]),
 ) -> Vec<api::Requirement> {
     use api::RequirementKind as Kind;
     let mut needs = Vec::new();
@@ -341,7 +390,7 @@ fn needs(
                     .map(|why| requirement(Kind::OlderRevision, why.message())),
             );
         }
-        let approvals = (at_least, request.back);
+        let approvals = (asked_by_owners(documents, takeovers), request.back);
         let missing = check_approvals(documents, &revision.value, &rollout.plan, approvals);
         needs.extend(missing.err().map(|why| requirement(Kind::Approvals, why)));
     }
@@ -352,7 +401,8 @@ fn needs(
         let refused = supersede::check(&request.family, &open.id, state, how);
         needs.extend(refused.err().map(|why| requirement(Kind::OpenRollout, why)));
     }
-    let freeze = documents.freeze(&request.family, rollout, now_ms());
+    let takes_from = previous_owners(takeovers);
+    let freeze = documents.freeze(&request.family, &takes_from, rollout, now_ms());
     let freeze = freeze.map(|freeze| format!("no wave starts before the end of freeze {freeze}"));
     needs.extend(freeze.map(|why| requirement(Kind::Freeze, why)));
     needs
@@ -458,6 +508,11 @@ impl Start {
         let (plan_name, plan) = &self.plan;
         let role = |r: &api::RolePreview| store::RoleProgress {
             role: r.role.clone(),
+            // For its approvers. The member list replaces this count.
+            members: match state {
+                RolloutState::AwaitingApproval => r.matched,
+                _ => 0,
+            },
             ..store::RoleProgress::default()
         };
         let mut rollout = store::Rollout {
@@ -479,6 +534,7 @@ impl Start {
             debt,
             reach: request.reach,
             approvals,
+            takes_from: previous_owners(&preview.takeovers),
             start_key: start_key(request),
             flow_by_default: revision
                 .value

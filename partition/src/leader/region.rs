@@ -1,17 +1,25 @@
-//! What a partition's region means for its agents: a label, and a first config while the region is cut off.
+//! What a partition's region means for its agents: a label, a wait for what they bring from another region, and a first
+//! config while the region is cut off.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use fleet::family::stop_delivery;
 use fleet::program::Program;
+use proto::edge::Report;
+use proto::store;
 use state::layout::{DEFAULT_REGION, Layout, REGION_LABEL, stored_region};
 
 use super::{Partition, millis};
+use crate::ledger::now_ms;
 
 /// Without a lease for this long, the region counts as cut off. An election of the control group is over sooner.
 const ISOLATED_AFTER: Duration = Duration::from_secs(8);
+
+/// How long the first offer to an agent that may have moved waits for its record in another region.
+const MOVE_HOLD: Duration = Duration::from_secs(10);
 
 impl Partition {
     /// Its index in the cluster's layout.
@@ -26,6 +34,26 @@ impl Partition {
         if let Some(region) = region.filter(|region| region.name != DEFAULT_REGION) {
             labels.insert(REGION_LABEL.to_owned(), region.name.clone());
         }
+    }
+
+    /// Must the first offer wait, because the agent already runs a config and may have orders in another region? A
+    /// stopped collector waits until the control leader has decided about it.
+    pub(super) fn awaits_move(&self, record: Option<&store::Agent>, report: &Report) -> bool {
+        if record.is_some_and(|agent| agent.delivery.is_some() || !agent.predecessor.is_empty()) {
+            return false;
+        }
+        let told = report
+            .message
+            .as_deref()
+            .and_then(|it| it.remote_config_status.as_ref());
+        let stored = record.and_then(|agent| Some(&agent.status.as_ref()?.hash[..]));
+        let runs = told
+            .map(|status| &status.last_remote_config_hash[..])
+            .or(stored);
+        let age_ms = record.map_or(0, |agent| now_ms().abs_diff(agent.first_seen_ms));
+        runs.filter(|hash| !hash.is_empty())
+            .is_some_and(|hash| age_ms < millis(MOVE_HOLD) || hash == stop_delivery().as_bytes())
+            && Layout::of(&self.control.read(), false).regions().len() > 1
     }
 
     /// `program` with every rollout paused, if the cluster has several regions and this one is cut off.

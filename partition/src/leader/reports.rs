@@ -226,7 +226,9 @@ impl Partition {
         let evaluation = {
             let has_room = |desired: &Desired, facts: &dyn Facts, sick: bool| {
                 let record = stored.as_ref().map(|(_, agent)| agent);
-                if self.awaits_inheritance(record, &report.token, facts, desired.delivery) {
+                if self.awaits_inheritance(record, &report.token, facts, desired.delivery)
+                    || self.awaits_move(record, report)
+                {
                     return false;
                 }
                 // Quotas come from the control leader, and an agent without a config has no traffic to disrupt.

@@ -651,6 +651,7 @@ pub fn pin(stored: &store::Pin) -> Option<Pin> {
         created_by: _,
         created_ms: _,
         ended: _,
+        predecessors: _,
     } = stored;
     let target = match uid.as_slice() {
         [] => PinTarget::Selected(Selector::parse(selector).ok()?),

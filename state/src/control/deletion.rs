@@ -1,9 +1,9 @@
 //! Approvals for deleting, deactivating or pruning a family. Each of these frees its agents for other families.
 
-use fleet::governance::grants::is_same_person;
 use proto::store::{DeletionApproval, Family};
 
 use super::Documents;
+use super::operators::is_one_operator;
 
 /// How long an approval is valid.
 pub const VALID_MS: u64 = 24 * 3_600_000;
@@ -29,14 +29,14 @@ pub fn check(documents: &Documents, name: &str, actor: &str, now_ms: u64) -> Res
     };
     let needed = needed(documents, &family.value);
     let found = valid(&family.value, now_ms)
-        .filter(|approval| !is_same_person(&approval.by, actor))
+        .filter(|approval| !is_one_operator(documents, &approval.by, actor, now_ms))
         .count();
     if found >= needed as usize {
         return Ok(());
     }
     Err(format!(
         "family {name} has {found} of {needed} approvals to be deleted or deactivated: ask an approver other than {actor} \
-         to run `muster approve {name} --deletion`"
+         to run `muster approve {name} --deletion`. Tokens count as the admin who issued them"
     ))
 }
 

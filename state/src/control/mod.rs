@@ -2,13 +2,14 @@
 
 mod convert;
 pub mod deletion;
+pub mod operators;
 mod program;
 pub mod tokens;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use fleet::program::{Epoch, RevisionNumber};
+use fleet::program::{Epoch, PinTarget, Program, ProgramPin, RevisionNumber};
 use fleet::rollout::State;
 use prost::Message;
 use proto::cluster_id::ClusterId;
@@ -20,7 +21,7 @@ pub use convert::{
     policy_to_store, revision_settings, role, role_to_store, rollout, rollout_state, settings,
     settings_in_force, settings_to_store, stored_rollout_state,
 };
-pub use program::{build as build_program, failures_since, first_epoch, needs};
+pub use program::{failures_since, first_epoch, needs};
 
 use crate::ledger::table;
 
@@ -75,6 +76,23 @@ pub struct Documents {
     /// Version of the newest change of families, rollouts, pins or sources: the counter of the program's epoch. A family
     /// that goes leaves no version behind, and the document that it is gone does.
     program_version: u64,
+}
+
+/// The desired-state snapshot of these documents. A pin also holds the agents that it was inherited from, so that one
+/// that returns is offered nothing else before the controller gives the pin back.
+pub fn build_program(documents: &Documents) -> Program {
+    let mut program = program::build(documents);
+    for pin in documents.live_pins() {
+        let held = pin.value.predecessors.iter().filter_map(|uid| {
+            Some(ProgramPin {
+                family: pin.value.family.clone(),
+                target: PinTarget::Agent(uid.as_slice().try_into().ok()?),
+                revision: RevisionNumber(pin.value.revision),
+            })
+        });
+        program.pins.extend(held);
+    }
+    program
 }
 
 /// Has the revision not passed every check yet?
@@ -281,14 +299,23 @@ impl Documents {
     pub fn freeze(
         &self,
         family: &str,
+        takes_from: &[String],
         rollout: &fleet::rollout::Rollout,
         now_ms: u64,
     ) -> Option<String> {
-        if self.freezes.is_empty() {
-            return None;
-        }
-        let freezes: Vec<_> = self.freezes.values().map(|f| freeze(&f.value)).collect();
-        fleet::governance::freeze::blocks(&freezes, family, rollout, now_ms)
+        let freezes = self.live_freezes(now_ms);
+        fleet::governance::freeze::blocks(&freezes, (family, takes_from), rollout, now_ms)
+    }
+
+    /// The freezes that have not ended.
+    pub fn live_freezes(&self, now_ms: u64) -> Vec<fleet::governance::freeze::Freeze> {
+        let live = self.freezes.values().filter(|f| f.value.until_ms > now_ms);
+        live.map(|f| freeze(&f.value)).collect()
+    }
+
+    /// The pins that have not ended.
+    pub fn live_pins(&self) -> impl Iterator<Item = &Doc<store::Pin>> {
+        self.pins.values().filter(|pin| !pin.value.ended)
     }
 
     /// A stored rollout in the domain's types, with the order of its target revision.

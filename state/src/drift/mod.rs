@@ -14,6 +14,7 @@ use proto::store::{self, Match};
 
 use crate::control::{Documents, settings_in_force};
 use crate::inventory::{self, Row};
+use crate::partition::due::is_kept_behind;
 
 /// Every kind, in the order in which people read them.
 pub const KINDS: [&str; 5] = ["content", "assignment", "version", "identity", "fallback"];
@@ -90,8 +91,11 @@ impl<'a> Seen<'a> {
     pub fn subject(&self, desired: &Desired) -> Subject<'static> {
         let left_behind = |c: &Condition| matches!(c, Condition::LeftBehind { .. });
         let outside = matches!(desired.reason, Reason::Stable | Reason::Pinned)
-            || desired.conditions.iter().any(left_behind);
-        let should = desired.revision.zip(desired.delivery);
+            || desired.conditions.iter().any(left_behind)
+            || is_kept_behind(desired);
+        // The revision has no config for an agent that is kept behind, so nothing that it runs is the right one.
+        let none = is_kept_behind(desired).then_some(Digest::from_bytes([0; fleet::digest::LEN]));
+        let should = desired.revision.zip(desired.delivery.or(none));
         let last = self.last.as_ref();
         Subject {
             content: None,

@@ -99,7 +99,23 @@ pub fn desired_of(row: &Row, place: Option<Place<'_>>, program: &Program) -> Des
             .conditions
             .retain(|condition| !matches!(condition, Condition::Late { .. }));
     }
+    if desired.reason == Reason::Kept {
+        desired.revision = missed_revision(row, program);
+    }
     desired
+}
+
+/// The stable revision of the agent's family, if the agent runs an earlier or withdrawn config of that family instead.
+fn missed_revision(row: &Row, program: &Program) -> Option<RevisionNumber> {
+    let delivery = row.delivery.as_deref().filter(|it| it.revision != 0)?;
+    let family = program.family(&delivery.family)?;
+    let open = family.rollout.as_ref().filter(|it| !it.returning);
+    let mut current = family.stable.into_iter().chain(open.map(|it| it.to));
+    let is_current = current.any(|revision| {
+        let mut roles = family.roles(revision).iter();
+        roles.any(|role| role.delivery == delivery.hash)
+    });
+    family.stable.filter(|_| !is_current)
 }
 
 /// Who claims it beside its owner: see [`fleet::program::claimed_beside`].
@@ -175,6 +191,8 @@ pub fn state_of(row: &Row, desired: &Desired, beside: Beside) -> &'static str {
     let Some(delivery) = &row.delivery else {
         return match desired.reason {
             Reason::Unassigned => "unassigned",
+            // It came from another region, whose record of it has not been read.
+            Reason::Stopped => "stopped",
             // Inherited from its predecessor.
             _ if desired
                 .delivery
@@ -216,6 +234,7 @@ pub fn state_of(row: &Row, desired: &Desired, beside: Beside) -> &'static str {
         State::NoAnswer => "no answer",
         State::Applied if delivery.effective == store::Match::No => "drifted",
         State::Applied if runs_another => "drifted",
+        State::Applied if is_kept_behind(desired) => "drifted",
         // Also who is to start again, and has nothing to run.
         State::Applied if delivery.hash == stop_delivery() => "stopped",
         State::Applied if pinned && row.healthy => "pinned",
@@ -230,6 +249,11 @@ pub fn state_of(row: &Row, desired: &Desired, beside: Beside) -> &'static str {
         State::Applied if delivery.was_healthy && unhealthy_ms >= UNHEALTHY_AFTER_MS => "failed",
         State::Applied => "soaking",
     }
+}
+
+/// Whether this result of [`desired_of`] keeps the agent on another revision than its family's, which it then names.
+pub fn is_kept_behind(desired: &Desired) -> bool {
+    desired.reason == Reason::Kept && desired.revision.is_some()
 }
 
 /// Whether this result of [`state_of`] means that the agent's config did not take.

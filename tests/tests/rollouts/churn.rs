@@ -278,15 +278,16 @@ async fn a_successor_inherits_the_label_that_selects_it_and_its_predecessor_is_n
 #[tokio::test(flavor = "multi_thread")]
 async fn inherited_labels_do_not_move_a_successor_out_of_a_family_with_approvals() {
     let scene = Scene::of(2).await;
-    scene.store("unused").await;
-    scene.apply(&edge("one", "  approvals: 1\n"));
+    scene.stable("one").await;
+    // Such a label can be set only before the family requires approvals.
+    let old = scene.fleet.agent(1).uid().to_string();
+    scene.cli.ok(&["agents", "label", &old, "role=other"]);
+    scene.apply(&edge("two", "  approvals: 1\n"));
     scene
         .cli
         .as_user("approver")
         .ok(&["approve", "edge", "--plan", "quick"]);
     scene.state(&scene.start("quick").await, "completed").await;
-    let old = scene.fleet.agent(1).uid().to_string();
-    scene.cli.ok(&["agents", "label", &old, "role=other"]);
     let successor = replace(&scene, 1).await;
     eventually(SOON, "the inheritance", async || {
         let acts = scene.api.audit(&format!("agent/{}", successor.uid())).await;

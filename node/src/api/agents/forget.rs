@@ -8,6 +8,7 @@ use tonic::Status;
 
 use super::CHANGES;
 use super::filter::Filter;
+use super::guards::{self, Guards};
 use crate::api::{Api, not_stored};
 use crate::client::Located;
 use crate::client::agents::{GetRecord, HasDone};
@@ -27,13 +28,32 @@ fn check_forgotten(documents: &Documents, uid: Uid, agent: &store::Agent) -> Res
     }
 }
 
+/// For the same reason, a connected agent is not forgotten out of a frozen family.
+fn check_freeze(guards: &Guards<'_>, uid: Uid, agent: &store::Agent) -> Result<(), Status> {
+    if agent.link() != Link::Connected {
+        return Ok(());
+    }
+    let enrolled = store::Agent {
+        uid: agent.uid.clone(),
+        attributes: agent.attributes.clone(),
+        token_labels: agent.token_labels.clone(),
+        capabilities: agent.capabilities,
+        ..store::Agent::default()
+    };
+    let rows = guards::row(agent).zip(guards::row(&enrolled));
+    rows.map_or(Ok(()), |(before, after)| {
+        guards.check_freeze(&before, &after)
+    })
+    .map_err(|why| Status::failed_precondition(format!("agent {uid} would enrol again, and {why}")))
+}
+
 impl Api {
     /// Forgets one agent. With `selected`, only if its record still has that version.
     pub(super) async fn forget(
         &self,
         (partition, uid): Located,
         selected: Option<u64>,
-        actor: &str,
+        (actor, guards): (&str, &Guards<'_>),
         key: &str,
     ) -> Result<(), Status> {
         let partition = self.node.client(partition);
@@ -50,6 +70,7 @@ impl Api {
             ));
         }
         check_forgotten(&self.node.control.read(), uid, &agent)?;
+        check_freeze(guards, uid, &agent)?;
         let event = act(actor, "agent.forget", format!("agent/{uid}"), String::new());
         partition
             .remove(uid, (version, agent), event, key)
@@ -60,7 +81,7 @@ impl Api {
     pub(super) async fn forget_matching(
         &self,
         request: &ForgetAgentsRequest,
-        actor: &str,
+        by: (&str, &Guards<'_>),
     ) -> Result<ChangedAgents, Status> {
         if request.selector.trim().is_empty() && request.state.is_empty() {
             return Err(Status::invalid_argument(
@@ -71,7 +92,7 @@ impl Api {
         let forget = |(agent, version): (Located, u64)| async move {
             (
                 agent.1,
-                self.forget(agent, Some(version), actor, &request.idempotency_key)
+                self.forget(agent, Some(version), by, &request.idempotency_key)
                     .await,
             )
         };

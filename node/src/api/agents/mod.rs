@@ -7,6 +7,7 @@ mod filter;
 mod find;
 mod forget;
 mod groups;
+mod guards;
 mod moment;
 mod owner;
 mod page;
@@ -17,6 +18,7 @@ mod top;
 use std::collections::BTreeMap;
 
 use fleet::governance::actor::Act;
+use fleet::governance::grants::TEAM_LABEL;
 use futures::StreamExt;
 use proto::api::agent_service_server::AgentService;
 use proto::api::{self, ChangedAgents};
@@ -26,11 +28,12 @@ use proto::store;
 use tonic::{Request, Response, Status};
 
 use super::watch::Watch;
-use super::{Api, heavy, secrets, short};
+use super::{Api, heavy, secrets, short, teams};
 use crate::client::agents::{GetRecord, HasDone};
 use crate::client::{Located, StoreError, Unreadable};
 use crate::ledger::{act, now_ms, once};
 use crate::partition::{Decided, chain, merge};
+use guards::Guards;
 
 const HISTORY: usize = 100;
 
@@ -229,7 +232,7 @@ impl AgentService for Api {
         request: Request<api::GetAgentRequest>,
     ) -> Result<Response<api::AgentDetail>, Status> {
         self.actor(&request, Act::Read)?;
-        let hides_secrets = Api::hides_secrets(&request);
+        let (hides_secrets, caller) = (Api::hides_secrets(&request), self.caller(&request)?);
         let request = request.into_inner();
         let (partition, uid) = self.find_to_read(&request.uid)?;
         let stored = self.node.client(partition).query(&GetRecord(uid))??;
@@ -242,7 +245,11 @@ impl AgentService for Api {
         if !request.why.is_empty() {
             detail.why = self.why((partition, uid), &request.why)?;
         }
-        if hides_secrets {
+        let is_foreign = agent.delivery.as_ref().is_some_and(|delivered| {
+            let documents = self.node.control.read();
+            !teams::reads_secrets_of(&documents, &caller, &delivered.family, delivered.revision)
+        });
+        if hides_secrets || is_foreign {
             detail = secrets::redacted(detail, secrets::hide_in_agent).await?;
         }
         Ok(Response::new(detail))
@@ -274,6 +281,7 @@ impl AgentService for Api {
         request: Request<api::LabelAgentsRequest>,
     ) -> Result<Response<ChangedAgents>, Status> {
         let actor = self.actor(&request, Act::ManageAgents)?;
+        let caller = self.caller(&request)?;
         let request = request.into_inner();
         if request.set.is_empty() && request.remove.is_empty() {
             return Err(Status::invalid_argument(
@@ -307,6 +315,11 @@ impl AgentService for Api {
             .collect();
         let removed: Vec<String> = request.remove.iter().map(|k| format!("{k}-")).collect();
         let text = [set, removed].concat().join(" ");
+        let guards = Guards::new(self, &caller);
+        let keys = || request.set.keys().chain(&request.remove);
+        // No takeover can move an agent between teams, since a team's family selects only its own.
+        let admin_moves_team =
+            caller.role.may(Act::BreakGlass) && keys().all(|key| key == TEAM_LABEL);
         let changed = self
             .change_each(
                 &uids,
@@ -317,7 +330,7 @@ impl AgentService for Api {
                     key: &request.idempotency_key,
                 },
                 |agent| {
-                    let before = agent.operator_labels.clone();
+                    let (before, was) = (agent.operator_labels.clone(), guards::row(agent));
                     agent.operator_labels.extend(request.set.clone());
                     agent
                         .operator_labels
@@ -326,11 +339,20 @@ impl AgentService for Api {
                         return Err("it would have more than 64 labels".to_owned());
                     }
                     self.forget_answered(agent);
+                    if let Some((was, is)) = was.zip(guards::row(agent)) {
+                        if !admin_moves_team {
+                            guards.check_approvals(&was, &is)?;
+                        }
+                        guards.check_freeze(&was, &is)?;
+                    }
                     let same = agent.operator_labels == before;
                     Ok((!same).then(|| merge::transition(now_ms(), "labelled", "", &text, &actor)))
                 },
             )
             .await;
+        if keys().any(|key| key == TEAM_LABEL) {
+            self.end_pins_outside_team(&uids, &actor).await?;
+        }
         Ok(Response::new(changed))
     }
 
@@ -368,9 +390,10 @@ impl AgentService for Api {
         request: Request<api::ForgetAgentRequest>,
     ) -> Result<Response<ChangedAgents>, Status> {
         let actor = self.actor(&request, Act::ManageAgents)?;
+        let guards = Guards::new(self, &self.caller(&request)?);
         let request = request.into_inner();
         let uid = self.find(&request.uid)?;
-        self.forget(uid, None, &actor, &request.idempotency_key)
+        self.forget(uid, None, (&actor, &guards), &request.idempotency_key)
             .await?;
         Ok(Response::new(ChangedAgents {
             changed: 1,
@@ -383,8 +406,10 @@ impl AgentService for Api {
         request: Request<api::ForgetAgentsRequest>,
     ) -> Result<Response<ChangedAgents>, Status> {
         let actor = self.actor(&request, Act::ManageAgents)?;
+        let guards = Guards::new(self, &self.caller(&request)?);
         Ok(Response::new(
-            self.forget_matching(request.get_ref(), &actor).await?,
+            self.forget_matching(request.get_ref(), (&actor, &guards))
+                .await?,
         ))
     }
 
@@ -437,9 +462,12 @@ impl AgentService for Api {
         request: Request<api::ResolveOwnerRequest>,
     ) -> Result<Response<ChangedAgents>, Status> {
         let actor = self.actor(&request, Act::ManageAgents)?;
+        let guards = Guards::new(self, &self.caller(&request)?);
         let request = request.into_inner();
         short("reason", &request.reason)?;
-        Ok(Response::new(self.resolve(&request, &actor).await?))
+        Ok(Response::new(
+            self.resolve(&request, &actor, &guards).await?,
+        ))
     }
 
     async fn stop_collectors(

@@ -4,21 +4,22 @@ use std::collections::BTreeMap;
 
 use fleet::digest::Digest;
 use fleet::family::stop_delivery;
-use fleet::program::Program;
-use fleet::program::word::{self, Unsaid};
+use fleet::program::word::{self, Unsaid, Word};
+use fleet::program::{Condition, Program, Reason};
 use prost::Message;
 use proto::api::{self, ChangedAgents};
 use proto::store;
 use proto::uid::Uid;
 use tonic::Status;
 
+use super::guards::{self, Guards};
 use super::{Api, Change, Order};
 use crate::api::governance::check_handover;
 use crate::client::agents::{GetRecord, GetRow};
 use crate::client::{Located, Query};
 use crate::inventory::{Columns, Interner, Row, Said};
 use crate::ledger::now_ms;
-use crate::partition::{Partition, chain, merge, places_of};
+use crate::partition::{Partition, chain, desired_of, merge, place_of, places_of};
 
 impl Api {
     /// Those among these whose family has no stable revision any more: an order to start gives them nothing.
@@ -58,9 +59,14 @@ impl Api {
         &self,
         request: &api::ResolveOwnerRequest,
         actor: &str,
+        guards: &Guards<'_>,
     ) -> Result<ChangedAgents, Status> {
-        let unread = self.look_at_lists().await?;
+        let mut unread = self.look_at_lists().await?;
         let uids = self.chosen(&request.uids, &request.selector)?;
+        // An older release, or a failure after the relabelling, may have left such a pin.
+        if self.end_pins_outside_team(&uids, actor).await? {
+            unread = self.look_at_lists().await?;
+        }
         let order = Order {
             actor,
             action: "agent.owner",
@@ -109,8 +115,13 @@ impl Api {
                 let documents = self.node.control.read();
                 check_handover(&documents, &owner.family, &to.family)?;
             }
+            let before = guards::row(agent);
             if !said.write(agent) {
                 return Ok(None);
+            }
+            if let Some((before, after)) = before.zip(guards::row(agent)) {
+                guards.check_override(&after)?;
+                guards.check_freeze(&before, &after)?;
             }
             let detail = match request.reason.as_str() {
                 "" => words.clone(),
@@ -154,13 +165,9 @@ impl Query for Override {
     type Reply = Resolution;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
-        let said = said(
-            self.uid,
-            &self.agent,
-            self.keep,
-            &partition.program(),
-            &partition.index().read(),
-        );
+        let program = partition.program();
+        let columns = partition.index().read();
+        let said = said(self.uid, &self.agent, self.keep, &program, &columns);
         said.map_err(|unsaid| unsaid.to_string())
     }
 }
@@ -204,7 +211,50 @@ fn said(
     let claims = program.claims(&row);
     let word = word::say(keep, row.whose(), &claims, &places, program)?;
     let said = Said::of(&word, &claims, &places, program);
-    Ok((said, word.to_string()))
+    let Word::Goes { to } = word else {
+        return Ok((said, word.to_string()));
+    };
+    let mut resolved = agent.clone();
+    said.clone().write(&mut resolved);
+    let mut row = Row::new(uid, 0, &resolved, &mut Interner::default());
+    row.build = columns.rows.get(&uid).and_then(|row| row.build.clone());
+    // Whether it will move once it runs.
+    let stopped = std::mem::take(&mut row.stopped);
+    if let Some(why) = obstacle(&row, program, columns) {
+        let to = format!("{}/{}", to.0, to.1);
+        return Err(Unsaid::Blocked { to, why });
+    }
+    let when = if stopped { " once it is started" } else { "" };
+    Ok((said, format!("{word}{when}")))
+}
+
+/// What keeps an agent from following its ownership override, with the fix.
+fn obstacle(row: &Row, program: &Program, columns: &Columns) -> Option<String> {
+    let place = place_of(columns, program, row.uid, row.whose());
+    let desired = desired_of(row, place, program);
+    if desired.reason == Reason::Pinned {
+        let (family, _) = row.owner()?;
+        return Some(format!(
+            "a pin of family {family} holds it; have that pin removed first"
+        ));
+    }
+    if desired
+        .delivery
+        .is_some_and(|hash| row.refused.contains(&hash))
+    {
+        return Some(
+            "it failed with that config before; run `muster agents retry` first".to_owned(),
+        );
+    }
+    desired
+        .conditions
+        .iter()
+        .find_map(|condition| match condition {
+            Condition::LacksComponents { components, .. } => Some(format!(
+                "its collector lacks {components}; upgrade it first"
+            )),
+            _ => None,
+        })
 }
 
 impl Api {

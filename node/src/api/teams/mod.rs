@@ -12,7 +12,10 @@ use tonic::Status;
 
 use super::{Actor, Api, denied, details};
 use rules::Rule;
-pub(super) use scope::{check_apply, covers_freeze, owns_family, owns_rollout};
+pub(super) use scope::{
+    check_apply, check_revision, covers_freeze, owns_family, owns_rollout, reads_secrets_of,
+    team_of,
+};
 
 /// The outcome of [`Api::authorize`].
 pub struct Authorized {

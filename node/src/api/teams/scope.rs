@@ -3,6 +3,7 @@
 //! An agent belongs to the team in its trusted `team` label. A family belongs to the team in `metadata.owner`, as long as
 //! everything that it delivers is confined to that team's agents. A refusal does not say whether the object exists.
 
+use fleet::governance::actor::Act;
 use fleet::governance::grants::{TEAM_LABEL, Teams, is_confined, team_term};
 use fleet::rollout::State;
 use fleet::selector::{Facts, Selector};
@@ -60,6 +61,49 @@ pub(in crate::api) fn owns_family(
     name: &str,
 ) -> bool {
     teams.is_none_or(|teams| owned(documents, teams, name).is_some())
+}
+
+/// The team that a family belongs to; none: it is fleet-wide.
+pub(in crate::api) fn team_of(documents: &Documents, name: &str) -> Option<String> {
+    let owner = &documents.families.get(name)?.value.owner;
+    owned(documents, &Teams::from([owner.clone()]), name).map(|_| owner.clone())
+}
+
+fn owns_revision(documents: &Documents, teams: &Teams, name: &str, number: u64) -> bool {
+    owned(documents, teams, name).is_some_and(|family| {
+        let number = if number == 0 { family.latest } else { number };
+        is_confined_revision(documents, family, number)
+    })
+}
+
+/// Refuses a team's role a revision that is not the team's. Revision 0 is the latest.
+pub(in crate::api) fn check_revision(
+    documents: &Documents,
+    caller: &Actor,
+    name: &str,
+    number: u64,
+) -> Checked {
+    match &caller.teams {
+        Some(teams) if !owns_revision(documents, teams, name, number) => Err(refusal(
+            caller,
+            teams,
+            &format!("this revision of family `{name}`"),
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// Whether any role of the caller may read the secrets of this revision. A team's agent can run another team's config.
+pub(in crate::api) fn reads_secrets_of(
+    documents: &Documents,
+    caller: &Actor,
+    name: &str,
+    number: u64,
+) -> bool {
+    let teams = caller.grants.team_roles(Act::ReadSecrets);
+    let teams = teams.map(|(_, team)| team.to_owned()).collect();
+    caller.grants.fleet_role(Act::ReadSecrets).is_some()
+        || owns_revision(documents, &teams, name, number)
 }
 
 /// As [`owns_family`]. A rollout from before the family was confined, or of a deleted namesake, is not the team's.
@@ -160,10 +204,7 @@ impl<'a> Scope<'a> {
     pub fn revision(&self, name: &str, number: u64) -> Checked {
         self.family(name)?;
         self.require("this revision of family", name, |documents| {
-            owned(documents, self.teams, name).is_some_and(|family| {
-                let number = if number == 0 { family.latest } else { number };
-                is_confined_revision(documents, family, number)
-            })
+            owns_revision(documents, self.teams, name, number)
         })
     }
 
