@@ -33,10 +33,9 @@ struct Pool<'a> {
 /// The voters that each group with a leader should have.
 pub fn voters(cluster: &Cluster) -> Voters {
     let nodes = cluster.staying().collect::<BTreeSet<_>>();
-    let size = [5, 3].into_iter().find(|size| nodes.len() >= *size);
     let control = Pool {
         cluster,
-        size: size.unwrap_or(1),
+        size: control_size(cluster, &nodes),
         nodes,
     };
     let mut wanted = control.assign(current(cluster, 0..1));
@@ -57,6 +56,25 @@ pub fn voters(cluster: &Cluster) -> Voters {
         }
     }
     wanted
+}
+
+/// Five voters, unless one failure domain would have three of them while three voters could survive the loss of any.
+/// The domains are the regions, or the zones if there is only one region.
+fn control_size(cluster: &Cluster, nodes: &BTreeSet<u64>) -> usize {
+    let regions: BTreeSet<&str> = nodes.iter().map(|node| cluster.region_of(*node)).collect();
+    let mut domains: BTreeMap<&str, usize> = BTreeMap::new();
+    for node in nodes {
+        let domain = match regions.len() {
+            1 => cluster.placements.get(node).map_or("", |p| p.zone.as_str()),
+            _ => cluster.region_of(*node),
+        };
+        *domains.entry(domain).or_default() += 1;
+    }
+    let usable = match domains.len() {
+        0..=2 => nodes.len(),
+        _ => domains.values().map(|nodes| (*nodes).min(2)).sum(),
+    };
+    [5, 3].into_iter().find(|size| usable >= *size).unwrap_or(1)
 }
 
 /// The regions to create. There are none while a node runs a version that would route their agents wrongly.
@@ -337,5 +355,28 @@ mod tests {
     fn a_region_without_nodes_keeps_its_voters() {
         let wanted = voters(&cluster(&["eu/"; 3]));
         assert_eq!(wanted[&1], BTreeSet::from([1, 2, 3]));
+    }
+
+    #[test]
+    fn the_control_group_survives_the_loss_of_any_one_of_three_regions_or_zones() {
+        let shapes = (0..64).map(|n| [1 + n % 4, 1 + n / 4 % 4, 1 + n / 16]);
+        for (shape, domains) in
+            shapes.flat_map(|shape| [(shape, ["/", "us/", "ap/"]), (shape, ["/a", "/b", "/c"])])
+        {
+            let nodes: Vec<&str> = (0..3).flat_map(|at| vec![domains[at]; shape[at]]).collect();
+            let mut cluster = cluster(&nodes);
+            // Also where an earlier release made five of them voters.
+            for before in [3, nodes.len().min(5)] {
+                cluster.groups.get_mut(&0).unwrap().voters = (1..).take(before).collect();
+                let control = &voters(&cluster)[&0];
+                for lost in domains {
+                    let left = control.iter().filter(|id| nodes[**id as usize - 1] != lost);
+                    assert!(left.count() > control.len() / 2, "{nodes:?}: {control:?}");
+                }
+            }
+        }
+        let size = |nodes: &[&str]| voters(&cluster(nodes))[&0].len();
+        assert_eq!(size(&["/", "us/", "ap/", "ap/", "ap/"]), 3);
+        assert_eq!(size(&["/", "us/", "us/", "ap/", "ap/"]), 5);
     }
 }
