@@ -24,7 +24,18 @@ impl Table {
         for place in &routes.nodes {
             self.addresses.insert(place.node, place.address.clone());
         }
-        for route in &routes.groups {
+        // A region that was abandoned and created again has new groups, after all earlier ones.
+        let first = match &routes.groups[..] {
+            [control, first, ..] if control.group == 0 => first.group,
+            _ => 0,
+        };
+        self.groups.retain(|group, _| !(1..first).contains(group));
+        let is_abandoned = first != 0 && first < self.first_partition();
+        for route in routes
+            .groups
+            .iter()
+            .filter(|route| route.group == 0 || !is_abandoned)
+        {
             let known = self.groups.entry(route.group).or_default();
             // Of one term there is one leader. Who has replicas it says itself: one that was removed does not hear of it.
             let same = route.term == known.term;
@@ -228,5 +239,17 @@ mod tests {
         assert_eq!(later_region.groups().collect::<Vec<_>>(), [0, 6, 7, 8]);
         let groups = [1, 342, 1023].map(|slot| later_region.group(&uid(slot)));
         assert_eq!(groups, [6, 7, 8]);
+    }
+
+    #[test]
+    fn the_groups_of_a_recreated_region_replace_the_abandoned_ones_for_good() {
+        let (mut table, mut recreated) = (Table::default(), says(4, 1));
+        recreated.groups.truncate(3);
+        (recreated.groups[1].group, recreated.groups[2].group) = (17, 18);
+        for routes in [says(1, 4), recreated, says(1, 5)] {
+            table.take(&routes);
+        }
+        assert_eq!(table.groups().collect::<Vec<_>>(), [0, 17, 18]);
+        assert_eq!((table.partitions(), table.leader(17)), (2, Some(4)));
     }
 }
