@@ -24,6 +24,7 @@ Exit codes:
   7    rollout did not complete (rollout watch, rollout start --wait)
   8    audit log or certificate verification failed
   9    coverage has gaps
+  10   partial result: some partitions cannot be read (audit, backup)
   130  interrupted";
 
 /// What a script sees. A number, once given out, keeps its meaning.
@@ -50,6 +51,8 @@ pub enum Code {
     NotIntact = 8,
     /// Expected collectors are not covered.
     NotCovered = 9,
+    /// The output is valid, but leaves out partitions that cannot be read.
+    Partial = 10,
     /// Ctrl-C.
     Interrupted = 130,
 }
@@ -262,6 +265,7 @@ mod tests {
             Code::NotCompleted,
             Code::NotIntact,
             Code::NotCovered,
+            Code::Partial,
             Code::Interrupted,
         ] {
             assert!(

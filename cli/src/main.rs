@@ -27,8 +27,10 @@ fn main() -> ExitCode {
     let Cli {
         connection,
         command,
-    } = Cli::from_arg_matches(&ignore_empty_env(Cli::command()).get_matches())
-        .unwrap_or_else(|error| error.exit());
+    } = Cli::from_arg_matches(
+        &ignore_empty_env(Cli::command().version(env!("MUSTER_BUILD_VERSION"))).get_matches(),
+    )
+    .unwrap_or_else(|error| error.exit());
     // reqwest takes the process-wide provider. An error only means that one is installed already.
     let _installed = rustls::crypto::ring::default_provider().install_default();
     let ended = match command {

@@ -6,7 +6,7 @@ mod routes;
 mod server;
 mod transport;
 
-pub use group::{GroupClient, ReadAudit, export};
+pub use group::{GroupClient, ReadAudit, export, is_unreadable};
 pub use partition::client::*;
 pub use routes::Routes;
 pub(crate) use transport::Peers;

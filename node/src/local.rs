@@ -66,6 +66,8 @@ pub struct Config {
     pub otelcol: Vec<otelcol::Binary>,
     /// The other nodes; none: this one is alone.
     pub cluster: Option<Arc<Cluster>>,
+    /// Git commit of this build, or empty. The binary passes it in, so that a new commit rebuilds no library.
+    pub commit: &'static str,
 }
 
 /// Why a node does not start.
@@ -132,6 +134,7 @@ pub struct Node {
     pub(crate) denied: crate::denials::Totals,
     keep_absent: Option<Duration>,
     retention: partition::Retention,
+    commit: &'static str,
     started: Instant,
     /// Since when the program could not be confirmed, in milliseconds since `started`; 0: it was the last time.
     unconfirmed_ms: AtomicU64,
@@ -205,6 +208,7 @@ impl Node {
             ask: ask::Config::default(),
             otelcol: vec![],
             keep_absent: None,
+            commit: "",
         };
         Node::start(config).await.unwrap()
     }
@@ -254,6 +258,7 @@ impl Node {
             peers,
             backing_up: Arc::new(tokio::sync::Semaphore::new(1)),
             arranging: Arc::new(tokio::sync::Semaphore::new(1)),
+            commit: config.commit,
             started: Instant::now(),
             unconfirmed_ms: AtomicU64::new(0),
             stops: AtomicBool::new(false),
@@ -324,7 +329,12 @@ impl Node {
 
     /// The IDs of all groups of the cluster, the control group first.
     pub(crate) fn group_ids(&self) -> impl Iterator<Item = u32> + use<> {
-        (0..).take(self.layout().partitions().len() + 1)
+        let layout = self.layout();
+        let partitions = layout.live_partitions().map(|at| group_of(at).0);
+        std::iter::once(0)
+            .chain(partitions)
+            .collect::<Vec<_>>()
+            .into_iter()
     }
 
     /// The groups that run on this node, control first, with their names.
@@ -386,6 +396,7 @@ impl Node {
         NodeDescription {
             node: self.id().0,
             version: env!("CARGO_PKG_VERSION").to_owned(),
+            commit: self.commit.to_owned(),
             running_ms: partition::millis(self.started.elapsed()),
             groups: groups
                 .map(|group| {

@@ -25,6 +25,9 @@ pub const PARTITIONS_MAX: u32 = 256;
 /// Regions of one cluster. Looking up an agent by uid asks each of them.
 pub const REGIONS_MAX: usize = 32;
 
+/// Ends the stored name of an abandoned region. [`check_name`] allows no slash, so the plain name is free again.
+const ABANDONED: &str = "/abandoned";
+
 /// The partitions that store the agents of one region.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Region {
@@ -40,6 +43,16 @@ impl Region {
     pub fn partition_of(&self, uid: Uid) -> usize {
         self.partitions.start + usize::from(uid.slot()) * self.partitions.len() / SLOTS
     }
+
+    /// The document that replaces this region's when it is abandoned.
+    pub fn to_abandoned(&self) -> store::Region {
+        store::Region {
+            name: format!("{}{ABANDONED}", self.name),
+            first_partition: self.partitions.start as u32,
+            partitions: self.partitions.len() as u32,
+            ..store::Region::default()
+        }
+    }
 }
 
 impl From<&store::Region> for Region {
@@ -53,10 +66,12 @@ impl From<&store::Region> for Region {
     }
 }
 
-/// A cluster's regions, in the order of their creation. Regions are only ever added, so an index keeps its meaning.
+/// A cluster's regions, in the order of their creation. Partition indexes are never reused, so an abandoned region
+/// leaves a gap.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Layout {
     regions: Vec<Region>,
+    abandoned: Vec<Region>,
 }
 
 impl Default for Layout {
@@ -68,12 +83,16 @@ impl Default for Layout {
                 partitions: 0..DEFAULT_PARTITIONS as usize,
                 replication_factor: DEFAULT_REPLICATION_FACTOR as usize,
             }],
+            abandoned: vec![],
         }
     }
 }
 
 impl Layout {
-    pub const EMPTY: Layout = Layout { regions: vec![] };
+    pub const EMPTY: Layout = Layout {
+        regions: vec![],
+        abandoned: vec![],
+    };
 
     /// The layout that the documents describe. It is empty until a new cluster has created its first region.
     ///
@@ -86,33 +105,57 @@ impl Layout {
             false => Layout::EMPTY,
         };
         for stored in documents.regions.values() {
-            layout.regions.push(Region::from(&*stored.value));
+            let region = Region::from(&*stored.value);
+            match stored.value.name.strip_suffix(ABANDONED).map(str::to_owned) {
+                Some(name) => layout.abandoned.push(Region { name, ..region }),
+                None => layout.regions.push(region),
+            }
         }
         layout
     }
 
     /// A region by name. A process that names none belongs to the first.
     pub fn region(&self, name: &str) -> Option<&Region> {
-        let mut regions = self.regions.iter();
-        regions.find(|region| name.is_empty() || region.name == name)
+        let name = self.resolve(name);
+        self.regions.iter().find(|region| region.name == name)
     }
 
     /// The name of the region that a process with this `--region` belongs to, whether or not it exists yet.
     pub fn resolve<'a>(&'a self, name: &'a str) -> &'a str {
-        match (self.region(name), name) {
-            (Some(region), _) => &region.name,
-            (None, "") => DEFAULT_REGION,
-            (None, name) => name,
+        if !name.is_empty() {
+            return name;
         }
+        // Abandoning the first region must not move its processes into the second.
+        let mut all = self.regions.iter().chain(&self.abandoned);
+        let first = all.find(|region| region.partitions.start == 0);
+        first.map_or(DEFAULT_REGION, |region| &region.name)
     }
 
+    /// The regions that are not abandoned.
     pub fn regions(&self) -> &[Region] {
         &self.regions
     }
 
-    /// The indexes of all partitions.
+    /// A name can occur more than once here, and in [`Layout::regions`] as well.
+    pub fn abandoned(&self) -> &[Region] {
+        &self.abandoned
+    }
+
+    pub fn is_abandoned(&self, partition: usize) -> bool {
+        let mut regions = self.abandoned.iter();
+        regions.any(|region| region.partitions.contains(&partition))
+    }
+
+    /// The indexes of all partitions, including abandoned ones.
     pub fn partitions(&self) -> Range<usize> {
-        0..self.regions.last().map_or(0, |last| last.partitions.end)
+        let all = self.regions.iter().chain(&self.abandoned);
+        0..all.map(|region| region.partitions.end).max().unwrap_or(0)
+    }
+
+    /// The indexes of the partitions that are not abandoned, in order.
+    pub fn live_partitions(&self) -> impl Iterator<Item = usize> {
+        let regions = self.regions.iter();
+        regions.flat_map(|region| region.partitions.clone())
     }
 
     pub fn region_of(&self, partition: usize) -> Option<&Region> {
@@ -223,5 +266,24 @@ mod tests {
             [name(7), name(10), name(11)],
             [None, Some("eu"), Some("us")]
         );
+    }
+
+    #[test]
+    fn an_abandoned_region_keeps_its_indexes_and_frees_its_name() {
+        let lost = Layout::default().regions()[0].to_abandoned();
+        assert_eq!(lost.name, "default/abandoned", "this is stored");
+        assert!(check_name(&lost.name).is_err());
+        let layout = |regions| Layout::of(&documents(Some(false), regions), false);
+        let regions = [(&*lost.name, 0, 8), ("us", 8, 2), ("default", 10, 1)];
+
+        let without = layout(&regions[..2]);
+        assert_eq!(without.partitions(), 0..10);
+        assert_eq!(without.live_partitions().collect::<Vec<_>>(), [8, 9]);
+        assert_eq!(without.candidates(uid(0)).collect::<Vec<_>>(), [8]);
+        assert!(without.is_abandoned(7) && !without.is_abandoned(8));
+        assert_eq!((without.resolve(""), without.region("")), ("default", None));
+
+        assert_eq!(layout(&regions).region("").unwrap().partitions, 10..11);
+        assert_eq!(layout(&regions[..1]).partitions(), 0..8);
     }
 }

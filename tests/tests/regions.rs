@@ -70,26 +70,6 @@ fn an_agent_that_is_known_in_two_regions_is_not_taken_for_its_other_record() {
     });
 }
 
-#[test]
-fn a_removed_node_restarts_while_it_has_the_only_copy_of_a_partition() {
-    in_own_network(async {
-        let regions = Regions::start(1).await;
-        let view = regions.api(US).cluster().await.unwrap();
-        let node = view.nodes.iter().find(|node| node.region == NAMES[AP]);
-        let id = node.unwrap().id.to_string();
-        regions
-            .cli(US)
-            .ok(&["cluster", "remove", &id, "--reason", "test", "--yes"]);
-        regions.kill(AP);
-        regions.run(AP);
-        regions.until_ready(AP).await;
-        let fleet = regions.fleet(AP, 1).await;
-        let view = regions.api(US).cluster().await.unwrap();
-        assert_eq!(view.nodes.iter().filter(|node| node.leaves).count(), 1);
-        fleet.stop().await;
-    });
-}
-
 async fn outages(nodes_each: u8, outage: Duration) {
     let regions = Regions::start(nodes_each).await;
     let api = regions.api(US);

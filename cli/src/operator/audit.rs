@@ -8,6 +8,7 @@ use std::time::Duration;
 use clap::Subcommand;
 use indicatif::ProgressBar;
 use proto::api;
+use tonic::{Status, Streaming};
 
 use crate::exit::{Code, Failure};
 use crate::operator::client::Client;
@@ -15,8 +16,9 @@ use crate::operator::moment::Moment;
 use crate::operator::names;
 use crate::operator::output::{Output, now_ms, talk};
 use crate::render::audit as render;
+use crate::render::backup::partitions;
 use crate::render::names::Names;
-use crate::render::text::{plural, thousands};
+use crate::render::text::{clean, plural, thousands};
 
 /// Text is gathered to so many bytes before it is written.
 const WRITE_BYTES: usize = 1 << 16;
@@ -34,7 +36,7 @@ Examples:
 
 #[derive(Subcommand)]
 pub enum Command {
-    /// List audit entries, newest first
+    /// List audit entries, newest first; exits with 10 if some partitions cannot be read
     #[command(
         visible_alias = "ls",
         after_help = "Examples:\n  muster audit list --since 2h\n  muster audit list --actor alice --object family/pii-redaction\n  muster audit list --since 14:00 --until 14:05 --action rollout."
@@ -46,7 +48,7 @@ pub enum Command {
         /// Only actions with this prefix, e.g. rollout. or token.create
         #[arg(long, default_value = "", hide_default_value = true)]
         action: String,
-        /// Only objects with this prefix, e.g. family/
+        /// Only objects with this prefix, e.g. family/, or the agents named in agent/NAME
         #[arg(long, default_value = "", hide_default_value = true)]
         object: String,
         /// Only entries by this actor
@@ -59,7 +61,7 @@ pub enum Command {
         #[arg(long, value_name = "TIME", value_parser = Moment::parse)]
         until: Option<Moment>,
     },
-    /// Verify the audit log's hash chains on the server; exits with 8 if one is broken
+    /// Verify the audit log's hash chains on the server; exits with 8 if one is broken, and 10 if one cannot be read
     #[command(
         after_help = "Examples:\n  muster audit verify\n  muster audit verify -o json | jq -r '.[] | [.group, .entries, .head] | @tsv' > heads.tsv\n  muster audit verify --exports audit-*.jsonl"
     )]
@@ -68,7 +70,7 @@ pub enum Command {
         #[arg(long, num_args = 1.., value_name = "FILE")]
         exports: Vec<PathBuf>,
     },
-    /// Export the audit log as JSON Lines
+    /// Export the audit log as JSON Lines; exits with 10 if some partitions cannot be read
     #[command(
         after_help = "The -o option is ignored. Verify the output with `muster audit check`.\n\nExamples:\n  muster audit export > audit.jsonl\n  muster audit export --since 30d | gzip > audit.jsonl.gz"
     )]
@@ -111,6 +113,7 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
                 since_ms,
                 until_ms,
                 action,
+                allow_partial: true,
                 ..Default::default()
             };
             let answer = client
@@ -129,7 +132,21 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
                 } else {
                     render::audit(answer, look)
                 }
-            })
+            })?;
+            let (missing, stale): (Vec<_>, Vec<_>) =
+                answer.unreadable.into_iter().partition(|it| it.missing);
+            if !stale.is_empty() {
+                talk(format!(
+                    "warning: the newest entries of {} may be missing",
+                    partitions(&stale)
+                ));
+            }
+            complete((!missing.is_empty()).then(|| {
+                format!(
+                    "{} cannot be read: see `muster cluster status`",
+                    partitions(&missing)
+                )
+            }))
         }
         Command::Verify { exports } => verify(&exports, client, out).await,
         Command::Export { since, until } => export(since, until, client, out).await,
@@ -152,9 +169,8 @@ async fn export(
     let mut stream = client
         .call(doing, async || client.admin().export_audit(request).await)
         .await?;
-    let (mut entries, mut lines) = (0u64, String::new());
-    while let Some(entry) = stream
-        .message()
+    let (mut entries, mut lines, mut unread) = (0u64, String::new(), None);
+    while let Some(entry) = next(&mut stream, &mut unread)
         .await
         .map_err(|status| client.failure(doing, &status))?
     {
@@ -169,10 +185,36 @@ async fn export(
             bar.set_message(format!("{} exported", plural_entries(entries)));
         }
     }
+    if let Some(why) = &unread {
+        // A pipeline loses the exit code, so the file has to say it too.
+        lines += &serde_json::json!({ "partial": why }).to_string();
+    }
     out.text(&lines)?;
     bar.finish_and_clear();
     talk(format_args!("{} exported", plural_entries(entries)));
-    Ok(())
+    complete(unread)
+}
+
+/// The next message. An error that names unreadable partitions follows all other groups, and goes to `unread`.
+async fn next<T>(
+    stream: &mut Streaming<T>,
+    unread: &mut Option<String>,
+) -> Result<Option<T>, Status> {
+    match stream.message().await {
+        Err(status) if node::client::is_unreadable(&status) => {
+            *unread = Some(clean(status.message()));
+            Ok(None)
+        }
+        message => message,
+    }
+}
+
+/// Fails if there is a reason why the result is partial.
+fn complete(unread: Option<String>) -> Result<(), Failure> {
+    match unread {
+        None => Ok(()),
+        Some(why) => Err(Failure::new(Code::Partial, "the result is partial").hint(why)),
+    }
 }
 
 /// From and until in ms since 1970, 0 where nothing was said.
@@ -202,9 +244,8 @@ async fn verify(exports: &[PathBuf], client: &Client, out: Output) -> Result<(),
                 .await
         })
         .await?;
-    let mut groups = Vec::new();
-    while let Some(group) = stream
-        .message()
+    let (mut groups, mut unread) = (Vec::new(), None);
+    while let Some(group) = next(&mut stream, &mut unread)
         .await
         .map_err(|status| client.failure(doing, &status))?
     {
@@ -217,23 +258,27 @@ async fn verify(exports: &[PathBuf], client: &Client, out: Output) -> Result<(),
     bar.finish_and_clear();
     if exports.is_empty() || verdict(&groups).is_err() {
         out.show(&groups, |groups, look| render::verified(groups, look))?;
-        return verdict(&groups);
+        return verdict(&groups).and(complete(unread));
     }
-    let chains = join(earlier, client).await?;
+    let partial = earlier.partial();
+    let (chains, unread) = join(earlier, client).await?;
     out.show(&chains, |chains, look| render::chains(chains, look))?;
     let name = format!("{} and the server", check::names(exports));
-    check::verdict(&name, &chains)
+    check::verdict(&name, &chains).and(complete(unread.or(partial)))
 }
 
-/// Continues earlier exports with the server's log.
-async fn join(mut log: check::Log, client: &Client) -> Result<Vec<render::Chain>, Failure> {
+/// Continues earlier exports with the server's log. Also returns why that was partial, if it was.
+async fn join(
+    mut log: check::Log,
+    client: &Client,
+) -> Result<(Vec<render::Chain>, Option<String>), Failure> {
     let doing = "compare the exports with the audit log";
     let request = api::ExportAuditRequest::default();
     let mut stream = client
         .call(doing, async || client.admin().export_audit(request).await)
         .await?;
-    while let Some(entry) = stream
-        .message()
+    let mut unread = None;
+    while let Some(entry) = next(&mut stream, &mut unread)
         .await
         .map_err(|status| client.failure(doing, &status))?
     {
@@ -242,8 +287,16 @@ async fn join(mut log: check::Log, client: &Client) -> Result<Vec<render::Chain>
             .and_then(|line| log.take(&line))
             .map_err(|why| Failure::new(Code::Failed, format!("cannot {doing}: {why}")))?;
     }
-    log.expect_every_chain();
-    Ok(log.end())
+    if unread.is_none() {
+        let status = async || {
+            client
+                .cluster()
+                .get_cluster(api::GetClusterRequest {})
+                .await
+        };
+        log.expect_every_chain(&client.call(doing, status).await?.abandoned_groups);
+    }
+    Ok((log.end(), unread))
 }
 
 fn plural_entries(entries: u64) -> String {

@@ -1,4 +1,4 @@
-//! `muster backup`: everything that a server or cluster keeps, in one file, while it runs.
+//! `muster backup`: everything that a server or cluster keeps, in one file.
 
 mod s3;
 
@@ -15,6 +15,7 @@ use proto::api::{self, backup_part::Part};
 use serde::Serialize;
 use tonic::Status;
 
+use crate::args::Connection;
 use crate::exit::{Code, Failure};
 use crate::operator::client::Client;
 use crate::operator::output::{Output, talk};
@@ -32,16 +33,21 @@ data directory. An encrypted backup is an age file and cannot be read without it
 written to a temporary file, verified and then renamed or uploaded. S3 is configured by the AWS_*
 environment variables.
 
+Partitions without a quorum are left out and named, and the exit code is then 10. Such a backup
+restores, without their agents. --data-dir needs no server and covers the groups on that node.
+
 Examples:
   muster backup /backups/muster-$(date +%F).bak
   openssl rand -hex 32 > backup.key && muster backup muster.bak --key-file backup.key
   muster backup muster.bak --recipient \"$(age-keygen -y identity.txt)\"
   muster backup s3://backups/muster/ --keep 7 --key-file backup.key
+  muster backup rescue.bak --data-dir /var/lib/muster
   muster backup verify muster.bak --key-file backup.key
   muster restore muster.bak --data-dir /var/lib/muster --key-file backup.key";
 
 const VERIFY_EXAMPLES: &str = "\
 No server is needed. The whole file is read. A backup that fails verification cannot be restored.
+The exit code is 10 if the backup is intact but lacks partitions.
 
 Examples:
   muster backup verify muster.bak
@@ -65,6 +71,15 @@ pub struct BackupArgs {
     /// Encrypt the backup to this age public key (repeatable)
     #[arg(long, value_name = "KEY", conflicts_with = "key_file")]
     recipient: Vec<String>,
+    /// Read the data directory of a stopped node or server instead of asking the cluster
+    #[arg(long, value_name = "DIR")]
+    data_dir: Option<PathBuf>,
+}
+
+/// Where the data comes from.
+enum Source {
+    Server(Box<Client>),
+    DataDir(PathBuf),
 }
 
 /// The key that opens an encrypted backup.
@@ -121,6 +136,8 @@ pub struct Made {
     pub url: Option<String>,
     /// Every group in it.
     pub groups: Vec<Group>,
+    /// The partitions that it lacks.
+    pub missing: Vec<api::UnreadablePartition>,
 }
 
 /// A group in a backup.
@@ -135,7 +152,11 @@ pub struct Group {
 }
 
 /// Makes a backup.
-pub async fn run(args: BackupArgs, client: &Client, out: Output) -> Result<(), Failure> {
+pub async fn run(args: BackupArgs, connection: &Connection, out: Output) -> Result<(), Failure> {
+    let source = &match args.data_dir {
+        Some(dir) => Source::DataDir(dir),
+        None => Source::Server(Box::new(Client::connect(connection).await?)),
+    };
     let file = args
         .file
         .ok_or_else(|| Failure::usage("no backup file was specified"))?;
@@ -151,13 +172,15 @@ pub async fn run(args: BackupArgs, client: &Client, out: Output) -> Result<(), F
     let key = key.transpose().map_err(|error| failure(&error))?;
     let object = location.map(Location::for_writing).transpose()?;
     let made = match &object {
-        Some(object) => to_object(object, key.as_ref(), client).await?,
-        None => to_file(&file, key.as_ref(), client).await?,
+        Some(object) => to_object(object, key.as_ref(), source).await?,
+        None => to_file(&file, key.as_ref(), source).await?,
     };
     if key.is_none() && !out.for_programs() {
         talk("not encrypted: protect this file like the data directory");
     }
     let shown = out.show(&made, render::made);
+    // A partial backup must not push out a complete one.
+    check_complete(&made)?;
     if let Some((object, keep)) = object.zip(args.keep) {
         for name in object.prune(keep.get()).await? {
             talk(format!("deleted {name}"));
@@ -171,7 +194,21 @@ pub async fn verify(file: &Path, key: &KeyArgs, out: Output) -> Result<(), Failu
     let key = key.read()?;
     let staged = download(file).await?;
     let file = staged.as_ref().map_or(file, |staged| &staged.path);
-    out.show(&check(file, key.as_ref())?, render::made)
+    let made = check(file, key.as_ref())?;
+    out.show(&made, render::made)?;
+    check_complete(&made)
+}
+
+fn check_complete(made: &Made) -> Result<(), Failure> {
+    if made.missing.is_empty() {
+        return Ok(());
+    }
+    let what = format!(
+        "the backup is partial: it lacks {}",
+        render::partitions(&made.missing)
+    );
+    Err(Failure::new(Code::Partial, what)
+        .hint("it can be restored, but their agents then have to register again"))
 }
 
 /// A temporary copy of the backup at an S3 URL, or none for a local path.
@@ -182,14 +219,14 @@ pub async fn download(file: &Path) -> Result<Option<Staged>, Failure> {
     }
 }
 
-async fn to_file(file: &Path, key: Option<&Key>, client: &Client) -> Result<Made, Failure> {
+async fn to_file(file: &Path, key: Option<&Key>, source: &Source) -> Result<Made, Failure> {
     if file.exists() {
         let what = format!("{} already exists", file.display());
         return Err(Failure::new(Code::Conflict, what)
             .hint("choose another file name: backups never overwrite files"));
     }
     let partial = beside(file);
-    let made = make(&partial, key, client).await;
+    let made = make(&partial, key, source).await;
     let placed = made.and_then(|made| {
         name(&partial, file).map_err(|error| unwritable(file, &error))?;
         sync_parent(file).map_err(|error| unwritable(file, &error))?;
@@ -205,17 +242,25 @@ async fn to_file(file: &Path, key: Option<&Key>, client: &Client) -> Result<Made
 async fn to_object(
     object: &s3::Object,
     key: Option<&Key>,
-    client: &Client,
+    source: &Source,
 ) -> Result<Made, Failure> {
     object.check_absent().await?;
     let staged = Staged::new()?;
-    let made = make(&staged.path, key, client).await?;
+    let made = make(&staged.path, key, source).await?;
     object.upload(&staged).await?;
     let url = Some(object.url());
     Ok(Made { url, ..made })
 }
 
-async fn make(partial: &Path, key: Option<&Key>, client: &Client) -> Result<Made, Failure> {
+async fn make(partial: &Path, key: Option<&Key>, source: &Source) -> Result<Made, Failure> {
+    let client = match source {
+        Source::Server(client) => client,
+        Source::DataDir(dir) => {
+            let written = Box::pin(backup::of_data_dir(dir, create(partial)?, key)).await;
+            sync(written.map_err(|error| failure(&error))?, partial)?;
+            return check(partial, key);
+        }
+    };
     let mut tries = 0;
     loop {
         tries += 1;
@@ -229,12 +274,7 @@ async fn make(partial: &Path, key: Option<&Key>, client: &Client) -> Result<Made
     }
 }
 
-/// Writes what the server sends. The inner error is the server's.
-async fn receive(
-    partial: &Path,
-    key: Option<&Key>,
-    client: &Client,
-) -> Result<Result<(), Status>, Failure> {
+fn create(partial: &Path) -> Result<BufWriter<File>, Failure> {
     let _gone = std::fs::remove_file(partial);
     let file = File::options()
         .write(true)
@@ -242,14 +282,36 @@ async fn receive(
         .mode(0o600)
         .open(partial);
     let file = file.map_err(|error| unwritable(partial, &error))?;
+    Ok(BufWriter::with_capacity(1 << 20, file))
+}
+
+fn sync(sink: BufWriter<File>, partial: &Path) -> Result<(), Failure> {
+    let file = sink
+        .into_inner()
+        .map_err(std::io::IntoInnerError::into_error);
+    let synced = file.and_then(|file| file.sync_all());
+    synced.map_err(|error| unwritable(partial, &error))
+}
+
+/// Writes what the server sends. The inner error is the server's.
+async fn receive(
+    partial: &Path,
+    key: Option<&Key>,
+    client: &Client,
+) -> Result<Result<(), Status>, Failure> {
+    let mut sink = Some(create(partial)?);
     let bar = ProgressBar::new_spinner().with_message("waiting for the server");
     bar.enable_steady_tick(Duration::from_millis(100));
     let mut stream = client
         .call("create the backup", async || {
-            client.cluster().backup(api::BackupRequest {}).await
+            client
+                .cluster()
+                .backup(api::BackupRequest {
+                    allow_partial: true,
+                })
+                .await
         })
         .await?;
-    let mut sink = Some(BufWriter::with_capacity(1 << 20, file));
     let mut writer: Option<Writer<BufWriter<File>>> = None;
     let mut group = String::new();
     loop {
@@ -264,11 +326,7 @@ async fn receive(
             }
             (Some(Part::End(end)), None, Some(writer)) => {
                 let (sink, _) = writer.end(&end).map_err(|error| failure(&error))?;
-                let file = sink
-                    .into_inner()
-                    .map_err(std::io::IntoInnerError::into_error);
-                let synced = file.and_then(|file| file.sync_all());
-                synced.map_err(|error| unwritable(partial, &error))?;
+                sync(sink, partial)?;
                 bar.finish_and_clear();
                 return Ok(Ok(()));
             }
@@ -312,6 +370,7 @@ fn check(file: &Path, key: Option<&Key>) -> Result<Made, Failure> {
         encrypted: key.is_some(),
         url: None,
         groups: groups.into_iter().map(group).collect(),
+        missing: header.missing,
     })
 }
 

@@ -10,10 +10,20 @@ use crate::exit::{Code, Failure};
 use crate::operator::client::{Client, idempotency_key};
 use crate::operator::output::{Output, confirm, talk};
 use crate::render::cluster as render;
-use crate::render::text::plural;
+use crate::render::text::{clean, plural};
 
 /// Time between two requests of `status --wait`.
 const POLL: Duration = Duration::from_millis(500);
+
+const ABANDON_EXAMPLES: &str = "\
+The records, labels, history and audit entries of the region's agents are lost, even if its nodes
+return. The agents keep running, and register again in another region or in a new one of the same
+name. The command is refused while every partition of the region has a quorum.
+
+Example:
+  muster cluster abandon-region ap --reason 'the data centre burnt down'
+  muster cluster apply
+  muster cluster status --wait 1m";
 
 #[derive(Subcommand)]
 pub enum Command {
@@ -34,7 +44,7 @@ pub enum Command {
     Plan,
     /// Rebalance the cluster one step at a time. Ctrl-C stops after the current step; run again to continue
     #[command(
-        after_help = "Examples:\n  muster cluster apply\n  muster cluster apply --plan 0f3a91c2d4e5 --yes"
+        after_help = "Exits with 4 if a removed node still has replicas afterwards.\n\nExamples:\n  muster cluster apply\n  muster cluster apply --plan 0f3a91c2d4e5 --yes"
     )]
     Apply {
         /// Apply only the plan with this ID, as shown by `muster cluster plan`
@@ -53,6 +63,23 @@ pub enum Command {
         node: u64,
         /// Reason for removing the node
         #[arg(long, value_name = "TEXT")]
+        reason: String,
+        /// Skip the confirmation prompt
+        #[arg(long)]
+        yes: bool,
+    },
+    /// Permanently discard the partitions of a lost region, and remove its unreachable nodes
+    #[command(after_help = ABANDON_EXAMPLES)]
+    AbandonRegion {
+        /// Name of the region
+        region: String,
+        /// Reason to record in the audit log
+        #[arg(
+            long,
+            value_name = "TEXT",
+            default_value = "",
+            hide_default_value = true
+        )]
         reason: String,
         /// Skip the confirmation prompt
         #[arg(long)]
@@ -91,6 +118,26 @@ pub async fn run(command: Command, connection: &Connection, out: Output) -> Resu
                 })
                 .await?;
             out.show(&answer, |answer, _| render::removed(node, answer))
+        }
+        Command::AbandonRegion {
+            region,
+            reason,
+            yes,
+        } => {
+            let (client, name) = (connect().await?, clean(&region));
+            confirm(
+                yes,
+                &format!(
+                    "Permanently discard the records and audit entries of all agents in region {name}, and remove its unreachable nodes?"
+                ),
+            )?;
+            let request = api::AbandonRegionRequest { region, reason };
+            let answer = client
+                .call(&format!("abandon region {name}"), async || {
+                    client.cluster().abandon_region(request.clone()).await
+                })
+                .await?;
+            out.show(&answer, |answer, _| render::abandoned(&name, answer))
         }
     }
 }
@@ -136,7 +183,8 @@ async fn plan(client: &Client) -> Result<api::ClusterPlan, Failure> {
 async fn apply(id: Option<String>, yes: bool, client: &Client, out: Output) -> Result<(), Failure> {
     let shown = plan(client).await?;
     if shown.steps.is_empty() {
-        return out.show(&shown, render::plan);
+        out.show(&shown, render::plan)?;
+        return check_drained(&shown);
     }
     if !yes || !shown.remarks.is_empty() {
         talk(render::steps(&shown).trim_end());
@@ -146,7 +194,7 @@ async fn apply(id: Option<String>, yes: bool, client: &Client, out: Output) -> R
         &format!("Take {}?", plural(shown.steps.len() as u64, "step")),
     )?;
     let request = api::ApplyPlanRequest {
-        plan: id.unwrap_or(shown.id),
+        plan: id.unwrap_or_else(|| shown.id.clone()),
     };
     let failed = |status: &tonic::Status| client.failure("apply the plan", status);
     let stream = client.cluster().apply_plan(request).await;
@@ -154,8 +202,20 @@ async fn apply(id: Option<String>, yes: bool, client: &Client, out: Output) -> R
     loop {
         match stream.message().await {
             Ok(Some(progress)) => talk(render::progress(&progress)),
-            Ok(None) => return out.text("done\n"),
+            Ok(None) => return check_drained(&shown).and_then(|()| out.text("done\n")),
             Err(status) => return Err(failed(&status)),
         }
+    }
+}
+
+/// An operator takes success as permission to wipe the removed nodes.
+fn check_drained(plan: &api::ClusterPlan) -> Result<(), Failure> {
+    match plan.undrained.as_slice() {
+        [] => Ok(()),
+        nodes => Err(Failure::new(
+            Code::Conflict,
+            format!("replicas remain on removed {}", render::nodes(nodes)),
+        )
+        .hint("keep the data there, follow the notes of `muster cluster plan`, and apply again")),
     }
 }

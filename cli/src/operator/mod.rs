@@ -148,9 +148,9 @@ pub enum Operator {
         after_help = "Examples:\n  muster audit list --since 2h\n  muster audit verify\n  muster audit export > audit.jsonl && muster audit check audit.jsonl"
     )]
     Audit(audit::Command),
-    /// Back up a running server or cluster to a file
+    /// Back up a running server or cluster, or a stopped node, to a file
     Backup(backup::BackupArgs),
-    /// Inspect and rebalance the cluster, and remove nodes
+    /// Inspect and rebalance the cluster, and remove nodes or lost regions
     #[command(subcommand, after_help = "Example:\n  muster cluster status")]
     Cluster(cluster::Command),
     /// Create mutual TLS certificates for nodes and gateways (offline)
@@ -237,7 +237,7 @@ pub async fn run(command: Operator, connection: &Connection) -> Result<(), Failu
             command: Some(backup::Command::Verify { file, key }),
             ..
         }) => backup::verify(&file, &key, out).await,
-        Operator::Backup(args) => backup::run(args, &Client::connect(connection).await?, out).await,
+        Operator::Backup(args) => backup::run(args, connection, out).await,
         Operator::Audit(audit::Command::Check { files }) => audit::check::run(&files, out),
         Operator::Audit(command) => {
             audit::run(command, &Client::connect(connection).await?, out).await

@@ -1,5 +1,7 @@
 //! Backups.
 
+use proto::api::UnreadablePartition;
+
 use crate::operator::backup::Made;
 use crate::render::Look;
 use crate::render::table::table;
@@ -23,8 +25,15 @@ pub fn made(made: &Made, _: &Look) -> String {
         ]
     });
     let stored = (made.url.as_ref()).map_or(String::new(), |url| format!("\nstored as {url}"));
+    let (kind, lacks) = match made.missing.as_slice() {
+        [] => ("backup", String::new()),
+        missing => (
+            "partial backup",
+            format!("\nwithout {}", partitions(missing)),
+        ),
+    };
     format!(
-        "backup of cluster {of}, made {} by version {}{restored}\n{}, {} bytes, {}{stored}\n\n{}",
+        "{kind} of cluster {of}, made {} by version {}{restored}\n{}, {} bytes, {}{lacks}{stored}\n\n{}",
         timestamp(made.at_ms),
         clean(&made.version),
         plural(made.groups.len() as u64, "group"),
@@ -35,6 +44,12 @@ pub fn made(made: &Made, _: &Look) -> String {
         },
         table(&["GROUP", ">APPLIED", ">KEYS"], groups)
     )
+}
+
+/// `inventory-4 (ap), inventory-5 (ap)`.
+pub fn partitions(partitions: &[UnreadablePartition]) -> String {
+    let name = |it: &UnreadablePartition| clean(&format!("{} ({})", it.name, it.region));
+    partitions.iter().map(name).collect::<Vec<_>>().join(", ")
 }
 
 #[cfg(test)]
@@ -54,6 +69,7 @@ mod tests {
                 bytes: 12_345,
                 encrypted: true,
                 url: None,
+                missing: vec![],
                 groups: vec![Group {
                     name: "control".into(),
                     applied: 1_234,

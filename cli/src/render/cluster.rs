@@ -6,7 +6,7 @@ use proto::api;
 
 use crate::render::Look;
 use crate::render::table::table;
-use crate::render::text::{clean, or_dash};
+use crate::render::text::{clean, or_dash, plural};
 
 /// `cluster status`: one line that says how it is, then nodes, gateways and groups.
 pub fn status(cluster: &api::Cluster, look: &Look) -> String {
@@ -55,7 +55,10 @@ pub fn status(cluster: &api::Cluster, look: &Look) -> String {
                 node.leads.to_string(),
                 node.replicas.to_string(),
                 up(node),
-                or_dash(&node.version),
+                match node.commit.as_str() {
+                    "" => or_dash(&node.version),
+                    commit => clean(&format!("{} ({commit})", node.version)),
+                },
             ]
         }),
     ));
@@ -167,6 +170,7 @@ fn gateways(gateways: &[api::ClusterGateway]) -> String {
 pub fn plan(plan: &api::ClusterPlan, _: &Look) -> String {
     let mut text = steps(plan);
     match plan.steps.as_slice() {
+        [] if !plan.undrained.is_empty() => text.push_str("no replica can be moved yet\n"),
         [] => text.push_str("nothing to move: all groups are correctly placed\n"),
         _ => text.push_str(&format!(
             "plan {}; next: muster cluster apply\n",
@@ -209,6 +213,31 @@ pub fn removed(node: u64, answer: &api::RemoveNodeResponse) -> String {
     format!(
         "node {node} is being removed\n{notes}next: muster cluster apply moves its replicas{then}\n"
     )
+}
+
+/// `cluster abandon-region`.
+pub fn abandoned(region: &str, answer: &api::AbandonRegionResponse) -> String {
+    let mut text = match answer.partitions.len() as u64 {
+        0 => format!("region {region} was abandoned already\n"),
+        count => format!(
+            "region {region} is abandoned: {} discarded\n",
+            plural(count, "partition")
+        ),
+    };
+    if !answer.removed_nodes.is_empty() {
+        text.push_str(&format!("removed {}\n", nodes(&answer.removed_nodes)));
+    }
+    for id in answer.halted_rollouts.iter().map(|id| clean(id)) {
+        text.push_str(&format!("rollout {id} is halted because it has no canary left: start it again, or resume it without one\n"));
+    }
+    text + "next: muster cluster apply; point the region's agents at other gateways, or give it new nodes\n"
+}
+
+/// `node 3`, or `nodes 3, 4`.
+pub fn nodes(ids: &[u64]) -> String {
+    let noun = if ids.len() == 1 { "node" } else { "nodes" };
+    let ids: Vec<String> = ids.iter().map(u64::to_string).collect();
+    format!("{noun} {}", ids.join(", "))
 }
 
 fn up(node: &api::ClusterNode) -> String {
@@ -280,6 +309,7 @@ mod tests {
                     address: "10.0.0.1:4322".into(),
                     answers: true,
                     version: "0.1.0".into(),
+                    commit: "4d866a5".into(),
                     leads: 1,
                     replicas: 1,
                     running_ms: 61_000,
@@ -308,6 +338,7 @@ mod tests {
                 ..Default::default()
             }],
             regions: vec![],
+            abandoned_groups: vec![],
             answered_by: 1,
             remarks: vec!["2 nodes left".into()],
         };
@@ -319,7 +350,7 @@ cluster prod, as node 1 sees it, waits for
 note: 2 nodes left
 
 NODE   ADDRESS         STATE     LEADS   REPLICAS   UP      VERSION
-1      10.0.0.1:4322   answers       1          1   1m 1s   0.1.0
+1      10.0.0.1:4322   answers       1          1   1m 1s   0.1.0 (4d866a5)
 2      10.0.0.2:4322   silent        0          1   -       -
 
 GATEWAY     HOST       REACHES NODES

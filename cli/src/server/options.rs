@@ -269,6 +269,7 @@ impl State {
             ask: fleet.gates.config(),
             otelcol: fleet.otelcol.clone(),
             cluster,
+            commit: env!("MUSTER_BUILD_COMMIT"),
         }
     }
 }

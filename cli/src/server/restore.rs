@@ -9,6 +9,7 @@ use super::options::private_dir;
 use crate::exit::Failure;
 use crate::operator::backup::{KeyArgs, download};
 use crate::operator::output::talk;
+use crate::render::backup::partitions;
 use crate::render::text::{plural, timestamp};
 
 const EXAMPLES: &str = "\
@@ -70,6 +71,13 @@ pub async fn run(args: RestoreArgs) -> Result<(), Failure> {
         hex::encode(&identity.id),
         identity.incarnation
     ));
+    let missing = &restored.summary.header.missing;
+    if !missing.is_empty() {
+        talk(format!(
+            "the backup lacks {}: these partitions start empty, and their agents register again",
+            partitions(missing)
+        ));
+    }
     for id in &restored.halted {
         talk(format!(
             "rollout {id} is halted until an operator resumes it or rolls it back"

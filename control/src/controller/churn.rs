@@ -134,8 +134,9 @@ fn decide(
     {
         return None;
     }
+    let chunks = cx.gather_each(&CountChunks(stored.id.clone()));
     let mut changes = Changes {
-        chunks: cx.gather(&CountChunks(stored.id.clone())).collect(),
+        chunks: chunks.into_iter().map(Option::unwrap_or_default).collect(),
         ..Changes::default()
     };
     let mut by_role = gather(cx, stored)?;

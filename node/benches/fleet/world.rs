@@ -29,6 +29,7 @@ pub async fn start(dir: &std::path::Path) -> Arc<Node> {
         ..partition::Config::default()
     };
     let config = Config {
+        commit: "",
         store: node::open(dir, false).await.expect("a store"),
         cluster: None,
         partition,

@@ -152,7 +152,7 @@ fn export(
     flow
 }
 
-/// As [`export`], for a partition. Err: it cannot be read.
+/// As [`export`], for a partition. One that does not respond is left to the caller's `complete`.
 fn export_partition(
     client: PartitionClient<'_>,
     span: &api::ExportAuditRequest,
@@ -169,9 +169,13 @@ fn export_partition(
         newest_first: false,
         limit: EXPORT_BATCH,
         filter,
+        objects: Default::default(),
     };
     loop {
-        let (records, last) = client.query(&query)??;
+        let Ok(reply) = client.query(&query) else {
+            return Ok(());
+        };
+        let (records, last) = reply?;
         let is_last = records.len() < EXPORT_BATCH;
         query.last = last;
         for record in records {
@@ -504,7 +508,7 @@ impl AdminService for Api {
             // The error for the partitions that do not respond ends the stream, so it comes last.
             let read = node.complete(|| {
                 let partitions = node
-                    .clients()
+                    .live_clients()
                     .into_iter()
                     .filter_map(|client| client.query(&VerifyAudit).ok());
                 let mut results =
@@ -536,6 +540,9 @@ impl AdminService for Api {
                 .into_iter()
                 .zip(self.node.gather_each(&Tallies { family: None }));
             for (client, (status, tallies)) in self.node.clients().into_iter().zip(replies) {
+                if self.node.layout().is_abandoned(client.index) {
+                    continue;
+                }
                 let mut agents = 0;
                 for tally in tallies.into_iter().flatten() {
                     agents += tally.agents;
@@ -576,11 +583,12 @@ impl AdminService for Api {
             if export(&node.control_ledger, &span, &send).is_break() {
                 return;
             }
-            let exported = node
-                .clients()
-                .into_iter()
-                .try_for_each(|client| export_partition(client, &span, &send));
-            if let Err(status) = exported {
+            let mut exported = Ok(());
+            let complete = node.complete(|| {
+                let mut clients = node.live_clients().into_iter();
+                exported = clients.try_for_each(|client| export_partition(client, &span, &send));
+            });
+            if let Err(status) = exported.and(complete.map_err(Status::from)) {
                 let _gone = send.blocking_send(Err(status));
             }
         });

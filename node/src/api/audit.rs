@@ -1,6 +1,8 @@
 //! Pages and watches over the audit chains of all groups. A position is one sequence number for each group.
 
-use std::collections::VecDeque;
+mod names;
+
+use std::collections::{BTreeSet, VecDeque};
 
 use futures::{StreamExt, TryStreamExt};
 use proto::api;
@@ -23,7 +25,8 @@ const WATCH_BATCH: u64 = 10_000;
 type Entries = (Vec<api::AuditEntry>, u64);
 
 impl Api {
-    /// Reads each group with the query for its position, the control group first. None: a partition did not respond.
+    /// Reads each group with the query for its position, the control group first. None: a partition did not respond, or
+    /// is abandoned.
     fn read_entries(
         &self,
         query: impl Fn(usize) -> ReadAudit,
@@ -59,13 +62,31 @@ impl Api {
             newest_first: false,
             limit: 1,
             filter: Default::default(),
+            objects: BTreeSet::new(),
         };
         let groups = self.node.complete(|| self.read_entries(query))??;
-        Ok(groups.into_iter().flatten().map(|(_, head)| head).collect())
+        Ok(groups
+            .into_iter()
+            .map(|group| group.unwrap_or_default().1)
+            .collect())
     }
 
     /// One page, newest first.
     pub(super) fn audit_page(
+        &self,
+        request: &api::ListAuditRequest,
+    ) -> Result<api::ListAuditResponse, Status> {
+        if !request.allow_partial {
+            return self.node.complete(|| self.readable_page(request))?;
+        }
+        let (page, unreadable) = self.node.partial(|| self.readable_page(request));
+        Ok(api::ListAuditResponse {
+            unreadable,
+            ..page?
+        })
+    }
+
+    fn readable_page(
         &self,
         request: &api::ListAuditRequest,
     ) -> Result<api::ListAuditResponse, Status> {
@@ -94,6 +115,7 @@ impl Api {
             Some(position) => position.numbers.get(group).copied().unwrap_or(0),
             None => u64::MAX,
         };
+        let objects = names::resolve(&self.node, &request.object)?;
         let query = |group: usize| ReadAudit {
             first: 1,
             last: start(group),
@@ -101,28 +123,28 @@ impl Api {
             // One more than the page can take, so that each group's next entry is known.
             limit: limit + 1,
             filter: request.clone(),
+            objects: objects.clone(),
         };
-        let groups = self
-            .node
-            .complete(|| self.read_entries(query))??
-            .into_iter()
-            .flatten();
-        let mut groups: Vec<_> = groups.map(|(entries, _)| VecDeque::from(entries)).collect();
+        let groups = self.read_entries(query)?.into_iter();
+        let mut groups: Vec<_> = groups.map(|group| Some(VecDeque::from(group?.0))).collect();
         // Taking only from the front of each group keeps the position exact even where timestamps go backwards.
         let newest = || {
             let newest = groups
                 .iter_mut()
+                .flatten()
                 .rev()
                 .max_by_key(|group| group.front().map(|entry| entry.at_ms));
             newest?.pop_front()
         };
         let mut entries: Vec<_> = std::iter::from_fn(newest).take(limit).collect();
         entries.sort_by_key(|entry| std::cmp::Reverse(entry.at_ms));
-        let numbers: Vec<u64> = groups
-            .iter()
-            .map(|group| group.front().map_or(0, |entry| entry.seq))
-            .collect();
-        let next_page_token = match numbers.iter().any(|seq| *seq > 0) {
+        // A partition that does not respond keeps its position, in case it is back for a later page.
+        let next = |(at, group): (usize, &Option<VecDeque<api::AuditEntry>>)| match group {
+            Some(group) => group.front().map_or(0, |entry| entry.seq),
+            None => start(at),
+        };
+        let numbers: Vec<u64> = groups.iter().enumerate().map(next).collect();
+        let next_page_token = match groups.iter().flatten().any(|group| !group.is_empty()) {
             true => cursor.token(&Position {
                 numbers,
                 ..Position::default()
@@ -132,6 +154,7 @@ impl Api {
         Ok(api::ListAuditResponse {
             entries,
             next_page_token,
+            unreadable: vec![],
         })
     }
 
@@ -147,9 +170,12 @@ impl Api {
             ..api::ListAuditRequest::default()
         };
         let mut sent = self.heads()?;
+        let objects = self
+            .node
+            .complete(|| names::resolve(&self.node, &filter.object))??;
         let batches = self.ticks()?.map(move |api| {
             let api = api?;
-            let entries = heavy::run(|| api.entries_after(&mut sent, &filter))?;
+            let entries = heavy::run(|| api.entries_after(&mut sent, &filter, &objects))?;
             Ok::<_, Status>(futures::stream::iter(entries).map(Ok))
         });
         Ok(batches.try_flatten().boxed())
@@ -160,6 +186,7 @@ impl Api {
         &self,
         sent: &mut Vec<u64>,
         filter: &api::ListAuditRequest,
+        objects: &BTreeSet<String>,
     ) -> Result<Vec<api::AuditEntry>, Status> {
         let groups = self.read_entries(|group| {
             let sent = sent.get(group).copied().unwrap_or(0);
@@ -169,6 +196,7 @@ impl Api {
                 newest_first: false,
                 limit: usize::MAX,
                 filter: filter.clone(),
+                objects: objects.clone(),
             }
         })?;
         sent.resize(groups.len(), 0);

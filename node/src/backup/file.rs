@@ -317,6 +317,7 @@ mod tests {
             at_ms: 1_700_000_000_000,
             version: "0.1.0".into(),
             groups: 1,
+            ..BackupHeader::default()
         }
     }
 

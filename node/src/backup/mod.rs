@@ -1,11 +1,13 @@
 //! Backup and restore: every group's state in one file, the inventory groups first and the control group last.
 //!
-//! `send` streams it from a running node, `file` is how it is kept, `key` encrypts it, `restore` makes a new cluster of it.
+//! `send` streams it from a running node, `offline` reads a stopped one,
+//! `file` is how it is kept, `key` encrypts it, `restore` makes a new cluster of it.
 //! Each group is as its leader had confirmed it when its turn came, so the control group knows at least what the others
 //! do. Invariant: what does not verify to the last byte is not a backup, and nothing is restored of it.
 
 mod file;
 mod key;
+mod offline;
 mod restore;
 pub(crate) mod send;
 
@@ -14,15 +16,17 @@ use std::io::{BufReader, Read};
 use std::path::{Path, PathBuf};
 
 use proto::api::backup_part::Part;
-use proto::api::{BackupGroup, BackupHeader};
+use proto::api::{BackupGroup, BackupHeader, UnreadablePartition};
 use raft::Exported;
+use state::layout::{Layout, partition_name};
 
 pub use file::{DATA_MAX, Reader, Writer};
 pub use key::Key;
+pub use offline::of_data_dir;
 pub(crate) use restore::UNFINISHED;
 pub use restore::{Restored, restore};
 
-use crate::local::StartError;
+use crate::local::{StartError, group_of};
 use crate::partition::chain;
 
 /// Why a backup is not made, read or restored.
@@ -102,6 +106,15 @@ pub enum Error {
         /// Which.
         dir: PathBuf,
     },
+    /// No node has stored anything in it.
+    #[error("{} has no replica of the control group: give the --data-dir of a node or server", dir.display())]
+    NoData {
+        /// Which.
+        dir: PathBuf,
+    },
+    /// A stopped node's data does not open.
+    #[error(transparent)]
+    Source(StartError),
     /// The directory.
     #[error("{} cannot be written", dir.display())]
     Directory {
@@ -142,13 +155,53 @@ pub struct Summary {
     pub groups: Vec<(BackupGroup, Exported)>,
 }
 
+/// The part of a header that says which groups follow.
+pub(crate) fn contents(layout: &Layout, is_missing: impl Fn(usize) -> bool) -> BackupHeader {
+    let mut header = BackupHeader {
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        groups: 1,
+        ..BackupHeader::default()
+    };
+    for partition in layout.partitions() {
+        let region = layout.region_of(partition);
+        if region.is_some() && !is_missing(partition) {
+            header.groups += 1;
+            continue;
+        }
+        header.omitted_groups.push(group_of(partition).0);
+        header
+            .missing
+            .extend(region.map(|region| UnreadablePartition {
+                name: partition_name(partition),
+                region: region.name.clone(),
+                missing: true,
+            }));
+    }
+    header
+}
+
+/// The partitions that a backup holds, in order.
+fn partitions(header: &BackupHeader) -> impl Iterator<Item = usize> {
+    let held = (0..).filter(|at| !header.omitted_groups.contains(&group_of(*at).0));
+    held.take((header.groups as usize).saturating_sub(1))
+}
+
+/// What a backup lacks, for the audit log; empty if it is complete.
+pub(crate) fn without(header: &BackupHeader) -> String {
+    let names: Vec<&str> = header.missing.iter().map(|it| it.name.as_str()).collect();
+    match names.is_empty() {
+        true => String::new(),
+        false => format!("without {}", names.join(", ")),
+    }
+}
+
 /// Reads a backup to its end and says what it is of. Blocks.
 ///
 /// # Errors
 /// It is not one, not whole, not with this key, or holds other groups than this version has.
 pub fn verify(path: &Path, key: Option<&Key>) -> Result<Summary, Error> {
     let summary = each_group(path, key, |_, stream| raft::check_export(stream))?;
-    check_groups(&summary.groups)?;
+    check_groups(&summary)?;
     Ok(summary)
 }
 
@@ -234,9 +287,9 @@ impl<R: Read> Read for State<'_, R> {
     }
 }
 
-/// The control group last, and every inventory group once, in order.
-fn check_groups(groups: &[(BackupGroup, Exported)]) -> Result<(), Error> {
-    let expected = (1..).take(groups.len().saturating_sub(1)).chain([0]);
+/// The control group last, and every inventory group that the header does not omit once, in order.
+fn check_groups(Summary { header, groups }: &Summary) -> Result<(), Error> {
+    let expected = partitions(header).map(|at| group_of(at).0).chain([0]);
     let found = groups.iter().map(|(_, exported)| exported.group.0);
     if expected.eq(found) {
         return Ok(());

@@ -14,12 +14,13 @@ use raft::{GroupConfig, GroupId, NodeId, Store};
 
 use state::layout::{Layout, partition_name};
 
-use super::{Error, Key, Summary, each_group, verify};
+use super::{Error, Key, Summary, each_group, verify, without};
+use crate::cluster::lost_members::{self, Remaining};
 use crate::control::{Control, Documents, IDENTITY_KEY};
 use crate::controller::set_state;
 use crate::inventory::Index;
 use crate::ledger::{Ledger, Mirror, act, delete, entry, now_ms, put, table};
-use crate::local::{Place, open_any, start_group};
+use crate::local::{Place, group_of, open_any, start_group};
 
 /// Stands in the directory until the restore is finished.
 pub(crate) const UNFINISHED: &str = "restore.unfinished";
@@ -113,7 +114,7 @@ fn sync(dir: &Path) -> std::io::Result<()> {
     File::open(dir)?.sync_all()
 }
 
-async fn aside<T: Send + 'static>(run: impl FnOnce() -> T + Send + 'static) -> T {
+pub(super) async fn aside<T: Send + 'static>(run: impl FnOnce() -> T + Send + 'static) -> T {
     let done = tokio::task::spawn_blocking(run).await;
     done.unwrap_or_else(|panic| std::panic::resume_unwind(panic.into_panic()))
 }
@@ -139,14 +140,16 @@ async fn begin(
     let begun = async {
         check_audit(&ledger).await?;
         let layout = Layout::of(&control.read(), true);
-        let mut ends = layout.regions().iter().map(|region| region.partitions.end);
-        if !layout.regions().is_empty() && ends.all(|end| end + 1 != of.groups as usize) {
+        let regions = layout.regions().iter().chain(layout.abandoned());
+        let mut ends = regions.map(|region| region.partitions.end);
+        let groups = of.groups as usize + of.omitted_groups.len();
+        if !layout.partitions().is_empty() && ends.all(|end| end + 1 != groups) {
             let found = format!("{} groups, which is part of a region", of.groups);
             return Err(Error::Groups { found });
         }
-        let agents = check_partitions(store, &layout, &place).await?;
+        let (agents, remaining) = check_partitions(store, &layout, &place).await?;
         let identity = store::Identity {
-            explicit_layout: layout.regions().is_empty(),
+            explicit_layout: layout.partitions().is_empty(),
             id: uuid::Uuid::new_v4().as_bytes().to_vec(),
             incarnation,
             restored_from: of.cluster.clone(),
@@ -155,6 +158,16 @@ async fn begin(
         };
         let (first, halted) = first_entry(&control.read(), &identity);
         ledger.propose(first).await.map_err(Error::Store)?;
+        let mut losses = lost_members::entry(&control.read(), &remaining, ACTOR).0;
+        if !of.missing.is_empty() {
+            let object = format!("cluster/{}", hex::encode(&identity.id));
+            losses
+                .acts
+                .push(act(ACTOR, "cluster.restored-partial", object, without(of)));
+        }
+        if !losses.acts.is_empty() {
+            ledger.propose(losses).await.map_err(Error::Store)?;
+        }
         // Whoever joins gets a snapshot. That of the backup would make it a node of the old cluster, which refuses this one.
         let written = ledger.group().snapshot_now().await;
         written.map_err(Error::Snapshot)?;
@@ -165,19 +178,26 @@ async fn begin(
     begun
 }
 
-/// Starts each partition alone and verifies its audit log. Returns the number of agents.
-async fn check_partitions(store: &Store, layout: &Layout, place: &Place) -> Result<u64, Error> {
-    let mut agents = 0;
-    for (id, partition) in (1..).zip(layout.partitions()) {
+/// Starts each partition alone and verifies its audit log. One that the backup lacks starts empty. Returns the number of
+/// agents, and the members of rollouts.
+async fn check_partitions(
+    store: &Store,
+    layout: &Layout,
+    place: &Place,
+) -> Result<(u64, Remaining), Error> {
+    let (mut agents, mut remaining) = (0, Remaining::default());
+    for partition in layout.live_partitions() {
+        let id = group_of(partition).0;
         let (name, index) = (partition_name(partition), Index::default());
         let started = start_group(store, id, &name, index.mirror(), place).await;
         let ledger = started.map_err(Error::Start)?;
         let checked = check_audit(&ledger).await;
         agents += index.read().rows.len() as u64;
+        remaining.add(Remaining::of(&index));
         ledger.group().shutdown().await;
         checked?;
     }
-    Ok(agents)
+    Ok((agents, remaining))
 }
 
 async fn check_audit<M: Mirror>(ledger: &Ledger<M>) -> Result<(), Error> {

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use proto::api::backup_part::Part;
 use proto::api::{BackupEnd, BackupGroup, BackupHeader, BackupPart};
+use state::layout::Layout;
 use tokio::runtime::Handle;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::sync::mpsc::Sender;
@@ -28,16 +29,17 @@ const STALL: Duration = Duration::from_secs(60);
 /// Sends everything, and the end if all of it belongs together. `alone` is held while it is read.
 pub(crate) async fn send(
     node: Arc<Node>,
+    layout: Layout,
     header: BackupHeader,
     alone: OwnedSemaphorePermit,
     to: Sender<Result<BackupPart, Status>>,
 ) {
-    let read = all(&node, header, &to).await;
+    let end = BackupEnd {
+        groups: header.groups,
+    };
+    let read = all(&node, &layout, header, &to).await;
     // Whoever is told of the end may begin the next one.
     drop(alone);
-    let end = BackupEnd {
-        groups: groups(&node),
-    };
     let told = match read {
         Ok(()) => say(&to, Part::End(end)).await,
         Err(status) => Err(status),
@@ -49,20 +51,17 @@ pub(crate) async fn send(
     }
 }
 
-/// Groups of this node.
-pub(crate) fn groups(node: &Node) -> u32 {
-    u32::try_from(node.clients().len() + 1).unwrap_or(u32::MAX)
-}
-
 async fn all(
     node: &Arc<Node>,
+    layout: &Layout,
     header: BackupHeader,
     to: &Sender<Result<BackupPart, Status>>,
 ) -> Result<(), Status> {
+    let clients: Vec<_> = super::partitions(&header)
+        .map(|at| node.client(at))
+        .collect();
     say(to, Part::Header(header)).await?;
     let begun_before = begun(node);
-    let clients = node.clients();
-    let partitions = clients.len();
     for client in clients {
         let unreadable = |why| unreadable(&client.name(), why);
         let export = Box::pin(crate::client::export(node, client.index))
@@ -82,9 +81,9 @@ async fn all(
     let applied = control.sync().await.map_err(unreadable)?;
     let chunks = begin(control.status().group, control.name(), applied, to).await?;
     control.export(chunks).await.map_err(unreadable)?;
-    if node.clients().len() != partitions {
+    if *node.layout() != *layout {
         return Err(Status::aborted(
-            "a region was added during the backup: run the backup again",
+            "a region was added or abandoned during the backup: run the backup again",
         ));
     }
     // What was exported is in memory after this, too.
@@ -187,7 +186,16 @@ mod tests {
         let (to, mut parts) = mpsc::channel(1);
         let sending = tokio::spawn({
             let node = node.clone();
-            async move { all(&node, BackupHeader::default(), &to).await }
+            async move {
+                let layout = node.layout();
+                all(
+                    &node,
+                    &layout,
+                    super::super::contents(&layout, |_| false),
+                    &to,
+                )
+                .await
+            }
         });
         for _ in 0..2 {
             parts.recv().await.unwrap().unwrap();

@@ -1,5 +1,6 @@
 //! What control and inventory groups have in common: an audit chain, a position in the log, and an export.
 
+use std::collections::BTreeSet;
 use std::io::Write;
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -9,9 +10,11 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use proto::store::ActRecord;
 use raft::GroupStatus;
+use tonic_types::StatusExt;
 
 use super::remote::{Call, Method, Opened};
 use super::{Query, StoreError};
+use crate::api::admin::is_wanted;
 use crate::ledger::{Fatal, Ledger, Mirror, Replica};
 use crate::local::Node;
 use crate::partition::{Partition, chain};
@@ -103,16 +106,26 @@ pub struct ReadAudit {
     pub limit: usize,
     #[serde(with = "proto::wire")]
     pub filter: proto::api::ListAuditRequest,
+    /// Objects that pass in addition to those with the filter's prefix.
+    #[serde(default)]
+    pub objects: BTreeSet<String>,
 }
 
 impl ReadAudit {
     /// The entries, and where the range ended.
     pub fn of(&self, group: &dyn GroupClient) -> Result<(Vec<ActRecord>, u64), StoreError> {
+        let any_object = proto::api::ListAuditRequest {
+            object: String::new(),
+            ..self.filter.clone()
+        };
         let wanted = |record: &ActRecord| {
             record
                 .act
                 .as_ref()
-                .is_some_and(|act| crate::api::admin::is_wanted(act, &self.filter))
+                .is_some_and(|act| match self.objects.contains(&act.object) {
+                    true => is_wanted(act, &any_object),
+                    false => is_wanted(act, &self.filter),
+                })
         };
         let last = self.last.min(group.audit_head()?);
         let mut seqs = self.first..=last;
@@ -132,6 +145,12 @@ impl Query for ReadAudit {
     fn run(&self, partition: &Partition) -> Self::Reply {
         self.of(partition.storage())
     }
+}
+
+/// Whether an API error was made from [`super::Unreadable`].
+pub fn is_unreadable(status: &tonic::Status) -> bool {
+    let info = status.get_details_error_info();
+    info.is_some_and(|info| info.reason == "PARTITION_UNAVAILABLE")
 }
 
 /// A partition's whole state, confirmed by its leader and ready to be written.

@@ -56,7 +56,7 @@ pub async fn register(
     let placement = request.placement.map(Placement::decode).transpose();
     let placement = placement.map_err(|error| Status::invalid_argument(error.to_string()))?;
     let layout = node.layout();
-    if placement.is_none() && !layout.regions().is_empty() && *layout != Layout::default() {
+    if placement.is_none() && !layout.partitions().is_empty() && *layout != Layout::default() {
         return Err(Status::failed_precondition(
             "this cluster uses regions or its own partition settings, which the joining node's version lacks: upgrade it",
         ));
@@ -123,7 +123,7 @@ pub async fn register(
             writes.push(put(table::NODE, id.to_be_bytes(), version, &next));
         }
         if !has_id {
-            let (write, named) = name_cluster(&actor, layout.regions().is_empty());
+            let (write, named) = name_cluster(&actor, layout.partitions().is_empty());
             acts.push(named);
             writes.push(write);
         }
@@ -383,13 +383,17 @@ pub fn state(here: &Node, found: &[Found]) -> plan::Cluster {
     let documents = here.control.read();
     let layout = here.layout();
     // A group whose nodes are all unreachable is described by none of them.
-    let all = (0..).take(layout.partitions().len() + 1);
+    let all = here.group_ids();
     let mut groups: BTreeMap<u32, (u64, GroupState)> =
         all.map(|group| (group, Default::default())).collect();
     for (from, group) in found
         .iter()
         .flat_map(|f| f.says.iter().flat_map(|s| &s.groups).map(|g| (f.id, g)))
     {
+        // A node that has not learned of the abandonment yet still describes such a group.
+        if group.group != 0 && layout.is_abandoned(group.group as usize - 1) {
+            continue;
+        }
         let leads = group.leader == from;
         let (term, known) = groups.entry(group.group).or_default();
         if leads && group.term >= *term {

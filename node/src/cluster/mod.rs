@@ -4,6 +4,7 @@
 //! `arrivals` takes snapshots in, `founding` says who may begin a cluster, `handover` gives away what is led here, `compare` asks whether replicas are the same. A
 //! process alone has none of this.
 
+pub(crate) mod abandon;
 mod arrivals;
 mod channels;
 pub(crate) mod compare;
@@ -13,6 +14,7 @@ pub(crate) mod group;
 pub(crate) mod handover;
 mod identity;
 mod join;
+pub(crate) mod lost_members;
 pub(crate) mod members;
 mod peers;
 mod placement;

@@ -40,6 +40,12 @@ pub struct GroupState {
     pub caught_up: BTreeSet<u64>,
 }
 
+impl GroupState {
+    fn has(&self, node: u64) -> bool {
+        self.voters.contains(&node) || self.learners.contains(&node)
+    }
+}
+
 /// What is.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Cluster {
@@ -72,6 +78,20 @@ impl Cluster {
 
     pub fn stores_partitions(&self, node: u64) -> bool {
         self.placements.get(&node).is_none_or(|p| !p.control_only)
+    }
+
+    /// Whether a node has a replica of a partition, or may have one of a partition whose members no leader can name.
+    fn may_hold_partitions(&self, node: u64) -> bool {
+        self.groups
+            .range(1..)
+            .any(|(group, state)| match state.leader {
+                Some(_) => state.has(node),
+                None => {
+                    let region = self.layout.region_of(*group as usize - 1);
+                    self.stores_partitions(node)
+                        && region.is_some_and(|region| region.name == self.region_of(node))
+                }
+            })
     }
 
     /// Is this node given leads, and does it keep them?
@@ -129,17 +149,33 @@ pub enum Step {
 ///
 /// A group without a leader is left as it is: whoever counts on its quorum has to come back first.
 pub fn plan(cluster: &Cluster) -> Vec<Step> {
+    simulate(cluster).0
+}
+
+/// The removed nodes that still have a replica after the plan.
+pub fn undrained(cluster: &Cluster) -> Vec<u64> {
+    let after = simulate(cluster).1;
+    let has_replica = |node: &u64| {
+        after.may_hold_partitions(*node) || after.groups.values().any(|group| group.has(*node))
+    };
+    let leaving = after.nodes.iter().filter(|(_, state)| state.leaves);
+    leaving.map(|(node, _)| *node).filter(has_replica).collect()
+}
+
+/// The steps, and the cluster after them.
+fn simulate(cluster: &Cluster) -> (Vec<Step>, Cluster) {
     let mut now = cluster.clone();
     let mut steps = Vec::new();
     let wanted = placement::voters(cluster);
-    for (group, voters) in &wanted {
-        let learners = &replicas(cluster, &wanted, *group) - voters;
+    // The control group comes first for new nodes, and once more for the nodes that have handed their partitions over.
+    for (group, voters) in wanted.iter().chain(wanted.get_key_value(&0)) {
+        let learners = &replicas(&now, &wanted, *group) - voters;
         place(&mut now, *group, voters, &learners, &mut steps);
     }
     let regions = placement::new_regions(cluster).into_iter();
     steps.extend(regions.map(Step::CreateRegion));
     spread(&mut now, &mut steps);
-    steps
+    (steps, now)
 }
 
 /// Only the steps that finish what was begun, give a new node the documents it needs, and spread the leaders: those need
@@ -175,7 +211,18 @@ pub fn by_itself(cluster: &Cluster) -> Option<Step> {
 /// The nodes that need a replica of a group whether or not they vote in it.
 fn replicas(cluster: &Cluster, wanted: &Voters, group: u32) -> BTreeSet<u64> {
     match group {
-        0 => cluster.staying().collect(),
+        // A removed node learns the addresses of its successors from the control group.
+        0 => {
+            let needs = |(node, state): &(&u64, &NodeState)| {
+                !state.leaves || cluster.may_hold_partitions(**node)
+            };
+            cluster
+                .nodes
+                .iter()
+                .filter(needs)
+                .map(|(node, _)| *node)
+                .collect()
+        }
         _ if cluster.replicate_all => wanted.get(&0).cloned().unwrap_or_default(),
         _ => BTreeSet::new(),
     }
@@ -651,5 +698,26 @@ mod tests {
             (cluster.groups[&0].leader, votes(&cluster, 4)),
             (Some(4), 0)
         );
+    }
+
+    #[test]
+    fn a_removed_node_keeps_its_control_replica_until_its_partitions_have_moved() {
+        let mut cluster = founded();
+        cluster.nodes.insert(4, HERE);
+        cluster.nodes.get_mut(&3).unwrap().leaves = true;
+        let drops_control = Step::RemoveLearner { group: 0, node: 3 };
+        let mut steps = plan(&cluster);
+        steps.retain(|step| !matches!(step, Step::MoveLeader { .. }));
+        assert_eq!(steps.last(), Some(&drops_control));
+        assert_eq!(undrained(&cluster), [0; 0]);
+
+        // An earlier release dropped it too early.
+        let mut stuck = cluster.clone();
+        stuck.groups.get_mut(&0).unwrap().voters = set(&[1, 2, 4]);
+        assert_eq!(plan(&stuck)[0], Step::AddLearner { group: 0, node: 3 });
+
+        cluster.groups.insert(5, GroupState::default());
+        assert_eq!(undrained(&cluster), [3]);
+        assert_eq!(carried_out(cluster).groups[&0].learners, set(&[3]));
     }
 }

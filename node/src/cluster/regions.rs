@@ -55,7 +55,7 @@ pub async fn create(node: &Node, regions: &[NewRegion]) -> Result<(), String> {
 /// Gives a new cluster the regions of its initial members, and ends once it has a region.
 pub async fn bootstrap(node: Arc<Node>, stop: CancellationToken) {
     let mut leading_since = None;
-    while node.layout().regions().is_empty()
+    while node.layout().partitions().is_empty()
         && stop
             .run_until_cancelled(tokio::time::sleep(POLL))
             .await

@@ -1,7 +1,8 @@
 //! Starts and removes this node's partition replicas.
 //!
 //! A replica starts if the store has its data, if this node is one of its initial voters, or when a peer sends it a Raft
-//! message. It is erased once its leader no longer lists this node. One task does both, so they never overlap.
+//! message. It is erased once its leader no longer lists this node, or its region is abandoned. One task does
+//! both, so they never overlap.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -138,11 +139,31 @@ impl Node {
         let requested = std::mem::take(&mut *lock(&replicas.requested));
         // A partition that was considered before starts only on request.
         let is_due = |at: &usize| !before.partitions().contains(at) || requested.contains(at);
-        let missing = layout.partitions().filter(is_due);
+        let missing = layout.live_partitions().filter(is_due);
         let missing = missing.filter(|partition| self.replica(*partition).is_none());
         let starting = missing.map(|at| self.start_replica(store, at, requested.contains(&at)));
         let started = futures::future::join_all(starting).await;
+        let abandoned = |at: &usize| layout.is_abandoned(*at) && !before.is_abandoned(*at);
+        for partition in layout.partitions().filter(abandoned) {
+            if let Err(error) = self.discard_replica(store, partition).await {
+                tracing::warn!(partition = partition_name(partition), error = %chain(&error), "cannot erase a replica of an abandoned region");
+            }
+        }
         started.into_iter().collect()
+    }
+
+    async fn discard_replica(&self, store: &Store, partition: usize) -> Result<(), raft::Fatal> {
+        if let Some(replica) = self.replica(partition) {
+            self.stop_replica(&replica).await;
+        }
+        if store.holding(group_of(partition))? == Holding::Replica {
+            store.erase(group_of(partition)).await?;
+            tracing::info!(
+                partition = partition_name(partition),
+                "erased a replica of an abandoned region"
+            );
+        }
+        Ok(())
     }
 
     async fn start_replica(

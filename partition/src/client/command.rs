@@ -176,6 +176,8 @@ impl PartitionClient<'_> {
     async fn send(&self, command: Command) -> Result<u32, ProposeError> {
         let outcome = match self.local() {
             Some(replica) => Box::pin(command.run(&replica)).await,
+            // It has no agents, so its part of a member list is empty.
+            None if self.partitions.layout().is_abandoned(self.index) => Ok(0),
             None => Box::pin(self.send_remotely(command)).await,
         };
         outcome.map_err(|failure| failure.in_group(self.name()))

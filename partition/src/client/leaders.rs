@@ -31,12 +31,18 @@ impl PartitionClient<'_> {
 }
 
 impl Partitions {
+    /// A client for each partition that is not abandoned.
+    pub fn live_clients(&self) -> Vec<PartitionClient<'_>> {
+        let layout = self.layout();
+        layout.live_partitions().map(|at| self.client(at)).collect()
+    }
+
     /// Publishes the control group's newest program to every partition and answers when nothing older can be sent.
     pub async fn fence(&self) -> Result<(), crate::ledger::ProposeError> {
         let epoch = self.control.read().epoch().0;
         let since = Instant::now();
         let mut raised = Vec::new();
-        for client in self.clients() {
+        for client in self.live_clients() {
             raised.push(self.raise_floor(client, epoch, since));
         }
         futures::future::try_join_all(raised).await.map(|_| ())
@@ -94,6 +100,9 @@ impl Partitions {
 
     /// Has the partition's leader count and hold its rooms.
     pub async fn hold_rooms(&self, at: usize, count: Count) -> Result<Counted, Uncounted> {
+        if self.layout().is_abandoned(at) {
+            return Ok(Counted::default());
+        }
         let Some(partition) = self.client(at).leader_here() else {
             return self.transport.hold_rooms(at, count).await;
         };
@@ -122,7 +131,7 @@ impl Partitions {
     /// Syncs this node's replicas and checks the other partitions' leaders, so that what is counted next is evidence.
     /// Returns the names of the partitions for which that failed.
     pub async fn sync_all(&self) -> Vec<String> {
-        let clients = self.clients();
+        let clients = self.live_clients();
         let mut syncing = Vec::new();
         for client in &clients {
             syncing.push(self.is_readable(*client));

@@ -39,6 +39,14 @@ impl Store {
         }
     }
 
+    /// Whether anything of a group was applied here. A new replica can have a log without that. Blocks briefly.
+    ///
+    /// # Errors
+    /// The database cannot be read.
+    pub fn has_state(&self, group: GroupId) -> Result<bool, Fatal> {
+        Ok(self.shared.db.applied(group)?.last.is_some())
+    }
+
     /// Erases a group's log, state and snapshots. The group can be started again, to be added as a learner.
     ///
     /// First call [`crate::Group::release`], then confirm that a leader of this node's term or a later one does not

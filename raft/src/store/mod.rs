@@ -102,6 +102,14 @@ pub(crate) struct Shared {
 }
 
 impl Store {
+    /// Whether `dir` has a store, so that [`Store::open`] would not create one.
+    ///
+    /// # Errors
+    /// The directory cannot be read.
+    pub fn exists(dir: &Path) -> std::io::Result<bool> {
+        dir.join(DATABASE).try_exists()
+    }
+
     /// Opens or creates the store in `dir`, and checks it against what was promised. Blocks, for
     /// seconds after an unclean stop.
     ///

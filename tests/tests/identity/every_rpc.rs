@@ -65,7 +65,7 @@ const EXPECTED: [(&str, Reach, &str); 11] = [
         "admin",
         Reach::Nothing,
         "CreateToken ListTokens RotateToken RevokeToken RevokeCredential SetSource DeleteSource RotateSigningKey \
-         ApplyPlan RemoveNode Backup",
+         ApplyPlan RemoveNode AbandonRegion Backup",
     ),
     ("", Reach::Nothing, "Enroll"),
 ];

@@ -12,15 +12,17 @@ use serde::Deserialize;
 use crate::exit::{Code, Failure};
 use crate::operator::output::Output;
 use crate::render::audit::{self as render, Chain};
+use crate::render::text::clean;
 
 /// Longest line that is read; an entry's texts are far below.
 const LINE_BYTES_MAX: u64 = 4 << 20;
 
 /// Reads the files, oldest first, and shows whether each chain holds across them.
 pub fn run(files: &[PathBuf], out: Output) -> Result<(), Failure> {
-    let chains = Log::of(files)?.end();
+    let log = Log::of(files)?;
+    let (partial, chains) = (log.partial(), log.end());
     out.show(&chains, |chains, look| render::chains(chains, look))?;
-    verdict(&names(files), &chains)
+    verdict(&names(files), &chains).and(super::complete(partial))
 }
 
 /// The files, for messages.
@@ -35,6 +37,15 @@ pub struct Log {
     readings: BTreeMap<String, Reading>,
     /// Exports that have been read to their end.
     exports: usize,
+    /// The first file that says that it is partial.
+    partial: Option<String>,
+}
+
+/// The last line of a partial export.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Partial {
+    partial: String,
 }
 
 /// One line of the export.
@@ -96,7 +107,10 @@ impl Log {
             if bytes as u64 == LINE_BYTES_MAX {
                 return Err(not_read("line is too long to be an audit log entry"));
             }
-            if !line.trim().is_empty() {
+            if let Ok(Partial { partial }) = serde_json::from_str(&line) {
+                self.partial
+                    .get_or_insert_with(|| clean(&format!("{name} lacks entries: {partial}")));
+            } else if !line.trim().is_empty() {
                 self.take(&line).map_err(|why| {
                     not_read(&why).hint("use a file created by `muster audit export`")
                 })?;
@@ -119,10 +133,19 @@ impl Log {
         Ok(())
     }
 
-    /// Marks the chains that the current export lacks. The server's log has an entry of every chain that ever had one.
-    pub fn expect_every_chain(&mut self) {
-        let lacking = self.readings.values_mut();
-        for reading in lacking.filter(|reading| reading.export != self.exports) {
+    /// Why the files are partial, if one is.
+    pub fn partial(&self) -> Option<String> {
+        self.partial.clone()
+    }
+
+    /// Marks the chains that the current export lacks. The server's log has an entry of every chain that ever had one,
+    /// except for the `abandoned` groups.
+    pub fn expect_every_chain(&mut self, abandoned: &[String]) {
+        let lacking = self
+            .readings
+            .iter_mut()
+            .filter(|(group, _)| !abandoned.contains(group));
+        for (_, reading) in lacking.filter(|(_, reading)| reading.export != self.exports) {
             reading.fail("the server has no entries of this group".to_owned());
         }
     }

@@ -1,17 +1,20 @@
 //! The cluster itself: its status, plans, nodes that leave, backups.
 
+mod recovery;
 mod regions;
 mod status;
 
 use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
 
 use fleet::digest::Digest;
 use fleet::governance::actor::Act;
 use fleet::wording::plural;
 use proto::api::cluster_service_server::ClusterService;
 use proto::api::{
-    ApplyPlanRequest, BackupHeader, BackupPart, BackupRequest, Cluster, ClusterPlan,
-    ClusterProgress, GetClusterRequest, PlanClusterRequest, RemoveNodeRequest, RemoveNodeResponse,
+    AbandonRegionRequest, AbandonRegionResponse, ApplyPlanRequest, BackupHeader, BackupPart,
+    BackupRequest, Cluster, ClusterPlan, ClusterProgress, GetClusterRequest, PlanClusterRequest,
+    RemoveNodeRequest, RemoveNodeResponse,
 };
 use proto::store;
 use raft::NodeId;
@@ -19,12 +22,23 @@ use state::layout::group_name;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
-use super::{Api, not_stored, short};
-use crate::backup::send;
+use super::{Api, heavy, not_stored, short};
+use crate::backup::{self, send};
 use crate::cluster::members::{self, Found};
-use crate::cluster::plan;
+use crate::cluster::{abandon, lost_members, plan};
 use crate::control::IDENTITY_KEY;
 use crate::ledger::{act, entry, now_ms, once, put, table};
+
+/// How long a plan waits for groups that can elect a leader, and how often it checks.
+const ELECTIONS: Duration = Duration::from_secs(15);
+const POLL: Duration = Duration::from_millis(250);
+
+/// What the nodes report, in the forms that the planner and operators need.
+struct Survey {
+    found: Vec<Found>,
+    state: plan::Cluster,
+    status: Cluster,
+}
 
 #[tonic::async_trait]
 impl ClusterService for Api {
@@ -33,16 +47,9 @@ impl ClusterService for Api {
         request: Request<GetClusterRequest>,
     ) -> Result<Response<Cluster>, Status> {
         self.actor(&request, Act::Read)?;
-        let node = &self.node;
-        let described = members::find(node).await;
-        let state = members::state(node, &described);
-        let names: Vec<String> = state.groups.keys().copied().map(group_name).collect();
-        let names: BTreeMap<u32, &str> = (0..).zip(names.iter().map(String::as_str)).collect();
-        let name = node.cluster.as_ref().map(|c| c.config.name.clone());
-        let mut cluster = status::view(name.unwrap_or_default(), &described, &names);
-        cluster.answered_by = node.id().0;
-        cluster.remarks = self.too_few(&described);
-        regions::describe(&mut cluster, &state);
+        let mut cluster = self.survey().await.status;
+        let advice = recovery::advice(&cluster);
+        cluster.remarks.splice(..0, advice);
         Ok(Response::new(cluster))
     }
 
@@ -51,8 +58,11 @@ impl ClusterService for Api {
         request: Request<PlanClusterRequest>,
     ) -> Result<Response<ClusterPlan>, Status> {
         self.actor(&request, Act::Read)?;
-        let found = members::find(&self.node).await;
-        let state = members::state(&self.node, &found);
+        let Survey {
+            found,
+            state,
+            status,
+        } = self.survey_after_elections().await;
         let steps = plan::plan(&state);
         let leaderless = state
             .groups
@@ -61,12 +71,14 @@ impl ClusterService for Api {
         let silent = state
             .nodes
             .iter()
-            .filter(|(_, node)| !node.answers && !node.leaves);
+            .filter(|(_, node)| !node.answers && !node.leaves)
+            .filter(|(node, _)| recovery::check_removal(&status, **node).is_ok());
         let remarks = leaderless
             .map(|(group, _)| format!("{} has no leader and is skipped", group_name(*group)))
             .chain(silent.map(|(node, _)| {
                 format!("node {node} is unreachable and keeps its replicas: if it is permanently lost, run `muster cluster remove {node}`")
             }))
+            .chain(recovery::advice(&status))
             .chain(kept_votes(&state, &steps))
             .chain(self.too_few(&found))
             .chain(regions::remarks(&state));
@@ -74,6 +86,7 @@ impl ClusterService for Api {
             id: plan_id(&steps),
             steps: steps.iter().map(ToString::to_string).collect(),
             remarks: remarks.collect(),
+            undrained: plan::undrained(&state),
         }))
     }
 
@@ -87,14 +100,14 @@ impl ClusterService for Api {
         let asked = request.into_inner().plan;
         // Two would undo each other's steps. This node says that it is at it before it asks whether another one is.
         let alone = self.node.arranging.clone().try_acquire_owned();
-        let found = members::find(&self.node).await;
+        let Survey { found, state, .. } = self.survey_after_elections().await;
         let mut others = found.iter().filter(|other| other.id != self.node.id().0);
         let (Ok(alone), false) = (alone, others.any(Found::is_arranging)) else {
             return Err(Status::resource_exhausted(
                 "another plan is being applied: wait for it to finish, then run `muster cluster plan`",
             ));
         };
-        let steps = plan::plan(&members::state(&self.node, &found));
+        let steps = plan::plan(&state);
         if !asked.is_empty() && asked != plan_id(&steps) {
             return Err(Status::failed_precondition(
                 "the plan has changed: review it with `muster cluster plan`, then apply it",
@@ -163,9 +176,14 @@ impl ClusterService for Api {
         let node = &self.node;
         let voters = node.control_ledger.group().status().voters;
         let votes = voters.contains(&NodeId(request.node));
+        let status = self.survey().await.status;
         self.decide(&key, |documents| {
-            members::removal(documents, request.node, votes, &actor, &request.reason)
-                .map(|entry| (entry, ()))
+            let entry = members::removal(documents, request.node, votes, &actor, &request.reason)?;
+            if entry.is_some() {
+                recovery::check_removal(&status, request.node)
+                    .map_err(Status::failed_precondition)?;
+            }
+            Ok((entry, ()))
         })
         .await?;
         let found = members::find(node).await;
@@ -174,6 +192,29 @@ impl ClusterService for Api {
             .any(|found| found.id == request.node && found.says.is_some());
         let remarks = self.too_few(&found);
         Ok(Response::new(RemoveNodeResponse { answers, remarks }))
+    }
+
+    async fn abandon_region(
+        &self,
+        request: Request<AbandonRegionRequest>,
+    ) -> Result<Response<AbandonRegionResponse>, Status> {
+        let actor = self.actor(&request, Act::ManageCluster)?;
+        let request = request.into_inner();
+        short("region", &request.region)?;
+        short("reason", &request.reason)?;
+        let Survey { state, status, .. } = self.survey().await;
+        let Some(region) = recovery::lost_region(&status, &state.layout, &request.region)? else {
+            return Ok(Response::new(AbandonRegionResponse::default()));
+        };
+        let lost = abandon::Abandonment {
+            region,
+            cluster: &state,
+            remaining: heavy::run(|| lost_members::outside(&self.node, region)),
+            actor: &actor,
+            reason: &request.reason,
+        };
+        let response = self.decide("", |documents| lost.entry(documents)).await?;
+        Ok(Response::new(response))
     }
 
     type BackupStream = ReceiverStream<Result<BackupPart, Status>>;
@@ -189,6 +230,14 @@ impl ClusterService for Api {
                 "another backup is in progress: wait for it to finish",
             ));
         };
+        let Survey { state, status, .. } = self.survey().await;
+        let is_missing = |partition: usize| {
+            let name = state::layout::partition_name(partition);
+            let mut groups = status.groups.iter();
+            groups.any(|group| group.name == name && !status::has_quorum(group))
+        };
+        let allow_partial = request.get_ref().allow_partial;
+        let contents = backup::contents(&state.layout, |at| allow_partial && is_missing(at));
         let at_ms = now_ms();
         let fresh = uuid::Uuid::new_v4();
         // Who reads everything is written down before anything is read. A process alone has an id from its first backup on.
@@ -207,7 +256,12 @@ impl ClusterService for Api {
                     None => vec![put(table::IDENTITY, IDENTITY_KEY, 0, &identity)],
                 };
                 let object = format!("cluster/{}", hex::encode(&identity.id));
-                let acts = vec![act(&actor, "cluster.backup", object, String::new())];
+                let acts = vec![act(
+                    &actor,
+                    "cluster.backup",
+                    object,
+                    backup::without(&contents),
+                )];
                 Ok((Some(entry(writes, acts)), identity))
             })
             .await?;
@@ -217,16 +271,54 @@ impl ClusterService for Api {
             name: name.unwrap_or_default(),
             incarnation: identity.incarnation,
             at_ms,
-            version: env!("CARGO_PKG_VERSION").to_owned(),
-            groups: send::groups(&node),
+            ..contents
         };
         let (to, parts) = tokio::sync::mpsc::channel(send::WAITING);
-        tokio::spawn(send::send(node, header, alone, to));
+        tokio::spawn(send::send(node, state.layout, header, alone, to));
         Ok(Response::new(ReceiverStream::new(parts)))
     }
 }
 
 impl Api {
+    async fn survey(&self) -> Survey {
+        let node = &self.node;
+        let found = members::find(node).await;
+        let state = members::state(node, &found);
+        let names: Vec<_> = state
+            .groups
+            .keys()
+            .map(|id| (*id, group_name(*id)))
+            .collect();
+        let names: BTreeMap<u32, &str> = names
+            .iter()
+            .map(|(id, name)| (*id, name.as_str()))
+            .collect();
+        let name = node.cluster.as_ref().map(|c| c.config.name.clone());
+        let mut status = status::view(name.unwrap_or_default(), &found, &names);
+        status.answered_by = node.id().0;
+        status.remarks = self.too_few(&found);
+        regions::describe(&mut status, &state);
+        Survey {
+            found,
+            state,
+            status,
+        }
+    }
+
+    /// A plan skips groups without a leader, so one made just after a node died would leave replicas on it.
+    async fn survey_after_elections(&self) -> Survey {
+        let began = Instant::now();
+        loop {
+            let survey = self.survey().await;
+            let is_electing =
+                |group: &proto::api::ClusterGroup| group.leader == 0 && status::has_quorum(group);
+            if !survey.status.groups.iter().any(is_electing) || began.elapsed() > ELECTIONS {
+                return survey;
+            }
+            tokio::time::sleep(POLL).await;
+        }
+    }
+
     /// What a cluster of so few nodes does not survive.
     fn too_few(&self, found: &[Found]) -> Vec<String> {
         let staying = found.iter().filter(|node| !node.leaves).count();

@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::wording::plural;
 use proto::api::{Cluster, ClusterGroup, ClusterRegion};
-use state::layout::{REGIONS_MAX, Region};
+use state::layout::{REGIONS_MAX, Region, partition_name};
 
+use super::status::has_quorum;
 use crate::cluster::plan;
 use crate::local::group_of;
 
@@ -26,11 +27,17 @@ pub(super) fn describe(cluster: &mut Cluster, state: &plan::Cluster) {
         3,
     ));
     for region in state.layout.regions() {
-        let groups = cluster.groups.iter_mut().skip(region.partitions.start + 1);
+        let first = partition_name(region.partitions.start);
+        let groups = cluster
+            .groups
+            .iter_mut()
+            .skip_while(|group| group.name != first);
+        let mut partitions_without_quorum = 0;
         let (nodes, mut available_partitions) = (storing(state, &region.name).count(), 0);
         for group in groups.take(region.partitions.len()) {
             group.region.clone_from(&region.name);
             available_partitions += u32::from(group.leader != 0);
+            partitions_without_quorum += u32::from(!has_quorum(group));
             let lacks = lacks_voters(Some(group), nodes, region.replication_factor);
             under_replicated += usize::from(lacks);
         }
@@ -39,8 +46,14 @@ pub(super) fn describe(cluster: &mut Cluster, state: &plan::Cluster) {
             partitions: region.partitions.len() as u32,
             replication_factor: region.replication_factor as u32,
             available_partitions,
+            partitions_without_quorum,
         });
     }
+    let abandoned = state.layout.abandoned();
+    let partitions = abandoned
+        .iter()
+        .flat_map(|region| region.partitions.clone());
+    cluster.abandoned_groups = partitions.map(partition_name).collect();
     if under_replicated > 0 {
         cluster.waits_for.push(format!(
             "{} to have more voters, in order to survive the loss of a disk: `muster cluster apply`",
@@ -52,7 +65,15 @@ pub(super) fn describe(cluster: &mut Cluster, state: &plan::Cluster) {
         .iter()
         .filter(|n| !n.leaves && !n.control_only);
     let named = nodes.map(|node| &node.region);
-    let named = named.chain(cluster.gateways.iter().map(|gateway| &gateway.region));
+    // A gateway that outlives its region is idle, and the cluster is complete without it.
+    let gateways = cluster.gateways.iter().map(|gateway| &gateway.region);
+    let (idle, served): (BTreeSet<_>, BTreeSet<_>) = gateways.partition(|name| {
+        state.layout.region(name).is_none() && abandoned.iter().any(|region| region.name == **name)
+    });
+    cluster.remarks.extend(idle.into_iter().map(|name| {
+        format!("region {name} was abandoned, so its gateways refuse agents: stop them, or start new nodes with `--region {name}` and run `muster cluster apply`")
+    }));
+    let named = named.chain(served);
     let missing: BTreeSet<&String> = named
         .filter(|name| state.layout.region(name).is_none())
         .collect();
@@ -96,10 +117,15 @@ pub(super) fn remarks(state: &plan::Cluster) -> Vec<String> {
             ));
         }
     }
-    if regions.len() > 1 {
+    let sites: BTreeSet<&str> = state.staying().map(|node| state.region_of(node)).collect();
+    if regions.len() > 1 || sites.len() > 2 {
+        let fix = match sites.len() {
+            0..=2 => "put nodes in three regions, then",
+            _ => "run",
+        };
         remarks.extend(control_majority(state).map(|region| {
             format!(
-                "region {region} has a majority of the control voters, so losing it blocks all changes: put nodes in three regions, then `muster cluster apply`"
+                "region {region} has a majority of the control voters, so losing it blocks all changes: {fix} `muster cluster apply`"
             )
         }));
     }

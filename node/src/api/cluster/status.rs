@@ -25,6 +25,11 @@ pub(super) fn view(name: String, found: &[Found], names: &BTreeMap<u32, &str>) -
             .as_ref()
             .map(|says| says.version.clone())
             .unwrap_or_default(),
+        commit: node
+            .says
+            .as_ref()
+            .map(|says| says.commit.clone())
+            .unwrap_or_default(),
         running_ms: node.says.as_ref().map_or(0, |says| says.running_ms),
         leaves: node.leaves,
         slow: node.says.as_ref().is_some_and(|says| says.slow),
@@ -245,8 +250,13 @@ fn silent(node: &ClusterNode) -> String {
     )
 }
 
-/// What a group waits for.
-fn lacks(group: &ClusterGroup) -> Option<String> {
+/// Whether enough of a group's voters are reachable for it to have a leader.
+pub(super) fn has_quorum(group: &ClusterGroup) -> bool {
+    !group.replicas.is_empty() && lacking_voters(group).is_none()
+}
+
+/// The number of voters and of reachable voters, if those are no majority.
+fn lacking_voters(group: &ClusterGroup) -> Option<(usize, usize)> {
     let all: Vec<u64> = group
         .replicas
         .iter()
@@ -258,15 +268,23 @@ fn lacks(group: &ClusterGroup) -> Option<String> {
         before => [before, group.voters_after.as_slice()],
     };
     let answers = |node: &&u64| group.replicas.iter().any(|r| r.node == **node && r.answers);
-    for voters in halves {
-        let (quorum, answer) = (voters.len() / 2 + 1, voters.iter().filter(answers).count());
-        if answer < quorum && !voters.is_empty() {
-            return Some(format!(
-                "{} to have {quorum} of its {} voters, of which {answer} are reachable: it accepts no writes until then",
-                group.name,
-                voters.len()
-            ));
-        }
+    let mut counts = halves
+        .into_iter()
+        .map(|voters| (voters.len(), voters.iter().filter(answers).count()));
+    counts.find(|(voters, answer)| *voters > 0 && *answer <= voters / 2)
+}
+
+/// What a group waits for.
+fn lacks(group: &ClusterGroup) -> Option<String> {
+    if group.replicas.is_empty() {
+        return Some(format!("{} to have a reachable replica", group.name));
+    }
+    if let Some((voters, answer)) = lacking_voters(group) {
+        return Some(format!(
+            "{} to have {} of its {voters} voters, of which {answer} are reachable: it accepts no writes until then",
+            group.name,
+            voters / 2 + 1
+        ));
     }
     if group.leader == 0 {
         return Some(format!(

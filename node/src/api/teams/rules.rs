@@ -149,7 +149,7 @@ pub(super) fn of(method: &str) -> Option<(Act, Rule)> {
         | "RemoveWebhook" | "TestWebhook" => (Edit, FleetOnly),
         "CreateToken" | "ListTokens" | "RotateToken" | "RevokeToken" | "RevokeCredential" | "SetSource"
         | "DeleteSource" | "RotateSigningKey" => (ManageTokens, FleetOnly),
-        "ApplyPlan" | "RemoveNode" | "Backup" => (ManageCluster, FleetOnly),
+        "ApplyPlan" | "RemoveNode" | "AbandonRegion" | "Backup" => (ManageCluster, FleetOnly),
         _ => return None,
     })
 }

@@ -1,0 +1,166 @@
+//! The entry that abandons a region. Pure.
+//!
+//! The region's partition indexes are never reused, and no node reads, starts or routes to them again. An old node that
+//! returns therefore has nothing to contribute, whatever its disk holds.
+
+use fleet::wording::plural;
+use proto::api::AbandonRegionResponse;
+use proto::store::{ClusterNode, Entry};
+use state::layout::{Layout, Region, partition_name, region_key};
+use tonic::Status;
+
+use super::lost_members::{self, Remaining};
+use super::plan;
+use crate::control::Documents;
+use crate::ledger::{act, put, table};
+
+/// Releases with this version prefix would keep waiting for the abandoned partitions.
+const TOO_OLD: &str = "0.1.";
+
+pub struct Abandonment<'a> {
+    pub region: &'a Region,
+    pub cluster: &'a plan::Cluster,
+    /// The members of rollouts outside the region.
+    pub remaining: Remaining,
+    pub actor: &'a str,
+    pub reason: &'a str,
+}
+
+impl Abandonment<'_> {
+    /// No entry: a concurrent call has abandoned the region.
+    pub fn entry(
+        &self,
+        documents: &Documents,
+    ) -> Result<(Option<Entry>, AbandonRegionResponse), Status> {
+        let Abandonment {
+            region,
+            actor,
+            reason,
+            ..
+        } = *self;
+        if Layout::of(documents, false).is_abandoned(region.partitions.start) {
+            return Ok((None, AbandonRegionResponse::default()));
+        }
+        let (mut entry, halted_rollouts) = lost_members::entry(documents, &self.remaining, actor);
+        let mut removed_nodes = Vec::new();
+        for known in documents
+            .nodes
+            .values()
+            .filter(|known| !known.value.removed)
+        {
+            let id = known.value.id;
+            // A reachable node stays: the control group may need its vote, and the region can be created on it again.
+            if self.cluster.responds(id) || self.cluster.region_of(id) != region.name {
+                check_version(&known.value)?;
+                continue;
+            }
+            let removed = ClusterNode {
+                removed: true,
+                ..ClusterNode::clone(&known.value)
+            };
+            entry
+                .writes
+                .push(put(table::NODE, id.to_be_bytes(), known.version, &removed));
+            let detail = format!("region {} was abandoned", region.name);
+            entry
+                .acts
+                .push(act(actor, "node.remove", format!("node/{id}"), detail));
+            removed_nodes.push(id);
+        }
+        let abandoned = region.to_abandoned();
+        let key = region_key(abandoned.first_partition);
+        // The first region of an old cluster has no document.
+        let version = documents.regions.get(&key).map_or(0, |known| known.version);
+        entry
+            .writes
+            .push(put(table::REGION, key, version, &abandoned));
+        let detail = format!(
+            "{} from {} discarded: {reason}",
+            plural(abandoned.partitions.into(), "partition"),
+            partition_name(region.partitions.start)
+        );
+        entry.acts.insert(
+            0,
+            act(
+                actor,
+                "region.abandon",
+                format!("region/{}", region.name),
+                detail,
+            ),
+        );
+        let response = AbandonRegionResponse {
+            partitions: region.partitions.clone().map(partition_name).collect(),
+            removed_nodes,
+            halted_rollouts,
+        };
+        Ok((Some(entry), response))
+    }
+}
+
+fn check_version(node: &ClusterNode) -> Result<(), Status> {
+    match node.version.starts_with(TOO_OLD) {
+        true => Err(Status::failed_precondition(format!(
+            "node {} runs version {}, which does not support abandoned regions: upgrade or remove it first",
+            node.id, node.version
+        ))),
+        false => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use prost::Message;
+    use proto::store::Placement;
+
+    use super::*;
+
+    /// Abandons the first region, in which node 1 is down and node 2 is up. Node 3 is down in another region.
+    fn abandon(versions: [&str; 3]) -> Result<AbandonRegionResponse, Status> {
+        let (mut documents, mut cluster) = (Documents::default(), plan::Cluster::default());
+        for (id, version) in (1u64..).zip(versions) {
+            let node = ClusterNode {
+                id,
+                version: version.to_owned(),
+                ..ClusterNode::default()
+            };
+            documents.take(
+                table::NODE,
+                &id.to_be_bytes(),
+                Some((1, node.encode_to_vec())),
+            );
+            let state = plan::NodeState {
+                answers: id == 2,
+                leaves: false,
+                hands_over: false,
+            };
+            cluster.nodes.insert(id, state);
+        }
+        let elsewhere = Placement {
+            region: "us".to_owned(),
+            ..Placement::default()
+        };
+        cluster.placements.insert(3, elsewhere);
+        let abandonment = Abandonment {
+            region: &cluster.layout.regions()[0],
+            cluster: &cluster,
+            remaining: Remaining::default(),
+            actor: "ana",
+            reason: "fire",
+        };
+        Ok(abandonment.entry(&documents)?.1)
+    }
+
+    #[test]
+    fn only_the_unreachable_nodes_of_the_region_are_removed_and_the_others_must_be_upgraded() {
+        let abandoned = abandon(["0.1.0", "0.2.0", "0.10.0"]).unwrap();
+        assert_eq!(
+            (abandoned.removed_nodes, abandoned.partitions.len()),
+            (vec![1], 8)
+        );
+        let refused = abandon(["0.2.0", "0.2.0", "0.1.0"]).unwrap_err();
+        assert!(
+            refused.message().starts_with("node 3 runs version 0.1.0"),
+            "{refused}"
+        );
+    }
+}

@@ -1,0 +1,147 @@
+//! Adjusts open rollouts to the permanent loss of partitions, by an abandonment or the restore of a partial backup.
+//!
+//! The controller decides nothing until it has counted as many members as a rollout's document says.
+
+use std::collections::BTreeMap;
+
+use fleet::rollout::State;
+use fleet::wording::plural;
+use proto::store::{self, Entry};
+use serde::{Deserialize, Serialize};
+use state::control::rollout_state;
+use state::layout::Region;
+
+use crate::client::Query;
+use crate::control::Documents;
+use crate::controller::set_state;
+use crate::inventory::Index;
+use crate::ledger::{self, act, put, table};
+use crate::local::Node;
+use crate::partition::Partition;
+
+const NO_CANARY: &str =
+    "all its canaries were in an abandoned region, so resuming skips their waves";
+
+/// Members by rollout ID and role index.
+#[derive(Default, Serialize, Deserialize)]
+pub struct Remaining(BTreeMap<String, BTreeMap<u32, Members>>);
+
+#[derive(Clone, Copy, Default, Serialize, Deserialize)]
+struct Members {
+    count: u64,
+    /// The first wave with a member whose config changes.
+    first_wave: Option<u32>,
+}
+
+impl Members {
+    fn add(&mut self, other: Members) {
+        self.count += other.count;
+        self.first_wave = self.first_wave.into_iter().chain(other.first_wave).min();
+    }
+}
+
+impl Remaining {
+    /// The members in one partition.
+    pub fn of(index: &Index) -> Self {
+        let mut remaining = Remaining::default();
+        for (rollout, list) in &index.read().lists {
+            let roles = remaining.0.entry(rollout.clone()).or_default();
+            for (_, member) in list.iter() {
+                roles.entry(member.role).or_default().add(Members {
+                    count: 1,
+                    first_wave: (!member.unchanged).then_some(member.wave),
+                });
+            }
+        }
+        remaining
+    }
+
+    pub fn add(&mut self, other: Remaining) {
+        for (rollout, roles) in other.0 {
+            let sum = self.0.entry(rollout).or_default();
+            for (role, members) in roles {
+                sum.entry(role).or_default().add(members);
+            }
+        }
+    }
+
+    fn get(&self, rollout: &str, role: usize) -> Members {
+        let found = self
+            .0
+            .get(rollout)
+            .and_then(|roles| roles.get(&(role as u32)));
+        found.copied().unwrap_or_default()
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct CountRemaining;
+
+crate::client::register!(CountRemaining, "count_remaining");
+
+impl Query for CountRemaining {
+    type Reply = Remaining;
+
+    fn run(&self, partition: &Partition) -> Remaining {
+        Remaining::of(partition.index())
+    }
+}
+
+/// The members in the readable partitions of the other regions. Blocks.
+pub fn outside(node: &Node, region: &Region) -> Remaining {
+    let layout = node.layout();
+    let others = layout
+        .live_partitions()
+        .filter(|at| !region.partitions.contains(at));
+    let queries: Vec<_> = others.map(|at| (at, CountRemaining)).collect();
+    let mut remaining = Remaining::default();
+    for reply in node.scatter(&queries).into_iter().flatten() {
+        remaining.add(reply);
+    }
+    remaining
+}
+
+/// Lowers the member counts of open rollouts. Also returns the rollouts that it halts: an empty wave passes, so they
+/// would continue with an untested revision.
+pub fn entry(documents: &Documents, remaining: &Remaining, actor: &str) -> (Entry, Vec<String>) {
+    let (mut writes, mut acts, mut halted) = (vec![], vec![], vec![]);
+    for (id, doc) in &documents.rollouts {
+        let state = rollout_state(doc.value.state());
+        let revision = documents.revision(&doc.value.family, doc.value.to);
+        let Some(revision) = revision.filter(|_| doc.value.prepared && !state.is_final()) else {
+            continue;
+        };
+        let mut rollout = store::Rollout::clone(&doc.value);
+        let (mut lost, mut is_untested) = (0, false);
+        for role in &mut rollout.roles {
+            let index = revision
+                .value
+                .roles
+                .iter()
+                .position(|it| it.name == role.role);
+            let left = index.map(|index| remaining.get(id, index));
+            let Some(left) = left.filter(|left| left.count < role.members) else {
+                continue;
+            };
+            lost += role.members - left.count;
+            role.members = left.count;
+            is_untested |= left
+                .first_wave
+                .is_some_and(|wave| wave >= role.open_waves.max(1));
+        }
+        if lost == 0 {
+            continue;
+        }
+        let object = format!("rollout/{id}");
+        let detail = format!("{} in discarded partitions", plural(lost, "member"));
+        acts.push(act(actor, "rollout.members-lost", object.clone(), detail));
+        if is_untested && matches!(state, State::Running | State::Paused) {
+            set_state(&mut rollout, State::Halted, NO_CANARY);
+            rollout.held_by_person = true;
+            acts.push(act(actor, "rollout.halt", object, NO_CANARY.to_owned()));
+            halted.push(id.clone());
+        }
+        writes.push(put(table::ROLLOUT, id.as_str(), doc.version, &rollout));
+    }
+    (ledger::entry(writes, acts), halted)
+}
