@@ -9,11 +9,17 @@ function names(partitions: UnreadablePartition[], missing: boolean) {
   return [...new Set(named)].join(', ')
 }
 
-export function Unreadable({ partitions = [] }: { partitions: UnreadablePartition[] | undefined }) {
+interface Props {
+  partitions: UnreadablePartition[] | undefined
+  /** What the page lists. */
+  items?: string
+}
+
+export function Unreadable({ partitions = [], items = 'agents' }: Props) {
   if (partitions.length === 0) return null
   const [missing, stale] = [names(partitions, true), names(partitions, false)]
   return (
-    <Notice tone="warn" title={missing ? 'Some agents are left out' : 'Some agents may be out of date'}>
+    <Notice tone="warn" title={missing ? `Some ${items} are left out` : `Some ${items} may be out of date`}>
       {missing && `No replica of ${missing} responds. `}
       {stale && `The data of ${stale} may be out of date. `}
       Check the <Link to="/cluster">cluster</Link>.

@@ -1,10 +1,13 @@
-import { rpc } from '../api/client'
+import { call, rpc } from '../api/client'
 import { useApi } from '../api/query'
 import type { ClusterGateway, ClusterGroup, ClusterNode, ClusterRegion } from '../gen/muster/v1/cluster_pb'
+import { Permission } from '../gen/muster/v1/types_pb'
 import { capitalize, count, duration } from '../model/format'
 import type { Status } from '../model/status'
+import { Action } from '../ui/Action'
 import { Badge, Dot } from '../ui/Badge'
 import { DataTable, type Column } from '../ui/DataTable'
+import { TextField } from '../ui/fields'
 import { Loaded } from '../ui/Loaded'
 import { Notice } from '../ui/Notice'
 import { Card, Page } from '../ui/Page'
@@ -31,11 +34,36 @@ function regionStatus({ partitions, availablePartitions }: ClusterRegion): Statu
   return { label: `${availablePartitions} of ${partitions} partitions available`, tone: 'warn' }
 }
 
+function AbandonRegion({ region }: { region: string }) {
+  return (
+    <Action
+      label="Abandon"
+      variant="danger"
+      title={`Abandon region ${region}`}
+      description="Permanently discards the records and audit entries of all its agents, and removes its unreachable nodes. Do this only if the region is lost for good."
+      permission={Permission.MANAGE_CLUSTER}
+      run={async ({ value }) => {
+        if (value('region') !== region) throw new Error(`Enter ${region} to confirm.`)
+        const { haltedRollouts } = await call(rpc.abandonRegion, { region, reason: value('reason') })
+        const halted = haltedRollouts.map((id) => ` Rollout ${id} has no canary left and is halted.`).join('')
+        return `Abandoned ${region}.${halted} Next, run muster cluster apply.`
+      }}
+    >
+      <TextField label="Name of the region" name="region" required autoFocus />
+      <TextField label="Reason" name="reason" />
+    </Action>
+  )
+}
+
 const REGION_COLUMNS: Column<ClusterRegion>[] = [
   { header: 'Region', cell: ({ name }) => <strong>{name}</strong> },
   { header: 'Status', cell: (region) => <Badge {...regionStatus(region)} /> },
   { header: 'Partitions', layout: 'number', cell: ({ partitions }) => partitions },
   { header: 'Replication factor', layout: 'number', cell: ({ replicationFactor }) => replicationFactor },
+  {
+    header: 'Actions',
+    cell: ({ name, partitionsWithoutQuorum }) => partitionsWithoutQuorum > 0 && <AbandonRegion region={name} />,
+  },
 ]
 
 const NODE_COLUMNS: Column<ClusterNode>[] = [
@@ -47,7 +75,7 @@ const NODE_COLUMNS: Column<ClusterNode>[] = [
       [region, zone].filter(Boolean).join(' / ') + (controlOnly ? ' (no partitions)' : ''),
   },
   { header: 'Address', cell: ({ address }) => address || '–' },
-  { header: 'Version', cell: ({ version }) => version },
+  { header: 'Version', cell: ({ version, commit }) => (commit ? `${version} (${commit})` : version) },
   { header: 'Uptime', cell: ({ answers, runningMs }) => answers && duration(runningMs) },
   { header: 'Groups led', layout: 'number', cell: ({ leads }) => leads },
   { header: 'Replicas', layout: 'number', cell: ({ replicas }) => replicas },

@@ -1,6 +1,7 @@
 import { Link } from 'react-router'
 import { rpc } from '../../api/client'
 import { useApi } from '../../api/query'
+import { Unreadable } from '../../components/Unreadable'
 import type { AuditEntry } from '../../gen/muster/v1/admin_pb'
 import { parseUtc, shortHash, timestamp } from '../../model/format'
 import { paths } from '../../paths'
@@ -62,6 +63,7 @@ export default function AuditPage() {
       untilMs: parseUtc(url.get('until')),
       limit: PAGE_SIZE,
       pageToken: url.get('page'),
+      allowPartial: true,
     },
     { keepPrevious: true },
   )
@@ -84,6 +86,7 @@ export default function AuditPage() {
         <FilterField label="From (UTC)" type="datetime-local" {...filter('since')} />
         <FilterField label="Until (UTC)" type="datetime-local" {...filter('until')} />
       </div>
+      <Unreadable partitions={query.data?.unreadable} items="events" />
       <div className="card">
         <Loaded query={query}>
           {({ entries, nextPageToken }) => (

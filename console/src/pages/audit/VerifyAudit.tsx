@@ -1,7 +1,9 @@
+import { Code } from '@connectrpc/connect'
 import { useQuery } from '@tanstack/react-query'
 import { ShieldCheck } from 'lucide-react'
 import { useState } from 'react'
 import { verifyAudit } from '../../api/client'
+import { errorMessage, hasCode } from '../../api/errors'
 import type { VerifyAuditResponse } from '../../gen/muster/v1/admin_pb'
 import { count, plural, shortHash, sum } from '../../model/format'
 import { Badge } from '../../ui/Badge'
@@ -42,13 +44,19 @@ function Verification({ onClose }: { onClose: () => void }) {
     queryKey: ['verification'],
     async queryFn({ signal }) {
       const chains = []
-      for await (const chain of verifyAudit(signal)) chains.push(chain)
-      return chains
+      try {
+        for await (const chain of verifyAudit(signal)) chains.push(chain)
+        return { chains, unread: undefined }
+      } catch (error) {
+        // The server names unreadable partitions after it has sent all other chains.
+        if (chains.length === 0 || !hasCode(error, Code.Unavailable)) throw error
+        return { chains, unread: errorMessage(error) }
+      }
     },
     gcTime: 0,
     refetchOnWindowFocus: false,
   })
-  const heads = query.data?.map(({ group, entries, head, intact }) => ({
+  const heads = query.data?.chains.map(({ group, entries, head, intact }) => ({
     group,
     entries: String(entries),
     head,
@@ -62,10 +70,15 @@ function Verification({ onClose }: { onClose: () => void }) {
         a whole.
       </p>
       <Loaded query={query}>
-        {(chains) => (
+        {({ chains, unread }) => (
           <>
+            {unread && (
+              <Notice tone="warn" title="Some chains were not verified">
+                {unread}
+              </Notice>
+            )}
             {chains.every(({ intact }) => intact) ? (
-              <Notice tone="ok" title="The audit log is intact">
+              <Notice tone="ok" title={unread ? 'The other chains are intact' : 'The audit log is intact'}>
                 Verified {plural(sum(chains.map(({ entries }) => entries)), 'entry', 'entries')} in{' '}
                 {plural(chains.length, 'chain')}.
               </Notice>
