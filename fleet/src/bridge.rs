@@ -40,9 +40,11 @@ pub enum Sender {
     OtherFamily,
 }
 
-/// Why a config map is not sent to a bridge.
+/// Why a config map is not sent to an agent that is no collector.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Obstacle {
+    /// The agent is an application: see [`crate::sdk`].
+    Sdk,
     NotResources,
     Unlisted,
     WouldDelete(Vec<String>),
@@ -124,6 +126,9 @@ impl Managed {
 impl fmt::Display for Obstacle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Obstacle::Sdk => {
+                f.write_str("it is an application with an OpenTelemetry SDK, not a collector")
+            }
             Obstacle::NotResources => f.write_str(
                 "it is an opamp-bridge, and the config is not a set of OpenTelemetryCollector resources",
             ),

@@ -6,6 +6,7 @@
 
 pub mod digest;
 pub mod duration;
+pub mod sdk;
 pub mod selector;
 pub mod wording;
 

@@ -250,7 +250,9 @@ impl Exclusion {
             Exclusion::DoesNotAccept => {
                 "it does not accept remote configuration: allow it in the supervisor's capabilities"
             }
-            Exclusion::ManyCollectors => "it is an opamp-bridge that cannot be sent this config",
+            Exclusion::ManyCollectors => {
+                "it is an opamp-bridge or an SDK, and cannot be sent this config"
+            }
             Exclusion::LacksComponents => {
                 "its build lacks a component that the config needs: upgrade the collector"
             }

@@ -7,7 +7,7 @@ use fleet::digest::Digest;
 use fleet::family::ConfigMap;
 use fleet::program::{Desired, Program, ProgramRole, Reason};
 use fleet::selector::Facts;
-use proto::opamp::{AgentConfigObject, AgentToServer};
+use proto::opamp::{AgentCapabilities, AgentConfigObject, AgentToServer};
 use proto::store;
 
 use crate::inventory::{RecordFacts, Row, owner};
@@ -117,8 +117,18 @@ pub(crate) fn managed(agent: &store::Agent) -> Option<Managed> {
     Some(managed)
 }
 
-/// Whether the agent is a bridge that must not be sent what is desired.
+/// See [`fleet::sdk::is_sdk`].
+pub(crate) fn is_sdk(agent: &store::Agent) -> bool {
+    let lists_components =
+        agent.capabilities & AgentCapabilities::ReportsAvailableComponents as u64 != 0;
+    agent.bridge.is_none() && fleet::sdk::is_sdk(&RecordFacts(agent), lists_components)
+}
+
+/// Whether the agent is an SDK, or a bridge that must not be sent what is desired.
 pub(crate) fn withholds(agent: &store::Agent, program: &Program, desired: &Desired) -> bool {
+    if is_sdk(agent) {
+        return desired.delivery.is_some();
+    }
     let is_bridge = attribute(agent, "service.name") == SERVICE
         || RecordFacts(agent).label("service.name") == Some(SERVICE);
     is_bridge && {
@@ -132,21 +142,24 @@ pub(crate) fn withholds(agent: &store::Agent, program: &Program, desired: &Desir
     }
 }
 
-/// Why a row is not sent what is desired. `None` for any agent but a bridge.
+/// Why a row is not sent what is desired. `None` for a collector.
 pub fn withheld<S: AsRef<str>>(
     row: &Row,
     program: &Program,
     desired: &Desired<S>,
 ) -> Option<Obstacle> {
+    if row.is_sdk() {
+        return desired.delivery.map(|_| Obstacle::Sdk);
+    }
     let delivery = desired.delivery.filter(|_| row.many_collectors())?;
     let names = program.resources.get(&delivery);
     Managed::obstacle(row.managed(), names, sender(row.owner(), desired))
 }
 
-/// Why a rollout of `family` cannot bring a row to this role of its target. `None` for any agent but a bridge.
+/// Why a rollout of `family` cannot bring a row to this role of its target. `None` for a collector.
 pub fn unfit(row: &Row, program: &Program, family: &str, role: &ProgramRole) -> Option<Obstacle> {
     if !row.many_collectors() {
-        return None;
+        return row.is_sdk().then_some(Obstacle::Sdk);
     }
     let obstacle =
         |hash, sender| Managed::obstacle(row.managed(), program.resources.get(hash), sender);

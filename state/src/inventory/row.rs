@@ -151,6 +151,8 @@ pub struct RowFields {
     #[serde(skip)]
     pub(crate) counted: Answer,
     many_collectors: bool,
+    #[serde(default)]
+    sdk: bool,
     /// Enrolment token.
     #[serde(with = "crate::wire")]
     pub token: Arc<str>,
@@ -284,6 +286,7 @@ impl Row {
             matched: Answer::default(),
             counted: Answer::default(),
             many_collectors,
+            sdk: crate::bridge::is_sdk(agent),
             token: interner.get(&agent.token),
             capabilities: agent.capabilities,
             link: agent.link(),
@@ -446,6 +449,22 @@ impl Row {
     /// One agent for many collectors.
     pub fn many_collectors(&self) -> bool {
         self.many_collectors
+    }
+
+    /// An application with an OpAMP client, which runs no collector config.
+    pub fn is_sdk(&self) -> bool {
+        self.sdk
+    }
+
+    /// Whether its last health report is also what a Supervisor sends as it stops: unhealthy, with no error of the collector.
+    pub fn may_be_stopping(&self) -> bool {
+        !self.healthy && matches!(&*self.health_error, "" | "Supervisor is shutdown")
+    }
+
+    /// Whether it is lost after it reported that its collector was stopping. Over HTTP a Supervisor sends no other goodbye.
+    pub fn has_stopped_cleanly(&self) -> bool {
+        let is_stopping = matches!(&*self.health_status, "StatusStopping" | "StatusStopped");
+        self.link == Link::Lost && is_stopping && self.may_be_stopping()
     }
 
     /// The collectors that a bridge may delete, once it has listed them.
