@@ -11,6 +11,7 @@ pub mod drift;
 pub mod folding;
 pub mod preview;
 pub mod preview_quota;
+pub mod regions;
 pub mod typed;
 
 use std::sync::Arc;

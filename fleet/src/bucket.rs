@@ -87,7 +87,7 @@ pub enum Presence {
     Connected,
     /// Silent for longer.
     Lost,
-    /// Lost after it had converged on its last offer. [`crate::churn`] judges these departures together.
+    /// Lost after it had converged on its last offer, or after a clean stop. [`crate::churn`] judges these departures together.
     Departed,
     /// Said goodbye.
     Left,
@@ -137,6 +137,8 @@ pub struct Sighting<'a> {
     pub healthy: bool,
     /// For how long it has been what `healthy` says.
     pub health_age_ms: u64,
+    /// Set if its bad health may be a clean stop: how old the report must be for `fresh` to prove a later check-in.
+    pub stopping_for_ms: Option<u64>,
     /// Healthy when the offer was made.
     pub was_healthy: bool,
     /// The effective config contradicts what was sent.
@@ -190,13 +192,17 @@ pub fn bucket(s: &Sighting<'_>) -> Bucket {
     progress(s, has_target)
 }
 
-/// The bucket if it was heard lately, and the one if not, whatever `fresh` says: being there is evidence for nothing else
-/// than having converged.
+/// The bucket if it was heard lately, and the one if not, whatever `fresh` says: a recent check-in proves only that
+/// it has converged, or that its bad health was no clean stop.
 pub fn buckets(s: &Sighting<'_>) -> (Bucket, Bucket) {
     let heard = |fresh| bucket(&Sighting { fresh, ..s.clone() });
     let fresh = heard(true);
     let stale = match fresh {
-        Bucket::Converged | Bucket::Returned | Bucket::Pinned | Bucket::Drifted => heard(false),
+        Bucket::Converged
+        | Bucket::Returned
+        | Bucket::Pinned
+        | Bucket::Drifted
+        | Bucket::Failed(Failure::Unhealthy) => heard(false),
         same => same,
     };
     (fresh, stale)
@@ -236,7 +242,14 @@ fn progress(s: &Sighting<'_>, at_goal: bool) -> Bucket {
 /// APPLIED is a timer at the agent, not proof: health and the effective config have to agree.
 fn applied(s: &Sighting<'_>) -> Bucket {
     if !s.healthy {
-        return match (s.was_healthy, s.health_age_ms >= UNHEALTHY_AFTER_MS) {
+        let has_checked_in = s
+            .stopping_for_ms
+            .is_none_or(|ms| s.fresh && s.health_age_ms >= ms);
+        let is_lasting = s.health_age_ms >= UNHEALTHY_AFTER_MS;
+        return match (
+            s.was_healthy,
+            is_lasting && (has_checked_in || !s.was_healthy),
+        ) {
             (_, false) => Bucket::Soaking,
             (true, true) => Bucket::Failed(Failure::Unhealthy),
             (false, true) => Bucket::WasUnhealthy,

@@ -50,6 +50,7 @@ pub struct Mean {
     pub cpu_cores: f64,
     pub rss_bytes: f64,
     pub accepted: f64,
+    /// Without what `debug` and `nop` exporters took.
     pub sent: f64,
     /// Refused by receivers or lost by exporters.
     pub failed: f64,
@@ -69,6 +70,9 @@ pub struct Baseline {
     pub lag: u32,
     /// It accepted data in every interval.
     pub steady: bool,
+    /// The most exporters that were stalled for two intervals in a row.
+    #[serde(default)]
+    pub stalled: u32,
 }
 
 /// One sampled agent.
@@ -118,6 +122,8 @@ pub enum Symptom {
     NoInput,
     Cpu,
     Memory,
+    /// One exporter sends nothing, whatever the others do.
+    Stalled,
 }
 
 /// What one member's samples show.
@@ -230,7 +236,7 @@ impl Mean {
                 cpu_cores: usage.cpu_cores,
                 rss_bytes: usage.rss_bytes as f64,
                 accepted: usage.accepted,
-                sent: usage.sent,
+                sent: usage.exported(),
                 failed: lost(usage),
                 queue_fill: usage.queue_fill,
             };
@@ -274,7 +280,8 @@ impl Baseline {
             .last()
             .filter(|last| last.to_ms + BASELINE_AGE_MS_MAX >= now_ms)?;
         let mean = Mean::of(usage)?;
-        let lags = |usage: &Usage| usage.sent * mean.accepted < usage.accepted * mean.sent / 2.0;
+        let lags =
+            |usage: &Usage| usage.exported() * mean.accepted < usage.accepted * mean.sent / 2.0;
         let runs = usage.split(|usage| !lags(usage));
         let items = usage.iter().map(items).sum();
         Some(Baseline {
@@ -285,6 +292,11 @@ impl Baseline {
             steady: usage.len() > 1
                 && items >= ITEMS_MIN
                 && usage.iter().all(|usage| usage.accepted > 0.0),
+            stalled: (usage
+                .windows(2)
+                .map(|pair| pair[0].stalled.min(pair[1].stalled)))
+            .max()
+            .unwrap_or(last.stalled),
         })
     }
 }
@@ -412,7 +424,7 @@ impl Tally {
         let parts = [
             (self.passed, "fine"),
             (self.failed, "worse"),
-            (self.idle, "idle"),
+            (self.idle, "idle or without an exporter that sends data out"),
             (self.pending, "not updated yet"),
             (self.collecting, "still being measured"),
             (self.no_baseline, "without a baseline"),
@@ -470,6 +482,7 @@ impl Example {
                     m.sent
                 )
             }),
+            Symptom::Stalled => return "an exporter has data and sends none of it".to_owned(),
             Symptom::Dropping => ("accepted data is not sent", |m| {
                 format!("{:.1} of {:.1} items/s", m.sent, m.accepted)
             }),

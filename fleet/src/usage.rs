@@ -25,4 +25,22 @@ pub struct Usage {
     pub failed: f64,
     /// Of the fullest exporter queue at the end of the interval, from 0 to 1.
     pub queue_fill: f64,
+    /// The part of `sent` that went to `debug` and `nop` exporters.
+    #[serde(default)]
+    pub discarded: f64,
+    /// Exporters that sent nothing although they had data, counted once for each signal.
+    #[serde(default)]
+    pub stalled: u32,
+}
+
+impl Usage {
+    /// What left the collector.
+    pub fn exported(&self) -> f64 {
+        let exported = self.sent - self.discarded;
+        // The two rates are rounded separately.
+        match exported > self.sent * 1e-5 {
+            true => exported,
+            false => 0.0,
+        }
+    }
 }

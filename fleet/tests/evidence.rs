@@ -20,6 +20,8 @@ const WELL: Usage = Usage {
     sent: 100.0,
     failed: 0.0,
     queue_fill: 0.0,
+    discarded: 0.0,
+    stalled: 0,
 };
 const IDLE: Usage = Usage {
     accepted: 0.0,
@@ -115,6 +117,43 @@ fn each_way_to_lose_data_fails_the_flow_check() {
         flow(&canary(WELL, &[FILTERED; 3])).summary,
         "1 of 1 updated agent: accepted data is not sent (100.0 of 100.0 items/s before, 0.0 of 100.0 items/s now); \
          control group: 0 of 3 agents not yet updated have such problems"
+    );
+}
+
+#[test]
+fn one_dead_exporter_fails_whatever_its_queue_and_the_other_exporters_do() {
+    let two_exporters = Usage {
+        sent: 200.0,
+        ..WELL
+    };
+    let one_is_dead = Usage {
+        stalled: 1,
+        queue_fill: 0.000_01,
+        ..WELL
+    };
+    let report = flow(&canary(two_exporters, &[one_is_dead; 3]));
+    assert_eq!(failure(&report), Some(Symptom::Stalled));
+    let dead_before = flow(&canary(one_is_dead, &[one_is_dead; 4]));
+    assert_eq!(dead_before.answer, Answer::Pass);
+}
+
+#[test]
+fn what_a_debug_exporter_takes_has_not_left_the_collector() {
+    let only_debug = Usage {
+        discarded: 100.0,
+        ..WELL
+    };
+    let with_debug = Usage {
+        sent: 200.0,
+        ..only_debug
+    };
+    let report = flow(&canary(with_debug, &[only_debug; 3]));
+    assert_eq!(failure(&report), Some(Symptom::Dropping));
+    assert_eq!(flow(&canary(with_debug, &[WELL; 3])).tally.passed, 1);
+    let never_exported = flow(&canary(only_debug, &[only_debug; 4])).summary;
+    assert!(
+        never_exported.starts_with("not verified"),
+        "{never_exported}"
     );
 }
 

@@ -19,6 +19,7 @@ use crate::listen::{Shared, Socket};
 use crate::metrics::Metrics;
 use crate::opamp::{Edge, Ready, http};
 use crate::otlp::{self, Forward, Ingest};
+use crate::saturation::Saturation;
 use crate::session::Sessions;
 use crate::session::exchange::Exchange;
 
@@ -167,7 +168,7 @@ async fn presence<L: Link, A: Access>(
     let period = edge.exchange.limits.presence_every;
     let mut ticks = tokio::time::interval_at(tokio::time::Instant::now() + period, period);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut turned_away = 0;
+    let (mut turned_away, mut saturation) = (0, Saturation::new());
     loop {
         let last = tokio::select! {
             () = stop.cancelled() => true,
@@ -189,7 +190,7 @@ async fn presence<L: Link, A: Access>(
         }
         exchange.link.presence(batch).await;
         let before = std::mem::replace(&mut turned_away, exchange.metrics.refused.for_load());
-        if turned_away > before {
+        if saturation.is_saturated() || turned_away > before {
             exchange.link.turned_away().await;
         }
         exchange.link.introduce(|| exchange.sessions.all()).await;

@@ -24,6 +24,7 @@ mod listen;
 mod opamp;
 mod otlp;
 mod revocation;
+mod saturation;
 mod session;
 mod stream;
 mod tls;

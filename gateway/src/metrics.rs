@@ -136,6 +136,8 @@ pub struct Refused {
     pub unavailable: Counter,
     /// The leader sheds load.
     pub overloaded: Counter,
+    /// The part of `unavailable` for which the leader did not answer in time. Not exposed.
+    pub timed_out: Counter,
 }
 
 // === impl Refused ===
@@ -148,6 +150,7 @@ impl Refused {
             &self.reports,
             &self.connections,
             &self.overloaded,
+            &self.timed_out,
         ];
         counters.into_iter().map(Counter::get).sum()
     }
@@ -324,6 +327,7 @@ impl Refused {
             queue: reason("queue"),
             unavailable: reason("unavailable"),
             overloaded: reason("overloaded"),
+            timed_out: Counter::default(),
         }
     }
 }

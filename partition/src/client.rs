@@ -12,11 +12,12 @@ pub mod rollouts;
 mod transport;
 pub mod wire;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use fleet::program::{Epoch, Program};
+use fleet::rollout::Load;
 use proto::uid::Uid;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -40,6 +41,8 @@ pub struct Partitions {
     pub control: Control,
     transport: Arc<dyn Transport>,
     program: Arc<ArcSwap<Program>>,
+    /// See [`Partitions::without`].
+    left_out: Arc<BTreeSet<usize>>,
 }
 
 /// A read that one partition answers from its own data. Name it with `register!`.
@@ -76,6 +79,11 @@ impl PartitionClient<'_> {
     /// This node's replica, if it is a member of the group.
     pub fn local(&self) -> Option<Arc<Partition>> {
         self.partitions.transport.local(self.index)
+    }
+
+    /// See [`Partitions::without`].
+    pub fn is_left_out(&self) -> bool {
+        self.partitions.left_out.contains(&self.index)
     }
 
     pub fn is_local(&self) -> bool {
@@ -128,6 +136,15 @@ impl Partitions {
             control,
             transport,
             program: Arc::default(),
+            left_out: Arc::default(),
+        }
+    }
+
+    /// A view that also leaves out these partitions. Reads and syncs neither ask them nor count them as missed.
+    pub fn without(&self, partitions: BTreeSet<usize>) -> Self {
+        Partitions {
+            left_out: Arc::new(&partitions | &self.left_out),
+            ..self.clone()
         }
     }
 
@@ -219,6 +236,9 @@ impl Partitions {
                 }
                 continue;
             }
+            if self.client(partition).is_left_out() {
+                continue;
+            }
             if let Some(replica) = self.client(partition).local() {
                 local.push((replica, positions));
                 continue;
@@ -288,6 +308,8 @@ pub struct PartitionInfo {
     /// See [`Partition::is_unconfirmed`].
     #[serde(default)]
     pub unconfirmed: bool,
+    #[serde(default)]
+    pub load: Load,
     pub offer_open_ms: u64,
     pub lost_after_ms: u64,
     /// A budget or a wave limits its offers.
@@ -307,6 +329,7 @@ impl Query for Info {
             evidence_age_ms: partition.evidence_age_ms(),
             stopped: partition.ledger.is_stopped(),
             unconfirmed: partition.is_unconfirmed(),
+            load: partition.load(),
             offer_open_ms: partition.offer_open_ms(),
             lost_after_ms: partition.lost_after_ms(),
             has_quotas: !partition.rooms().limits().is_empty(),

@@ -753,6 +753,9 @@ fn rollouts_are_frozen() {
         departures_since_ms: 0,
         flow_by_default: false,
         samples: vec![],
+        members_by_partition: vec![],
+        skipped_regions: vec![],
+        overrides: vec![],
     };
     frozen("rollout", &rollout);
 }
@@ -828,6 +831,7 @@ fn telemetry_settings_and_wave_samples_are_frozen() {
         items: 8.0,
         lag: 9,
         steady: true,
+        stalled: 0,
     };
     let agent = |uid, baseline| {
         vec![store::SampledAgent {

@@ -40,7 +40,7 @@ pub fn summary(summary: &api::CertificateSummary, _: &Look) -> String {
         ),
         ("Merkle root", clean(&summary.merkle_root)),
         ("Signing key", clean(&summary.key_fingerprint)),
-    ])
+    ]) + &caveats(summary.caveats.iter().cloned())
 }
 
 pub fn verified(verified: &Verified<'_>, look: &Look) -> String {
@@ -87,7 +87,27 @@ pub fn verified(verified: &Verified<'_>, look: &Look) -> String {
         ("Merkle root", clean(verified.merkle_root)),
         ("Signing key", clean(verified.key_fingerprint)),
     ]);
-    format!("{}: {scope}\n{facts}", look.paint(Tone::Good, "verified"))
+    let caveats = caveats(statement.caveats.iter().cloned().map(Into::into));
+    format!(
+        "{}: {scope}\n{facts}{caveats}",
+        look.paint(Tone::Good, "verified")
+    )
+}
+
+fn caveats(caveats: impl Iterator<Item = api::Caveat>) -> String {
+    let line = |caveat: api::Caveat| {
+        let part = |before, text: &str| match text {
+            "" => String::new(),
+            text => format!("{before}{text}"),
+        };
+        let (by, detail) = (part(" by ", &caveat.by), part(": ", &caveat.detail));
+        let text = format!("{} ({}{by}{detail})", caveat.subject, caveat.kind);
+        format!("  {}\n", clean(&text))
+    };
+    match caveats.map(line).collect::<String>() {
+        lines if lines.is_empty() => lines,
+        lines => format!("\nCaveats\n{lines}"),
+    }
 }
 
 fn members<'a>(total: u64, statuses: impl Iterator<Item = (u64, &'a str)>) -> String {

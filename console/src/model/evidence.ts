@@ -44,6 +44,7 @@ export const sampleSegments = (evidence: CheckEvidence): (Status & { value: bigi
 
 const SYMPTOMS: Partial<Record<Symptom, { label: string; shownBy: Quantity[] }>> = {
   [Symptom.FAILING]: { label: 'loses or refuses data', shownBy: [FAILED, SENT] },
+  [Symptom.STALLED]: { label: 'has an exporter that sends nothing', shownBy: [QUEUE, SENT] },
   [Symptom.QUEUE_GROWING]: { label: 'has a growing queue', shownBy: [QUEUE, SENT] },
   [Symptom.DROPPING]: { label: 'drops data', shownBy: [ACCEPTED, SENT] },
   [Symptom.NO_INPUT]: { label: 'receives nothing', shownBy: [ACCEPTED] },

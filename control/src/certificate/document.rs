@@ -36,6 +36,9 @@ pub struct Statement {
     pub agents: u64,
     pub approvals: Vec<Approval>,
     pub break_glass: bool,
+    /// Left out when empty, so that certificates from before this field still verify.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub caveats: Vec<Caveat>,
     /// Empty for a single process that has never made a backup.
     pub cluster: String,
     pub exceptions: u64,
@@ -60,6 +63,19 @@ pub struct Approval {
     pub at: String,
     pub by: String,
     pub plan: String,
+}
+
+/// A check that was not verified or was overridden, or a region that the certificate does not cover.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Caveat {
+    /// The operator who decided it, if one did.
+    pub by: String,
+    /// The cause, or the operator's reason.
+    pub detail: String,
+    /// `not verified`, `not enforced`, `overridden` or `missing region`.
+    pub kind: String,
+    pub subject: String,
 }
 
 /// The position of one Raft group and of its audit chain.

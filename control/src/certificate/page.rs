@@ -119,13 +119,30 @@ fn section(kind: Kind) -> (&'static str, &'static str) {
         ),
         Kind::LeftOut => (
             "Agents left out",
-            "Matching agents that the rollout could not take, for example because another family has precedence.",
+            "Agents that the rollout could not take, for example because another family has precedence, and agents of this family that no role selects any more.",
         ),
         Kind::Member => (
             "Members on this revision",
             "Converged members reported the config as applied and were healthy. Unchanged members already ran it when the rollout opened.",
         ),
     }
+}
+
+fn caveats(out: &mut String, statement: &Statement) -> fmt::Result {
+    if statement.caveats.is_empty() {
+        return Ok(());
+    }
+    let count = plural(statement.caveats.len() as u64, "caveat");
+    writeln!(
+        out,
+        "<p>This certificate has <b>{count}</b>:</p>\n<table>\n<tr><th>Subject<th>Caveat<th>Cause or reason<th>Decided by"
+    )?;
+    for caveat in &statement.caveats {
+        let cells = [&caveat.subject, &caveat.kind, &caveat.detail, &caveat.by];
+        let [subject, kind, detail, by] = cells.map(|cell| Text(cell));
+        writeln!(out, "<tr><td>{subject}<td>{kind}<td>{detail}<td>{by}")?;
+    }
+    writeln!(out, "</table>")
 }
 
 fn summary(out: &mut String, document: &Document) -> fmt::Result {
@@ -152,12 +169,13 @@ fn summary(out: &mut String, document: &Document) -> fmt::Result {
     )?;
     let others = statement.agents.saturating_sub(members);
     if others > 0 {
-        let others = plural(others, "other matching agent");
+        let others = plural(others, "other agent");
         writeln!(
             out,
             "<p>The rollout did not cover <b>{others}</b>: late, absent or left out.</p>"
         )?;
     }
+    caveats(out, statement)?;
     if document.inclusion.is_some() {
         writeln!(
             out,

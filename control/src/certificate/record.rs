@@ -22,6 +22,8 @@ use state::inventory::Row;
 const CHUNK_LINES: usize = 2_000;
 const NAME_BYTES_MAX: usize = 253;
 const NOT_APPLIED: &str = "not applied";
+/// The family owns the agent, but no role of the revision matches it.
+const NOT_SELECTED: &str = "not selected";
 
 /// Stores the agent lines of a rollout at this version, and returns the writes that publish its certificate. They belong
 /// in the entry that completes the rollout.
@@ -164,6 +166,7 @@ fn statement(cx: &Context, rollout: &store::Rollout, lines: &[Line]) -> Statemen
         agents: lines.len() as u64,
         approvals: approvals.collect(),
         break_glass: rollout.debt.is_some(),
+        caveats: super::caveats::of(cx, rollout),
         cluster: cluster.unwrap_or_default(),
         exceptions: count(Kind::Exception),
         family: rollout.family.clone(),
@@ -199,7 +202,7 @@ fn position(ledger: &dyn Log) -> Result<Group, Fatal> {
     })
 }
 
-/// A line for every member of a rollout, and for every other agent that its revision selects.
+/// A line for every member of a rollout, and for every other agent that its revision selects or its family owns.
 #[derive(serde::Serialize, serde::Deserialize)]
 struct Evidence {
     rollout: store::Rollout,
@@ -250,6 +253,10 @@ impl Query for Evidence {
             .filter(|row| !row.alias && listed.is_none_or(|list| list.get(&row.uid).is_none()))
         {
             let Some(role) = roles.iter().find(|role| role.selector.matches(row)) else {
+                if let Some((_, name)) = row.owner().filter(|(it, _)| *it == self.rollout.family) {
+                    let role = roles.iter().find(|role| role.name == name);
+                    lines.push(line(row.uid, Some(row), role, Kind::LeftOut, NOT_SELECTED));
+                }
                 continue;
             };
             let is_late = |condition: &Condition| matches!(condition, Condition::Late { rollout } if rollout == id);

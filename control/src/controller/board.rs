@@ -10,7 +10,14 @@ use super::tally;
 
 /// What each open rollout waits for, and what is left of budgets.
 #[derive(Clone, Default)]
-pub struct Board(Arc<Mutex<HashMap<String, Vec<Waiting>>>>, Arc<Mutex<Rooms>>);
+pub struct Board(
+    Arc<Mutex<HashMap<String, Vec<Waiting>>>>,
+    Arc<Mutex<Rooms>>,
+    Arc<Mutex<HashMap<String, ChurnFindings>>>,
+);
+
+/// By role and wave.
+type ChurnFindings = BTreeMap<(String, u32), fleet::churn::Findings>;
 
 /// As the last division has found it.
 #[derive(Clone, Debug, Default)]
@@ -80,8 +87,25 @@ impl Board {
             .insert(rollout.to_owned(), waiting);
     }
 
+    /// What departures meant for this rollout's gates in the last pass, so that the API shows the controller's verdicts.
+    pub fn churn(&self, rollout: &str) -> ChurnFindings {
+        self.churn_findings()
+            .get(rollout)
+            .cloned()
+            .unwrap_or_default()
+    }
+
+    pub(super) fn write_churn(&self, rollout: &str, findings: ChurnFindings) {
+        self.churn_findings().insert(rollout.to_owned(), findings);
+    }
+
+    fn churn_findings(&self) -> MutexGuard<'_, HashMap<String, ChurnFindings>> {
+        self.2.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Forgets all others: what has ended waits for nothing.
     pub(super) fn keep(&self, open: &[String]) {
+        self.churn_findings().retain(|id, _| open.contains(id));
         self.0
             .lock()
             .unwrap_or_else(PoisonError::into_inner)

@@ -51,6 +51,9 @@ struct Changes {
 
 impl Churn {
     /// Plans the rollout's next steps. A pass runs before any step is taken, and at a limited rate otherwise.
+    ///
+    /// `cx` has only the regions with fresh evidence. While a region that the rollout needs is not among them, a pass judges
+    /// departures and changes no list.
     pub async fn plan(
         &mut self,
         cx: &Context,
@@ -65,7 +68,9 @@ impl Churn {
         let is_due = !draft.steps.is_empty() || self.rests_until.is_none_or(|until| until <= began);
         // A successor excuses nothing but vanishing, so other stops do not wait for a pass.
         let stops = draft.steps.iter().any(|step| matches!(step, Step::Stop { cause, .. } if cause.failure() != Some(Failure::Vanished)));
-        if rollout.state != State::Running || !observed.is_fresh() || !is_due || stops {
+        let has_evidence = cx.clients().iter().any(|client| !client.is_left_out())
+            && (observed.is_fresh() || observed.visible.is_some());
+        if rollout.state != State::Running || !has_evidence || !is_due || stops {
             return Ok(Next::Plan(draft));
         }
         let trimmed = opening(&draft);
@@ -80,10 +85,13 @@ impl Churn {
             return Ok(Next::Reload); // the node stops
         };
         let Ok(mut changes) = changes else {
-            observed.evidence_age_ms = None;
+            (observed.evidence_age_ms, observed.visible) = (None, None);
             return Ok(Next::Plan(plan(rollout, observed, elapsed_ms)));
         };
         self.rests_until = Some(Instant::now() + began.elapsed() * REST);
+        if !observed.is_fresh() {
+            (changes.entries, changes.refilled) = Default::default();
+        }
         if !changes.refilled.is_empty() {
             // First, so that no crash lets a replacement keep its predecessor's soak.
             cx.control_ledger
@@ -93,12 +101,14 @@ impl Churn {
             return Ok(Next::Reload);
         }
         amend(cx, &stored.id, &mut changes).await?;
-        for (role, wave) in changes.excused {
-            if let Some(counts) = observed
-                .roles
-                .get_mut(&role)
-                .and_then(|waves| waves.get_mut(wave as usize))
-            {
+        for key in changes.excused {
+            let all = observed.roles.get_mut(&key.0);
+            let all = all.and_then(|waves| waves.get_mut(key.1 as usize));
+            let visible = observed
+                .visible
+                .as_mut()
+                .and_then(|waves| waves.get_mut(&key));
+            for counts in all.into_iter().chain(visible.map(|(counts, _)| counts)) {
                 counts.transfer(Bucket::Failed(Failure::Vanished), Bucket::PendingPickup, 1);
             }
         }
@@ -222,7 +232,10 @@ fn gather(cx: &Context, stored: &store::Rollout) -> Option<BTreeMap<String, Vec<
         .collect();
     owners.insert(stored.family.clone());
     let mut by_role: Vec<Vec<(usize, Found)>> = revision.roles.iter().map(|_| vec![]).collect();
-    for (partition, found) in found {
+    let layout = cx.layout();
+    for (partition, mut found) in found {
+        let region = layout.region_of(partition);
+        found.agent.region = region.map_or(0, |region| region.partitions.start as u32);
         if found
             .taken_from
             .as_ref()

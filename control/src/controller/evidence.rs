@@ -266,7 +266,19 @@ impl Evidence {
         }
     }
 
-    /// Has the next pass measure this rollout again, whatever the last one found.
+    /// Has the next pass measure this rollout again, and wait for samples as if it had just begun.
+    pub(super) fn measure_again(&self, rollout: &str) {
+        for measured in self
+            .lock()
+            .entry(rollout.to_owned())
+            .or_default()
+            .values_mut()
+        {
+            (measured.at_ms, measured.watched_ms) = (0, now_ms());
+        }
+    }
+
+    /// Drops what the last pass found.
     pub(super) fn forget(&self, rollout: &str) {
         self.lock().remove(rollout);
     }

@@ -29,14 +29,15 @@ pub use observe::{observe, observe_paced};
 pub use steps::set_state;
 pub use verbs::{Verb, VerbError};
 
-use crate::Context;
 use crate::approvals::still_missing;
+use crate::{Context, regions};
 use memory::Memory;
-use partition::client::{Info, track};
+use partition::client::track;
 use partition::control::{Doc, rollout_state};
 use partition::ledger::{ProposeError, act, entry, now_ms, put, table};
 use partition::runtime::Instant;
 use partition::{chain, millis};
+use state::layout::Region;
 use steps::apply;
 
 /// How often it looks.
@@ -97,8 +98,9 @@ impl Controller {
             let unread = self.cx.sync_all().await;
             quotas::divide(&self.cx, &mut self.divider, &unread, began).await;
             self.gates = tally::Gates::default();
+            let unavailable = regions::of_partitions(&self.cx, &unread);
             for id in self.open() {
-                if let Err(error) = self.step(&id).await {
+                if let Err(error) = self.step(&id, &unavailable).await {
                     self.cx.tally.failed();
                     tracing::warn!(rollout = id, error = %chain(&error), "the rollout was not moved; it is tried again");
                 }
@@ -125,15 +127,21 @@ impl Controller {
         open
     }
 
-    async fn step(&mut self, id: &str) -> Result<(), ProposeError> {
+    async fn step(&mut self, id: &str, unavailable: &[Region]) -> Result<(), ProposeError> {
         let found = self.cx.control.read().rollouts.get(id).cloned();
         let Some((version, stored)) = found.map(|r| (r.version, store::Rollout::clone(&r.value)))
         else {
             return Ok(());
         };
+        let cx = regions::scope(&self.cx, &stored, unavailable);
+        let advice = advice(&cx, &stored, unavailable);
         match stored.state() {
-            RolloutState::Planned => return prepare::prepare(&self.cx, version, stored).await,
-            RolloutState::AwaitingApproval => return self.await_approval(version, stored).await,
+            RolloutState::Planned if advice.is_some() => {
+                cx.waiting.write(id, advice.into_iter().collect());
+                return Ok(());
+            }
+            RolloutState::Planned => return prepare::prepare(&cx, version, stored).await,
+            RolloutState::AwaitingApproval => return await_approval(&cx, version, stored).await,
             // As a restore leaves it. There are no lists to be looked at.
             RolloutState::Halted if !stored.prepared => {
                 let what = "resume, or halt to give it up".to_owned();
@@ -157,35 +165,28 @@ impl Controller {
         };
         // One that a person has stand still decides nothing: its members need not be looked at.
         let moves = matches!(rollout.state, State::Running | State::RollingBack);
-        let mut observed = match moves || rollout.is_watched() {
+        let stored_in = Epoch::new(cx.control.read().incarnation(), version);
+        let (mut observed, incomplete) = match moves || rollout.is_watched() {
             true => {
-                let (cx, stored) = (self.cx.clone(), stored.clone());
-                let seen = aside(move || observe_paced(&cx, &stored)).await;
+                let (cx, stored) = (cx.clone(), stored.clone());
+                let seen = aside(move || observe_paced(&cx, &stored, stored_in)).await;
                 seen.unwrap_or_default()
             }
-            false => Observed::default(),
+            false => Default::default(),
         };
-        self.cx.asker.look(&stored, &rollout, &observed);
-        observed.findings = self.cx.asker.findings(&stored);
+        cx.asker.look(&stored, &rollout, &observed);
+        observed.findings = cx.asker.findings(&stored);
         let measured = {
-            let (cx, stored, rollout) = (self.cx.clone(), stored.clone(), rollout.clone());
-            aside(move || cx.current(|| cx.evidence.pass(&cx, &stored, &rollout))).await
+            let (cx, stored, rollout) = (cx.clone(), stored.clone(), rollout.clone());
+            aside(move || track(|| cx.evidence.pass(&cx, &stored, &rollout))).await
         };
-        match measured {
-            Some(Ok(measured)) => evidence::add_findings(&measured, &mut observed.findings),
-            // A part of a sample proves nothing.
-            _ => {
-                self.cx.evidence.forget(id);
-                observed.evidence_age_ms = None;
-            }
-        }
-        // A partition that decides by an older program than this document sees its members as they were.
-        let stored_in = Epoch::new(self.cx.control.read().incarnation(), version);
-        let infos = self.cx.gather_each(&Info);
-        if infos
-            .iter()
-            .any(|info| info.as_ref().is_none_or(|info| info.epoch < stored_in))
-        {
+        let Some((measured, missed)) = measured else {
+            return Ok(()); // the node stops
+        };
+        evidence::add_findings(&measured, &mut observed.findings);
+        // A part of a sample can fail a check, but not pass it.
+        if !missed.is_empty() {
+            cx.evidence.measure_again(id);
             observed.evidence_age_ms = None;
         }
         observed.freeze =
@@ -197,8 +198,9 @@ impl Controller {
         let Some(mut memory) = self.memory.remove(id) else {
             return Ok(());
         };
+        let complete_regions = regions::without(&cx, |region| incomplete.contains(&region.name));
         let next = memory.churn.plan(
-            &self.cx,
+            &complete_regions,
             (version, &stored),
             &rollout,
             &mut observed,
@@ -210,55 +212,37 @@ impl Controller {
         self.memory.insert(id.to_owned(), memory);
         self.gates.add(&next.verdicts);
         rollout.inconclusive_ms = next.inconclusive_ms;
-        self.cx.waiting.write(id, next.waiting.clone());
-        self.remember(id, version, stored, next, observed, now)
+        let advice = advice.filter(|_| moves);
+        let waiting = advice.into_iter().chain(next.waiting.iter().cloned());
+        cx.waiting.write(id, waiting.collect());
+        cx.waiting.write_churn(id, observed.churn.clone());
+        self.remember(&cx, version, stored, next, observed, now)
             .await
-    }
-
-    /// Begins once there are as many approvals as are needed; shows what is missing until then.
-    async fn await_approval(
-        &self,
-        version: u64,
-        stored: store::Rollout,
-    ) -> Result<(), ProposeError> {
-        let (rejected, missing) = {
-            let documents = self.cx.control.read();
-            let revision = documents.revision(&stored.family, stored.to);
-            let rejected = revision.is_some_and(|revision| !revision.value.rejected.is_empty());
-            (rejected, still_missing(&documents, &stored))
-        };
-        match missing {
-            // Of a revision that was rejected nothing is waited for: that ends it.
-            Some(missing) if !rejected => {
-                let what = missing.to_string();
-                self.cx
-                    .waiting
-                    .write(&stored.id, vec![Waiting::Person { what }]);
-                Ok(())
-            }
-            _ => prepare::prepare(&self.cx, version, stored).await,
-        }
     }
 
     async fn remember(
         &mut self,
-        id: &str,
+        cx: &Context,
         version: u64,
         stored: store::Rollout,
         next: Plan,
         observed: Observed,
         now: Instant,
     ) -> Result<(), ProposeError> {
+        let id = &stored.id.clone();
         let Some(memory) = self.memory.get_mut(id) else {
             return Ok(());
         };
         memory.learn(&next);
         if next.steps.is_empty() {
             if let Some(mut kept) = memory.to_keep(&stored, now) {
-                self.cx.evidence.record(&mut kept);
+                cx.evidence.record(&mut kept);
                 memory.writes(&kept, now);
-                let change = entry(vec![put(table::ROLLOUT, id, version, &kept)], vec![]);
-                let version = self.cx.control_ledger.propose(change).await?;
+                let change = entry(
+                    vec![put(table::ROLLOUT, id.as_str(), version, &kept)],
+                    vec![],
+                );
+                let version = cx.control_ledger.propose(change).await?;
                 memory.wrote(&kept, version);
             }
             return Ok(());
@@ -272,8 +256,9 @@ impl Controller {
         let completes = next.steps.contains(&Step::Complete);
         let ended = stored.clone();
         let steps: Vec<_> = next.steps.iter().map(tally::step_name).collect();
-        let cx = self.cx.clone();
-        let change = aside(move || track(|| apply(&cx, stored, version, &next.steps, &observed)));
+        let shared = cx.clone();
+        let change =
+            aside(move || track(|| apply(&shared, stored, version, &next.steps, &observed)));
         let Some((mut change, missed)) = change.await else {
             return Ok(()); // the node stops
         };
@@ -282,21 +267,59 @@ impl Controller {
             return Ok(());
         }
         if completes {
-            let certificate = crate::certificate::record(&self.cx, &ended, version).await?;
+            let certificate = crate::certificate::record(cx, &ended, version).await?;
             change.writes.extend(certificate);
         }
-        self.cx.control_ledger.propose(change).await?;
-        self.cx.tally.stepped(&steps);
+        cx.control_ledger.propose(change).await?;
+        cx.tally.stepped(&steps);
         self.memory.remove(id);
         if completes {
-            missed::let_go(&self.cx, &ended).await;
-            missed::let_follow(&self.cx, &ended).await;
+            missed::let_go(cx, &ended).await;
+            missed::let_follow(cx, &ended).await;
         }
         if fences {
-            self.cx.fence().await?;
+            cx.fence().await?;
         }
         Ok(())
     }
+}
+
+/// Begins once there are as many approvals as are needed; shows what is missing until then.
+async fn await_approval(
+    cx: &Context,
+    version: u64,
+    stored: store::Rollout,
+) -> Result<(), ProposeError> {
+    let (rejected, missing) = {
+        let documents = cx.control.read();
+        let revision = documents.revision(&stored.family, stored.to);
+        let rejected = revision.is_some_and(|revision| !revision.value.rejected.is_empty());
+        (rejected, still_missing(&documents, &stored))
+    };
+    match missing {
+        // Of a revision that was rejected nothing is waited for: that ends it.
+        Some(missing) if !rejected => {
+            let what = missing.to_string();
+            cx.waiting.write(&stored.id, vec![Waiting::Person { what }]);
+            Ok(())
+        }
+        _ => prepare::prepare(cx, version, stored).await,
+    }
+}
+
+/// The unavailable regions that a rollout waits for, and how to proceed without them.
+fn advice(cx: &Context, stored: &store::Rollout, unavailable: &[Region]) -> Option<Waiting> {
+    let needed = unavailable
+        .iter()
+        .filter(|it| regions::needs(cx, stored, it));
+    let needed: Vec<Region> = needed.cloned().collect();
+    let verb = match stored.state() {
+        RolloutState::RollingBack => "rollback",
+        _ => "resume",
+    };
+    (!needed.is_empty()).then(|| Waiting::Evidence {
+        why: regions::advice(&needed, &format!("{verb} {}", stored.id)),
+    })
 }
 
 /// How long to rest after a pass that took so long: a large fleet must not keep a processor busy. The rest is capped,

@@ -1,16 +1,18 @@
 //! What the partitions see of a rollout's members.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use fleet::bucket::Counts;
-use fleet::churn::Turnover;
-use fleet::rollout::{Observed, Signs};
+use fleet::bucket::{Bucket, Counts};
+use fleet::offer::Failure;
+use fleet::program::Epoch;
+use fleet::rollout::{EVIDENCE_AGE_MS_MAX, Observed, Signs};
 use proto::store;
 use state::partition::stand::verdicts::Pace;
 
-use crate::Context;
+use crate::{Context, regions};
+use partition::MemberCounts;
 use partition::client::rollouts::Observe;
-use partition::client::track;
+use partition::client::{PartitionInfo, track};
 use partition::runtime::Instant;
 
 /// Members of whom one look finds anew where they stand, once what all of them rest on has changed: a million after the
@@ -19,16 +21,65 @@ const RECOUNT_MAX: usize = 125_000;
 
 /// What the partitions see of the members, by role name and wave.
 pub fn observe(cx: &Context, stored: &store::Rollout) -> Observed {
-    counted(cx, stored, Pace::whole())
+    count(cx, stored, Pace::whole(), Epoch(0)).0
 }
 
-/// As [`observe`], with the work of a large rollout spread over several looks. Before the last of them there is no
-/// evidence, so that nothing is decided.
-pub fn observe_paced(cx: &Context, stored: &store::Rollout) -> Observed {
-    counted(cx, stored, Pace::of(partition::runtime::batch(RECOUNT_MAX)))
+/// As [`observe`], with the work of a large rollout spread over several passes; a partition has no evidence before its last
+/// one. Nor has a partition whose desired state is older than `stored_in`, since it sees its members as they were.
+///
+/// Also returns the regions that lack evidence, by name.
+pub fn observe_paced(
+    cx: &Context,
+    stored: &store::Rollout,
+    stored_in: Epoch,
+) -> (Observed, BTreeSet<String>) {
+    let pace = Pace::of(partition::runtime::batch(RECOUNT_MAX));
+    count(cx, stored, pace, stored_in)
 }
 
-fn counted(cx: &Context, stored: &store::Rollout, pace: Pace) -> Observed {
+/// One partition's reply.
+struct Part {
+    info: PartitionInfo,
+    counts: MemberCounts,
+    /// None if the reply is no evidence.
+    age_ms: Option<u64>,
+}
+
+impl Part {
+    fn is_fresh(&self) -> bool {
+        self.age_ms.is_some_and(|age| age <= EVIDENCE_AGE_MS_MAX)
+    }
+}
+
+/// By partition. None if it does not respond.
+fn ask(cx: &Context, stored: &store::Rollout, pace: Pace, stored_in: Epoch) -> Vec<Option<Part>> {
+    let (asked, query) = (Instant::now(), Observe(stored.clone(), pace.into()));
+    let (replies, missed) = track(|| cx.gather_each(&query));
+    let took_ms = partition::millis(asked.elapsed());
+    let part = |(at, reply): (usize, Option<(PartitionInfo, MemberCounts, bool)>)| {
+        let (info, counts, is_whole) = reply?;
+        // A replica that was read a moment ago may not have the list yet: what it lacks is no member that is gone.
+        let listed = stored.members_by_partition.get(at);
+        let is_evidence = is_whole
+            && listed.is_none_or(|listed| counts.listed >= *listed)
+            && info.epoch >= stored_in
+            && !(info.stopped || info.unconfirmed || missed.stale.contains(&at));
+        let delay_ms = if cx.client(at).is_local() { 0 } else { took_ms };
+        Some(Part {
+            age_ms: is_evidence.then_some(info.evidence_age_ms + delay_ms),
+            info,
+            counts,
+        })
+    };
+    replies.into_iter().enumerate().map(part).collect()
+}
+
+fn count(
+    cx: &Context,
+    stored: &store::Rollout,
+    pace: Pace,
+    stored_in: Epoch,
+) -> (Observed, BTreeSet<String>) {
     let revision = cx
         .control
         .read()
@@ -37,75 +88,111 @@ fn counted(cx: &Context, stored: &store::Rollout, pace: Pace) -> Observed {
     let names: Vec<String> = revision
         .map(|r| r.roles.iter().map(|role| role.name.clone()).collect())
         .unwrap_or_default();
-    let mut roles: BTreeMap<String, Vec<Counts>> = BTreeMap::new();
-    let mut all_signs: BTreeMap<String, Vec<Signs>> = BTreeMap::new();
-    let mut turnover: BTreeMap<(String, u32), Turnover> = BTreeMap::new();
-    // A wave can have given all its members to earlier ones.
-    for role in stored
-        .roles
-        .iter()
-        .filter(|role| !role.wave_ends.is_empty())
-    {
-        roles.insert(
-            role.role.clone(),
-            vec![Counts::default(); role.wave_ends.len()],
-        );
-        all_signs.insert(
-            role.role.clone(),
-            vec![Signs::default(); role.wave_ends.len()],
-        );
-    }
-    let (asked, query) = (Instant::now(), Observe(stored.clone(), pace.into()));
-    let (replies, missed) = track(|| cx.gather_each(&query));
-    let took_ms = partition::millis(asked.elapsed());
-    let mut evidence_age_ms = missed.is_empty().then_some(0);
-    let (mut offer_open_ms, mut members) = (0, 0);
-    for (client, reply) in cx.clients().into_iter().zip(replies) {
-        let Some((info, counted, is_whole)) = reply else {
-            continue;
-        };
-        let age_ms = info.evidence_age_ms + if client.is_local() { 0 } else { took_ms };
-        evidence_age_ms = evidence_age_ms
-            .filter(|_| is_whole && !info.stopped && !info.unconfirmed)
-            .map(|oldest: u64| oldest.max(age_ms));
-        offer_open_ms = offer_open_ms.max(info.offer_open_ms);
-        members += counted.listed;
-        for ((role, wave), (counts, seen)) in counted.waves {
-            let Some(name) = names.get(role as usize) else {
+    let mut observed = without_members(stored);
+    let (mut visible, mut incomplete) = (BTreeMap::new(), BTreeSet::new());
+    let mut listed = 0;
+    let parts = ask(cx, stored, pace, stored_in);
+    for region in cx.layout().regions() {
+        let part = |at: usize| parts.get(at).and_then(Option::as_ref);
+        let parts: Vec<Option<&Part>> = region.partitions.clone().map(part).collect();
+        let is_complete = parts.iter().all(|part| part.is_some_and(Part::is_fresh));
+        if !is_complete {
+            incomplete.insert(region.name.clone());
+            if !regions::needs(cx, stored, region) {
                 continue;
-            };
-            let waves = roles.entry(name.clone()).or_default();
-            if waves.len() <= wave as usize {
-                waves.resize(wave as usize + 1, Counts::default());
             }
-            waves[wave as usize].merge(&counts);
-            turnover
-                .entry((name.clone(), wave))
-                .or_default()
-                .merge(counted.turnover[&(role, wave)]);
-            let signs = all_signs.entry(name.clone()).or_default();
-            if signs.len() <= wave as usize {
-                signs.resize(wave as usize + 1, Signs::default());
+        }
+        for part in parts {
+            let ages = observed
+                .evidence_age_ms
+                .zip(part.and_then(|part| part.age_ms));
+            observed.evidence_age_ms = ages.map(|(oldest, age)| oldest.max(age));
+            let Some(part) = part else { continue };
+            listed += part.counts.listed;
+            add(&mut observed, &names, part);
+            if part.is_fresh() {
+                add_visible(&mut visible, &names, part, is_complete);
             }
-            signs[wave as usize].unhealthy += seen.unhealthy;
-            signs[wave as usize].restart_loops += seen.restart_loops;
         }
     }
-    for (name, counts) in &mut roles {
-        let waves = turnover.iter().filter(|((role, _), _)| role == name);
+    for (name, counts) in &mut observed.roles {
+        let waves = observed
+            .turnover
+            .iter()
+            .filter(|((role, _), _)| role == name);
         if waves.clone().any(|(_, turnover)| turnover.departed > 0) {
             waves.for_each(|((_, wave), turnover)| turnover.write_off(&mut counts[*wave as usize]));
         }
     }
-    // A replica that was read a moment ago may not have the list yet: what it lacks is no member that is gone.
-    let listed: u64 = stored.roles.iter().map(|role| role.members).sum();
-    Observed {
-        roles,
-        signs: all_signs,
-        turnover,
-        evidence_age_ms: evidence_age_ms.filter(|_| members >= listed),
-        offer_open_ms,
+    if listed < stored.roles.iter().map(|role| role.members).sum() {
+        match stored.members_by_partition.is_empty() && stored.skipped_regions.is_empty() {
+            // An older release opened it, so only the total shows that a list has not arrived.
+            true => observed.evidence_age_ms = None,
+            false => observed.skips_members = true,
+        }
+    }
+    observed.visible = (!observed.is_fresh()).then_some(visible);
+    (observed, incomplete)
+}
+
+/// Every wave is there, because a wave can have given all its members to earlier ones.
+fn without_members(stored: &store::Rollout) -> Observed {
+    let mut observed = Observed {
+        evidence_age_ms: Some(0),
         ..Observed::default()
+    };
+    for role in stored.roles.iter().filter(|r| !r.wave_ends.is_empty()) {
+        let (name, waves) = (&role.role, role.wave_ends.len());
+        observed
+            .roles
+            .insert(name.clone(), vec![Counts::default(); waves]);
+        observed
+            .signs
+            .insert(name.clone(), vec![Signs::default(); waves]);
+    }
+    observed
+}
+
+fn add(observed: &mut Observed, names: &[String], part: &Part) {
+    fn slot<T: Clone + Default>(waves: &mut Vec<T>, wave: u32) -> &mut T {
+        waves.resize(waves.len().max(wave as usize + 1), T::default());
+        &mut waves[wave as usize]
+    }
+    observed.offer_open_ms = observed.offer_open_ms.max(part.info.offer_open_ms);
+    observed.load = observed.load.max(part.info.load);
+    for (&(role, wave), (counts, signs)) in &part.counts.waves {
+        let Some(name) = names.get(role as usize) else {
+            continue;
+        };
+        slot(observed.roles.entry(name.clone()).or_default(), wave).merge(counts);
+        slot(observed.signs.entry(name.clone()).or_default(), wave).merge(signs);
+        let turnover = observed.turnover.entry((name.clone(), wave)).or_default();
+        turnover.merge(part.counts.turnover[&(role, wave)]);
+    }
+}
+
+fn add_visible(
+    visible: &mut BTreeMap<(String, u32), (Counts, Signs)>,
+    names: &[String],
+    part: &Part,
+    is_region_complete: bool,
+) {
+    for (&(role, wave), (counts, signs)) in &part.counts.waves {
+        let Some(name) = names.get(role as usize) else {
+            continue;
+        };
+        let mut counts = *counts;
+        // The successor that would excuse a vanished member may be in a partition that cannot be read.
+        if !is_region_complete {
+            counts.transfer(
+                Bucket::Failed(Failure::Vanished),
+                Bucket::Applying,
+                u64::MAX,
+            );
+        }
+        let sum = visible.entry((name.clone(), wave)).or_default();
+        sum.0.merge(&counts);
+        sum.1.merge(signs);
     }
 }
 

@@ -92,7 +92,9 @@ pub(super) async fn prepare(
     // All at once: one after the other they take so long over slow links that some lead has moved, and it begins anew.
     let mut storing = Vec::new();
     for (at, members) in drawn.lists.into_iter().enumerate() {
-        storing.push(cx.client(at).store_members(&stored.id, members));
+        if !cx.client(at).is_left_out() {
+            storing.push(cx.client(at).store_members(&stored.id, members));
+        }
     }
     for outcome in futures::future::join_all(storing).await {
         outcome?;
@@ -421,6 +423,8 @@ async fn is_unbound(cx: &Context, stored: &store::Rollout) -> Result<Option<Stri
 /// Gives each role its waves and its number of members.
 fn enter(stored: &mut store::Rollout, revision: &store::Revision, drawn: &Drawn) {
     stored.absent = drawn.lists.iter().flatten().filter(|m| m.absent).count() as u64;
+    let present = |list: &Vec<Member>| list.iter().filter(|m| !m.absent).count() as u64;
+    stored.members_by_partition = drawn.lists.iter().map(present).collect();
     for role in &mut stored.roles {
         let index = revision.roles.iter().position(|r| r.name == role.role);
         let members = drawn.lists.iter().flatten().filter(|m| !m.absent);
@@ -513,7 +517,8 @@ async fn drop_old_lists(cx: &Context, stored: &store::Rollout) -> Result<(), Pro
         old.map(|r| r.id.clone()).collect()
     };
     let mut dropping = Vec::new();
-    for client in cx.clients() {
+    // The family's next rollout drops the lists of a region that is left out now.
+    for client in cx.clients().into_iter().filter(|it| !it.is_left_out()) {
         dropping.push(client.drop_members(old.clone()));
     }
     futures::future::join_all(dropping)

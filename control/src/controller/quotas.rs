@@ -89,7 +89,8 @@ pub async fn divide(cx: &Context, divider: &mut Divider, unread: &[String], read
         } else {
             0
         };
-        let Some(quotas) = divider.given.to(at, offers_live_ms, divider.ms(read)) else {
+        let given = divider.given.to(at, offers_live_ms, divider.ms(read));
+        let Some(quotas) = given.or_else(|| is_dispensable(cx, at).then(BTreeMap::new)) else {
             // Nothing that is limited is offered until that is known.
             *cx.waiting.rooms() = Rooms::default();
             return;
@@ -123,6 +124,22 @@ pub async fn divide(cx: &Context, divider: &mut Divider, unread: &[String], read
         Some(cx.open_rooms(at, count, quotas))
     });
     futures::future::join_all(opening).await;
+}
+
+/// Whether an open rollout goes on without this partition's region. Its offers in flight then do not hold up the other regions.
+fn is_dispensable(cx: &Context, partition: usize) -> bool {
+    let open: Vec<_> = {
+        let documents = cx.control.read();
+        let all = documents.rollouts.values().map(|doc| &doc.value);
+        all.filter(|r| !rollout_state(r.state()).is_final())
+            .cloned()
+            .collect()
+    };
+    let layout = cx.layout();
+    layout.region_of(partition).is_some_and(|region| {
+        open.iter()
+            .any(|rollout| !crate::regions::needs(cx, rollout, region))
+    })
 }
 
 /// What partitions whose leaders do not answer may have in flight, by any replica or else by their last count. They ask

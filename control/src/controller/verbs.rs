@@ -1,6 +1,6 @@
 //! What a person does to a rollout: pause, resume, halt, roll back. Answered when nothing contrary can be sent any more.
 
-use fleet::rollout::{Observed, State};
+use fleet::rollout::{Forgiven, Observed, State};
 use partition::ledger::Fatal;
 use proto::store::{self, Entry};
 
@@ -10,6 +10,9 @@ use crate::Context;
 use crate::approvals::still_missing;
 use partition::control::{Documents, forgive, rollout_state};
 use partition::ledger::{ProposeError, act, entry, once, put, table};
+
+/// Overrides that a rollout keeps: the earliest and the latest. The audit log has all of them.
+const OVERRIDES_MAX: usize = 32;
 
 /// A person's order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -299,6 +302,23 @@ async fn look(cx: &Context, stored: &store::Rollout) -> Observed {
     seen.unwrap_or_default()
 }
 
+/// Whether resuming accepts failures or departures.
+fn has_failures(seen: &Observed) -> bool {
+    let mut forgiven = seen.roles.keys().flat_map(|role| seen.to_forgive(role));
+    forgiven.any(|wave| wave != Forgiven::default())
+        || seen.turnover.values().any(|turnover| turnover.departed > 0)
+}
+
+/// Keeps for the certificate what stopped the rollout, and who resumed it all the same.
+fn record_override(stored: &mut store::Rollout, actor: &str, reason: &str) {
+    stored.overrides.truncate(OVERRIDES_MAX - 1);
+    stored.overrides.push(store::GateOverride {
+        cause: stored.cause.clone(),
+        by: actor.to_owned(),
+        reason: reason.to_owned(),
+    });
+}
+
 /// What the order makes of the rollout. A resumption forgives the failures that were seen.
 fn change(
     cx: &Context,
@@ -321,6 +341,9 @@ fn change(
             cx.asker.forget(&stored.id);
             if seen.is_some() {
                 stored.departures_since_ms = partition::ledger::now_ms();
+            }
+            if seen.is_some_and(has_failures) {
+                record_override(stored, actor, reason);
             }
             // A wave that was rolled back is tried again, so its checks are too.
             if seen.is_some() && stored.roll_back.is_none() {

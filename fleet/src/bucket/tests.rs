@@ -24,6 +24,7 @@ fn converged() -> Sighting<'static> {
         reported: Some((goal, Reported::Applied)),
         healthy: true,
         health_age_ms: 1000,
+        stopping_for_ms: None,
         was_healthy: true,
         contradicts: false,
         offer_age_ms: DRIFTED_AFTER_MS,
@@ -283,6 +284,7 @@ fn whether_it_was_heard_lately_is_found_as_if_each_had_been_asked_for() {
                 offer: goal.filter(|_| bit(10)).map(|hash| (hash, state, "")),
                 healthy: bit(11),
                 health_age_ms: if bit(12) { 0 } else { UNHEALTHY_AFTER_MS },
+                stopping_for_ms: bit(1 + bits % 15).then_some(UNHEALTHY_AFTER_MS),
                 was_healthy: bit(13),
                 contradicts: bit(14),
                 proves: bit(15),
@@ -325,4 +327,28 @@ fn what_was_offered_before_a_resume_and_failed_after_it_has_failed() {
         ..converged()
     };
     assert_eq!(bucket(&failed), Bucket::Failed(Failure::Rejected));
+}
+
+#[test]
+fn bad_health_that_may_be_a_clean_stop_fails_only_after_a_later_check_in() {
+    let seen = |health_age_ms, fresh| {
+        bucket(&Sighting {
+            healthy: false,
+            health_age_ms,
+            stopping_for_ms: Some(70_000),
+            fresh,
+            ..converged()
+        })
+    };
+    assert_eq!(
+        seen(45_000, true),
+        Bucket::Soaking,
+        "the report keeps it fresh"
+    );
+    assert_eq!(
+        seen(80_000, false),
+        Bucket::Soaking,
+        "it is about to be lost"
+    );
+    assert_eq!(seen(80_000, true), Bucket::Failed(Failure::Unhealthy));
 }

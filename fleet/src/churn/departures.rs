@@ -157,7 +157,7 @@ fn net_loss(agents: &[Agent], times: Times) -> Option<String> {
 }
 
 /// The probability of at least `hits` in `trials`, each with probability `p`. In logarithms, for large fleets.
-fn binomial_tail(hits: usize, trials: usize, p: f64) -> f64 {
+pub(super) fn binomial_tail(hits: usize, trials: usize, p: f64) -> f64 {
     let p = p.clamp(1e-12, 1.0 - 1e-12);
     let mut term = trials as f64 * p.ln();
     let mut sum = 0.0;

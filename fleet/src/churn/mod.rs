@@ -6,6 +6,7 @@
 
 mod departures;
 mod identity;
+mod outage;
 mod places;
 #[cfg(test)]
 mod tests;
@@ -13,6 +14,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub use identity::{IDENTITY_KEYS_MAX, Identity};
+pub use outage::Outage;
 pub use places::reconcile;
 
 use crate::bucket::{Bucket, Counts};
@@ -45,6 +47,12 @@ pub struct Agent {
     pub gone_ms: Option<u64>,
     /// It went without a goodbye.
     pub lost: bool,
+    /// When it last checked in after a long silence; 0 if it never has.
+    #[serde(default)]
+    pub returned_ms: u64,
+    /// Any number that is the same for the agents of one region. The controller sets it.
+    #[serde(skip)]
+    pub region: u32,
 }
 
 /// The part of a list entry that churn changes.
@@ -95,6 +103,8 @@ pub struct Outcome {
 pub struct Findings {
     /// Why its departures fail the gate.
     pub failure: Option<String>,
+    /// Its silent members are no verdict on the revision.
+    pub outage: Option<Outage>,
     /// Its members may have just been replaced, so it must not pass yet.
     pub unconfirmed: bool,
     /// Whether it gets new members, if it has lost them all.

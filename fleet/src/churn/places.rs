@@ -3,7 +3,9 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Agent, Entry, Findings, Identity, Outcome, Refill, Times, VANISHED, departures};
+use super::{
+    Agent, Entry, Findings, Identity, Outage, Outcome, Refill, Times, VANISHED, departures, outage,
+};
 use crate::bucket::Bucket;
 use crate::rollout::{Role, Rollout, WaveSpec};
 use crate::waves::{Size, share};
@@ -27,7 +29,8 @@ pub fn reconcile(
     opening: bool,
     takes: impl Fn(&Agent, &WaveSpec) -> bool,
 ) -> Outcome {
-    let suspects = suspects(agents);
+    // Probably dead, but not yet lost.
+    let suspects = overtaken(agents, Agent::is_present);
     let present = agents.iter().filter(|agent| agent.is_present()).count() - suspects.len();
     let mut pass = Pass {
         rollout,
@@ -43,12 +46,17 @@ pub fn reconcile(
         .judged()
         .filter(|wave| pass.is_emptied(*wave))
         .collect();
+    let outage = pass.outage();
     let failure = departures::judge(pass.agents, role.open_waves, times);
     if let Some((wave, why)) = failure.or_else(|| pass.out_of_refills(&emptied)) {
         pass.findings(wave).failure = Some(why);
         return pass.outcome;
     }
     pass.seat_successors(&emptied);
+    // In an outage the members are expected back, and the agents that could replace them are just as silent.
+    if outage.is_some_and(|outage| outage.is_major()) {
+        return pass.outcome;
+    }
     for wave in emptied {
         if pass
             .holders(wave)
@@ -78,18 +86,19 @@ fn arrivals(agents: &[Agent]) -> BTreeMap<Identity, Vec<usize>> {
             .as_ref()
             .is_none_or(|entry| entry.replaces.is_none())
     };
-    present_by_identity(agents, |agent| is_free(agent).then_some(agent.arrived_ms))
+    by_identity(agents, |agent| {
+        (agent.is_present() && is_free(agent)).then_some(agent.arrived_ms)
+    })
 }
 
-/// Present agents that have a `key`, by identity, in the order of the key.
-fn present_by_identity(
+/// Agents that have a `key`, by identity, in the order of the key.
+fn by_identity(
     agents: &[Agent],
     key: impl Fn(&Agent) -> Option<u64>,
 ) -> BTreeMap<Identity, Vec<usize>> {
     let mut groups: BTreeMap<Identity, Vec<usize>> = BTreeMap::new();
     for (at, agent) in agents.iter().enumerate() {
         if let Some(identity) = agent.identity
-            && agent.is_present()
             && key(agent).is_some()
         {
             groups.entry(identity).or_default().push(at);
@@ -101,20 +110,21 @@ fn present_by_identity(
     groups
 }
 
-/// Agents that are probably dead but not yet lost: another agent of their identity arrived after they were last seen.
-fn suspects(agents: &[Agent]) -> BTreeSet<usize> {
-    let quietest = present_by_identity(agents, |agent| Some(agent.seen_ms));
-    let mut suspects = BTreeSet::new();
+/// Those `among` the agents that are probably replaced: another agent of their identity arrived after they were last seen.
+/// Each arrival replaces one agent at most.
+fn overtaken(agents: &[Agent], among: impl Fn(&Agent) -> bool) -> BTreeSet<usize> {
+    let quietest = by_identity(agents, |agent| among(agent).then_some(agent.seen_ms));
+    let mut overtaken = BTreeSet::new();
     for (identity, arrivals) in arrivals(agents) {
-        let mut quietest = quietest[&identity].iter().peekable();
+        let mut quietest = quietest.get(&identity).into_iter().flatten().peekable();
         for new in arrivals {
-            suspects.extend(
+            overtaken.extend(
                 quietest
                     .next_if(|old| **old != new && agents[**old].seen_ms < agents[new].arrived_ms),
             );
         }
     }
-    suspects
+    overtaken
 }
 
 struct Pass<'a> {
@@ -148,6 +158,18 @@ impl Pass<'_> {
 
     fn findings(&mut self, wave: u32) -> &mut Findings {
         self.outcome.waves.entry(wave).or_default()
+    }
+
+    /// Looks for an outage, and tells every open wave of it.
+    fn outage(&mut self) -> Option<Outage> {
+        let is_seated = |agent: &Agent| agent.entry.as_ref().is_some_and(|entry| !entry.vacated);
+        let replaced = overtaken(self.agents, is_seated);
+        let judged = self.role.open_waves.saturating_sub(1);
+        let outage = outage::detect(self.agents, &replaced, judged, self.times)?;
+        for wave in 0..self.role.open_waves {
+            self.findings(wave).outage = Some(outage);
+        }
+        Some(outage)
     }
 
     fn last_wave(&self) -> u32 {

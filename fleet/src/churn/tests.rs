@@ -86,6 +86,8 @@ impl World {
             converged: false,
             gone_ms: None,
             lost: false,
+            returned_ms: 0,
+            region: 0,
         });
         at
     }
@@ -344,4 +346,96 @@ fn at_most_a_tenth_of_a_wave_is_written_off_as_overdue() {
             (left, converged + overdue)
         );
     }
+}
+
+impl World {
+    fn outage(&mut self) -> Option<Outage> {
+        self.pass(false).waves.get(&0)?.outage
+    }
+
+    /// These agents stop checking in, and 90 s later are lost.
+    fn cut_off(&mut self, agents: impl Iterator<Item = usize>) {
+        let agents: Vec<usize> = agents.collect();
+        let since_ms = self.times.now_ms;
+        self.wait(85);
+        self.wait(5);
+        for at in agents {
+            self.agents[at].seen_ms = since_ms;
+            self.leave(at, true);
+        }
+    }
+}
+
+#[test]
+fn silence_that_members_without_the_revision_share_is_an_outage_and_refills_nothing() {
+    let mut world = World::new(40, 2);
+    world.cut_off(0..40);
+    // Half of them polled later, and are not lost yet.
+    for agent in &mut world.agents[20..] {
+        (agent.gone_ms, agent.lost, agent.bucket) = (None, false, Bucket::Waiting);
+    }
+    world.times.now_ms += 15_000;
+    let outcome = world.pass(false);
+    let expected = Outage {
+        silent: 4,
+        silent_peers: 36,
+        peers: 36,
+    };
+    assert_eq!(outcome.waves[&1].outage, Some(expected));
+    assert_eq!((outcome.refilled, outcome.changed.len()), (None, 0));
+}
+
+#[test]
+fn silent_canaries_among_talking_peers_are_no_outage() {
+    for silent_peers in [0, 1, 3] {
+        let mut world = World::new(40, 2);
+        world.cut_off(0..4 + silent_peers);
+        assert_eq!(world.outage(), None, "{silent_peers} silent peers");
+    }
+}
+
+#[test]
+fn a_canary_may_return_later_than_its_peers_but_not_much_later() {
+    let mut world = World::new(40, 1);
+    world.cut_off(0..40);
+    for agent in &mut world.agents[1..] {
+        (agent.gone_ms, agent.lost, agent.bucket) = (None, false, Bucket::Waiting);
+        agent.returned_ms = world.times.now_ms;
+    }
+    for (seconds, is_outage) in [(100, true), (30, false)] {
+        world.wait(seconds);
+        world.wait(0);
+        assert_eq!(world.outage().is_some(), is_outage);
+    }
+}
+
+#[test]
+fn members_are_compared_with_the_peers_of_their_own_region() {
+    for (regions, is_outage) in [(true, true), (false, false)] {
+        let mut world = World::new(100, 1);
+        for agent in &mut world.agents[6..] {
+            agent.region = u32::from(regions);
+        }
+        world.cut_off(0..6);
+        assert_eq!(world.outage().is_some(), is_outage);
+    }
+}
+
+#[test]
+fn in_the_last_wave_the_waves_that_have_passed_are_the_peers() {
+    for (first_silent, is_outage) in [(0, true), (20, false)] {
+        let mut world = World::new(40, 4);
+        world.cut_off(first_silent..40);
+        assert_eq!(world.outage().is_some(), is_outage);
+    }
+}
+
+#[test]
+fn pods_that_were_replaced_without_a_goodbye_are_no_outage() {
+    let mut world = World::new(40, 2);
+    world.cut_off(0..40);
+    for at in 0..40 {
+        world.arrive(world.agents[at].identity);
+    }
+    assert_eq!(world.outage(), None);
 }

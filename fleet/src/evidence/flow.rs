@@ -59,7 +59,13 @@ pub fn flow(wave: &Wave) -> Report {
                 broken_since_ms = broken_since_ms.min(streak[0].usage.from_ms);
                 return Some(Status::Failed(symptom));
             }
-            match intervals.is_empty() {
+            let only_discards = |usage: &Usage| usage.exported() == 0.0 && usage.discarded > 0.0;
+            let exports_nothing = streak.is_empty()
+                && baseline.mean.sent == 0.0
+                && intervals
+                    .iter()
+                    .all(|interval| only_discards(interval.usage));
+            match intervals.is_empty() || exports_nothing {
                 true => (usage.len() >= if is_steady(member) { CONFIRM } else { CLEAN })
                     .then_some(Status::Idle),
                 false => (usage.len() >= CLEAN && streak.is_empty()).then_some(Status::Passed),
@@ -164,6 +170,7 @@ fn typical_baseline(wave: &Wave) -> Option<Baseline> {
         },
         items: ITEMS_MIN,
         lag: peers.iter().map(|peer| peer.lag).max()?,
+        stalled: at(0.9, |peer| peer.stalled.into())? as u32,
         ..Baseline::default()
     })
 }
@@ -175,9 +182,9 @@ fn intervals<'a>(usage: &'a [Usage], baseline: &Baseline, may_drop: f64) -> Vec<
     let loss_max = loss(before.failed, before.sent) + LOSS_RISE;
     let mut last_fill = 0.0;
     let interval = |usage: &'a Usage| {
-        let fill = usage.queue_fill;
+        let (fill, sent) = (usage.queue_fill, usage.exported());
         let grows = fill > std::mem::replace(&mut last_fill, fill) || fill >= QUEUE_FULL;
-        let symptom = if loss(lost(usage), usage.sent) > loss_max {
+        let symptom = if loss(lost(usage), sent) > loss_max {
             Some(Symptom::Failing)
         } else if grows
             && before.queue_fill < QUEUE_BACKED_UP
@@ -185,15 +192,20 @@ fn intervals<'a>(usage: &'a [Usage], baseline: &Baseline, may_drop: f64) -> Vec<
         {
             Some(Symptom::QueueGrowing)
         } else {
-            (usage.sent < usage.accepted * sent_share_min).then_some(Symptom::Dropping)
+            (sent < usage.accepted * sent_share_min).then_some(Symptom::Dropping)
         };
         let is_burst = usage.accepted + usage.refused > 2.0 * before.accepted
-            && usage.sent >= before.sent
-            && usage.sent > 0.0;
+            && sent >= before.sent
+            && sent > 0.0;
+        let stalled = (usage.stalled > baseline.stalled).then_some(Symptom::Stalled);
         // Under a lasting burst there is no better evidence to wait for, so such an interval counts as clean.
         (items(usage) > 0.0).then_some(Interval {
             usage,
-            symptom: symptom.filter(|_| !is_burst),
+            // A dead exporter also looks like a filter, which would send the operator the wrong way.
+            symptom: match symptom.filter(|_| !is_burst) {
+                None | Some(Symptom::Dropping) if stalled.is_some() => stalled,
+                symptom => symptom,
+            },
         })
     };
     usage.iter().filter_map(interval).collect()
@@ -203,7 +215,7 @@ fn intervals<'a>(usage: &'a [Usage], baseline: &Baseline, may_drop: f64) -> Vec<
 fn confirmed(streak: &[Interval<'_>], baseline: &Baseline) -> Option<Symptom> {
     let (last, earlier) = streak.split_last()?;
     let only_queues = |interval: &Interval<'_>| {
-        interval.symptom == Some(Symptom::QueueGrowing) && interval.usage.sent > 0.0
+        interval.symptom == Some(Symptom::QueueGrowing) && interval.usage.exported() > 0.0
     };
     let needed =
         CONFIRM + baseline.lag.min(LAG_MAX) as usize + usize::from(streak.iter().all(only_queues));

@@ -102,7 +102,8 @@ pub(super) fn stops<'a>(
     let waves = rollout.roles.iter().flat_map(waves);
     waves.filter_map(|(role, wave)| {
         let gate = rollout.wave(role, wave).gate;
-        let cause = gate.stop(&rollout.view(role, wave, observed))?;
+        let visible = rollout.visible(role, wave, observed);
+        let cause = gate.stop(&visible.unwrap_or_else(|| rollout.view(role, wave, observed)))?;
         let roll_back = rollout.goes_back(role, wave, &cause);
         Some(Step::Stop {
             role: role.name.clone(),

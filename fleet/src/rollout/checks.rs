@@ -82,6 +82,12 @@ pub struct Signs {
 }
 
 impl Signs {
+    /// Adds another partition's members.
+    pub fn merge(&mut self, other: &Signs) {
+        self.unhealthy += other.unhealthy;
+        self.restart_loops += other.restart_loops;
+    }
+
     /// Counts one member, which reports that it is healthy, or does not; `loops`: it is in a restart loop.
     pub fn add(&mut self, bucket: Bucket, healthy: bool, loops: bool) {
         let is_not = match bucket {

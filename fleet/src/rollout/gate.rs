@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::checks::{Answer, Check, CheckSpec, Finding, Signs, UNREADABLE};
 use super::spec::WaveSpec;
-use super::{EVIDENCE_AGE_MS_MAX, Forgiven};
+use super::{EVIDENCE_AGE_MS_MAX, Forgiven, Load};
 use crate::bucket::{self, Bucket, Counts};
 use crate::churn::{self, Refill};
 use crate::offer::Failure;
@@ -57,6 +57,8 @@ pub struct WaveView<'a> {
     pub first: bool,
     /// It is the role's last, and members of its earlier waves run the config: they prove it, and are watched on.
     pub proven: bool,
+    /// Members of earlier waves run the config.
+    pub follows_converged: bool,
     /// What its departures mean.
     pub churn: Option<&'a churn::Findings>,
     /// See [`churn::Turnover::catching_up`].
@@ -65,6 +67,11 @@ pub struct WaveView<'a> {
     pub forgiven: Forgiven,
     /// Age of the oldest evidence; none: a partition could not be read.
     pub evidence_age_ms: Option<u64>,
+    /// Members in partitions that cannot be read. They count towards a percentage of failures.
+    pub unseen: u64,
+    /// Members in regions that the rollout goes on without.
+    pub skipped: u64,
+    pub load: Load,
     /// No member has had an outcome for longer than an offer may take: there will be no larger sample, e.g. since those that
     /// failed use up a budget.
     pub quiet: bool,
@@ -165,11 +172,13 @@ impl Default for Gate {
 }
 
 impl Gate {
-    /// What stops a wave, now or after it has passed: failures, and collectors that restart again and again.
+    /// What stops a wave, now or after it has passed: failures, and collectors that restart again and again. Failures
+    /// that an outage explains stop nothing.
     pub fn stop(&self, wave: &WaveView<'_>) -> Option<Cause> {
-        if !wave.is_fresh() {
-            return None;
-        }
+        self.cause(&wave.excused()).filter(|_| wave.is_fresh())
+    }
+
+    fn cause(&self, wave: &WaveView<'_>) -> Option<Cause> {
         let failures = wave.failures();
         let outcomes = wave.counts.of(Bucket::Converged) + failures;
         // First, since it harms whoever has the config, while others may only have refused it.
@@ -272,7 +281,7 @@ impl Gate {
                     true => reachable - untouched.iter().sum::<u64>(),
                     false => reachable,
                 };
-                (sampled || wave.quiet) && failures >= needed(of, percent).max(1)
+                (sampled || wave.quiet) && failures >= needed(of + wave.unseen, percent).max(1)
             }
         }
     }
@@ -314,6 +323,15 @@ impl WaveSpec {
                     cause: Cause::Check { check, why },
                 };
             }
+        }
+        if let Some(why) = wave.outage(self.gate.cause(wave).is_some()) {
+            return no_evidence(why);
+        }
+        if wave.skipped > 0 && wave.counts.members() == 0 && !wave.follows_converged {
+            return no_evidence(
+                "its members are in a region that is left out. Choose new canaries with `muster rollout start \
+                 --supersede restart`",
+            );
         }
         if let Some(selector) = self.selector.as_ref().filter(|s| s.is_unreadable()) {
             return no_evidence(format!("wave selector `{selector}`: {UNREADABLE}"));
@@ -455,6 +473,37 @@ fn judge_external(answers: &[(Check, Answer)]) -> Option<Verdict> {
 // === impl WaveView ===
 
 impl WaveView<'_> {
+    /// The wave without the failures that shared silence or Muster's own load explains.
+    fn excused(&self) -> Self {
+        let is_outage = self.churn.is_some_and(|churn| churn.outage.is_some());
+        // Liveness allows for load by itself, so load excuses no agent that is lost.
+        let excused: &[Failure] = match (is_outage, self.load) {
+            (true, _) => &[Failure::NoAnswer, Failure::Unhealthy, Failure::Vanished],
+            (false, Load::Normal) => &[],
+            (false, _) => &[Failure::NoAnswer, Failure::Unhealthy],
+        };
+        let mut counts = self.counts;
+        for failure in excused {
+            counts.transfer(Bucket::Failed(*failure), Bucket::Applying, u64::MAX);
+        }
+        WaveView {
+            counts,
+            churn: self.churn.filter(|_| !is_outage),
+            ..*self
+        }
+    }
+
+    /// The outage that keeps the gate from deciding. A minor one does so only if the wave `would_fail` without that excuse.
+    fn outage(&self, would_fail: bool) -> Option<String> {
+        match self.churn.and_then(|churn| churn.outage) {
+            Some(outage) if would_fail || outage.is_major() => Some(outage.to_string()),
+            _ => (would_fail || self.load == Load::Saturated).then(|| {
+                "Muster is overloaded, so agents' reports are late. The rollout continues when it has caught up"
+                    .to_owned()
+            }),
+        }
+    }
+
     fn is_fresh(&self) -> bool {
         self.evidence_age_ms
             .is_some_and(|age| age <= EVIDENCE_AGE_MS_MAX)

@@ -149,10 +149,39 @@ pub struct Observed {
     pub churn: BTreeMap<(String, u32), churn::Findings>,
     /// Age of the oldest partition's evidence; none: a partition could not be read.
     pub evidence_age_ms: Option<u64>,
+    /// Set while `evidence_age_ms` is not: by role and wave, what the partitions with fresh evidence show. It can stop a
+    /// wave, and never passes one.
+    pub visible: Option<BTreeMap<(String, u32), (Counts, Signs)>>,
+    /// The counts lack members in regions that the rollout goes on without.
+    pub skips_members: bool,
+    /// The highest load among the partitions.
+    pub load: Load,
     /// After so long an unanswered offer is *no answer* at the latest.
     pub offer_open_ms: u64,
     /// A freeze that holds now: see [`crate::governance::freeze`]. Already judged: none for who may pass it.
     pub freeze: Option<String>,
+}
+
+/// Whether Muster's own load keeps it from hearing agents.
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    Default,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    serde::Serialize,
+    serde::Deserialize,
+)]
+pub enum Load {
+    #[default]
+    Normal,
+    /// Some reports were refused or delayed lately.
+    Shedding,
+    /// So many agents are silent as well that none is called lost.
+    Saturated,
 }
 
 // === impl Rollout ===
@@ -178,8 +207,26 @@ impl Rollout {
 
     /// The answer of a wave's gate, as [`plan`] takes it.
     pub fn judge(&self, role: &Role, wave: u32, observed: &Observed) -> Verdict {
-        self.wave(role, wave)
-            .judge(&self.view(role, wave, observed))
+        let spec = self.wave(role, wave);
+        let visible = self.visible(role, wave, observed);
+        match visible.map(|visible| spec.judge(&visible)) {
+            Some(fail @ Verdict::Fail { .. }) => fail,
+            _ => spec.judge(&self.view(role, wave, observed)),
+        }
+    }
+
+    /// A wave as far as it can be seen while some evidence is missing.
+    fn visible<'a>(&self, role: &Role, wave: u32, observed: &'a Observed) -> Option<WaveView<'a>> {
+        let visible = observed.visible.as_ref()?;
+        let key = (role.name.clone(), wave);
+        let (counts, signs) = visible.get(&key).copied().unwrap_or_default();
+        Some(WaveView {
+            counts,
+            signs: Some(signs),
+            evidence_age_ms: Some(0),
+            unseen: role.wave_size(wave).saturating_sub(counts.members()),
+            ..self.view(role, wave, observed)
+        })
     }
 
     /// Each check of a wave's gate with its answer, for people.
@@ -232,12 +279,17 @@ impl Rollout {
         let is_last = at + 1 == role.wave_ends.len();
         let key = (role.name.clone(), wave);
         let churn = observed.churn.get(&key);
+        let counts = observed.waves(&role.name).get(at);
+        let counts = counts.copied().unwrap_or_default();
         WaveView {
-            counts: observed
-                .waves(&role.name)
-                .get(at)
-                .copied()
-                .unwrap_or_default(),
+            counts,
+            unseen: 0,
+            skipped: match observed.skips_members {
+                true => role.wave_size(wave).saturating_sub(counts.members()),
+                false => 0,
+            },
+            load: observed.load,
+            follows_converged: converged_before,
             signs: observed
                 .signs
                 .get(&role.name)

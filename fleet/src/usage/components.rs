@@ -87,6 +87,11 @@ impl Layouts {
     }
 }
 
+/// Whether an exporter keeps its data from every backend. `logging` is the earlier name of `debug`.
+fn is_local(id: &str) -> bool {
+    matches!(id.split('/').next(), Some("debug" | "logging" | "nop"))
+}
+
 /// Counters are kept modulo 2^32, which is enough to subtract consecutive exports.
 #[derive(Clone, Copy)]
 struct Slot {
@@ -166,6 +171,27 @@ impl Components {
             }
         };
         keys.zip(&self.slots).map(rates).collect()
+    }
+
+    /// See [`super::Usage::discarded`].
+    pub(super) fn discarded(&self) -> f32 {
+        let local = self.exporters().filter(|(key, _)| is_local(&key.id));
+        local.map(|(_, slot)| slot.rates[0]).sum()
+    }
+
+    /// See [`super::Usage::stalled`].
+    pub(super) fn stalled(&self) -> u32 {
+        let is_stalled = |(key, slot): &(&Key, &Slot)| {
+            let [sent, failed] = slot.rates;
+            !is_local(&key.id) && sent == 0.0 && (failed > 0.0 || slot.queue_fill > 0.0)
+        };
+        u32::try_from(self.exporters().filter(is_stalled).count()).unwrap_or(u32::MAX)
+    }
+
+    fn exporters(&self) -> impl Iterator<Item = (&Key, &Slot)> {
+        let keys = self.layout.iter().flat_map(|layout| layout.iter());
+        keys.zip(&self.slots)
+            .filter(|(key, _)| key.kind == Kind::Exporter)
     }
 
     pub(super) fn omitted(&self) -> u32 {

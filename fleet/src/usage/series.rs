@@ -76,7 +76,7 @@ pub struct Export {
     pub reported_start_ms: u64,
 }
 
-/// A [`Usage`] in 48 bytes.
+/// A [`Usage`] in 56 bytes.
 #[derive(Clone, Copy)]
 struct Interval {
     started_ms: u64,
@@ -86,6 +86,8 @@ struct Interval {
     cpu_cores: f32,
     rates: [f32; 4],
     queue_fill: f32,
+    discarded: f32,
+    stalled: u32,
 }
 
 impl Interval {
@@ -102,6 +104,8 @@ impl Interval {
             sent,
             failed,
             queue_fill: f64::from(self.queue_fill),
+            discarded: f64::from(self.discarded),
+            stalled: self.stalled,
         }
     }
 
@@ -118,6 +122,7 @@ impl Interval {
             rss_kib: mean(self.rss_kib.into(), next.rss_kib.into()) as u32,
             cpu_cores: mean(self.cpu_cores.into(), next.cpu_cores.into()) as f32,
             rates: [0, 1, 2, 3].map(|i| mean(self.rates[i].into(), next.rates[i].into()) as f32),
+            discarded: mean(self.discarded.into(), next.discarded.into()) as f32,
             ..*next
         })
     }
@@ -160,6 +165,9 @@ impl Series {
             None => (to_ms.saturating_sub((seconds * 1000.0) as u64)).max(earliest_ms),
         };
         let rate = |count: f64| (count / seconds).min(f64::from(f32::MAX)) as f32;
+        let components = (export.components, export.omitted_components);
+        self.components
+            .update(components, seconds, from_zero, layouts);
         self.push(Interval {
             started_ms: process.map_or(from_ms, |process| process.started_ms),
             to_ms,
@@ -168,11 +176,10 @@ impl Series {
             cpu_cores: rate(now.cpu_seconds - before.cpu_seconds),
             rates: [0, 1, 2, 3].map(|i| rate((now.items[i] - before.items[i]) as f64)),
             queue_fill: now.queue_fill,
+            discarded: self.components.discarded(),
+            stalled: self.components.stalled(),
         });
         self.last = now;
-        let components = (export.components, export.omitted_components);
-        self.components
-            .update(components, seconds, from_zero, layouts);
     }
 
     fn push(&mut self, interval: Interval) {

@@ -149,6 +149,7 @@ impl Collector {
             sent: sent / 60.0,
             failed: failed / 60.0,
             queue_fill: queued / self.queue_max + if random.one_in(4) { 0.002 } else { 0.0 },
+            ..Usage::default()
         });
         self.usage.drain(..self.usage.len().saturating_sub(8));
         self.last_ms += MINUTE;

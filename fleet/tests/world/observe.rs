@@ -137,6 +137,7 @@ impl World {
             reported: agent.reported,
             healthy: agent.told_healthy,
             health_age_ms: self.now_ms - agent.health_since_ms,
+            stopping_for_ms: None,
             was_healthy: delivery.is_some_and(|d| d.was_healthy),
             contradicts: false,
             offer_age_ms: 0,

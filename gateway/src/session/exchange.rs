@@ -217,6 +217,7 @@ impl<L: Link> Exchange<L> {
         };
         let Ok(_permit) = self.reports.try_acquire() else {
             self.metrics.refused.reports.inc();
+            self.refused(&heard);
             return Err(Refusal::Overloaded);
         };
         let message =
@@ -227,11 +228,20 @@ impl<L: Link> Exchange<L> {
             digest: heard.digest.to_vec().into(),
             ..self.blank(source, &heard.uid, session)
         };
-        let answer = self.report(report).await?;
+        let answer = self.report(report).await;
+        if matches!(answer, Err(Refusal::Overloaded | Refusal::Unavailable(_))) {
+            self.refused(&heard);
+        }
+        let answer = answer?;
         let mut outcome = self.settle(source, heard.uid, answer, true);
         outcome.left = left;
         drop(turn);
         Ok(outcome)
+    }
+
+    fn refused(&self, heard: &Heard) {
+        let now = self.sessions.now();
+        self.sessions.shard(&heard.uid).table.refused(heard, now);
     }
 
     /// Asks the leader what it has for an agent that said nothing. None: there is nothing to write.
@@ -310,6 +320,9 @@ impl<L: Link> Exchange<L> {
             Ok(answer) => Ok((asked, answer)),
             Err(LinkError::Unavailable { retry_after }) => {
                 self.metrics.refused.unavailable.inc();
+                if asked.elapsed() >= self.limits.report_timeout {
+                    self.metrics.refused.timed_out.inc();
+                }
                 Err(Refusal::Unavailable(retry_after))
             }
             Err(LinkError::Overloaded) => {

@@ -149,6 +149,15 @@ impl Table {
         Decision::Plain
     }
 
+    /// A message was refused for load. Its agent is alive all the same, although its sequence number does not advance.
+    pub fn refused(&mut self, heard: &Heard, now: Millis) {
+        if let Some(session) = self.sessions.get_mut(&heard.uid)
+            && session.speaker == heard.speaker
+        {
+            session.spoken(heard.uid, now, &mut self.spoken);
+        }
+    }
+
     /// What is known of an agent, for a report without a message.
     pub fn known(&self, uid: &Uid) -> Option<edge::Session> {
         self.sessions.get(uid).map(Session::known)

@@ -51,6 +51,7 @@ impl ProofService for Api {
             absent: statement.absent,
             left_out: statement.left_out,
             statuses: statuses.collect(),
+            caveats: statement.caveats.into_iter().map(Into::into).collect(),
             merkle_root: document.merkle_root,
             key_fingerprint: document.key_fingerprint,
         }))

@@ -93,6 +93,7 @@ impl Api {
             as_ended(stored)
         };
         observed.findings = self.node.asker.shown_findings(stored, &domain);
+        observed.churn = self.node.waiting.churn(&stored.id);
         let measured = self.node.evidence.shown(stored);
         evidence::add_findings(&measured, &mut observed.findings);
         let mut total = Counts::default();

@@ -131,7 +131,8 @@ impl Partitions {
     /// Syncs this node's replicas and checks the other partitions' leaders, so that what is counted next is evidence.
     /// Returns the names of the partitions for which that failed.
     pub async fn sync_all(&self) -> Vec<String> {
-        let clients = self.live_clients();
+        let mut clients = self.live_clients();
+        clients.retain(|client| !client.is_left_out());
         let mut syncing = Vec::new();
         for client in &clients {
             syncing.push(self.is_readable(*client));

@@ -167,6 +167,12 @@ impl Partition {
         for (found, seen_ms) in found.iter_mut().zip(self.seen_ms(&uids)) {
             found.agent.seen_ms = seen_ms.max(found.agent.arrived_ms);
         }
+        let (wall, monotonic) = (now_ms(), self.monotonic_ms());
+        let returned = self.core().returned_at(&uids);
+        for (found, at) in found.iter_mut().zip(returned) {
+            let returned_ms = at.map_or(0, |at| wall.saturating_sub(monotonic.saturating_sub(at)));
+            found.agent.returned_ms = found.agent.returned_ms.max(returned_ms);
+        }
         found
     }
 
@@ -229,7 +235,12 @@ impl Target<'_> {
             gone_ms: row.map_or(Some(0), |row| {
                 (row.link != Link::Connected).then(|| past(row.link_since_ms, now_ms))
             }),
-            lost: row.is_some_and(|row| row.link == Link::Lost),
+            lost: row.is_some_and(|row| row.link == Link::Lost && !row.has_stopped_cleanly()),
+            // Only the record remembers a return from before this process started.
+            returned_ms: row
+                .filter(|row| row.link == Link::Connected && row.link_since_ms > row.first_seen_ms)
+                .map_or(0, |row| past(row.link_since_ms, now_ms)),
+            region: 0,
         }
     }
 }

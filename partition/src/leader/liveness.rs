@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use fleet::rollout::Load;
 use futures::StreamExt;
 use proto::edge::{Presence, Report, notice};
 use proto::store::{Agent, Link};
@@ -108,6 +109,16 @@ impl Partition {
         self.core().turned_away(now);
     }
 
+    /// Whether Muster's own load keeps agents from being heard.
+    pub fn load(&self) -> Load {
+        let (now, core) = (self.monotonic_ms(), self.core());
+        match (core.is_liveness_suspended(now), core.is_overloaded(now)) {
+            (true, _) => Load::Saturated,
+            (false, true) => Load::Shedding,
+            (false, false) => Load::Normal,
+        }
+    }
+
     /// Would somebody who says nothing for so long from now on be lost?
     pub fn is_lost_after(&self, uid: Uid, silent_ms: u64) -> bool {
         let then = self.monotonic_ms() + silent_ms;
@@ -154,6 +165,9 @@ impl Partition {
         };
         let now = self.monotonic_ms();
         if suspects.is_none() {
+            let (overdue, program) = (self.core().overdue(&connected, now), self.program());
+            let overdue = liveness::outside_rollouts(&self.index.read(), &overdue, &program);
+            self.core().note_silence(overdue, connected.len(), now);
             self.core().find_suspects(&mut connected, now);
         }
         (liveness::lost(&self.core(), connected, now), late)

@@ -284,7 +284,7 @@ impl Partition {
             list.iter().map(|(uid, _)| *uid).collect()
         };
         let silent = self.silent(&uids);
-        let mut stand = Stand::of(rollout, &program, now_ms());
+        let mut stand = Stand::of(rollout, &program, now_ms(), self.silent_after_ms());
         let columns = self.index.read();
         let Some(list) = columns.lists.get(&rollout.id) else {
             return;
@@ -389,6 +389,7 @@ impl Partition {
             rollout,
             &program,
             (now_ms, crate::ledger::now_ms()),
+            limit_ms,
             pace,
         );
         drop(columns);

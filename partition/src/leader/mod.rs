@@ -306,7 +306,7 @@ impl Partition {
     }
 
     /// Silent for so long, what is known of an agent proves nothing any more: two intervals.
-    fn silent_after_ms(&self) -> u64 {
+    pub fn silent_after_ms(&self) -> u64 {
         2 * millis(self.config.agent_interval)
     }
 

@@ -1,6 +1,7 @@
 //! Who is there: what presence tells, held against the records.
 
 use fleet::offer::{Receipt, is_to_be_asked, on_time};
+use fleet::program::Program;
 use proto::opamp::AgentCapabilities;
 use proto::store::{self, Link};
 use proto::uid::Uid;
@@ -38,6 +39,18 @@ pub fn connected_among(columns: &Columns, uids: &[Uid]) -> Vec<(Uid, bool)> {
     let mut connected = crate::Rising::of(&columns.watched.connected);
     let found = |uid: &Uid| Some((*uid, *connected.find(uid)?));
     uids.iter().filter_map(found).collect()
+}
+
+/// How many of these agents, which come in rising order, were last sent something else than the revision of an open rollout.
+/// Only their silence can be blamed on load: a revision that kills its agents must not delay the verdict on itself.
+pub fn outside_rollouts(columns: &Columns, uids: &[Uid], program: &Program) -> usize {
+    let mut rows = crate::Rising::of(&columns.rows);
+    let is_outside = |uid: &&Uid| {
+        let delivery = rows.find(uid).and_then(|row| row.delivery.as_deref());
+        let rollout = delivery.and_then(|delivery| program.rollout(&delivery.rollout));
+        rollout.is_none_or(|(_, rollout)| rollout.ended)
+    };
+    uids.iter().filter(is_outside).count()
 }
 
 /// Those of them that have been silent for too long.

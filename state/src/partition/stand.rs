@@ -29,11 +29,23 @@ pub struct Stand<'a> {
     /// None: the program does not name it any more.
     named: Option<Listing<'a>>,
     now_ms: u64,
+    /// See [`Sighting::stopping_for_ms`].
+    stopping_for_ms: u64,
 }
 
+/// The most that a report's time in the record is earlier than its time in presence.
+const REPORT_DELAY_MS: u64 = 10_000;
+
 impl<'a> Stand<'a> {
-    pub fn of(rollout: &'a store::Rollout, program: &'a Program, now_ms: u64) -> Self {
+    /// `fresh_for_ms`: how long an agent counts as fresh after a check-in.
+    pub fn of(
+        rollout: &'a store::Rollout,
+        program: &'a Program,
+        now_ms: u64,
+        fresh_for_ms: u64,
+    ) -> Self {
         Stand {
+            stopping_for_ms: fresh_for_ms + REPORT_DELAY_MS,
             rollout,
             program,
             named: Listing::of(program, &rollout.id),
@@ -149,7 +161,9 @@ impl<'a> Stand<'a> {
             presence: match row.link {
                 Link::Connected => Presence::Connected,
                 Link::Left => Presence::Left,
-                Link::Lost if row.has_converged() => Presence::Departed,
+                Link::Lost if row.has_converged() || row.has_stopped_cleanly() => {
+                    Presence::Departed
+                }
                 Link::Lost | Link::Unspecified => Presence::Lost,
             },
             unchanged: member.unchanged,
@@ -172,6 +186,7 @@ impl<'a> Stand<'a> {
             reported: row.reported.filter(|_| doubt != Doubt::Unheard),
             healthy: row.healthy,
             health_age_ms: self.now_ms.saturating_sub(row.health_since_ms),
+            stopping_for_ms: row.may_be_stopping().then_some(self.stopping_for_ms),
             was_healthy: delivery.is_some_and(|d| d.was_healthy),
             contradicts: delivery.is_some_and(|d| d.effective == Match::No),
             offer_age_ms: delivery.map_or(0, |d| self.now_ms.saturating_sub(d.offered_ms)),
@@ -180,7 +195,7 @@ impl<'a> Stand<'a> {
     }
 }
 
-/// Whether it is a bridge that has yet to get its config, and cannot. Until its wave, `target` is what counts.
+/// Whether it is a bridge or an SDK that has yet to get its config, and cannot. Until its wave, `target` is what counts.
 fn is_unfit(
     row: &Row,
     program: &Program,
@@ -188,7 +203,7 @@ fn is_unfit(
     target: Option<&Placed<'_>>,
 ) -> bool {
     let is_new = |hash| row.delivery.as_ref().is_none_or(|last| last.hash != hash);
-    row.many_collectors()
+    (row.many_collectors() || row.is_sdk())
         && match target {
             Some(placed) => {
                 is_new(placed.target.delivery)

@@ -103,6 +103,7 @@ fn telemetry_that_would_break_or_silence_collectors_is_refused() {
 async fn a_baseline_survives_a_restart_of_the_server() {
     let mut scene = Scene::of(3).await;
     scene.store("zero").await;
+    let config = |marker| config(marker).replace("debug/", "otlphttp/");
     scene.apply(&edge(&config("one"), "{interval: 1s}"));
     scene.complete("edge").await;
     eventually(SOON, "samples of every agent", async || {
@@ -156,4 +157,7 @@ async fn a_revision_that_turns_telemetry_off_passes_a_flow_check_and_says_why() 
     let id = scene.start("measured").await;
     let flow = canary(&scene.state(&id, "completed").await).flow.unwrap();
     assert!(flow.summary.starts_with("not verified"), "{flow:?}");
+    let caveat = &scene.cli.json(&["rollout", "certificate", &id])["statement"]["caveats"][0];
+    assert_eq!(caveat["subject"], "agent wave 1: check flow", "{caveat}");
+    assert_eq!(caveat["kind"], "not verified");
 }

@@ -120,7 +120,12 @@ impl Query for Read {
 
     fn run(&self, partition: &Partition) -> Self::Reply {
         let program = partition.program();
-        let mut stand = Stand::of(&self.rollout, &program, now_ms());
+        let mut stand = Stand::of(
+            &self.rollout,
+            &program,
+            now_ms(),
+            partition.silent_after_ms(),
+        );
         let found: Vec<_> = {
             let columns = partition.index().read();
             let list = columns.lists.get(&self.rollout.id);
@@ -178,6 +183,7 @@ fn baseline(stored: &store::Baseline) -> Baseline {
         items,
         lag,
         steady,
+        stalled,
     } = *stored;
     let mean = Mean {
         cpu_cores,
@@ -193,6 +199,7 @@ fn baseline(stored: &store::Baseline) -> Baseline {
         items,
         lag,
         steady,
+        stalled,
     }
 }
 
@@ -203,6 +210,7 @@ fn baseline_to_store(baseline: Baseline) -> store::Baseline {
         items,
         lag,
         steady,
+        stalled,
     } = baseline;
     let Mean {
         cpu_cores,
@@ -223,5 +231,6 @@ fn baseline_to_store(baseline: Baseline) -> store::Baseline {
         items,
         lag,
         steady,
+        stalled,
     }
 }

@@ -43,6 +43,7 @@ pub(super) fn check(report: Report, accepted: bool) -> api::CheckEvidence {
 fn example(example: Example) -> api::AgentEvidence {
     let symptom = match example.symptom {
         Symptom::Failing => api::Symptom::Failing,
+        Symptom::Stalled => api::Symptom::Stalled,
         Symptom::QueueGrowing => api::Symptom::QueueGrowing,
         Symptom::Dropping => api::Symptom::Dropping,
         Symptom::NoInput => api::Symptom::NoInput,

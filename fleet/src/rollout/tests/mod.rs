@@ -2,6 +2,7 @@
 
 mod gates;
 mod order;
+mod outages;
 mod waiting;
 
 use super::*;
@@ -65,6 +66,10 @@ fn judge(gate: &Gate, counts: &Counts, first: bool, forgiven: u64) -> Verdict {
         findings: &[],
         first,
         proven: false,
+        follows_converged: false,
+        unseen: 0,
+        skipped: 0,
+        load: Load::Normal,
         churn: None,
         catching_up: 0,
         forgiven: Forgiven {

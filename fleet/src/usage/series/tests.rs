@@ -147,6 +147,26 @@ fn component_rates_survive_new_counters_and_counts_above_32_bits() {
 }
 
 #[test]
+fn an_interval_knows_its_stalled_exporters_and_what_debug_took() {
+    let export = |seconds| {
+        let mut export = cumulative(START_MS, seconds);
+        let queued = Counters {
+            queue_fill: 0.000_001,
+            ..counters(Kind::Exporter, "otlphttp", 50, 0)
+        };
+        export.components = vec![
+            queued,
+            counters(Kind::Exporter, "debug/all", seconds * 5, 0),
+            counters(Kind::Exporter, "otlp/idle", 50, 0),
+            counters(Kind::Exporter, "otlp/refused", 50, seconds),
+        ];
+        export
+    };
+    let latest = series([export(10), export(20)]).latest().unwrap();
+    assert_eq!((latest.stalled, latest.discarded), (2, 5.0));
+}
+
+#[test]
 fn the_largest_series_keeps_its_exporters_and_fits_in_2_kib() {
     let export = |n: u64| {
         let mut export = cumulative(START_MS, n * 60);

@@ -4,6 +4,7 @@
 mod budget;
 mod full_state;
 mod grace;
+mod overload;
 mod suspects;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,6 +17,7 @@ use proto::uid::Uid;
 use self::budget::Budgets;
 use self::full_state::FullAsks;
 use self::grace::Grace;
+use self::overload::Overload;
 use self::suspects::Suspects;
 use crate::rising::Rising;
 
@@ -31,6 +33,8 @@ struct Live {
     digest: Digest,
     /// Monotonic.
     seen_ms: u64,
+    /// When it last spoke after more than half the time that makes it lost; 0 if it never has.
+    returned_ms: u64,
     connection: u64,
     /// That served it last.
     gateway: u32,
@@ -79,10 +83,6 @@ const ROUNDED_MS: u64 = 2;
 /// Nothing of a conversation is under way after so long.
 const SILENT_MS: u64 = 3_600_000;
 
-/// Who is silent for so many times as long as it takes to be lost was not turned away each time: a gateway that is always a
-/// little too full must not keep everybody from being missed.
-const TURNED_AWAY: u64 = 4;
-
 /// Timing of liveness.
 #[derive(Clone, Copy, Debug)]
 pub struct Timing {
@@ -101,8 +101,7 @@ pub struct Core {
     full_asks: FullAsks,
     led_from_ms: u64,
     grace: Grace,
-    /// When agents were told last to come back later.
-    turned_away_ms: u64,
+    overload: Overload,
     suspects: Suspects,
 }
 
@@ -118,7 +117,7 @@ impl Core {
             full_asks: FullAsks::default(),
             led_from_ms: now_ms,
             grace: Grace::from(now_ms),
-            turned_away_ms: 0,
+            overload: Overload::default(),
             suspects: Suspects::default(),
         }
     }
@@ -135,11 +134,6 @@ impl Core {
     /// leader before it may still answer them. Silence counts from then on.
     pub fn may_miss(&mut self, until_ms: u64) {
         self.grace.begin(until_ms);
-    }
-
-    /// A gateway has told agents to come back later. Which ones it does not know.
-    pub fn turned_away(&mut self, now_ms: u64) {
-        self.turned_away_ms = now_ms;
     }
 
     /// Looks for who is lost, after it has done so before. This node may have stood still in between and heard nobody:
@@ -250,6 +244,7 @@ impl Core {
             number,
             digest,
             seen_ms,
+            returned_ms: 0,
             connection,
             gateway,
             open,
@@ -264,6 +259,9 @@ impl Core {
             seen_ms >= live.seen_ms || number > live.number && seen_ms + ROUNDED_MS >= live.seen_ms;
         if latest {
             let seen_ms = seen_ms.max(live.seen_ms);
+            if (seen_ms - live.seen_ms) * 2 > self.timing.lost_after_ms {
+                live.returned_ms = seen_ms;
+            }
             (live.number, live.digest, live.seen_ms) = (number, digest, seen_ms);
             (live.connection, live.gateway) = (connection, gateway);
             // Also where this node does not lead yet: whoever leads next has to know.
@@ -379,6 +377,13 @@ impl Core {
         uids.iter().map(heard).collect()
     }
 
+    /// When each of these agents, which come in rising order, last spoke after a long silence.
+    pub fn returned_at(&self, uids: &[Uid]) -> Vec<Option<u64>> {
+        let mut live = Rising::of(&self.live);
+        let returned = |uid: &Uid| Some(live.find(uid)?.returned_ms).filter(|at| *at > 0);
+        uids.iter().map(returned).collect()
+    }
+
     /// Has it been silent for too long, of a time in which it could be heard?
     pub fn is_lost(&self, uid: Uid, now_ms: u64) -> bool {
         self.has_timed_out(self.live.get(&uid), now_ms)
@@ -398,11 +403,9 @@ impl Core {
         let since_ms = self.grace.since_ms(live.map(|live| live.gateway));
         let seen_ms = live.map_or(0, |live| live.seen_ms);
         since_ms.is_some_and(|since| {
-            let silent_from = seen_ms.max(since);
-            let is_late = |from: u64, times: u64| {
-                now_ms.saturating_sub(from) >= times * self.timing.lost_after_ms
-            };
-            is_late(silent_from.max(self.turned_away_ms), 1) || is_late(silent_from, TURNED_AWAY)
+            let lost_after_ms = self.timing.lost_after_ms;
+            self.overload
+                .has_timed_out(seen_ms.max(since), lost_after_ms, now_ms)
         })
     }
 

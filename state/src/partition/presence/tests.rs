@@ -154,7 +154,10 @@ fn who_is_silent_while_a_gateway_turns_agents_away_is_missed_later_and_not_never
         core.turned_away(*at);
         is_lost(&core, *at)
     });
-    assert_eq!(lost, Some(1_000 + TURNED_AWAY * 90_000));
+    assert_eq!(
+        lost,
+        Some(1_000 + overload::TIMEOUTS_WITH_ONE_SIGN * 90_000)
+    );
 }
 
 #[test]

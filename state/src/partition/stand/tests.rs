@@ -141,6 +141,7 @@ fn plainly(
         reported: row.reported,
         healthy: row.healthy,
         health_age_ms: NOW_MS.saturating_sub(row.health_since_ms),
+        stopping_for_ms: row.may_be_stopping().then_some(REPORT_DELAY_MS),
         was_healthy: delivery.is_some_and(|d| d.was_healthy),
         contradicts: delivery.is_some_and(|d| d.effective == Match::No),
         offer_age_ms: delivery.map_or(0, |d| NOW_MS.saturating_sub(d.offered_ms)),
@@ -172,7 +173,7 @@ fn a_look_at_many_members_finds_each_where_its_plain_definition_does() {
             failures_since: draw.of(&[0, 1]),
             ..store::Rollout::default()
         };
-        let mut stand = Stand::of(&rollout, program, NOW_MS);
+        let mut stand = Stand::of(&rollout, program, NOW_MS, 0);
         for (row, member) in &members {
             let fresh = !draw.one_in(4);
             let expected = plainly(&rollout, program, (row, member), fresh);
@@ -266,7 +267,7 @@ fn stands(
 ) -> Bucket {
     let uid = Uid::from_wire(&[1; 16]).expect("a uid");
     let row = Row::new(uid, 1, agent, &mut Interner::default());
-    Stand::of(rollout, program, NOW_MS).bucket(&row, listed, || fresh)
+    Stand::of(rollout, program, NOW_MS, 0).bucket(&row, listed, || fresh)
 }
 
 /// One that is there, takes remote configuration, and has this label and this delivery.
@@ -433,7 +434,7 @@ fn counted_plainly(
     program: &Program,
     (wall_ms, fresh): (u64, impl Fn(&Row) -> bool),
 ) -> BTreeMap<(u32, u32), Counts> {
-    let mut stand = Stand::of(rollout, program, wall_ms);
+    let mut stand = Stand::of(rollout, program, wall_ms, 0);
     let mut counted: BTreeMap<(u32, u32), Counts> = BTreeMap::new();
     for (uid, member) in columns.lists[ID].iter() {
         let row = columns.rows.get(uid);
@@ -532,7 +533,7 @@ fn verdicts_that_are_kept_are_those_that_would_be_found_anew() {
         let share = draw.of(&[usize::MAX, 20, 50]);
         let mut pace = Pace::of(share);
         let times = (now_ms, wall_ms);
-        let due = verdicts.look(&columns, &rollout, &decides, times, &mut pace);
+        let due = verdicts.look(&columns, &rollout, &decides, times, 0, &mut pace);
         let at = |uid: &Uid| heard.get(uid).copied().unwrap_or((0, false));
         verdicts.heard(&due.iter().map(at).collect::<Vec<_>>(), LIMIT_MS);
         let fresh = |row: &Row| {
@@ -594,7 +595,7 @@ fn a_program_that_changes_at_each_look_is_caught_up_with() {
             rollout.failures_since += 1;
             let mut pace = Pace::of(10);
             for verdicts in &mut partitions {
-                verdicts.look(&index.read(), &rollout, &decides, (1, NOW_MS), &mut pace);
+                verdicts.look(&index.read(), &rollout, &decides, (1, NOW_MS), 0, &mut pace);
             }
             partitions.iter().all(Verdicts::is_whole)
         });
@@ -682,7 +683,7 @@ fn a_member_whose_build_lacks_what_its_role_needs_is_excluded_as_soon_as_its_lis
     let mut verdicts = Verdicts::default();
     let mut stands = || {
         let mut pace = Pace::whole();
-        verdicts.look(&index.read(), &rollout, &program, (1, NOW_MS), &mut pace);
+        verdicts.look(&index.read(), &rollout, &program, (1, NOW_MS), 0, &mut pace);
         verdicts.count()[&(0, 0)].0
     };
     assert_eq!(stands().of(Bucket::PendingPickup), 1, "it is not known");

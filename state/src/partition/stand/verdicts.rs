@@ -90,6 +90,7 @@ impl Verdicts {
         rollout: &store::Rollout,
         program: &Arc<Program>,
         now_ms: (u64, u64),
+        fresh_for_ms: u64,
         pace: &mut Pace,
     ) -> Vec<Uid> {
         let (now_ms, wall_ms) = now_ms;
@@ -127,7 +128,7 @@ impl Verdicts {
         self.anew = found.saturating_add(share).min(list.len());
         let anew = found..self.anew;
         pace.left = pace.left.saturating_sub(anew.len());
-        let mut stand = Stand::of(rollout, program, wall_ms);
+        let mut stand = Stand::of(rollout, program, wall_ms, fresh_for_ms);
         let mut rows = Rising::of(&columns.rows);
         let mut due = Vec::new();
         for (at, (uid, member, changed)) in list.with_changes().enumerate() {
@@ -317,7 +318,7 @@ impl Verdict {
         let ours = ours.filter(|d| *d.rollout == *stand.rollout.id);
         let restart_loop = ours.is_some_and(|d| d.loops_until_ms > stand.now_ms);
         let sick_ms = stand.now_ms.saturating_sub(row.health_since_ms);
-        let sickens = !row.healthy && sick_ms < UNHEALTHY_AFTER_MS;
+        let sickens = !row.healthy && sick_ms < UNHEALTHY_AFTER_MS.max(stand.stopping_for_ms);
         let drifts = row.delivery.as_ref().is_some_and(|d| {
             let offered_ms = stand.now_ms.saturating_sub(d.offered_ms);
             d.effective == Match::No && offered_ms < DRIFTED_AFTER_MS

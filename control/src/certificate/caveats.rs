@@ -1,0 +1,109 @@
+//! What a completed rollout did not verify, and what operators overrode.
+
+use fleet::wording::plural;
+use proto::{api, store};
+
+use super::document::Caveat;
+use crate::{Context, regions};
+
+const NOT_VERIFIED: &str = "not verified";
+const NOT_ENFORCED: &str = "not enforced";
+const OVERRIDDEN: &str = "overridden";
+const MISSING_REGION: &str = "missing region";
+
+/// `cx` leaves out the regions that the certificate has no lines for.
+pub(super) fn of(cx: &Context, rollout: &store::Rollout) -> Vec<Caveat> {
+    let overrides = rollout.overrides.iter().map(|accepted| Caveat {
+        by: accepted.by.clone(),
+        detail: accepted.reason.clone(),
+        kind: OVERRIDDEN.to_owned(),
+        subject: accepted.cause.clone(),
+    });
+    let mut caveats = missing_regions(cx, rollout);
+    caveats.extend(overrides);
+    caveats.extend(checks(cx, rollout));
+    caveats
+}
+
+fn missing_regions(cx: &Context, rollout: &store::Rollout) -> Vec<Caveat> {
+    let caveat = |region: &str, by: &str, detail: &str| Caveat {
+        by: by.to_owned(),
+        detail: detail.to_owned(),
+        kind: MISSING_REGION.to_owned(),
+        subject: format!("region {region}"),
+    };
+    let skipped = rollout.skipped_regions.iter();
+    let mut caveats: Vec<Caveat> = skipped
+        .map(|skipped| caveat(&skipped.region, &skipped.by, &skipped.reason))
+        .collect();
+    for region in regions::left_out(cx) {
+        if !regions::is_skipped(rollout, &region.name)
+            && regions::can_match(cx, &rollout.family, rollout.to, &region)
+        {
+            let detail = "it had no members, and was unavailable when the rollout completed";
+            caveats.push(caveat(&region.name, "", detail));
+        }
+    }
+    let layout = cx.layout();
+    let regions = layout.regions().iter();
+    let in_regions: Option<u64> = regions.map(|it| regions::members(rollout, it)).sum();
+    let listed: u64 = rollout.members_by_partition.iter().sum();
+    if let Some(abandoned) = in_regions.map(|kept| listed - kept).filter(|n| *n > 0) {
+        let detail = format!("it had {}", plural(abandoned, "member"));
+        caveats.push(caveat("that was abandoned", "", &detail));
+    }
+    caveats
+}
+
+/// The checks that let a wave pass without having passed on evidence.
+fn checks(cx: &Context, stored: &store::Rollout) -> Vec<Caveat> {
+    let rollout = cx.control.read().domain(stored);
+    let evidence = cx.evidence.shown(stored);
+    let mut caveats = Vec::new();
+    for role in &rollout.roles {
+        for wave in 0..role.open_waves {
+            let measured = evidence.get(&(role.name.clone(), wave));
+            for spec in rollout.wave(role, wave).gate.checks {
+                let measured = measured.and_then(|measured| match spec.check {
+                    fleet::rollout::Check::Flow => measured.flow.as_ref(),
+                    fleet::rollout::Check::Resources => measured.resources.as_ref(),
+                    _ => None,
+                });
+                caveats.extend(judge(spec.observe, measured).map(|(kind, detail)| Caveat {
+                    by: String::new(),
+                    detail,
+                    kind: kind.to_owned(),
+                    subject: format!("{} wave {}: check {}", role.name, wave + 1, spec.check),
+                }));
+            }
+        }
+    }
+    caveats
+}
+
+/// The kind of a check's caveat and its cause, if it has one.
+fn judge(observe: bool, measured: Option<&api::CheckEvidence>) -> Option<(&'static str, String)> {
+    let Some(measured) = measured else {
+        return observe.then(|| (NOT_ENFORCED, "the plan only observes it".to_owned()));
+    };
+    let summary = &measured.summary;
+    let detail = summary.strip_prefix("not verified: ").unwrap_or(summary);
+    let kind = match measured.outcome() {
+        _ if measured.accepted => OVERRIDDEN,
+        api::Outcome::Pass if measured.passed > 0 => return None,
+        api::Outcome::Fail if observe => NOT_ENFORCED,
+        _ => NOT_VERIFIED,
+    };
+    Some((kind, detail.to_owned()))
+}
+
+impl From<Caveat> for api::Caveat {
+    fn from(caveat: Caveat) -> Self {
+        api::Caveat {
+            kind: caveat.kind,
+            subject: caveat.subject,
+            detail: caveat.detail,
+            by: caveat.by,
+        }
+    }
+}
