@@ -2,22 +2,39 @@
 # Shared by .ci/run and .ci/full.
 export CI=${CI:-true} CARGO_TERM_COLOR=${CARGO_TERM_COLOR:-never} CARGO_TERM_PROGRESS_WHEN=never
 
-# run_steps TARGET...: makes each target, goes on after a failure, and ends with the times and the skipped checks.
+# run_target DIRECTORY TARGET: makes it, and records its output and its result in the directory.
+run_target() {
+    local start=$SECONDS result=ok
+    printf '\n=== make %s\n' "$2"
+    make "$2" </dev/null 2>&1 | tee -a "$1/log" || result=FAILED
+    printf '%-17s %-6s %5d s\n' "$2" "$result" "$((SECONDS - start))" >>"$1/report"
+}
+
+# run_steps STEP...: goes on after a failure, and ends with the times and the skipped checks. A step is a target, or
+# 'A & B C' for B and then C beside A. The first step builds the server that the others test.
 run_steps() {
-    local target start result log report=() code=0
-    log=$(mktemp)
-    for target in "$@"; do
-        printf '\n=== make %s\n' "$target"
-        start=$SECONDS result=ok
-        make "$target" </dev/null 2>&1 | tee -a "$log" || result=FAILED code=1
-        report+=("$(printf '%-10s %-6s %5d s' "$target" "$result" "$((SECONDS - start))")")
-        # Every later step would fail for the same reason.
-        [[ $target != build || $result == ok ]] || break
+    local step target beside work
+    work=$(mktemp -d)
+    run_target "$work" "$1"
+    shift
+    # Every later step would fail for the same reason.
+    ! grep -q FAILED "$work/report" || set --
+    export MUSTER_BIN=${MUSTER_BIN:-${CARGO_TARGET_DIR:-${MUSTER_CACHE:-$HOME/.cache/muster}/target}/testing/muster}
+    for step in "$@"; do
+        if [[ $step == *'&'* ]]; then
+            (for target in ${step#*&}; do run_target "$work" "$target"; done) >"$work/beside" &
+            beside=$!
+            run_target "$work" "${step%% *}"
+            wait "$beside"
+            cat "$work/beside"
+        else
+            run_target "$work" "$step"
+        fi
     done
-    printf '\n'
-    printf '%s\n' "${report[@]}"
-    printf '%-17s %5d s\n' total "$SECONDS"
-    sed -n '/^SKIPPED: /p' "$log" | sort -u
-    rm -f "$log"
+    printf '\n%s\n%-24s %5d s\n' "$(<"$work/report")" total "$SECONDS"
+    sed -n '/^SKIPPED: /p' "$work/log" | sort -u
+    local code=0
+    ! grep -q FAILED "$work/report" || code=1
+    rm -rf "$work"
     return "$code"
 }

@@ -30,6 +30,12 @@ pub fn source() -> &'static Path {
     Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/interop"))
 }
 
+/// The collector's version, unless `build --newest` made the programs.
+fn supervisor_version() -> String {
+    let named = std::fs::read_to_string(programs().join("supervisor-version"));
+    named.map_or_else(|_| COLLECTOR.to_owned(), |text| text.trim().to_owned())
+}
+
 /// Where the built programs are: $MUSTER_INTEROP_DIR, else what `build` prints.
 pub fn programs() -> &'static Path {
     static DIRECTORY: OnceLock<PathBuf> = OnceLock::new();
@@ -201,7 +207,7 @@ impl Supervisor {
             .args([
                 enroll_at.map_or("supervisor-config", |_| "enroll"),
                 "--version",
-                COLLECTOR,
+                &supervisor_version(),
                 "--endpoint",
                 setup.endpoint,
             ])
@@ -287,6 +293,13 @@ impl Supervisor {
         self.interrupt();
         self.process.as_mut().unwrap().ended(&self.name);
         self.process = None;
+    }
+
+    /// Stops it as Kubernetes does.
+    pub fn terminate(&mut self) {
+        let mut group = self.process.take().unwrap();
+        signal(group.0.id(), Signal::TERM);
+        group.ended(&self.name);
     }
 
     /// SIGKILL for supervisor and collector at once, as a power cut of the host.
