@@ -1,0 +1,134 @@
+//! What each release has stored opens, whole. `tests/fixtures/record` made the archives with that release's binary.
+
+use std::process::Command;
+
+use serde_json::Value;
+use system_tests::cli::Cli;
+
+use super::*;
+
+const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures");
+
+/// Each list command, the key of its items, and their fields that neither time nor a restore changes.
+const LISTS: [(&str, &str, &[&str]); 5] = [
+    (
+        "agents",
+        "agents",
+        &[
+            "uid",
+            "name",
+            "family",
+            "role",
+            "revision",
+            "delivery_hash",
+            "labels",
+        ],
+    ),
+    (
+        "families",
+        "families",
+        &[
+            "name",
+            "owner",
+            "precedence",
+            "stable",
+            "latest",
+            "roles",
+            "owned",
+        ],
+    ),
+    (
+        "rollout",
+        "rollouts",
+        &["id", "from", "to", "state", "actor", "total", "ended_ms"],
+    ),
+    ("plans", "plans", &["name", "hash"]),
+    (
+        "audit",
+        "entries",
+        &["group", "seq", "hash", "action", "object"],
+    ),
+];
+
+/// A stopped server, and the unpacked fixture of this commit.
+fn unpack(commit: &str) -> (Server, tempfile::TempDir) {
+    let fixture = tempfile::tempdir().unwrap();
+    let mut tar = Command::new("tar");
+    tar.args([
+        "--no-same-owner",
+        "-xzf",
+        &format!("{FIXTURES}/{commit}.tar.gz"),
+    ]);
+    assert!(tar.current_dir(&fixture).status().unwrap().success());
+    let mut server = Server::start(&[]);
+    server.stop();
+    std::fs::remove_dir_all(&server.data).unwrap();
+    (server, fixture)
+}
+
+fn assert_whole(cli: &Cli, lists: &Path) {
+    for (noun, key, fields) in LISTS {
+        let items = |list: Value| -> Vec<Vec<Value>> {
+            let fields = |item: &Value| fields.iter().map(|field| item[field].clone()).collect();
+            list[key].as_array().unwrap().iter().map(fields).collect()
+        };
+        let recorded = std::fs::read(lists.join(format!("{noun}.json"))).unwrap();
+        let mut recorded = items(serde_json::from_slice(&recorded).unwrap());
+        // A backup cannot hold the audit event of its own completion.
+        recorded.retain(|item| !item.contains(&"cluster.backup".into()));
+        assert!(!recorded.is_empty() && !recorded.concat().contains(&Value::Null));
+        let now = items(cli.json(&[noun, "list"]));
+        for item in recorded {
+            assert!(now.contains(&item), "{noun}: {item:?} is not in {now:?}");
+        }
+    }
+    cli.ok(&["audit", "verify"]);
+    let applied = cli.apply(&Path::new(FIXTURES).join("family.yaml"));
+    let results = applied["results"].as_array().unwrap();
+    assert!(
+        results.iter().all(|it| it["change"] == "unchanged"),
+        "{applied}"
+    );
+}
+
+fn assert_certificate_verifies(server: &Server) {
+    let cli = server.cli();
+    let certificate = cli.ok(&["rollout", "certificate", "logs", "-o", "json"]);
+    let [certificate, key] = [
+        server.write("certificate.json", &certificate),
+        server.write("key.pem", &cli.ok(&["rollout", "signing-key"])),
+    ];
+    let [certificate, key] = [&certificate, &key].map(|path| path.to_str().unwrap());
+    cli.ok(&["rollout", "verify", certificate, "--key", key]);
+}
+
+fn opened(commit: &str) -> Server {
+    let (mut server, fixture) = unpack(commit);
+    std::fs::rename(fixture.path().join("data"), &server.data).unwrap();
+    server.again();
+    assert_whole(&server.cli(), &fixture.path().join("single"));
+    server
+}
+
+fn restored(commit: &str, name: &str) -> Server {
+    let (mut server, fixture) = unpack(commit);
+    let backup = fixture.path().join(format!("{name}.bak"));
+    let [backup, data] = [&backup, &server.data].map(|path| path.to_str().unwrap());
+    server.cli().ok(&["restore", backup, "--data-dir", data]);
+    server.again();
+    assert_whole(&server.cli(), &fixture.path().join(name));
+    server
+}
+
+#[test]
+fn the_data_and_the_backup_of_66291bb_open() {
+    opened("66291bb");
+    restored("66291bb", "single");
+}
+
+#[test]
+fn the_data_and_the_backups_of_4d866a5_open_with_their_certificates() {
+    assert_certificate_verifies(&opened("4d866a5"));
+    assert_certificate_verifies(&restored("4d866a5", "single"));
+    assert_certificate_verifies(&restored("4d866a5", "regions"));
+}
