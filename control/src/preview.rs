@@ -28,7 +28,7 @@ use proto::uid::Uid;
 
 use crate::Context;
 use crate::checks;
-use crate::typed;
+use crate::{regions, typed};
 pub use assignment::{Assignment, Unassignable, assign, put_ahead};
 use groups::Comparer;
 pub use kept::{KEPT_MS, differences, keep, kept, shown, shown_bytes};
@@ -121,13 +121,20 @@ pub fn make(cx: &Context, asked: &api::PreviewRequest) -> Result<Preview, Error>
     make_with(cx, asked, plan)
 }
 
-/// Makes a preview with this plan.
+/// Makes a preview with this plan. It leaves out the regions that are unavailable, and names those that could have members.
 pub fn make_with(
     cx: &Context,
     asked: &api::PreviewRequest,
     plan: PlanSpec,
 ) -> Result<Preview, Error> {
-    cx.complete(|| compute(cx, asked, plan))?
+    let unavailable = regions::unavailable(cx);
+    let cx = regions::without(cx, |region| unavailable.contains(region));
+    let mut preview = cx.complete(|| compute(&cx, asked, plan))??;
+    let shown = &mut preview.shown;
+    let missing = regions::left_out(&cx).into_iter();
+    let missing = missing.filter(|it| regions::can_match(&cx, &shown.family, shown.revision, it));
+    shown.missing_regions = missing.map(|region| region.name).collect();
+    Ok(preview)
 }
 
 fn compute(cx: &Context, asked: &api::PreviewRequest, plan: PlanSpec) -> Result<Preview, Error> {

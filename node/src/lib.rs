@@ -9,7 +9,7 @@ pub mod edge;
 pub mod ledger;
 mod trace;
 
-use ::control::{approvals, checks, folding, typed};
+use ::control::{approvals, checks, folding, regions, typed};
 pub use ::control::{certificate, controller, drift, preview};
 pub use fleet::{selector, wording};
 pub use manifest;

@@ -107,17 +107,26 @@ impl Site {
 
     /// Stores a revision whose collectors export to `backend` through `processor`.
     fn apply(&self, backend: SocketAddr, processor: &str, telemetry: &str) {
+        self.apply_with(backend, processor, "otlphttp", telemetry);
+    }
+
+    fn apply_with(&self, backend: SocketAddr, processor: &str, exporters: &str, telemetry: &str) {
         let config = format!(
             "receivers: {{otlp: {{protocols: {{http: {{endpoint: '${{env:AGENT_OTLP_ENDPOINT}}'}}}}}}}}
 processors:
   batch: {{}}
   batch/other: {{timeout: 100ms}}
   filter: {{logs: {{log_record: ['true']}}}}
-exporters: {{otlphttp: {{endpoint: 'http://{backend}'}}}}
+exporters:
+  otlphttp: {{endpoint: 'http://{backend}'}}
+  otlphttp/large-queue: {{endpoint: 'http://{backend}', sending_queue: {{queue_size: 1000000}}}}
+  otlphttp/other: {{endpoint: 'http://{other}'}}
+  debug: {{verbosity: basic}}
 service:
   telemetry: {telemetry}
-  pipelines: {{logs: {{receivers: [otlp], processors: [{processor}], exporters: [otlphttp]}}}}
-"
+  pipelines: {{logs: {{receivers: [otlp], processors: [{processor}], exporters: [{exporters}]}}}}
+",
+            other = self.backend
         );
         let manifest = family(FAMILY, 1, &[role("agent", "role = agent", &config)])
             + "  telemetry: {interval: 2s}\n";
@@ -215,6 +224,10 @@ fn assert_scrapes(address: SocketAddr) {
 
 /// Rolls a broken revision out to two agents. Only the canary may get it, and its data must flow again afterwards.
 fn is_stopped_at_the_canary(backend: Option<SocketAddr>, processor: &str, symptom: &str) {
+    is_stopped_with(backend, processor, "otlphttp", symptom);
+}
+
+fn is_stopped_with(backend: Option<SocketAddr>, processor: &str, exporters: &str, symptom: &str) {
     let site = Site::start(Options {
         agents: 2,
         ..Options::default()
@@ -228,7 +241,12 @@ fn is_stopped_at_the_canary(backend: Option<SocketAddr>, processor: &str, sympto
             .collect::<Vec<_>>()
     };
     let before = processes();
-    site.apply(backend.unwrap_or(site.backend), processor, OWN_READER);
+    site.apply_with(
+        backend.unwrap_or(site.backend),
+        processor,
+        exporters,
+        OWN_READER,
+    );
     let ended = fleet::roll_out(&site.cli, "quick");
     println!("{}", site.cli.ok(&["rollout", "get", FAMILY]));
     assert_eq!(ended.rollout["state"], "rolled back", "{ended:#?}");
@@ -254,6 +272,17 @@ fn is_stopped_at_the_canary(backend: Option<SocketAddr>, processor: &str, sympto
 #[test]
 fn an_exporter_to_a_closed_port_is_stopped_at_the_canary() {
     is_stopped_at_the_canary(Some(free_address()), "batch", "SYMPTOM_QUEUE_GROWING");
+}
+
+#[test]
+fn a_dead_exporter_with_a_queue_of_a_million_beside_working_ones_is_stopped_at_the_canary() {
+    let exporters = "otlphttp/large-queue, otlphttp/other, debug";
+    is_stopped_with(Some(free_address()), "batch", exporters, "SYMPTOM_STALLED");
+}
+
+#[test]
+fn a_pipeline_that_is_left_with_only_debug_is_stopped_at_the_canary() {
+    is_stopped_with(None, "batch", "debug", "SYMPTOM_DROPPING");
 }
 
 #[test]

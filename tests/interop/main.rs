@@ -6,6 +6,7 @@ mod daemon;
 mod fleet;
 mod logs;
 mod peers;
+mod sigterm;
 mod site;
 
 mod adoption;

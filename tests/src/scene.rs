@@ -57,6 +57,13 @@ impl Scene {
         Scene::start_with(roles, &[], APPLY, options).await
     }
 
+    /// As [`Scene::of`], with this `--agent-interval` and `--lost-after`.
+    pub async fn with_timing(agents: usize, interval: &str, lost_after: &str) -> Self {
+        let timing = ["--agent-interval", interval, "--lost-after", lost_after];
+        let roles = vec![("agent".to_owned(), agents)];
+        Scene::around(Server::start(&timing), roles, &[], APPLY).await
+    }
+
     /// Agents of these roles, which behave like this when a config contains [`BROKEN`].
     pub async fn with(roles: Vec<(String, usize)>, does: &[Behaviour]) -> Self {
         Scene::start_with(roles, does, APPLY, &[]).await
@@ -77,6 +84,15 @@ impl Scene {
             "10s",
         ];
         let server = Server::start(&[&timing, options].concat());
+        Scene::around(server, roles, does, apply).await
+    }
+
+    async fn around(
+        server: Server,
+        roles: Vec<(String, usize)>,
+        does: &[Behaviour],
+        apply: Duration,
+    ) -> Self {
         let mut config = FleetConfig::fast(server.http_url(), 0);
         config.roles = roles;
         config.transport = Transport::Mixed;

@@ -157,6 +157,7 @@ impl Client {
             id: rollout.to_owned(),
             reason: value.clone(),
             idempotency_key: value.clone(),
+            ..RolloutVerb::default()
         };
         let mut rollouts = self.api.rollouts.clone();
         let answer = async {

@@ -72,7 +72,7 @@ pub enum Command {
     #[command(
         after_help = "Example:\n  muster rollout resume pii-redaction --reason 'the full disk on web-7 was the cause'"
     )]
-    Resume(VerbArgs),
+    Resume(ProceedArgs),
     /// Halt a rollout; the revision is offered to no more agents
     #[command(after_help = "Example:\n  muster rollout halt pii-redaction --reason INC-4711")]
     Halt(VerbArgs),
@@ -80,7 +80,7 @@ pub enum Command {
     #[command(
         after_help = "After a rollout has completed, `muster rollout back FAMILY REVISION` takes the family back to an\nearlier revision instead.\n\nExamples:\n  muster rollout rollback pii-redaction --reason INC-4711\n  muster rollout watch pii-redaction             # follow the rollback"
     )]
-    Rollback(VerbArgs),
+    Rollback(ProceedArgs),
     /// Pass a manual approval check so that the rollout can continue
     #[command(
         after_help = "Examples:\n  muster rollout pass pii-redaction\n  muster rollout pass pii-redaction --check platform --reason 'dashboards look good'"
@@ -132,6 +132,29 @@ pub struct VerbArgs {
     _yes: bool,
 }
 
+#[derive(Args)]
+pub struct ProceedArgs {
+    #[command(flatten)]
+    verb: VerbArgs,
+    /// Proceed without these unavailable regions (admins only)
+    #[arg(
+        long,
+        value_name = "REGION",
+        value_delimiter = ',',
+        requires = "reason"
+    )]
+    without_region: Vec<String>,
+}
+
+impl From<VerbArgs> for ProceedArgs {
+    fn from(verb: VerbArgs) -> Self {
+        ProceedArgs {
+            verb,
+            without_region: vec![],
+        }
+    }
+}
+
 #[derive(Clone, Copy)]
 enum Verb {
     Pause,
@@ -178,9 +201,9 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
         Command::Watch { rollout, until } => {
             watch::run(read(client, &rollout).await?, until, client, out).await
         }
-        Command::Pause(args) => verb(Verb::Pause, args, client, out).await,
+        Command::Pause(args) => verb(Verb::Pause, args.into(), client, out).await,
         Command::Resume(args) => verb(Verb::Resume, args, client, out).await,
-        Command::Halt(args) => verb(Verb::Halt, args, client, out).await,
+        Command::Halt(args) => verb(Verb::Halt, args.into(), client, out).await,
         Command::Rollback(args) => verb(Verb::Rollback, args, client, out).await,
         Command::Pass(args) => judge::answer(args, true, client, out).await,
         Command::Fail(args) => judge::answer(args, false, client, out).await,
@@ -191,12 +214,14 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
     }
 }
 
-async fn verb(verb: Verb, args: VerbArgs, client: &Client, out: Output) -> Result<(), Failure> {
+async fn verb(verb: Verb, args: ProceedArgs, client: &Client, out: Output) -> Result<(), Failure> {
+    let (without_regions, args) = (args.without_region, args.verb);
     let id = read(client, &args.rollout).await?.id;
     let request = api::RolloutVerb {
         id,
         reason: args.reason,
         idempotency_key: idempotency_key(),
+        without_regions,
     };
     let name = match verb {
         Verb::Pause => "pause",

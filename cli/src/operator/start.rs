@@ -98,6 +98,12 @@ struct How {
         hide_possible_values = true
     )]
     supersede: Option<Supersede>,
+    /// Proceed without these unavailable regions (admins only); their agents are updated when they return
+    #[arg(long, value_name = "REGION", value_delimiter = ',')]
+    without_region: Vec<String>,
+    /// Reason for --without-region, for the audit log and the certificate [default: that of --break-glass]
+    #[arg(long, requires = "without_region")]
+    reason: Option<String>,
     /// Skip the confirmation prompt
     #[arg(short, long)]
     yes: bool,
@@ -158,6 +164,8 @@ async fn go(
     out: Output,
 ) -> Result<(), Failure> {
     request.reach = how.reach;
+    request.without_regions = how.without_region;
+    request.reason = how.reason.unwrap_or_default();
     request.supersede = how.supersede.map_or("", Supersede::word).to_owned();
     match how.preview {
         Some(id) => request.preview = id,

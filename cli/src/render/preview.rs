@@ -99,6 +99,8 @@ pub fn start_command(preview: &api::PreviewResponse, start: &api::StartRolloutRe
         ("plan", &start.plan),
         ("supersede", &start.supersede),
         ("break-glass", &start.break_glass),
+        ("without-region", &start.without_regions.join(",")),
+        ("reason", &start.reason),
     ];
     for (option, value) in options.into_iter().filter(|(_, value)| !value.is_empty()) {
         command += &format!(" --{option} {}", shell_word(value));

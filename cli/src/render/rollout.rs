@@ -40,7 +40,7 @@ pub fn list(answer: &ListRolloutsResponse, look: &Look) -> String {
                 look.state_cell(&rollout.state),
                 thousands(counts.members).into(),
                 thousands(counts.converged + counts.unchanged).into(),
-                thousands(sum(&counts, Kind::Failed)).into(),
+                thousands(sum(&counts, Kind::Failed).max(rollout.failed)).into(),
                 look.age(rollout.started_ms).into(),
                 or_dash(&rollout.actor).into(),
             ];

@@ -90,7 +90,8 @@ pub async fn divide(cx: &Context, divider: &mut Divider, unread: &[String], read
             0
         };
         let given = divider.given.to(at, offers_live_ms, divider.ms(read));
-        let Some(quotas) = given.or_else(|| is_dispensable(cx, at).then(BTreeMap::new)) else {
+        let Some(quotas) = given.or_else(|| is_region_down(cx, at, unread).then(BTreeMap::new))
+        else {
             // Nothing that is limited is offered until that is known.
             *cx.waiting.rooms() = Rooms::default();
             return;
@@ -126,19 +127,16 @@ pub async fn divide(cx: &Context, divider: &mut Divider, unread: &[String], read
     futures::future::join_all(opening).await;
 }
 
-/// Whether an open rollout goes on without this partition's region. Its offers in flight then do not hold up the other regions.
-fn is_dispensable(cx: &Context, partition: usize) -> bool {
-    let open: Vec<_> = {
-        let documents = cx.control.read();
-        let all = documents.rollouts.values().map(|doc| &doc.value);
-        all.filter(|r| !rollout_state(r.state()).is_final())
-            .cloned()
-            .collect()
-    };
-    let layout = cx.layout();
-    layout.region_of(partition).is_some_and(|region| {
-        open.iter()
-            .any(|rollout| !crate::regions::needs(cx, rollout, region))
+/// Whether this partition's whole region is unavailable. What it may have in flight must not hold up the other regions.
+fn is_region_down(cx: &Context, partition: usize, unread: &[String]) -> bool {
+    let regions = crate::regions::of_partitions(cx, unread);
+    let mut own = regions
+        .iter()
+        .filter(|it| it.partitions.contains(&partition));
+    own.any(|it| {
+        it.partitions
+            .clone()
+            .all(|at| unread.contains(&cx.client(at).name()))
     })
 }
 

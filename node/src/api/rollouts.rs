@@ -31,6 +31,7 @@ use crate::partition::MemberView;
 use crate::typed;
 use waves::{counts_view, role_view};
 
+pub(super) mod regions;
 mod waves;
 
 /// How often a watched rollout is looked at.
@@ -78,11 +79,18 @@ impl Api {
     }
 
     pub(super) fn rollout_view(&self, stored: &store::Rollout) -> api::Rollout {
-        let (shown, unreadable) = self.node.partial(|| self.describe_rollout(stored));
-        api::Rollout {
-            unreadable,
-            ..shown
-        }
+        self.as_far_as_readable(stored, || self.describe_rollout(stored))
+    }
+
+    fn as_far_as_readable(
+        &self,
+        stored: &store::Rollout,
+        describe: impl FnOnce() -> api::Rollout,
+    ) -> api::Rollout {
+        let (mut shown, unreadable) = self.node.partial(describe);
+        shown.unreadable = unreadable;
+        shown.awaited_regions = self.awaited_regions(stored, &shown);
+        shown
     }
 
     fn describe_rollout(&self, stored: &store::Rollout) -> api::Rollout {
@@ -100,6 +108,12 @@ impl Api {
         for counts in observed.roles.values().flatten() {
             total.merge(counts);
         }
+        let stopped_for = stored.stopped_errors.iter().map(|group| group.agents);
+        let failed = match domain.state {
+            // What was resumed may have recovered since.
+            State::Running | State::Completed => total.failures(),
+            _ => total.failures().max(stopped_for.sum()),
+        };
         let members = if total.failures() > 0 {
             self.node
                 .gather(&Failed(stored.clone()))
@@ -170,6 +184,11 @@ impl Api {
             supersedes: stored.supersedes.clone(),
             schedule: schedule_lines(&domain),
             unreadable: vec![],
+            awaited_regions: vec![],
+            skipped_regions: (stored.skipped_regions.iter())
+                .map(|skipped| skipped.region.clone())
+                .collect(),
+            failed,
             left_behind: 0, // looks at every agent: see get_rollout
         }
     }
@@ -243,8 +262,10 @@ impl Api {
         verb: Verb,
     ) -> Result<Response<api::Rollout>, Status> {
         let actor = self.actor(&request, Act::MoveRollout)?;
+        let caller = self.caller(&request)?;
         let request = request.into_inner();
         short("reason", &request.reason)?;
+        self.skip_regions(&request, &caller).await?;
         let done = order(
             &self.node,
             &request.id,
@@ -388,11 +409,8 @@ impl RolloutService for Api {
             convergence: window::curve(&self.node, &stored),
             ..self.describe_rollout(&stored)
         };
-        let (shown, unreadable) = heavy::run(|| self.node.partial(describe));
-        Ok(Response::new(api::Rollout {
-            unreadable,
-            ..shown
-        }))
+        let shown = heavy::run(|| self.as_far_as_readable(&stored, describe));
+        Ok(Response::new(shown))
     }
 
     type WatchRolloutStream = ReceiverStream<Result<api::Rollout, Status>>;

@@ -12,6 +12,7 @@ use proto::store::{self, RevisionState, RolloutState};
 use tonic::Status;
 
 use super::governance::asked_by_owners;
+use super::rollouts::regions;
 use super::{Actor, Api, broken, details, not_stored, short, teams};
 use crate::approvals::check_approvals;
 use crate::checks;
@@ -251,8 +252,9 @@ impl Api {
         short("reason", &request.break_glass)?;
         let start = Start::of(&self.node.control.read(), request)?;
         let preview = self.bind(&start.request).await?;
+        let skipped = self.skipped_at_start(&start.request, &preview.shown, caller)?;
         check(&start.request, &preview)?;
-        let opening = start.opening(&self.node.control.read(), &preview, caller)?;
+        let opening = start.opening(&self.node.control.read(), &preview, skipped, caller)?;
         let entry = store::Entry {
             idempotency_key: key,
             ..entry(opening.writes, opening.acts)
@@ -340,9 +342,12 @@ impl Api {
         takeovers: &[(String, u64)],
         shown: &mut api::PreviewResponse,
     ) {
+        let regions = self.regions_required(shown);
         let documents = self.node.control.read();
         shown.schedule = schedule_lines(rollout);
         shown.requirements = needs(&documents, request, shown.revision, (rollout, takeovers));
+        let regions = regions.map(|why| requirement(api::RequirementKind::Regions, why));
+        shown.requirements.extend(regions);
         let reach = Reach {
             family: request.family.clone(),
             owned: shown.owned,
@@ -480,6 +485,7 @@ impl Start {
         &self,
         documents: &Documents,
         preview: &Preview,
+        skipped_regions: Vec<store::SkippedRegion>,
         caller: &Actor,
     ) -> Result<Opening, Status> {
         let request = &self.request;
@@ -535,6 +541,7 @@ impl Start {
             reach: request.reach,
             approvals,
             takes_from: previous_owners(&preview.takeovers),
+            skipped_regions,
             start_key: start_key(request),
             flow_by_default: revision
                 .value
@@ -569,6 +576,7 @@ impl Start {
         ));
         writes.push(put(table::ROLLOUT, rollout.id.as_str(), 0, &rollout));
         acts.push(self.started(&rollout, caller));
+        acts.extend(regions::audit_events(&rollout.id, &rollout.skipped_regions));
         Ok(Opening {
             rollout,
             writes,

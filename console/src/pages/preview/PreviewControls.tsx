@@ -90,6 +90,8 @@ export function PreviewActions({ preview }: { preview: PreviewResponse }) {
             preview: preview.id,
             reach: BigInt(value('reach')),
             breakGlass: value('breakGlass'),
+            withoutRegions: preview.missingRegions,
+            reason: value('reason'),
             idempotencyKey,
           })
           await navigate(paths.rollout(id))
@@ -105,6 +107,14 @@ export function PreviewActions({ preview }: { preview: PreviewResponse }) {
             pattern={String(preview.members)}
             required
             autoFocus
+          />
+        )}
+        {preview.missingRegions.length > 0 && (
+          <TextField
+            label={`Reason to proceed without ${preview.missingRegions.join(', ')}`}
+            name="reason"
+            hint="Needs an admin. Those agents are updated when their region returns, and the certificate names the region."
+            required
           />
         )}
         {needsApproval && urgent && mayBreakGlass && (

@@ -11,7 +11,7 @@ import { Button } from '../../ui/Button'
 import { download } from '../../ui/download'
 import { Loaded } from '../../ui/Loaded'
 import { Message } from '../../ui/Message'
-import { Empty } from '../../ui/Notice'
+import { Empty, Notice } from '../../ui/Notice'
 import { Card, Facts } from '../../ui/Page'
 import { Snippet } from '../../ui/Snippet'
 import { toast } from '../../ui/toast'
@@ -52,6 +52,11 @@ export function Certificate({ rollout }: { rollout: string }) {
         <Loaded query={query}>
           {(summary) => (
             <>
+              {summary.caveats.map(({ kind, subject, detail, by }, index) => (
+                <Notice key={index} tone="warn" title={`${capitalize(kind)}${by && ` by ${by}`}: ${subject}`}>
+                  {capitalize(detail)}
+                </Notice>
+              ))}
               <Summary summary={summary} />
               <p className="muted">
                 The JSON is signed, and the HTML is a page to read. Give an auditor the public key by a separate route.

@@ -37,9 +37,14 @@ export function RolloutNotices({ rollout }: { rollout: Rollout }) {
         <Notice
           tone={needsOperator(rollout) ? 'warn' : 'info'}
           title="Waiting for"
-          action={awaitsApproval && <Approval rollout={rollout} />}
+          action={awaitsApproval ? <Approval rollout={rollout} /> : <SkipRegions rollout={rollout} />}
         >
           {waitingReasons.map(({ message }) => message).join('\n')}
+        </Notice>
+      )}
+      {rollout.skippedRegions.length > 0 && (
+        <Notice tone="warn" title={`Proceeds without ${rollout.skippedRegions.join(', ')}`}>
+          Agents there are updated when their region returns. No gate waits for them.
         </Notice>
       )}
       {debt && !debt.reviewedBy && (
@@ -92,6 +97,27 @@ function Approval({ rollout: { family, to, plan, back, supersedes } }: { rollout
         disabledReason={hash ? undefined : 'Loading the revision.'}
       />
     </>
+  )
+}
+
+function SkipRegions({ rollout: { id, rolloutState, awaitedRegions } }: { rollout: Rollout }) {
+  // Resuming a halted rollout also accepts its failures, which is a separate decision.
+  if (awaitedRegions.length === 0 || rolloutState === RolloutState.HALTED) return null
+  const label = `Proceed without ${awaitedRegions.join(', ')}`
+  const method = rolloutState === RolloutState.ROLLING_BACK ? rpc.rollbackRollout : rpc.resumeRollout
+  return (
+    <Action
+      label={label}
+      title={label}
+      description="Gates stop waiting for the agents there. They are updated when their region returns, and the certificate names the region."
+      permission={Permission.BREAK_GLASS}
+      run={async ({ value, idempotencyKey }) => {
+        await call(method, { id, withoutRegions: awaitedRegions, reason: value('reason'), idempotencyKey })
+        return 'The rollout proceeds.'
+      }}
+    >
+      <TextField label="Reason" name="reason" hint="Recorded in the audit log." required autoFocus />
+    </Action>
   )
 }
 
