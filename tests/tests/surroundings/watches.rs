@@ -29,7 +29,7 @@ fn sees_the_end(watch: Running, admin: &Cli) -> Output {
     admin.ok(&["rollout", "halt", "logs", "--reason=test"]);
     let output = watch.ended();
     assert_eq!(output.code, 7, "{output:?}");
-    assert!(output.stderr.contains("is halted"), "{output:?}");
+    assert!(output.stderr.contains("is aborted"), "{output:?}");
     output
 }
 
