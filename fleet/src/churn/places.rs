@@ -55,6 +55,9 @@ pub fn reconcile(
     pass.seat_successors(&emptied);
     // In an outage the members are expected back, and the agents that could replace them are just as silent.
     if outage.is_some_and(|outage| outage.is_major()) {
+        for wave in emptied {
+            pass.findings(wave).refill = Refill::Stalled;
+        }
         return pass.outcome;
     }
     for wave in emptied {

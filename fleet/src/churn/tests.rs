@@ -180,6 +180,7 @@ fn a_failed_or_vanished_canary_is_not_refilled() {
         world.leave(0, true);
         world.agents[0].bucket = bucket;
         world.wait(600);
+        world.wait(0); // its peers check in
         assert_eq!(world.pass(false), Outcome::default());
     }
 }

@@ -73,12 +73,12 @@ impl World {
 
 #[test]
 fn regions_of_one_node_carry_on_without_the_third() {
-    in_own_network(carry_on(1));
+    in_own_network(async { carry_on(1).await });
 }
 
 #[test]
 fn slow_regions_of_three_nodes_carry_on_without_the_third() {
-    in_own_network(carry_on(3));
+    in_own_network(async { carry_on(3).await });
 }
 
 async fn carry_on(nodes_each: u8) {
