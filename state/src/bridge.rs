@@ -117,16 +117,16 @@ pub(crate) fn managed(agent: &store::Agent) -> Option<Managed> {
     Some(managed)
 }
 
-/// See [`fleet::sdk::is_sdk`].
-pub(crate) fn is_sdk(agent: &store::Agent) -> bool {
+/// See [`fleet::sdk::is_sdk`]. The index decodes a record without its attributes, so the facts come separately.
+pub(crate) fn is_sdk(agent: &store::Agent, facts: &impl Facts) -> bool {
     let lists_components =
         agent.capabilities & AgentCapabilities::ReportsAvailableComponents as u64 != 0;
-    agent.bridge.is_none() && fleet::sdk::is_sdk(&RecordFacts(agent), lists_components)
+    agent.bridge.is_none() && fleet::sdk::is_sdk(facts, lists_components)
 }
 
 /// Whether the agent is an SDK, or a bridge that must not be sent what is desired.
 pub(crate) fn withholds(agent: &store::Agent, program: &Program, desired: &Desired) -> bool {
-    if is_sdk(agent) {
+    if is_sdk(agent, &RecordFacts(agent)) {
         return desired.delivery.is_some();
     }
     let is_bridge = attribute(agent, "service.name") == SERVICE

@@ -7,6 +7,16 @@ use proto::store;
 /// Key, value and whether it is a label.
 pub(super) type Fact<'a> = (&'a str, &'a str, bool);
 
+/// The result of [`merged`], before it becomes a row.
+pub(super) struct Merged<'a>(pub &'a [Fact<'a>]);
+
+impl fleet::selector::Facts for Merged<'_> {
+    fn get(&self, key: &str) -> Option<&str> {
+        let at = self.0.binary_search_by_key(&key, |(key, ..)| key).ok()?;
+        Some(self.0[at].1)
+    }
+}
+
 /// The field numbers of `Agent.attributes`, `Attribute.key`, `Attribute.value` and `Attribute.identifying`.
 const ATTRIBUTES: u32 = 3;
 const KEY: u32 = 1;

@@ -18,7 +18,7 @@ use proto::uid::Uid;
 
 use super::answer::Answer;
 use super::build::Build;
-use super::facts::{self, Fact, Values};
+use super::facts::{self, Fact, Merged, Values};
 use super::record::{is_healthy, reported, resolved, reverted, state, word};
 
 /// The first of these attributes that an agent has is its name.
@@ -286,7 +286,7 @@ impl Row {
             matched: Answer::default(),
             counted: Answer::default(),
             many_collectors,
-            sdk: crate::bridge::is_sdk(agent),
+            sdk: crate::bridge::is_sdk(agent, &Merged(facts)),
             token: interner.get(&agent.token),
             capabilities: agent.capabilities,
             link: agent.link(),
