@@ -172,9 +172,24 @@ fn is_credential(text: &str) -> bool {
     let is_varied = |run: &str| {
         run.len() >= RUN_MIN && run.chars().collect::<BTreeSet<_>>().len() >= DISTINCT_MIN
     };
-    let all: String = telling(&literal).collect();
-    let is_mixed = all.contains(|c: char| c.is_ascii_digit()) && all.contains(char::is_alphabetic);
-    is_mixed && all.len() >= MIXED_MIN || telling(&literal).any(is_varied)
+    let is_mixed = |text: &str| {
+        text.len() >= MIXED_MIN
+            && text.contains(|c: char| c.is_ascii_digit())
+            && text.contains(char::is_alphabetic)
+    };
+    // A text that says it is a mask, such as `masked-by-rule-12`, needs a credential in one piece.
+    let lower = literal.to_lowercase();
+    let markers = PLACEHOLDERS
+        .0
+        .split(' ')
+        .filter(|word| word.ends_with("ed"));
+    let rest = markers
+        .chain(["hidden", "xxxx"])
+        .fold(lower.clone(), |rest, word| rest.replace(word, " "));
+    if rest != lower {
+        return telling(&rest).any(is_mixed);
+    }
+    is_mixed(&telling(&literal).collect::<String>()) || telling(&literal).any(is_varied)
 }
 
 /// The text without `[classes]`, `{counts}` and `<names>`.

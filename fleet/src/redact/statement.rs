@@ -62,7 +62,8 @@ impl Frame<'_> {
 /// Whether the text begins with a call that masks or sets a value.
 pub(super) fn is_rule(text: &str) -> bool {
     let function = text.split_once('(').map_or("", |(function, _)| function);
-    function == "set" || PATTERN_ARGUMENTS.iter().any(|(name, _)| *name == function)
+    ["set", "merge_maps"].contains(&function)
+        || PATTERN_ARGUMENTS.iter().any(|(name, _)| *name == function)
 }
 
 /// `text` has its references masked. Only brackets, quotes and separators are checked, not the grammar.
