@@ -91,7 +91,8 @@ impl Host {
     }
 
     /// Checks in until the API shows the agent with this value.
-    async fn until(&mut self, cli: &Cli, field: &str, value: &str) {
+    async fn until(&mut self, cli: &Cli, field: &str, value: impl Into<Value>) {
+        let value = value.into();
         eventually(SOON, &format!("{field} {value}"), async || {
             self.check_in().await;
             let seen = json(cli, &format!("agents get {}", self.script.uid()));
@@ -131,7 +132,10 @@ impl Site {
         let token = std::fs::read_to_string(server.data.join("admin.token")).unwrap();
         let admin = server.cli().with_token(token.trim());
         let site = Site { server, admin };
-        site.apply(&site.admin, &plan("now", &["size: 100%, soak: 0s"], ""));
+        site.apply(
+            &site.admin,
+            &plan("now", &["size: 1, soak: 0s", "size: 100%"], ""),
+        );
         site
     }
 

@@ -168,9 +168,25 @@ fn check_plan(open: &store::Rollout, name: &str, plan: &PlanSpec) -> Result<(), 
     }
 }
 
+/// A revision for display, with the caveats of its approvals among its findings.
+fn with_caveats(revision: &store::Revision) -> store::Revision {
+    let caveats = revision.given.iter().map(|given| given.caveat.as_str());
+    let caveats: BTreeSet<&str> = caveats.filter(|caveat| !caveat.is_empty()).collect();
+    let mut shown = revision.clone();
+    shown
+        .findings
+        .extend(caveats.into_iter().map(|caveat| store::Finding {
+            severity: "warning".to_owned(),
+            path: "approver".to_owned(),
+            message: caveat.to_owned(),
+            role: String::new(),
+        }));
+    shown
+}
+
 /// A revision as it counts now: an edit of the plan with which it was approved has made that void.
 pub fn as_it_counts(documents: &Documents, revision: &store::Revision) -> store::Revision {
-    let mut revision = revision.clone();
+    let mut revision = with_caveats(revision);
     let holds = |given: &store::Approval| {
         let plan = plan_of(documents, &given.plan_name);
         plan.is_ok_and(|plan| check_approvals(documents, &revision, &plan, (0, false)).is_ok())
@@ -354,19 +370,10 @@ impl GovernanceService for Api {
             };
             let mismatch = other_plan(documents, revision, (plan_name, &plan));
             let response = |revision: &store::Revision| {
-                let mut response = summary(revision);
+                let mut response = summary(&with_caveats(revision));
                 // By the stable revision, or for agents of other families, it may be more than it asks for itself.
                 response.approvals = wanted.needed;
                 response.findings.extend(mismatch.clone());
-                let same_plan = revision
-                    .given
-                    .iter()
-                    .filter(|it| it.plan == wanted.plan.as_bytes());
-                let caveats = same_plan.filter(|it| !it.caveat.is_empty());
-                response.findings.extend(caveats.map(|it| api::Finding {
-                    path: "approver".to_owned(),
-                    ..checks::warning("", it.caveat.clone())
-                }));
                 response
             };
             match wanted.add(&given, &approval) {

@@ -134,8 +134,12 @@ impl Api {
             for (role, progress) in roles.iter_mut().zip(&stored.roles) {
                 role.members = progress.members;
             }
-            total.members = roles.iter().map(|role| role.members).sum();
-            total.waiting = total.members;
+            let members = roles.iter().map(|role| role.members).sum();
+            total = api::Counts {
+                members,
+                waiting: members,
+                ..api::Counts::default()
+            };
         }
         let going_back = stored
             .roll_back

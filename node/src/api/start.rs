@@ -304,11 +304,25 @@ impl Api {
                 ..now
             });
         }
+        // A new preview takes the latest revision without being told.
+        let latest = self
+            .node
+            .control
+            .read()
+            .revision(&request.family, 0)
+            .map(|it| it.value.number);
+        let again = api::StartRolloutRequest {
+            revision: match latest == Some(request.revision) {
+                true => 0,
+                false => request.revision,
+            },
+            ..request.clone()
+        };
         let stale = Status::failed_precondition(format!(
             "preview {} is stale: {}; create a new one with `{}`",
             before.id,
             differences.join("; "),
-            preview_again(request, before.revision)
+            preview_again(&again, before.revision)
         ));
         Err(details::with_reason(stale, "STALE_PREVIEW", &[]))
     }

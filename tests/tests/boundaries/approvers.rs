@@ -45,6 +45,7 @@ async fn people_with_tokens_from_the_first_admin_approve_each_other_with_a_visib
     site.apply(&editor, &guarded("one", 1));
     let caveat = "approver and editor may be one person: the tokens of approver and editor go back to first-admin";
     assert_says(&approver, APPROVE, caveat);
+    assert_says(&editor, "families get sec", caveat);
     let audit = json(&editor, "audit list --action revision.approve").to_string();
     assert!(audit.contains(caveat), "{audit}");
     roll_out(&editor, "sec", &mut hosts).await;

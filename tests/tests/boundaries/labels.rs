@@ -27,7 +27,7 @@ async fn no_label_takes_an_agent_out_of_an_approved_family() {
             assert_refused(cli, &format!("agents label a {labels}"), LEFT_OUT);
         }
     }
-    assert_refused(&team, "agents label -l role=raw role=lab", LEFT_OUT);
+    assert_refused(&team, "agents label -l role=raw role=lab --yes", LEFT_OUT);
     ok(&team, "agents label a tier=gold");
     ok(
         &editor,
@@ -143,8 +143,9 @@ async fn agents_of_a_frozen_family_do_not_change_owner() {
         .script
         .attributes
         .insert("role".into(), "lab".into());
-    let mut lab = site.hosts("lab", ["d"]).await;
-    ok(admin, "agents label d role=lab");
+    let script = Script::new("d").with("role", "lab");
+    let mut lab = [Host::new(script, &hosts[0].token, hosts[0].opamp)];
+    lab[0].check_in().await;
     site.apply(admin, &manifest("lab", 5, "role = lab", "lab"));
     roll_out(admin, "lab", &mut lab).await;
     hosts[0].check_in().await;

@@ -46,7 +46,7 @@ async fn a_moved_agent_is_counted_once_and_keeps_its_family_labels_and_stop_orde
     let manifests = [
         manifest("raw", 10, "role = raw", "raw"),
         manifest("lab", 20, "role = lab", "lab"),
-        plan("now", &["size: 100%, soak: 0s"], ""),
+        plan("now", &["size: 1, soak: 0s", "size: 100%"], ""),
     ];
     std::fs::write(&file, manifests.join("---\n")).unwrap();
     cli.apply(&file);

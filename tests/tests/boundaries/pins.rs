@@ -100,7 +100,7 @@ async fn namesakes(site: &Site, id: &str) -> [Host; 2] {
 async fn a_namesake_with_another_host_id_takes_no_pin() {
     let site = Site::start();
     let [mut pinned, mut namesake] = namesakes(&site, "two").await;
-    namesake.until(&site.admin, "revision", "2").await;
+    namesake.until(&site.admin, "revision", 2).await;
     pinned.until(&site.admin, "state", "pinned").await;
     assert_eq!(pinned.offers, 1);
     assert_eq!(pins(&site.admin)[0]["agent"], pinned.script.uid());
@@ -119,7 +119,7 @@ async fn a_predecessor_that_returns_has_its_pin_before_any_offer() {
         holds(pins[0]["agent"] == pinned.script.uid(), pins)
     })
     .await;
-    namesake.until(&site.admin, "revision", "2").await;
+    namesake.until(&site.admin, "revision", 2).await;
     pinned.until(&site.admin, "state", "pinned").await;
     assert_eq!(pinned.offers, 1);
 }

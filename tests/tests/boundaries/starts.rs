@@ -11,14 +11,14 @@ async fn a_saved_preview_supplies_family_revision_and_plan() {
         let id = json(cli, "preview web --plan now")["id"].take();
         id.as_str().unwrap().to_owned()
     };
-    for (marker, family, cli, revision) in [("a", "", admin, "1"), ("b", "web ", &editor, "3")] {
+    for (marker, family, cli, revision) in [("a", "", admin, 1), ("b", "web ", &editor, 3)] {
         site.apply(cli, &manifest("web", 10, "label:team = web", marker));
         let id = preview(cli);
         site.apply(cli, &manifest("web", 10, "label:team = web", "unreviewed"));
         let started = json(cli, &format!("rollout start {family}--preview {id}"));
         assert_eq!(
-            ["family", "to", "plan"].map(|field| started[field].as_str().unwrap()),
-            ["web", revision, "now"]
+            ["family", "to", "plan"].map(|field| started[field].clone()),
+            [Value::from("web"), revision.into(), "now".into()]
         );
         complete(cli, "web", &mut hosts).await;
     }
