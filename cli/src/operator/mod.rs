@@ -175,7 +175,12 @@ pub enum Operator {
 pub async fn run(command: Operator, connection: &Connection) -> Result<(), Failure> {
     let out = Output::new(connection.output);
     match command {
-        Operator::SupervisorConfig(args) => out.text(&supervisor::config(&args)),
+        Operator::SupervisorConfig(args) => {
+            if let Some(warning) = supervisor::warning(&args) {
+                output::talk(format_args!("warning: {warning}"));
+            }
+            out.text(&supervisor::config(&args))
+        }
         Operator::Login => login::login(connection, out).await,
         Operator::Logout => login::logout(connection).await,
         Operator::Whoami => login::whoami(&Client::connect(connection).await?, out).await,

@@ -16,7 +16,7 @@ use std::sync::Arc;
 pub use approvals::Approvals;
 pub use desired::{claimed_beside, desired, desired_borrowed, desired_placed};
 
-use crate::components::{Available, Used, lacking};
+use crate::components::{Available, Used, unmet};
 use crate::digest::Digest;
 use crate::selector::{Facts, Selector};
 
@@ -581,12 +581,14 @@ impl<'a, F> Subject<'a, F> {
 
     /// What its build lacks of what the config of this role uses, in words. None: nothing, or it has not said what it has,
     /// or it was offered that config before, or it was stopped by order: keeping what it has would leave it so.
-    fn lacks(&self, role: &ProgramRole) -> Option<String> {
-        let available = self.components?;
+    fn lacks(&self, role: &ProgramRole) -> Option<String>
+    where
+        F: Facts,
+    {
         let was_offered = self.delivery == Some(role.delivery);
         let was_stopped = self.delivery == Some(crate::family::stop_delivery());
         (!was_offered && !was_stopped)
-            .then(|| lacking(&role.needs, available))
+            .then(|| unmet(&role.needs, self.components, self.facts))
             .flatten()
     }
 }

@@ -675,6 +675,7 @@ impl GovernanceService for Api {
                         "pin {}: family {} has no stable revision to pin agents to: complete a rollout first",
                         stored.name, stored.family
                     )),
+                    pin::Error::Revision { .. } => Status::not_found(error.to_string()),
                     error => Status::invalid_argument(error.to_string()),
                 })?;
             }

@@ -4,7 +4,7 @@ use fleet::governance::supersede::{self, How};
 use fleet::governance::urgent::{self, Allowed, Debt};
 use fleet::membership::{Reach, check_reach};
 use fleet::program::RevisionNumber;
-use fleet::revisions::{Life, check_forward, check_further, check_moves, way_back};
+use fleet::revisions::{Life, NoWayBack, check_forward, check_further, check_moves, way_back};
 use fleet::rollout::{PlanSpec, Rollout, State, schedule};
 use prost::Message;
 use proto::api;
@@ -102,7 +102,10 @@ pub(super) fn take_way_back(
     // No number names the latest here: back to where has to be said.
     let revision = (to != 0).then(|| documents.revision(family, to)).flatten();
     let life = revision.map(|r| life(r.value.state()));
-    way_back(family, stable, last, RevisionNumber(to), life).map_err(|error| refused(&error))?;
+    way_back(family, stable, last, RevisionNumber(to), life).map_err(|error| match error {
+        NoWayBack::Unknown { .. } => Status::not_found(error.to_string()),
+        error => refused(&error),
+    })?;
     let last = documents.rollouts.get(&stored.value.rollout);
     let last = last.map(|rollout| &*rollout.value);
     let led = last.and_then(|last| led_to(last, 0));

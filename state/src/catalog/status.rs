@@ -134,7 +134,7 @@ impl Status {
 }
 
 /// The conditions that are not among [`Condition::NAMES`].
-pub const FLAGS: [&str; 9] = [
+pub const FLAGS: [&str; 10] = [
     "conflict",
     "duplicate uid",
     "unverifiable",
@@ -144,6 +144,7 @@ pub const FLAGS: [&str; 9] = [
     "restored",
     "excluded",
     "config withheld",
+    "too many attributes",
 ];
 
 fn flags(
@@ -171,6 +172,7 @@ fn flags(
         ),
         place.is_some_and(|place| excluded_text(row, program, &place, desired).is_some()),
         is_new && crate::bridge::withheld(row, program, desired).is_some(),
+        row.dropped_attributes(),
     ];
     FLAGS
         .into_iter()

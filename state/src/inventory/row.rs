@@ -229,6 +229,8 @@ struct Exceptions {
     kept_from: Vec<String>,
     #[serde(default)]
     managed: Option<Managed>,
+    #[serde(default)]
+    dropped_attributes: bool,
 }
 
 // === impl Row ===
@@ -277,6 +279,7 @@ impl Row {
             conflict,
             kept_from: agent.kept_from.clone(),
             managed: crate::bridge::managed(agent),
+            dropped_attributes: agent.attributes_dropped > 0,
         };
         Row(Box::new(RowFields {
             uid,
@@ -338,6 +341,13 @@ impl Row {
     /// The families that claimed it when an operator let it keep its owner.
     pub fn kept_from(&self) -> &[String] {
         self.exceptions.as_ref().map_or(&[], |rare| &rare.kept_from)
+    }
+
+    /// Whether it reported more attributes than are kept.
+    pub fn dropped_attributes(&self) -> bool {
+        self.exceptions
+            .as_ref()
+            .is_some_and(|rare| rare.dropped_attributes)
     }
 
     /// Every fact, by key.
@@ -524,7 +534,10 @@ pub(super) fn owner(
 }
 
 fn effective(agent: &store::Agent) -> String {
-    let files = agent.effective.iter().flat_map(|e| &e.files);
+    let files = agent
+        .effective
+        .iter()
+        .flat_map(|e| fleet::merge::in_effect(&e.files, |file| &file.name));
     let bodies = files.filter(|file| !file.body.is_empty());
     let addresses: Vec<String> = bodies.map(|file| hex::encode(&file.body)).collect();
     addresses.join(",")

@@ -143,6 +143,7 @@ async fn agents_can_be_listed_by_each_condition_and_a_raw_entry_causes_none() {
         "excluded",
         "restored",
         "config withheld",
+        "too many attributes",
         "DRIFT_KIND_CONTENT",
     ] {
         assert_eq!(named(&scene, state), [""; 0], "{state}");
@@ -217,4 +218,44 @@ async fn a_collector_that_is_too_old_for_telemetry_is_left_out() {
             "{config}"
         );
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_collector_that_is_too_old_for_telemetry_does_not_get_the_stable_revision() {
+    let scene = Scene::of(2).await;
+    scene.store("one").await;
+    scene.apply(&edge(&config("one"), &["telemetry: true"]));
+    scene.complete("edge").await;
+    let agent = |name, version| {
+        Script::new(name)
+            .with("role", "agent")
+            .with("service.version", version)
+    };
+    let mut old = agent("old", "0.121.0");
+    let mut http = Http::connect(scene.server.opamp).await;
+    assert_eq!(offer(&http.ask(&old.full()).await), None);
+    joins(
+        &scene.server,
+        &mut agent("new", "0.122.0"),
+        effective(&config("one")),
+    )
+    .await;
+    assert_eq!(offer(&http.ask(&old.bare()).await), None);
+    assert_eq!(named(&scene, "lacks components"), ["old"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_preview_ignores_the_raw_entry() {
+    let server = Server::start(&[]);
+    let raw = with_local_pipeline(&config("one")).replace("127.0.0.1", "${env:HOST}");
+    let mut agent = Script::new("web").with("role", "agent");
+    reports(&server, &mut agent, with_raw(&config("one"), &raw)).await;
+    server
+        .cli()
+        .apply(&server.write("edge.yaml", &edge(&config("one"), &[])));
+    let preview = server.cli().ok(&["preview", "edge"]);
+    assert!(
+        preview.contains("nothing differs that it reports"),
+        "{preview}"
+    );
 }

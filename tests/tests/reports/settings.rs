@@ -194,6 +194,7 @@ async fn a_missing_revision_exits_with_3_and_a_rollback_accepts_yes() {
         "preview edge --revision 9 --back",
         "families diff edge --from 9",
         "families diff edge --to 9",
+        "pin set p --family edge -l role=agent --revision 9 --for 1h --reason x",
     ] {
         let output = scene.cli.run(&command.split(' ').collect::<Vec<_>>());
         assert_eq!(output.code, 3, "{command}: {output:#?}");

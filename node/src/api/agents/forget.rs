@@ -7,7 +7,6 @@ use proto::uid::Uid;
 use tonic::Status;
 
 use super::CHANGES;
-use super::filter::Filter;
 use super::guards::{self, Guards};
 use crate::api::{Api, not_stored};
 use crate::client::Located;
@@ -88,7 +87,7 @@ impl Api {
                 "no agents selected: give a selector, a state such as `absent`, or both",
             ));
         }
-        let selected = self.versions(Filter::new(&request.selector, "", &request.state)?)?;
+        let selected = self.versions(self.filter(&request.selector, "", &request.state)?)?;
         let forget = |(agent, version): (Located, u64)| async move {
             (
                 agent.1,

@@ -69,7 +69,7 @@ pub(super) fn revision_diff(
 }
 
 /// Revision 0 is the latest.
-pub(super) fn revision<'a>(
+fn revision<'a>(
     documents: &'a Documents,
     family: &store::Family,
     number: u64,

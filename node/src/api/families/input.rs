@@ -95,6 +95,7 @@ pub(super) fn line_ending_warnings(documents: &Documents, family: &FamilySpec) -
             .get(name)?;
         let change = invisible_change(&old.body, &new.body)
             .filter(|_| normalized(&old.body) == normalized(&new.body))?;
+        let name = family.paths.of(&role.name, "config").unwrap_or(name);
         Some(checks::warning(
             &role.name,
             format!("config `{name}`: {change}; a rollout would still send it to every agent"),
@@ -106,16 +107,16 @@ pub(super) fn line_ending_warnings(documents: &Documents, family: &FamilySpec) -
 /// Warns of configs that parse, but not as they look.
 pub(super) fn paste_warnings(family: &FamilySpec) -> Vec<Finding> {
     let warnings = family.roles.iter().flat_map(|role| {
-        role.config
-            .iter()
-            .chain(&role.baseline)
-            .filter_map(|(name, file)| {
-                let mistake = proto::yaml::paste_mistake(&file.body)?;
-                Some(checks::warning(
-                    &role.name,
-                    format!("config `{name}`: {mistake}"),
-                ))
-            })
+        let configs = [("config", &role.config), ("baseline", &role.baseline)].into_iter();
+        let files = configs.flat_map(|(key, config)| config.iter().map(move |file| (key, file)));
+        files.filter_map(|(key, (name, file))| {
+            let mistake = proto::yaml::paste_mistake(&file.body)?;
+            let name = family.paths.of(&role.name, key).unwrap_or(name);
+            Some(checks::warning(
+                &role.name,
+                format!("{key} `{name}`: {mistake}"),
+            ))
+        })
     });
     warnings.collect()
 }

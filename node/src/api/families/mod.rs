@@ -517,9 +517,6 @@ impl FamilyService for Api {
         if request.back {
             let documents = self.node.control.read();
             let (family, to) = (&request.family, request.revision);
-            if let Some(stored) = documents.families.get(family) {
-                diff::revision(&documents, &stored.value, to)?;
-            }
             take_way_back(&documents, family, to, &mut request.plan)?;
         }
         how(&request.supersede)?;
