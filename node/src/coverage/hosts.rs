@@ -51,8 +51,19 @@ pub fn parse(file: &HostListFile) -> Result<HostList, String> {
         return Err(advice.to_owned());
     }
     let mut list = HostList::default();
-    let entries = match text.trim_start().starts_with(['{', '[']) {
-        true => json::read(&text, &file.environment_column, &mut list)?,
+    let is_preamble = |line: &&str| {
+        line.trim().is_empty()
+            || line.trim_start().starts_with('#')
+            || line.trim_start().starts_with("//")
+    };
+    let preamble: usize = text
+        .split_inclusive('\n')
+        .take_while(is_preamble)
+        .map(str::len)
+        .sum();
+    let body = text[preamble..].trim_end();
+    let entries = match body.trim_start().starts_with(['{', '[']) {
+        true => json::read(body, &file.environment_column, &mut list)?,
         false => table::read(&text, file, &mut list)?,
     };
     let mut seen: HashMap<String, usize> = HashMap::new();
@@ -224,6 +235,7 @@ fn host_name(cell: &str) -> Option<String> {
     let name = port.map_or(name, |(host, _)| host);
     let is_label = |label: &str| {
         label.starts_with(|c: char| c.is_ascii_alphanumeric())
+            && !label.ends_with('-')
             && label
                 .bytes()
                 .all(|b| b.is_ascii_alphanumeric() || b == b'-' || b == b'_')

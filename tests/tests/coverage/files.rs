@@ -150,6 +150,10 @@ fn the_output_of_common_tools_is_read_whole() {
             "web-1 web-3",
         ),
         ("10.0.0.1 web-1\n", "web-1"),
+        (
+            "// exported today\n[\"web-1\",\"web-2\",\"db-1\"]",
+            "web-1 web-2 db-1",
+        ),
         ("alpha\nserver\nbeta\n", "alpha server beta"),
         ("bastion\nweb-1\nweb-2\n", "bastion web-1 web-2"),
         (
@@ -208,6 +212,21 @@ fn a_layout_that_could_hide_or_invent_hosts_is_refused_with_the_fix() {
         (
             "name,host_name\nweb-1,web-1\nweb-2,\n",
             "--host-column name",
+        ),
+        ("Hosts: web-1, web-2\n", "cannot tell which column"),
+        ("web-1\nweb-2\nHosts retired\nweb-3\n", "lines 1 and 3"),
+        (
+            "host,env\nweb-1,prod\nenv,host\nlab,web-2\n",
+            "line 3: `env` is the name of a field",
+        ),
+        (
+            "Guest Name,Host\nweb-1,esx-1\nweb-2,esx-2\n",
+            "--host-column",
+        ),
+        ("Name : web-1\nOS : linux\n", "the name of a field"),
+        (
+            "\"host\",\"env\"\n\"#N/A\",\"prod\"\n",
+            "line 2 has no host name",
         ),
         ("web-1\nNone\n", "line 2 has no host name"),
         ("No resources found\n", "cannot tell which column"),

@@ -7,9 +7,10 @@ use super::{HOSTS_MAX, shortened, too_many};
 /// The start of the file that decides the delimiter.
 const SAMPLE_LINES: usize = 200;
 const SAMPLE_BYTES: usize = 256 << 10;
-/// These two bound the memory that a file can take.
+/// These three bound the memory that a file can take.
 const ROWS_MAX: usize = 2 * HOSTS_MAX;
 const CELLS_MAX: usize = 5_000_000;
+const ROW_BYTES_MAX: usize = 4 << 20;
 
 /// A line that is not blank, a comment or a rule.
 #[derive(Default)]
@@ -123,6 +124,7 @@ pub(super) fn split(text: &str, delimiter: Option<u8>) -> Result<Vec<Row>, Strin
     };
     // An ignored line becomes an empty record, which keeps the line numbers. Inside a quoted cell it is left alone.
     let (mut cleaned, mut open_quote) = (String::with_capacity(text.len()), None);
+    let mut row_start = 0;
     for (number, line) in (1..).zip(text.lines()) {
         let line = if open_quote.is_none() && is_ignored(line) {
             " "
@@ -141,6 +143,15 @@ pub(super) fn split(text: &str, delimiter: Option<u8>) -> Result<Vec<Row>, Strin
             open_quote = (open_quote.is_none() && opens).then_some(number);
         }
         cleaned.extend([line, "\n"]);
+        if cleaned.len() - row_start > ROW_BYTES_MAX {
+            return Err(format!(
+                "the row at line {number} is longer than {} MiB: write one host per line",
+                ROW_BYTES_MAX >> 20
+            ));
+        }
+        if open_quote.is_none() {
+            row_start = cleaned.len();
+        }
     }
     if let Some(number) = open_quote {
         return Err(format!(

@@ -20,6 +20,9 @@ const ENVIRONMENT_HEADERS: &str =
 const ENVIRONMENTS: &str =
     "prod production prd preprod staging stage stg dev development test qa uat";
 
+/// What a spreadsheet writes when a formula fails. These are not comments.
+const FORMULA_ERRORS: &str = "#N/A #REF! #NAME? #VALUE!";
+
 /// Rows that may come before the header.
 const TITLE_ROWS_MAX: usize = 20;
 const COLUMNS_MAX: usize = 500;
@@ -105,10 +108,11 @@ pub(super) fn read(
             |column| format!("environments are from column {}", table.name(column)),
         ));
     }
+    let is_comment = |cell: &str| rows::is_comment(cell) && !is_one_of(cell, FORMULA_ERRORS);
     let rows = table
         .rows
         .iter()
-        .filter(|row| host > 0 || !rows::is_comment(row.cell(0)));
+        .filter(|row| host > 0 || !is_comment(row.cell(0)));
     rows.map(|row| {
         table
             .check_host(row, host)
@@ -197,8 +201,12 @@ impl Table {
         };
         // Different rows with one name may be the machines of a hypervisor, or instances with one tag.
         let is_shared = !is_explicit && self.distinct(best, |_| true) < self.rows.len();
-        let is_finer =
-            |other: &usize| is_shared && self.distinct(*other, is_numbered) == self.rows.len();
+        let is_finer = |other: &usize| {
+            let is_named = !is_explicit
+                && simplified(header.cell(*other)).ends_with("name")
+                && disagrees(other);
+            (is_shared || is_named) && self.distinct(*other, is_numbered) == self.rows.len()
+        };
         match candidates
             .find(disagrees)
             .or_else(|| (0..self.width).find(is_finer))
@@ -225,16 +233,26 @@ impl Table {
         // Words that are separated by white space, and could all be hosts, may be no table at all.
         let is_table = self.rows.len() > 1
             && (names.len() < self.width || !matches!(self.delimiter, None | Some(b'\t')));
+        let unknown = || {
+            "cannot tell which column has the hosts: if every word is a host, write one per line; otherwise name the \
+             column with --host-column, or give it the header `host`"
+                .to_owned()
+        };
         let follows_hosts = |column| (0..column).any(|left| self.mostly(left, is_numbered));
-        match (names.as_slice(), numbered.as_slice(), with(is_address).as_slice()) {
+        // One row shows no columns, so a cell that is not understood may be another host.
+        let is_unclear =
+            |cell: &str| cell.contains(char::is_alphabetic) && host_name(cell).is_none();
+        let is_unclear = self.rows.len() == 1 && self.rows[0].cells().any(is_unclear);
+        match (
+            names.as_slice(),
+            numbered.as_slice(),
+            with(is_address).as_slice(),
+        ) {
+            _ if is_unclear => Err(unknown()),
             (&[column], &[_], _) | (&[], _, &[column]) => Ok(column),
             (&[column], &[], _) if !follows_hosts(column) => Ok(column),
             (&[first, ..], &[column], _) if first == column && is_table => Ok(column),
-            _ => Err(
-                "cannot tell which column has the hosts: if every word is a host, write one per line; otherwise name the \
-                 column with --host-column, or give it the header `host`"
-                    .to_owned(),
-            ),
+            _ => Err(unknown()),
         }
     }
 
@@ -261,11 +279,11 @@ impl Table {
                 .trim()
                 .split(is_separator)
                 .filter(|cell| self.delimiter.is_some() || !cell.is_empty());
-            let first = cells.next().unwrap_or_default().trim_start_matches('#');
+            let first = cells.next().unwrap_or_default();
             if host == 0 {
-                // What a spreadsheet writes when a formula fails.
-                return is_one_of(first.trim(), "N/A REF! NAME? VALUE!");
+                return is_one_of(first.trim(), FORMULA_ERRORS);
             }
+            let first = first.trim_start_matches('#');
             let is_prose = first.is_empty()
                 || first.starts_with(' ')
                     && !first.trim().starts_with(|c: char| c.is_ascii_digit());
@@ -360,7 +378,17 @@ impl Table {
 
     fn check_host(&self, row: &Row, host: usize) -> Result<(), String> {
         let (line, cell) = (row.line, row.cell(host));
-        if is_one_of(&simplified(cell), "hostname fqdn name environment") {
+        // PowerShell's Format-List writes `Name : web-1`.
+        let is_field_list = self
+            .header
+            .as_ref()
+            .is_some_and(|header| header.cell(1) == ":");
+        if is_field_list
+            || is_one_of(
+                &simplified(cell),
+                "host hosts hostname fqdn name env environment",
+            )
+        {
             return Err(format!(
                 "line {line}: {} is the name of a field, not of a host: export one row per host below one header, as CSV",
                 quoted(cell)
@@ -413,9 +441,9 @@ fn take_header(
                 || is_address(cell)
                 || is_common && is_name(cell) && cell == cell.to_lowercase()
         };
-        let follows_hosts = above
-            .iter()
-            .any(|other| other.width() >= row.width() && is_host(other.cell(0)));
+        let follows_hosts = above.iter().any(|other| {
+            (other.width() == 1 || other.width() >= row.width()) && is_host(other.cell(0))
+        });
         let is_title = below.first().is_some_and(|next| {
             let is_value = is_numbered(next.cell(column))
                 || next.width() == 1
