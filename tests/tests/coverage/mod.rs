@@ -211,3 +211,26 @@ async fn a_stopped_or_unhealthy_collector_covers_nothing() {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_application_with_an_opamp_client_covers_nothing() {
+    let server = Server::start(&[]);
+    let cli = server.cli();
+    let application = Script::new("app-1").with("service.name", "checkout");
+    let mut application = application.with("telemetry.sdk.language", "nodejs");
+    Http::connect(server.opamp)
+        .await
+        .ask(&application.full())
+        .await;
+    let file = server.write("hosts.txt", "app-1\n");
+    cli.ok(&[
+        "coverage",
+        "set",
+        "hosts",
+        "--hosts",
+        file.to_str().unwrap(),
+    ]);
+    cli.ok(&["coverage", "set", "count", "--count", "1"]);
+    let missing = |name| json!(["", "GAP_KIND_MISSING", name, 1]);
+    assert_eq!(gaps(&cli, &[]), (9, vec![missing(""), missing("app-1")]));
+}
