@@ -86,6 +86,10 @@ pub(crate) async fn collect(
                 method.name()
             )));
         }
+        // Growing in steps would leave freed copies behind, while pages that are never written take no memory.
+        if bytes.len() + chunk.len() > 1 << 20 {
+            bytes.reserve_exact(limit + framing - bytes.len());
+        }
         bytes.extend_from_slice(&chunk);
     }
     Ok(bytes.into())

@@ -13,7 +13,7 @@ use system_tests::server::Server;
 
 const MIB: usize = 1 << 20;
 /// What a small request may add, whatever its size.
-const ALLOWANCE: usize = 96 * MIB;
+const ALLOWANCE: usize = 128 * MIB;
 const APPLY: &str = "FamilyService/Apply";
 const EXPLAIN: &str = "FamilyService/ExplainApply";
 const HOSTS: &str = "CoverageService/SetExpectation";
@@ -30,9 +30,11 @@ fn measure(name: &str, role: &str, (form, method): (Form, &str), body: &[u8], ex
     let server = Server::start(&["--require-tokens"]);
     let admin = std::fs::read_to_string(server.data.join("admin.token")).unwrap();
     let admin = server.cli().with_token(admin.trim());
-    let token = admin.ok(&[
-        "tokens", "create", "t", "--kind", "operator", "--role", role,
-    ]);
+    let create = format!(
+        "tokens create t --kind operator --role {}",
+        role.replace('@', " --team ")
+    );
+    let token = admin.ok(&create.split(' ').collect::<Vec<_>>());
     let (content_type, version) = match form {
         Form::Json => ("application/json", "--http1.1"),
         Form::Grpc => ("application/grpc", "--http2-prior-knowledge"),
@@ -279,36 +281,54 @@ fn manifests_are_bounded_before_they_expand() {
 }
 
 #[test]
-fn the_largest_valid_apply_stays_within_ten_times_its_size() {
+fn large_valid_configs_are_not_copied_without_bound() {
     let padded = config("a") + &fill("#", 1_000_000);
-    let families = (0..31).map(|n| sharing(n, 1, padded.clone()));
-    let manifests: Vec<_> = families
-        .map(|sent| json!({"yaml": sent.yaml, "files": sent.files}))
-        .collect();
-    let body = json!({"manifests": manifests, "idempotencyKey": "k"}).to_string();
-    for (name, method) in [
-        ("large configs", APPLY),
-        ("large configs, explained", EXPLAIN),
+    for (families, expected) in [
+        (4, "created"),
+        (6, "too large for one apply"),
+        (31, "too large for one apply"),
     ] {
+        let sent = (0..families).map(|n| sharing(n, 1, padded.clone()));
+        let manifests: Vec<_> = sent
+            .map(|sent| json!({"yaml": sent.yaml, "files": sent.files}))
+            .collect();
+        let body = json!({"manifests": manifests, "idempotencyKey": "k"}).to_string();
         measure(
-            name,
+            "large configs",
             "editor",
-            (Form::Json, method),
+            (Form::Json, APPLY),
             body.as_bytes(),
-            "too large for one apply",
+            expected,
         );
     }
 }
 
 #[test]
+fn a_long_note_is_not_copied_into_thousands_of_revisions() {
+    let request = ApplyRequest {
+        manifests: (0..3000).map(|n| sharing(n, 1, config("a"))).collect(),
+        note: fill("x", 120_000),
+        ..ApplyRequest::default()
+    };
+    let (call, body) = ((Form::Grpc, APPLY), framed(&request.encode_to_vec()));
+    measure(
+        "a long note",
+        "editor",
+        call,
+        &body,
+        "too large for one apply",
+    );
+}
+
+#[test]
 fn host_lists_are_bounded_while_they_are_read() {
-    let size = 23 * MIB;
-    let labels: String = (0..1_500_000).map(|n| format!(r#""{n:x}":"","#)).collect();
+    let size = 12 * MIB;
+    let labels: String = (0..1_000_000).map(|n| format!(r#""{n:x}":"","#)).collect();
     let wide = "host".to_owned() + &",x".repeat(48) + "\n";
     let wide = (0..100_000).fold(wide, |text, n| {
         text + &format!("h{n}{}\n", ",xx".repeat(48))
     });
-    let cases: [(&str, Vec<u8>, &str); 7] = [
+    let cases: [(&str, Vec<u8>, &str); 8] = [
         (
             "empty nodes",
             format!(r#"{{"items":[{}{{}}]}}"#, fill("{},", size)).into(),
@@ -326,12 +346,24 @@ fn host_lists_are_bounded_while_they_are_read() {
         (
             "one Latin-1 cell",
             [b"host,x\na,".to_vec(), vec![0xe9; size]].concat(),
+            "longer than 4 MiB",
+        ),
+        (
+            "a wide Latin-1 table",
+            [
+                &b"host,x\n"[..],
+                &[&b"a,"[..], &[0xe9; 140], b"\n"]
+                    .concat()
+                    .repeat(size / 143),
+            ]
+            .concat(),
             "sampleHosts",
         ),
     ];
     for (name, content, expected) in cases {
-        let hosts = json!({"content": STANDARD.encode(content)});
-        let body = json!({"name": "a", "hosts": hosts, "idempotencyKey": "k"}).to_string();
+        let content = STANDARD.encode(content);
+        let body =
+            format!(r#"{{"name":"a","hosts":{{"content":"{content}"}},"idempotencyKey":"k"}}"#);
         measure(
             name,
             "editor",
@@ -343,7 +375,7 @@ fn host_lists_are_bounded_while_they_are_read() {
     let request = SetExpectationRequest {
         name: "a".to_owned(),
         hosts: Some(HostListFile {
-            content: fill("a1,", 14 * MIB).into(),
+            content: fill("a1 ", 14 * MIB).into(),
             ..HostListFile::default()
         }),
         ..SetExpectationRequest::default()

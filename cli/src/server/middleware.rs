@@ -8,7 +8,7 @@ use axum::middleware::Next;
 use axum::response::Response;
 use gateway::request::{self, PREFIX_BYTES, prefix};
 use node::Node;
-use node::api::{Actor, Api, Role, apply_limits, idempotency, teams};
+use node::api::{Actor, Api, Role, idempotency, teams};
 use tonic::{Code, Status};
 
 /// Audits calls that end in PERMISSION_DENIED.
@@ -55,7 +55,7 @@ async fn authorized(node: Arc<Node>, request: Request) -> Result<Request, Status
     let framed = request::read(&descriptor, body).await?;
     let message = &framed[PREFIX_BYTES..];
     let authorized = decided.map_or_else(|| api.authorize(&caller, &method, message), Ok)?;
-    apply_limits::check(&method, message).await?;
+    api.check_apply_limits(&method, message).await?;
     let mut body = Body::from(framed);
     if let Some(message) = authorized.message {
         parts.headers.remove(axum::http::header::CONTENT_LENGTH);

@@ -10,8 +10,9 @@ use prost::Message;
 use proto::{api, yaml};
 use tonic::Status;
 
-use super::heavy;
+use super::{Api, heavy};
 use crate::checks;
+use crate::control::{Documents, digest};
 use crate::manifest::{self, FamilySpec, Manifest};
 
 /// Keys and values in one YAML text.
@@ -26,26 +27,41 @@ const COPIED_BYTES_MAX: usize = 8 << 20;
 const PATTERN_BYTES_MAX: usize = 16 << 20;
 /// The text of a request's errors and warnings.
 const PROBLEM_BYTES_MAX: usize = 2 << 20;
+/// The configs of changed families. The handler copies them several times before it finds that they exceed a log entry.
+const CHANGED_BYTES_MAX: usize = raft::ENTRY_BYTES_MAX * 3 / 2;
 
-/// Checks an encoded request. Those of other methods, and those that do not decode, pass.
-pub async fn check(method: &str, message: &[u8]) -> Result<(), Status> {
-    if !matches!(method, "Apply" | "ExplainApply") {
-        return Ok(());
-    }
-    let _permit = heavy::APPLIES.acquire().await;
-    heavy::run(|| {
-        let request = api::ApplyRequest::decode(message).unwrap_or_default();
-        let mut totals = Totals::default();
-        request.manifests.iter().try_for_each(|sent| {
-            totals.add(sent).map_err(|why| {
-                let path = match sent.path.as_str() {
-                    "" => "manifest",
-                    path => path,
+impl Api {
+    /// Checks an encoded request. Those of other methods, and those that do not decode, pass.
+    pub async fn check_apply_limits(&self, method: &str, message: &[u8]) -> Result<(), Status> {
+        if !matches!(method, "Apply" | "ExplainApply") {
+            return Ok(());
+        }
+        let _permit = heavy::APPLIES.acquire().await;
+        heavy::run(|| {
+            let request = api::ApplyRequest::decode(message).unwrap_or_default();
+            let documents = self.node.control.read().clone();
+            let mut totals = Totals::default();
+            for sent in &request.manifests {
+                let path = if sent.path.is_empty() {
+                    "manifest"
+                } else {
+                    &sent.path
                 };
-                Status::invalid_argument(format!("{path}: {why}"))
-            })
+                let added = totals.add(sent, &documents);
+                added.map_err(|why| Status::invalid_argument(format!("{path}: {why}")))?;
+                // Each new revision stores the note and the commit.
+                let notes = totals.changed * (request.note.len() + request.commit.len());
+                if totals.changed_bytes + notes > CHANGED_BYTES_MAX {
+                    return Err(Status::resource_exhausted(format!(
+                        "the changes are too large for one apply (limit {} KiB): nothing was stored; apply them in parts, \
+                         with --keep-gone for a source. Unchanged objects do not count",
+                        raft::ENTRY_BYTES_MAX >> 10
+                    )));
+                }
+            }
+            Ok(())
         })
-    })
+    }
 }
 
 /// What the handler holds until the end of the request.
@@ -55,15 +71,18 @@ struct Totals {
     copied_bytes: usize,
     pattern_bytes: usize,
     problem_bytes: usize,
+    /// Families that get a new revision, and the size of their configs.
+    changed: usize,
+    changed_bytes: usize,
     first_problem: Option<String>,
 }
 
 impl Totals {
-    fn add(&mut self, sent: &api::Manifest) -> Result<(), String> {
+    fn add(&mut self, sent: &api::Manifest, stored: &Documents) -> Result<(), String> {
         self.add_documents(sent)?;
         match manifest::parse(&sent.path, &sent.yaml, &sent.files) {
             Ok(manifests) => manifests.into_iter().try_for_each(|parsed| match parsed {
-                Manifest::Family(family) => self.add_family(&family),
+                Manifest::Family(family) => self.add_family(&family, stored),
                 _ => Ok(()),
             }),
             Err(mistakes) => self.add_problems(mistakes.iter().map(ToString::to_string)),
@@ -125,7 +144,11 @@ impl Totals {
         }
     }
 
-    fn add_family(&mut self, family: &FamilySpec) -> Result<(), String> {
+    fn add_family(&mut self, family: &FamilySpec, stored: &Documents) -> Result<(), String> {
+        let latest = stored.revision(&family.name, 0);
+        let is_changed =
+            latest.is_none_or(|latest| digest(&latest.value.hash) != family.revision_hash());
+        self.changed += usize::from(is_changed);
         let too_large = || {
             format!(
                 "the configs of family {} have too many values, or very long keys: split the family",
@@ -138,6 +161,7 @@ impl Totals {
         let mut size = Size::default();
         for role in &family.roles {
             for (name, file) in role.config.iter().chain(&role.baseline) {
+                self.changed_bytes += if is_changed { file.body.len() } else { 0 };
                 for document in documents(&file.body).map_err(|_| too_large())? {
                     size.add(&document, name.len() + quoted);
                 }

@@ -3,7 +3,7 @@
 pub mod admin;
 mod agents;
 mod answers;
-pub mod apply_limits;
+mod apply_limits;
 mod audit;
 mod cluster;
 mod coverage;
