@@ -22,7 +22,24 @@ pub(super) fn of(cx: &Context, rollout: &store::Rollout) -> Vec<Caveat> {
     let mut caveats = missing_regions(cx, rollout);
     caveats.extend(overrides);
     caveats.extend(checks(cx, rollout));
+    caveats.extend(approvals(cx, rollout));
     caveats
+}
+
+/// The approvals that may not have come from another person.
+fn approvals(cx: &Context, rollout: &store::Rollout) -> Vec<Caveat> {
+    let documents = cx.control.read();
+    let revision = documents.revision(&rollout.family, rollout.to);
+    let given = revision.iter().flat_map(|it| &it.value.given);
+    given
+        .filter(|approval| !approval.caveat.is_empty())
+        .map(|approval| Caveat {
+            by: approval.by.clone(),
+            detail: approval.caveat.clone(),
+            kind: NOT_VERIFIED.to_owned(),
+            subject: "approval".to_owned(),
+        })
+        .collect()
 }
 
 fn missing_regions(cx: &Context, rollout: &store::Rollout) -> Vec<Caveat> {

@@ -49,6 +49,8 @@ async fn people_with_tokens_from_the_first_admin_approve_each_other_with_a_visib
     let audit = json(&editor, "audit list --action revision.approve").to_string();
     assert!(audit.contains(caveat), "{audit}");
     roll_out(&editor, "sec", &mut hosts).await;
+    let certificate = json(&editor, "rollout certificate sec");
+    assert_eq!(certificate["statement"]["caveats"][0]["detail"], caveat);
 
     ok(&approver, "approve sec --deletion");
     assert_refused(

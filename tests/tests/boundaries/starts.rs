@@ -11,10 +11,15 @@ async fn a_saved_preview_supplies_family_revision_and_plan() {
         let id = json(cli, "preview web --plan now")["id"].take();
         id.as_str().unwrap().to_owned()
     };
-    for (marker, family, cli, revision) in [("a", "", admin, 1), ("b", "web ", &editor, 3)] {
+    for (marker, family, cli, revision) in [
+        ("a", "", admin, 1),
+        ("b", "web ", &editor, 3),
+        ("c", "", &editor, 5),
+    ] {
         site.apply(cli, &manifest("web", 10, "label:team = web", marker));
         let id = preview(cli);
-        site.apply(cli, &manifest("web", 10, "label:team = web", "unreviewed"));
+        let unreviewed = format!("unreviewed-{marker}");
+        site.apply(cli, &manifest("web", 10, "label:team = web", &unreviewed));
         let started = json(cli, &format!("rollout start {family}--preview {id}"));
         assert_eq!(
             ["family", "to", "plan"].map(|field| started[field].clone()),
@@ -32,8 +37,10 @@ async fn a_saved_preview_supplies_family_revision_and_plan() {
     site.apply(admin, &manifest("web", 10, "*", "wide"));
     let wide = preview(admin);
     site.apply(&editor, &manifest("web", 10, "label:team = web", "own"));
-    let start = format!("rollout start web --preview {wide}");
-    assert_refused(&editor, &start, "does not belong to team web");
+    for family in ["web ", ""] {
+        let start = format!("rollout start {family}--preview {wide}");
+        assert_refused(&editor, &start, "does not belong to team web");
+    }
 }
 
 #[tokio::test]

@@ -126,7 +126,10 @@ pub(super) fn of(method: &str) -> Option<(Act, Rule)> {
         "WatchRollout" => (Read, rule!(Object, WatchRolloutRequest, |s, r| s.rollout(&r.id))),
         "GetCertificate" => (Read, names!(GetCertificateRequest, completed_rollout, rollout)),
         "ExportCertificate" => (Read, names!(ExportCertificateRequest, completed_rollout, rollout)),
-        "StartRollout" => (MoveRollout, revision!(StartRolloutRequest)),
+        "StartRollout" => (MoveRollout, rule!(Object, StartRolloutRequest, |s, r| match r.family.is_empty() {
+            true => s.preview(&r.preview),
+            false => s.revision(&r.family, r.revision),
+        })),
         "PauseRollout" | "ResumeRollout" | "HaltRollout" | "RollbackRollout" => {
             (MoveRollout, rule!(Object, RolloutVerb, |s, r| s.rollout(&r.id)))
         }
