@@ -46,7 +46,16 @@ impl Partition {
         if !leads {
             return Vec::new();
         }
-        let back = liveness::back(&self.index.read(), heard);
+        let columns = self.index.read();
+        // A gateway's sessions outlive a partition that was abandoned or restored empty. It would answer them from memory
+        // for ever, so it has to report them.
+        let uids = heard.iter().map(|(uid, _)| *uid);
+        let unknown: Vec<Uid> = uids.filter(|uid| !columns.rows.contains_key(uid)).collect();
+        let back = liveness::back(&columns, heard);
+        drop(columns);
+        for uid in unknown {
+            self.tell(uid, notice::Kind::Pending);
+        }
         back.into_iter().map(|uid| (uid, Sign::Back)).collect()
     }
 

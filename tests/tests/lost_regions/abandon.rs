@@ -166,9 +166,13 @@ async fn the_only_region_is_created_again_on_its_surviving_nodes() {
         &["erased a replica of an abandoned region"],
     );
     assert_eq!(api.list("").await, []);
-    Http::connect(cluster.opamp())
-        .await
-        .ask(&agent.full())
-        .await;
+    // The gateway still has its session, and the agent has nothing new to say.
+    let mut http = Http::connect(cluster.opamp()).await;
+    eventually(PATIENCE, "a request for the full state", async || {
+        let reply = http.ask(&agent.bare()).await;
+        holds(reply.flags != 0, reply)
+    })
+    .await;
+    http.ask(&agent.full()).await;
     assert_eq!(api.list("").await.len(), 1);
 }
