@@ -54,11 +54,6 @@ pub trait Query: Named + Serialize + DeserializeOwned + Send + Sync {
     type Reply: Serialize + DeserializeOwned + Send + 'static;
 
     fn run(&self, partition: &Partition) -> Self::Reply;
-
-    /// What stands in for the reply of an abandoned partition, for callers that take no reply as an outage.
-    fn if_abandoned(&self, _: &Partitions) -> Option<Self::Reply> {
-        None
-    }
 }
 
 /// An agent, and the index of the partition that stores it.
@@ -204,12 +199,7 @@ impl Partitions {
 
     /// The replies of the partitions that respond.
     pub fn gather<Q: Query>(&self, query: &Q) -> std::vec::IntoIter<Q::Reply> {
-        let live: Vec<_> = self
-            .layout()
-            .live_partitions()
-            .map(|at| (at, query))
-            .collect();
-        let replies: Vec<_> = self.ask(&live).into_iter().flatten().collect();
+        let replies: Vec<_> = self.gather_each(query).into_iter().flatten().collect();
         replies.into_iter()
     }
 
@@ -227,16 +217,9 @@ impl Partitions {
 
     fn ask<Q: Query>(&self, queries: &[(usize, &Q)]) -> Vec<Option<Q::Reply>> {
         let (mut local, mut remote) = (Vec::new(), Vec::new());
-        let mut replies: Vec<Option<Q::Reply>> = queries.iter().map(|_| None).collect();
         let layout = self.layout();
         for (partition, positions) in by_partition(&mut queries.iter().map(|(at, _)| *at)) {
-            if layout.is_abandoned(partition) {
-                for at in positions {
-                    replies[at] = queries[at].1.if_abandoned(self);
-                }
-                continue;
-            }
-            if self.client(partition).is_left_out() {
+            if layout.is_abandoned(partition) || self.client(partition).is_left_out() {
                 continue;
             }
             if let Some(replica) = self.client(partition).local() {
@@ -248,6 +231,7 @@ impl Partitions {
                 Request::new(partition, &batch).map(|request| self.transport.start(request));
             remote.push((partition, positions, pending));
         }
+        let mut replies: Vec<Option<Q::Reply>> = queries.iter().map(|_| None).collect();
         for (replica, positions) in local {
             for at in positions {
                 replies[at] = Some(queries[at].1.run(&replica));
@@ -297,7 +281,7 @@ fn by_partition(partitions: &mut dyn Iterator<Item = usize>) -> BTreeMap<usize, 
 pub struct Info;
 
 /// A partition's settings, and how current it is.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Serialize, Deserialize)]
 pub struct PartitionInfo {
     /// Of the desired state that it decides by.
     pub epoch: Epoch,
@@ -336,12 +320,5 @@ impl Query for Info {
             term: partition.ledger.leadership().term,
             applied: partition.ledger.applied(),
         }
-    }
-
-    fn if_abandoned(&self, partitions: &Partitions) -> Option<PartitionInfo> {
-        Some(PartitionInfo {
-            epoch: partitions.control.read().epoch(),
-            ..PartitionInfo::default()
-        })
     }
 }

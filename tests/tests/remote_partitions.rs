@@ -198,8 +198,11 @@ async fn reads_name_lost_partitions_and_nothing_starts_without_them() {
         assert!(refused.message().contains("inventory-"), "{refused}");
     }
     let backup = cluster.path("cluster.bak");
-    let refused = cli.run(&["backup", backup.to_str().unwrap()]);
-    assert!(refused.code != 0 && !backup.exists(), "{refused:?}");
+    let partial = cli.run(&["backup", backup.to_str().unwrap()]);
+    assert!(
+        partial.code == 10 && partial.stderr.contains("inventory-2"),
+        "{partial:?}"
+    );
     cli.ok(&["rollout", "pause", &id]);
     cli.ok(&["rollout", "rollback", &id]);
 

@@ -228,7 +228,9 @@ pub fn abandoned(region: &str, answer: &api::AbandonRegionResponse) -> String {
         text.push_str(&format!("removed {}\n", nodes(&answer.removed_nodes)));
     }
     for id in answer.halted_rollouts.iter().map(|id| clean(id)) {
-        text.push_str(&format!("rollout {id} is halted because it has no canary left: start it again, or resume it without one\n"));
+        text.push_str(&format!(
+            "rollout {id} is halted because it has no canary left: start a new one\n"
+        ));
     }
     text + "next: muster cluster apply; point the region's agents at other gateways, or give it new nodes\n"
 }

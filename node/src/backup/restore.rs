@@ -15,7 +15,7 @@ use raft::{GroupConfig, GroupId, NodeId, Store};
 use state::layout::{Layout, partition_name};
 
 use super::{Error, Key, Summary, each_group, verify, without};
-use crate::cluster::lost_members::{self, Remaining};
+use crate::cluster::lost_members::{self, ByPartition, Remaining};
 use crate::control::{Control, Documents, IDENTITY_KEY};
 use crate::controller::set_state;
 use crate::inventory::Index;
@@ -184,8 +184,8 @@ async fn check_partitions(
     store: &Store,
     layout: &Layout,
     place: &Place,
-) -> Result<(u64, Remaining), Error> {
-    let (mut agents, mut remaining) = (0, Remaining::default());
+) -> Result<(u64, ByPartition), Error> {
+    let (mut agents, mut remaining) = (0, ByPartition::new());
     for partition in layout.live_partitions() {
         let id = group_of(partition).0;
         let (name, index) = (partition_name(partition), Index::default());
@@ -193,7 +193,7 @@ async fn check_partitions(
         let ledger = started.map_err(Error::Start)?;
         let checked = check_audit(&ledger).await;
         agents += index.read().rows.len() as u64;
-        remaining.add(Remaining::of(&index));
+        remaining.insert(partition, Remaining::of(&index));
         ledger.group().shutdown().await;
         checked?;
     }

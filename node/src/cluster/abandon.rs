@@ -9,7 +9,7 @@ use proto::store::{ClusterNode, Entry};
 use state::layout::{Layout, Region, partition_name, region_key};
 use tonic::Status;
 
-use super::lost_members::{self, Remaining};
+use super::lost_members::{self, ByPartition};
 use super::plan;
 use crate::control::Documents;
 use crate::ledger::{act, put, table};
@@ -21,7 +21,7 @@ pub struct Abandonment<'a> {
     pub region: &'a Region,
     pub cluster: &'a plan::Cluster,
     /// The members of rollouts outside the region.
-    pub remaining: Remaining,
+    pub remaining: ByPartition,
     pub actor: &'a str,
     pub reason: &'a str,
 }
@@ -143,7 +143,7 @@ mod tests {
         let abandonment = Abandonment {
             region: &cluster.layout.regions()[0],
             cluster: &cluster,
-            remaining: Remaining::default(),
+            remaining: ByPartition::new(),
             actor: "ana",
             reason: "fire",
         };

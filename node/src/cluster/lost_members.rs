@@ -1,6 +1,6 @@
 //! Adjusts open rollouts to the permanent loss of partitions, by an abandonment or the restore of a partial backup.
 //!
-//! The controller decides nothing until it has counted as many members as a rollout's document says.
+//! The controller takes a member list that is shorter than the rollout's document says as one that has not arrived yet.
 
 use std::collections::BTreeMap;
 
@@ -19,10 +19,12 @@ use crate::ledger::{self, act, put, table};
 use crate::local::Node;
 use crate::partition::Partition;
 
-const NO_CANARY: &str =
-    "all its canaries were in an abandoned region, so resuming skips their waves";
+const NO_CANARY: &str = "all its canaries were in an abandoned region";
 
-/// Members by rollout ID and role index.
+/// By index, the partitions that were read.
+pub type ByPartition = BTreeMap<usize, Remaining>;
+
+/// The members in one partition, by rollout ID and role index.
 #[derive(Default, Serialize, Deserialize)]
 pub struct Remaining(BTreeMap<String, BTreeMap<u32, Members>>);
 
@@ -41,7 +43,6 @@ impl Members {
 }
 
 impl Remaining {
-    /// The members in one partition.
     pub fn of(index: &Index) -> Self {
         let mut remaining = Remaining::default();
         for (rollout, list) in &index.read().lists {
@@ -56,13 +57,9 @@ impl Remaining {
         remaining
     }
 
-    pub fn add(&mut self, other: Remaining) {
-        for (rollout, roles) in other.0 {
-            let sum = self.0.entry(rollout).or_default();
-            for (role, members) in roles {
-                sum.entry(role).or_default().add(members);
-            }
-        }
+    fn count(&self, rollout: &str) -> u64 {
+        let roles = self.0.get(rollout).into_iter().flatten();
+        roles.map(|(_, members)| members.count).sum()
     }
 
     fn get(&self, rollout: &str, role: usize) -> Members {
@@ -88,22 +85,21 @@ impl Query for CountRemaining {
 }
 
 /// The members in the readable partitions of the other regions. Blocks.
-pub fn outside(node: &Node, region: &Region) -> Remaining {
+pub fn outside(node: &Node, region: &Region) -> ByPartition {
     let layout = node.layout();
     let others = layout
         .live_partitions()
         .filter(|at| !region.partitions.contains(at));
     let queries: Vec<_> = others.map(|at| (at, CountRemaining)).collect();
-    let mut remaining = Remaining::default();
-    for reply in node.scatter(&queries).into_iter().flatten() {
-        remaining.add(reply);
-    }
-    remaining
+    let replies = queries.iter().zip(node.scatter(&queries));
+    replies
+        .filter_map(|((at, _), reply)| Some((*at, reply?)))
+        .collect()
 }
 
-/// Lowers the member counts of open rollouts. Also returns the rollouts that it halts: an empty wave passes, so they
-/// would continue with an untested revision.
-pub fn entry(documents: &Documents, remaining: &Remaining, actor: &str) -> (Entry, Vec<String>) {
+/// Lowers the member counts of open rollouts. Also returns the rollouts that it halts because nothing is left to
+/// test their revision on.
+pub fn entry(documents: &Documents, remaining: &ByPartition, actor: &str) -> (Entry, Vec<String>) {
     let (mut writes, mut acts, mut halted) = (vec![], vec![], vec![]);
     for (id, doc) in &documents.rollouts {
         let state = rollout_state(doc.value.state());
@@ -119,18 +115,32 @@ pub fn entry(documents: &Documents, remaining: &Remaining, actor: &str) -> (Entr
                 .roles
                 .iter()
                 .position(|it| it.name == role.role);
-            let left = index.map(|index| remaining.get(id, index));
+            let left = index.map(|index| {
+                let mut sum = Members::default();
+                remaining
+                    .values()
+                    .for_each(|part| sum.add(part.get(id, index)));
+                sum
+            });
             let Some(left) = left.filter(|left| left.count < role.members) else {
                 continue;
             };
             lost += role.members - left.count;
-            role.members = left.count;
+            // An older release recorded only this total. Otherwise the difference tells gates that members are missing.
+            if rollout.members_by_partition.is_empty() {
+                role.members = left.count;
+            }
             is_untested |= left
                 .first_wave
                 .is_some_and(|wave| wave >= role.open_waves.max(1));
         }
         if lost == 0 {
             continue;
+        }
+        for (at, part) in remaining {
+            if let Some(listed) = rollout.members_by_partition.get_mut(*at) {
+                *listed = part.count(id).min(*listed);
+            }
         }
         let object = format!("rollout/{id}");
         let detail = format!("{} in discarded partitions", plural(lost, "member"));

@@ -117,8 +117,14 @@ impl Node {
 
     /// The replicas that serve a gateway with this `--region`.
     pub fn region_replicas(&self, region: &str) -> RegionReplicas {
+        let layout = self.replicas.layout.load();
+        // A single server cannot create its first region again if that was abandoned before the backup.
+        let region = match self.cluster {
+            Some(_) => layout.region(region),
+            None => layout.region(region).or(layout.regions().first()),
+        };
         RegionReplicas {
-            region: self.replicas.layout.load().region(region).cloned(),
+            region: region.cloned(),
             running: self.replicas.running.load_full(),
         }
     }

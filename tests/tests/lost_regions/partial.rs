@@ -21,7 +21,14 @@ async fn audit_and_backup_cover_the_readable_groups_and_name_the_others() {
     let mut readable = regions.api.audit("agent/").await;
     readable.retain(|entry| !MISSING.contains(&entry.group));
     regions.store("second").await;
-    regions.apply(&plan("long", &["size: 1, soak: 1h", "size: 100%"], ""));
+    regions.apply(&plan(
+        "long",
+        &[
+            "selector: 'label:muster.region = ap', size: 1, soak: 1h",
+            "size: 100%",
+        ],
+        "",
+    ));
     let open = regions.api.start("edge", "long").await.unwrap().id;
     regions.reaches(&open, "running").await;
     regions.kill(&[2]).await;
@@ -80,6 +87,14 @@ async fn audit_and_backup_cover_the_readable_groups_and_name_the_others() {
         .await;
     assert_eq!(api.list("label:muster.region = ap").await.len(), 1);
     restored.cli().ok(&["audit", "verify"]);
+
+    // The restored rollout does not wait for member lists that are gone.
+    restored.cli().ok(&["rollout", "rollback", &open]);
+    eventually(PATIENCE, "the rollback to end", async || {
+        let rollout = api.rollout(&open).await;
+        holds(rollout.state == "rolled back", rollout.waiting)
+    })
+    .await;
 }
 
 /// All entries about agents, three at a time. A client that does not ask for a partial result gets none.
