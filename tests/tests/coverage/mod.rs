@@ -4,10 +4,11 @@ mod files;
 
 use std::time::Duration;
 
+use proto::opamp::AgentCapabilities;
 use serde_json::{Value, json};
 use system_tests::cli::Cli;
 use system_tests::manifest::{config, family, role};
-use system_tests::raw::{Http, Script};
+use system_tests::raw::{Http, Script, managed_without};
 use system_tests::scene::{PATIENCE, Scene};
 use system_tests::server::Server;
 use system_tests::wait::{SOON, eventually, holds};
@@ -216,7 +217,11 @@ async fn a_stopped_or_unhealthy_collector_covers_nothing() {
 async fn an_application_with_an_opamp_client_covers_nothing() {
     let server = Server::start(&[]);
     let cli = server.cli();
-    let application = Script::new("app-1").with("service.name", "checkout");
+    let application = Script::new("app-1")
+        .with("service.name", "checkout")
+        .capable(managed_without(
+            AgentCapabilities::ReportsAvailableComponents,
+        ));
     let mut application = application.with("telemetry.sdk.language", "nodejs");
     Http::connect(server.opamp)
         .await
