@@ -32,6 +32,10 @@ pub fn weakened(before: &FamilySpec, after: &FamilySpec) -> Vec<String> {
             },
     } = before;
     let now = &after.settings;
+    #[expect(
+        clippy::mutable_key_type,
+        reason = "a regex's cache has no part in the order"
+    )]
     let kept: BTreeSet<_> = after.policies.iter().collect();
     let removed = policies.iter().filter(|policy| !kept.contains(policy));
     let mut found: Vec<String> = removed

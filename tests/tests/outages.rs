@@ -111,7 +111,7 @@ async fn bad_health_without_an_error_is_a_departure_unless_the_agent_checks_in_a
             tokio::time::sleep(Duration::from_millis(500)).await;
         }
     };
-    let both = async { tokio::join!(verdict(false), verdict(true)) };
+    let both = Box::pin(async { tokio::join!(verdict(false), verdict(true)) });
     let (stopped, unhealthy) = tokio::time::timeout(3 * SOON, both).await.unwrap();
     assert_eq!(stopped.0, "running", "{stopped:?}");
     assert_eq!(unhealthy.1, "agent wave 1: 1 unhealthy");
