@@ -12,32 +12,16 @@ use crate::request::PREFIX_BYTES;
 
 /// A third of the 60 s after which AWS's load balancers and nginx give up.
 const PERIOD: Duration = Duration::from_secs(20);
-const EMPTY_MESSAGE: Bytes = Bytes::from_static(&[0; PREFIX_BYTES]);
 
-/// What a watch sends when nothing has happened.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Heartbeat {
-    /// Its last message, which describes a state.
-    Repeat,
-    /// An empty message, because a repeated event would look like a new one.
-    Empty,
+/// Whether each message of this method describes a state, so that it can be repeated. An event would look like a new one.
+pub fn can_repeat(method: &str) -> bool {
+    matches!(method, "WatchFleet" | "WatchRollouts" | "WatchRollout")
 }
 
-impl Heartbeat {
-    /// None: the method is not a watch.
-    pub fn of(method: &str) -> Option<Self> {
-        match method {
-            "WatchFleet" | "WatchRollouts" | "WatchRollout" => Some(Heartbeat::Repeat),
-            _ => method.starts_with("Watch").then_some(Heartbeat::Empty),
-        }
-    }
-}
-
-/// Adds heartbeats to a gRPC response, and keeps `held` until the response ends. Each frame of `body` must hold whole
-/// messages, as those from tonic's encoder do.
-pub fn stream(body: Body, heartbeat: Option<Heartbeat>, held: impl Send + 'static) -> Body {
-    let first = (heartbeat == Some(Heartbeat::Empty)).then_some(EMPTY_MESSAGE);
-    let start = (BodyStream::new(body), first, held);
+/// Repeats the last message of a quiet gRPC response if `repeats`, and keeps `held` until the response ends. Each frame of
+/// `body` must hold whole messages, as those from tonic's encoder do.
+pub fn stream(body: Body, repeats: bool, held: impl Send + 'static) -> Body {
+    let start = (BodyStream::new(body), None::<Bytes>, held);
     let frames = futures::stream::unfold(start, move |(mut frames, mut beat, held)| async move {
         let frame = match beat.clone() {
             Some(beat) => {
@@ -46,7 +30,7 @@ pub fn stream(body: Body, heartbeat: Option<Heartbeat>, held: impl Send + 'stati
             }
             None => frames.next().await?,
         };
-        if heartbeat == Some(Heartbeat::Repeat) {
+        if repeats {
             let data = frame.as_ref().ok().and_then(Frame::data_ref);
             beat = data.cloned().and_then(last_message);
         }

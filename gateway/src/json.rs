@@ -14,7 +14,6 @@ use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::{Code, Status};
 use tonic_types::StatusExt;
 
-use crate::heartbeat::Heartbeat;
 use crate::request::{self, API};
 
 const JSON: &str = "application/json";
@@ -107,7 +106,7 @@ where
         .server_streaming(request, path, Raw)
         .await?
         .into_inner();
-    let has_empty_heartbeat = Heartbeat::of(method.name()) == Some(Heartbeat::Empty);
+    let has_empty_heartbeat = method.name() == "WatchAudit";
     let lines = messages.then(move |message| {
         let output = output.clone();
         async move {

@@ -52,7 +52,7 @@ pub struct SupervisorArgs {
         default_value = "/var/lib/otelcol/supervisor"
     )]
     pub storage: String,
-    /// Environment variable from which the Supervisor reads the enrolment token
+    /// Environment variable from which the Supervisor reads the agent token
     #[arg(long, value_name = "NAME", value_parser = variable)]
     pub token_env: Option<String>,
     /// Path on the agent's host of the CA certificates (PEM) that verify the server

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
-use gateway::heartbeat::{self, Heartbeat};
+use gateway::heartbeat;
 use node::api::PreviewQuota;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tonic::Status;
@@ -24,7 +24,7 @@ fn calls_max(method: &str) -> Option<usize> {
         // Each holds a blocking thread for as long as its client does not read.
         "VerifyAudit" | "ExportAudit" | "ExportCertificate" => Some(32),
         "Preview" | "StartRollout" | "Apply" => Some(100),
-        _ => Heartbeat::of(method).map(|_| 100),
+        _ => method.starts_with("Watch").then_some(100),
     }
 }
 
@@ -77,6 +77,8 @@ pub async fn limit(State(callers): State<Callers>, request: Request, next: Next)
     // A trailers-only response must keep its empty body.
     match response.headers().contains_key(Status::GRPC_STATUS) {
         true => response,
-        false => response.map(|body| heartbeat::stream(body, Heartbeat::of(&method), permit)),
+        false => {
+            response.map(|body| heartbeat::stream(body, heartbeat::can_repeat(&method), permit))
+        }
     }
 }

@@ -113,4 +113,8 @@ impl<A: Access> Access for WithSso<A> {
     fn denied(&self, listener: &'static str, peer: std::net::IpAddr) {
         self.tokens.denied(listener, peer);
     }
+
+    fn misused(&self, listener: &'static str, peer: std::net::IpAddr, cause: &'static str) {
+        self.tokens.misused(listener, peer, cause);
+    }
 }

@@ -3,6 +3,7 @@
 mod names;
 
 use std::collections::{BTreeSet, VecDeque};
+use std::time::{Duration, Instant};
 
 use futures::{StreamExt, TryStreamExt};
 use proto::api;
@@ -20,6 +21,8 @@ const PAGE_MAX: usize = 10_000;
 
 /// Entries of one group that a watch reads at a time.
 const WATCH_BATCH: u64 = 10_000;
+/// A third of the 60 s after which load balancers close a quiet connection.
+const HEARTBEAT: Duration = Duration::from_secs(20);
 
 /// A group's entries, and the sequence number at which the range ended.
 type Entries = (Vec<api::AuditEntry>, u64);
@@ -173,9 +176,16 @@ impl Api {
         let objects = self
             .node
             .complete(|| names::resolve(&self.node, &filter.object))??;
+        let mut quiet_since = Instant::now();
         let batches = self.ticks()?.map(move |api| {
             let api = api?;
-            let entries = heavy::run(|| api.entries_after(&mut sent, &filter, &objects))?;
+            let mut entries = heavy::run(|| api.entries_after(&mut sent, &filter, &objects))?;
+            if request.heartbeats && entries.is_empty() && quiet_since.elapsed() >= HEARTBEAT {
+                entries.push(api::AuditEntry::default());
+            }
+            if !entries.is_empty() {
+                quiet_since = Instant::now();
+            }
             Ok::<_, Status>(futures::stream::iter(entries).map(Ok))
         });
         Ok(batches.try_flatten().boxed())

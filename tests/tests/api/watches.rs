@@ -87,11 +87,17 @@ async fn every_quiet_watch_sends_something_within_20_seconds() {
         action: "token.".to_owned(),
         ..WatchAuditRequest::default()
     };
-    let mut audit = api.admin.watch_audit(nothing).await.unwrap().into_inner();
+    let unasked = api.admin.watch_audit(nothing.clone()).await;
+    let mut unasked = unasked.unwrap().into_inner();
+    let asked = WatchAuditRequest {
+        heartbeats: true,
+        ..nothing
+    };
+    let mut audit = api.admin.watch_audit(asked).await.unwrap().into_inner();
     let mut curl = client.curl(
         "AdminService/WatchAudit",
         "application/json",
-        r#"{"action": "token."}"#,
+        r#"{"action": "token.", "heartbeats": true}"#,
     );
     let mut curl = curl.stdout(Stdio::piped()).spawn().unwrap();
     let fleet = api.agents.watch_fleet(WatchFleetRequest::default()).await;
@@ -114,6 +120,9 @@ async fn every_quiet_watch_sends_something_within_20_seconds() {
         in_time.is_ok() && read.is_ok() && byte == *b" ",
         "{in_time:?} {read:?} {byte:?}"
     );
+    // A client that does not know of heartbeats would take one for an event.
+    let event = tokio::time::timeout(Duration::from_secs(2), unasked.message()).await;
+    assert!(event.is_err(), "{event:?}");
 }
 
 /// Waits for a message that equals the one before it.
