@@ -408,9 +408,20 @@ pub fn state(here: &Node, found: &[Found]) -> plan::Cluster {
         }
     }
     let known = || documents.nodes.values().map(|known| &known.value);
+    // A single server has no registration, and serves the first remaining region if the first was abandoned.
+    let is_displaced = here.cluster.is_none() && layout.region("").is_none();
+    let served = layout.regions().first().filter(|_| is_displaced);
+    let own = served.map(|region| {
+        let placement = Placement {
+            region: region.name.clone(),
+            ..Placement::default()
+        };
+        (here.id().0, placement)
+    });
     plan::Cluster {
         placements: known()
             .filter_map(|known| Some((known.id, known.placement.clone()?)))
+            .chain(own)
             .collect(),
         replicate_all: known().any(|known| !known.removed && known.placement.is_none()),
         layout: Layout::clone(&layout),
