@@ -64,10 +64,10 @@ fn missing_regions(cx: &Context, rollout: &store::Rollout) -> Vec<Caveat> {
     let layout = cx.layout();
     let regions = layout.regions().iter();
     let in_regions: Option<u64> = regions.map(|it| regions::members(rollout, it)).sum();
-    let listed: u64 = rollout.members_by_partition.iter().sum();
-    if let Some(abandoned) = in_regions.map(|kept| listed - kept).filter(|n| *n > 0) {
-        let detail = format!("it had {}", plural(abandoned, "member"));
-        caveats.push(caveat("that was abandoned", "", &detail));
+    let listed: u64 = rollout.roles.iter().map(|role| role.members).sum();
+    if let Some(kept) = in_regions.filter(|kept| *kept < listed) {
+        let detail = format!("it had {}", plural(listed - kept, "member"));
+        caveats.push(caveat("that was abandoned or not restored", "", &detail));
     }
     caveats
 }

@@ -84,6 +84,8 @@ async fn abandon(nodes_each: u64, lost: &[u64]) {
     cli.ok(&["rollout", "resume", &open]);
     regions.reaches(&open, "completed").await;
     assert!(fleets[2].agent(1).state().applied(&second));
+    let caveat = &cli.json(&["rollout", "certificate", &open])["statement"]["caveats"][0];
+    assert_eq!(caveat["kind"], "missing region", "{caveat}");
     assert_eq!(regions.api.rollout(&untested).await.state, "halted");
     cli.ok(&["audit", "verify", "--exports", &export]);
     let events = regions.api.audit("region/ap").await;

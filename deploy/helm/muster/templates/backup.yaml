@@ -19,6 +19,11 @@ spec:
   jobTemplate:
     spec:
       backoffLimit: 3
+      # A retry after a partial backup would only write another, and each counts towards `keep`.
+      podFailurePolicy:
+        rules:
+          - action: FailJob
+            onExitCodes: {containerName: backup, operator: In, values: [10]}
       # Nodes end a call after four hours.
       activeDeadlineSeconds: 14400
       template:
