@@ -1,7 +1,8 @@
 //! What a completed rollout did not verify, and what operators overrode.
 
 use fleet::wording::plural;
-use proto::{api, store};
+use proto::api;
+use proto::store::{self, RolloutState};
 
 use super::document::Caveat;
 use crate::{Context, regions};
@@ -11,19 +12,64 @@ const NOT_ENFORCED: &str = "not enforced";
 const OVERRIDDEN: &str = "overridden";
 const MISSING_REGION: &str = "missing region";
 
+/// How far back a chain of replaced rollouts is followed.
+const REPLACED_MAX: usize = 100;
+
 /// `cx` leaves out the regions that the certificate has no lines for.
 pub(super) fn of(cx: &Context, rollout: &store::Rollout) -> Vec<Caveat> {
-    let overrides = rollout.overrides.iter().map(|accepted| Caveat {
+    let mut caveats = missing_regions(cx, rollout);
+    caveats.extend(overrides(rollout));
+    caveats.extend(checks(cx, rollout, |_| true));
+    caveats.extend(inherited(cx, rollout));
+    caveats.extend(approvals(cx, rollout));
+    caveats
+}
+
+fn overrides(rollout: &store::Rollout) -> impl Iterator<Item = Caveat> {
+    rollout.overrides.iter().map(|accepted| Caveat {
         by: accepted.by.clone(),
         detail: accepted.reason.clone(),
         kind: OVERRIDDEN.to_owned(),
         subject: accepted.cause.clone(),
-    });
-    let mut caveats = missing_regions(cx, rollout);
-    caveats.extend(overrides);
-    caveats.extend(checks(cx, rollout));
-    caveats.extend(approvals(cx, rollout));
+    })
+}
+
+/// The caveats of the rollouts that this one replaced, for roles whose config is still the same. Members that got it from
+/// them count as unchanged, so no gate judges them again.
+fn inherited(cx: &Context, rollout: &store::Rollout) -> Vec<Caveat> {
+    let mut caveats = Vec::new();
+    let mut id = rollout.supersedes.clone();
+    for _ in 0..REPLACED_MAX {
+        let replaced = cx.control.read().rollouts.get(&id).cloned();
+        let Some(replaced) = replaced.filter(|it| it.value.state() == RolloutState::Superseded)
+        else {
+            break;
+        };
+        let replaced = &*replaced.value;
+        let same = same_roles(cx, rollout, replaced);
+        if !same.is_empty() {
+            let checks = checks(cx, replaced, |role| same.iter().any(|it| it == role));
+            caveats.extend(overrides(replaced).chain(checks).map(|caveat| Caveat {
+                subject: format!("{} (replaced rollout {id})", caveat.subject),
+                ..caveat
+            }));
+        }
+        id.clone_from(&replaced.supersedes);
+    }
     caveats
+}
+
+/// The roles of the replaced rollout whose config one of the rollout's own roles has.
+fn same_roles(cx: &Context, rollout: &store::Rollout, replaced: &store::Rollout) -> Vec<String> {
+    let documents = cx.control.read();
+    let roles = |number| {
+        let revision = documents.revision(&rollout.family, number);
+        revision.into_iter().flat_map(|it| &it.value.roles)
+    };
+    roles(replaced.to)
+        .filter(|old| roles(rollout.to).any(|new| new.config == old.config))
+        .map(|old| old.name.clone())
+        .collect()
 }
 
 /// The approvals that may not have come from another person.
@@ -72,12 +118,12 @@ fn missing_regions(cx: &Context, rollout: &store::Rollout) -> Vec<Caveat> {
     caveats
 }
 
-/// The checks that let a wave pass without having passed on evidence.
-fn checks(cx: &Context, stored: &store::Rollout) -> Vec<Caveat> {
+/// The checks of the included roles that did not pass on evidence.
+fn checks(cx: &Context, stored: &store::Rollout, includes: impl Fn(&str) -> bool) -> Vec<Caveat> {
     let rollout = cx.control.read().domain(stored);
     let evidence = cx.evidence.shown(stored);
     let mut caveats = Vec::new();
-    for role in &rollout.roles {
+    for role in rollout.roles.iter().filter(|role| includes(&role.name)) {
         for wave in 0..role.open_waves {
             let measured = evidence.get(&(role.name.clone(), wave));
             for spec in rollout.wave(role, wave).gate.checks {
@@ -109,6 +155,8 @@ fn judge(observe: bool, measured: Option<&api::CheckEvidence>) -> Option<(&'stat
         _ if measured.accepted => OVERRIDDEN,
         api::Outcome::Pass if measured.passed > 0 => return None,
         api::Outcome::Fail if observe => NOT_ENFORCED,
+        // An operator got past it by replacing the rollout.
+        api::Outcome::Fail => OVERRIDDEN,
         _ => NOT_VERIFIED,
     };
     Some((kind, detail.to_owned()))

@@ -14,7 +14,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub use identity::{IDENTITY_KEYS_MAX, Identity};
-pub use outage::Outage;
+pub use outage::{Outage, is_long_gap};
 pub use places::reconcile;
 
 use crate::bucket::{Bucket, Counts};

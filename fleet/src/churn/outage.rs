@@ -5,6 +5,8 @@ use std::fmt;
 
 use super::departures::{DEPARTURES_MIN, binomial_tail};
 use super::{Agent, Times};
+use crate::bucket::Bucket;
+use crate::offer::Failure;
 use crate::wording::plural;
 
 /// How long members with the revision may stay silent after their peers have returned. A Supervisor backs off for up to 90 s,
@@ -58,14 +60,14 @@ pub(super) fn detect(
         kept.map(|at| &agents[at])
             .filter(|agent| agent.entry.as_ref().is_some_and(|entry| !entry.vacated))
     };
-    let updated_and_lost =
-        || members().filter(|agent| agent.offered_ms.is_some() && agent.lost && agent.is_vacancy());
-    let latest_ms = updated_and_lost().filter_map(|agent| agent.gone_ms).max();
+    let suspects = || members().filter_map(|agent| Some((agent, silent_at(agent, times)?)));
+    let latest_ms = suspects().map(|(_, at)| at).max();
     let latest_ms = latest_ms.filter(|at| *at > times.accepted_ms)?;
     // Agents check in at different moments, so one outage makes them lost at different times.
     let from_ms = latest_ms.saturating_sub(times.lost_after_ms);
     let is_recent = |agent: &&Agent| agent.gone_ms.is_none_or(|at| at >= from_ms);
-    let regions: BTreeSet<u32> = updated_and_lost()
+    let regions: BTreeSet<u32> = suspects()
+        .map(|(agent, _)| agent)
         .filter(is_recent)
         .map(|agent| agent.region)
         .collect();
@@ -100,13 +102,32 @@ pub(super) fn detect(
     })
 }
 
-/// Whether an agent is lost, is on its way to being lost, or has only just returned from a silence that lasted past `from_ms`.
+/// When a member with the revision fell silent, if that counts against it: it is lost, or its offer timed out while it was away.
+fn silent_at(agent: &Agent, times: Times) -> Option<u64> {
+    let offered_ms = agent.offered_ms?;
+    if agent.lost && agent.is_vacancy() {
+        return agent.gone_ms;
+    }
+    let has_timed_out = agent.bucket == Bucket::Failed(Failure::NoAnswer);
+    (has_timed_out && has_just_returned(agent, offered_ms, times)).then_some(offered_ms)
+}
+
+/// Whether an agent is lost, is on its way to being lost, or has only just returned.
 fn is_silent(agent: &Agent, from_ms: u64, times: Times) -> bool {
     if !agent.is_present() {
         return agent.lost;
     }
-    let age_ms = |at: u64| times.now_ms.saturating_sub(at);
-    age_ms(agent.seen_ms) * 2 > times.lost_after_ms
-        || agent.returned_ms > from_ms
-            && age_ms(agent.returned_ms) < RETURN_WAIT_MS.max(times.lost_after_ms)
+    let gap_ms = times.now_ms.saturating_sub(agent.seen_ms);
+    is_long_gap(gap_ms, times.lost_after_ms) || has_just_returned(agent, from_ms, times)
+}
+
+/// Whether an agent is back only recently from a silence that lasted past `from_ms`.
+fn has_just_returned(agent: &Agent, from_ms: u64, times: Times) -> bool {
+    let back_for_ms = times.now_ms.saturating_sub(agent.returned_ms);
+    agent.returned_ms > from_ms && back_for_ms < RETURN_WAIT_MS.max(times.lost_after_ms)
+}
+
+/// Whether a gap between two check-ins is silence. It exceeds one interval even where two missed ones make an agent lost.
+pub fn is_long_gap(gap_ms: u64, lost_after_ms: u64) -> bool {
+    gap_ms.saturating_mul(5) > lost_after_ms.saturating_mul(3)
 }

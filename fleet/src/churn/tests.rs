@@ -411,6 +411,34 @@ fn a_canary_may_return_later_than_its_peers_but_not_much_later() {
 }
 
 #[test]
+fn an_offer_that_timed_out_in_an_outage_is_excused_for_a_while_after_the_return() {
+    for (back, seconds, is_outage) in [(40, 1, true), (1, 1, true), (40, 130, false)] {
+        let mut world = World::new(40, 1);
+        world.cut_off(0..40);
+        world.wait(200);
+        for agent in &mut world.agents[..back] {
+            (agent.gone_ms, agent.lost, agent.bucket) = (None, false, Bucket::Waiting);
+            agent.returned_ms = world.times.now_ms;
+        }
+        world.wait(seconds);
+        world.wait(0);
+        world.agents[0].bucket = Bucket::Failed(Failure::NoAnswer);
+        assert_eq!(world.outage().is_some(), is_outage, "{back} back");
+    }
+}
+
+#[test]
+fn a_check_in_that_is_a_little_late_is_no_silence() {
+    for (gap_ms, lost_after_ms, expected) in [
+        (31_000, 60_000, false),
+        (45_000, 60_000, true),
+        (60_000, 90_000, true),
+    ] {
+        assert_eq!(is_long_gap(gap_ms, lost_after_ms), expected, "{gap_ms}");
+    }
+}
+
+#[test]
 fn members_are_compared_with_the_peers_of_their_own_region() {
     for (regions, is_outage) in [(true, true), (false, false)] {
         let mut world = World::new(100, 1);

@@ -413,7 +413,9 @@ fn needs(
             );
         }
         let approvals = (asked_by_owners(documents, takeovers), request.back);
-        let missing = check_approvals(documents, &revision.value, &rollout.plan, approvals);
+        // Approvals are for the plan as written. The rollout's can have the flow check added.
+        let plan = plan_of(documents, &request.plan).unwrap_or_else(|_| rollout.plan.clone());
+        let missing = check_approvals(documents, &revision.value, &plan, approvals);
         needs.extend(missing.err().map(|why| requirement(Kind::Approvals, why)));
     }
     if let Some(open) = documents.find_rollout(&request.family) {

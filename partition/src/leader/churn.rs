@@ -3,6 +3,7 @@
 use fleet::bucket::Bucket;
 use fleet::churn::{Agent, Identity};
 use fleet::digest::Digest;
+use fleet::offer::State;
 use fleet::selector::Facts;
 use proto::edge::{Notice, notice};
 use proto::store::{self, Link, MemberChunk};
@@ -92,7 +93,8 @@ impl Partition {
         seen.collect()
     }
 
-    /// Has a member gone, or an agent arrived since just before the rollout opened? Much cheaper than a pass.
+    /// Has a member gone or let its offer time out, or an agent arrived since just before the rollout opened? Much cheaper than
+    /// a pass.
     pub fn has_churn(&self, rollout: &store::Rollout) -> bool {
         let since_ms = rollout.started_ms.saturating_sub(self.lost_after_ms());
         let columns = self.index.read();
@@ -102,7 +104,11 @@ impl Partition {
             .get(&rollout.id)
             .into_iter()
             .flat_map(|list| list.iter());
-        members.any(|(uid, _)| rows.find(uid).is_none_or(|row| row.link != Link::Connected))
+        let is_silent = |row: &Row| {
+            let offer = row.delivery.as_deref();
+            row.link != Link::Connected || offer.is_some_and(|it| it.state == State::NoAnswer)
+        };
+        members.any(|(uid, _)| rows.find(uid).is_none_or(is_silent))
             || columns
                 .rows
                 .values()

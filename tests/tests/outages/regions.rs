@@ -106,6 +106,9 @@ async fn carry_on(nodes_each: u8) {
     let stopped = world.reaches(&bad, "rolling back").await;
     assert!(stopped.cause.contains("rejected"), "{}", stopped.cause);
     assert_eq!(stopped.awaited_regions, ["ap"]);
+    let mistaken = ["--without-region", "us", "--reason", "typo"];
+    let refused = cli.run(&[&["rollout", "rollback", &bad], &mistaken[..]].concat());
+    assert!(refused.stderr.contains("Unavailable: ap"), "{refused:?}");
     let without = ["--without-region", "ap", "--reason", "ap is on fire"];
     cli.ok(&[&["rollout", "rollback", &bad], &without[..]].concat());
     world.reaches(&bad, "rolled back").await;

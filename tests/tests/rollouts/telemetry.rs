@@ -1,9 +1,10 @@
 //! `spec.telemetry`, and gates that judge simulated collectors by their own metrics.
 
+use muster_loadtest::Behaviour;
 use proto::api::{Outcome, Rollout, WaveEvidence};
 use system_tests::api::Api;
 use system_tests::manifest::{config, family, plan, role};
-use system_tests::scene::Scene;
+use system_tests::scene::{BROKEN, Scene};
 use system_tests::server::Server;
 use system_tests::wait::{SOON, eventually, holds};
 
@@ -16,6 +17,16 @@ fn canary(rollout: &Rollout) -> WaveEvidence {
     let wave = rollout.roles[0].waves.first();
     wave.and_then(|wave| wave.evidence.clone())
         .unwrap_or_default()
+}
+
+async fn until_sampled(scene: &Scene, expected: usize) {
+    eventually(SOON, "samples of every agent", async || {
+        let top = scene.cli.json(&["agents", "top"]);
+        let agents = top["agents"].as_array().unwrap().iter();
+        let sampled = agents.filter(|agent| agent["history"].as_array().unwrap().len() > 1);
+        holds(sampled.count() == expected, &top)
+    })
+    .await;
 }
 
 #[test]
@@ -106,13 +117,7 @@ async fn a_baseline_survives_a_restart_of_the_server() {
     let config = |marker| config(marker).replace("debug/", "otlphttp/");
     scene.apply(&edge(&config("one"), "{interval: 1s}"));
     scene.complete("edge").await;
-    eventually(SOON, "samples of every agent", async || {
-        let top = scene.cli.json(&["agents", "top"]);
-        let agents = top["agents"].as_array().unwrap().iter();
-        let sampled = agents.filter(|agent| agent["history"].as_array().unwrap().len() > 1);
-        holds(sampled.count() == 3, &top)
-    })
-    .await;
+    until_sampled(&scene, 3).await;
     scene.apply(&edge(&config("two"), "{interval: 1s}"));
     let id = scene.start("canary").await;
     let opened = scene
@@ -160,4 +165,27 @@ async fn a_revision_that_turns_telemetry_off_passes_a_flow_check_and_says_why() 
     let caveat = &scene.cli.json(&["rollout", "certificate", &id])["statement"]["caveats"][0];
     assert_eq!(caveat["subject"], "agent wave 1: check flow", "{caveat}");
     assert_eq!(caveat["kind"], "not verified");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_failed_flow_check_stays_in_the_certificate_of_a_rollout_that_replaces_it() {
+    let scene = Scene::disliking(1, &[Behaviour::DeadExporter]).await;
+    scene.store("zero").await;
+    let exporting = |marker| config(marker).replace("debug/", "otlphttp/");
+    scene.apply(&edge(&exporting("one"), "{interval: 1s}"));
+    scene.complete("edge").await;
+    until_sampled(&scene, 1).await;
+    scene.apply(&plan("canary", &["size: 1, soak: 1h"], "hold"));
+    scene.apply(&edge(&exporting(BROKEN), "{interval: 1s}"));
+    let halted = scene.start("canary").await;
+    let cause = scene.state(&halted, "halted").await.cause;
+    assert!(cause.contains("flow"), "{cause}");
+
+    scene.apply(&plan("again", &["size: 100%, soak: 0s"], ""));
+    let again = "rollout start edge --plan again --supersede restart --yes --wait";
+    scene.cli.ok(&again.split(' ').collect::<Vec<_>>());
+    let caveat = &scene.cli.json(&["rollout", "certificate", "edge"])["statement"]["caveats"][0];
+    let subject = format!("agent wave 1: check flow (replaced rollout {halted})");
+    assert_eq!(caveat["subject"], subject, "{caveat}");
+    assert_eq!(caveat["kind"], "overridden");
 }

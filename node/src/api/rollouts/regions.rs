@@ -115,6 +115,13 @@ impl Api {
         let unavailable = heavy::run(|| regions::unavailable(&self.node));
         let named = &request.without_regions;
         let skipped = self.to_skip(named, &unavailable, &request.reason, caller)?;
+        if skipped.is_empty() && !unavailable.is_empty() {
+            let names: Vec<&str> = unavailable.iter().map(|it| it.name.as_str()).collect();
+            return Err(Status::failed_precondition(format!(
+                "--without-region names only regions that are available. Unavailable: {}",
+                names.join(", ")
+            )));
+        }
         self.decide("", |documents| {
             let found = documents.find_rollout(&request.id);
             let found = found.ok_or_else(|| unknown(&request.id))?;

@@ -259,7 +259,7 @@ impl Core {
             seen_ms >= live.seen_ms || number > live.number && seen_ms + ROUNDED_MS >= live.seen_ms;
         if latest {
             let seen_ms = seen_ms.max(live.seen_ms);
-            if (seen_ms - live.seen_ms) * 2 > self.timing.lost_after_ms {
+            if fleet::churn::is_long_gap(seen_ms - live.seen_ms, self.timing.lost_after_ms) {
                 live.returned_ms = seen_ms;
             }
             (live.number, live.digest, live.seen_ms) = (number, digest, seen_ms);
