@@ -240,9 +240,12 @@ fn deserted(open_waves: u32, lost: bool) -> World {
 
 #[test]
 fn a_role_that_left_after_a_soak_holds_nothing_up_but_an_outage_does() {
-    for (lost, refill) in [(false, Refill::Exhausted), (true, Refill::Stalled)] {
+    for (lost, at_first, refill) in [
+        (false, Refill::Pending, Refill::Exhausted),
+        (true, Refill::Stalled, Refill::Stalled),
+    ] {
         let mut world = deserted(2, lost);
-        assert_eq!(world.pass(false).waves[&1].refill, Refill::Pending);
+        assert_eq!(world.pass(false).waves[&1].refill, at_first);
         world.wait(90);
         assert_eq!(world.pass(false).waves[&1].refill, refill);
     }
