@@ -47,13 +47,13 @@ test('usage, coverage, proof and notifications work, are accessible and keep mar
 
   await server.simulate({ agent: 8 }, SCRIPT)
   await reportOnce(server.opampUrl, { 'host.name': MARKUP, role: 'stray' }, 'failed')
-  await server.apply(`${plan('quick')}---\n${family({ spec: TELEMETRY })}`)
+  await server.apply(`${plan('quick')}---\n${family({ exporter: 'otlphttp', spec: TELEMETRY })}`)
   // The first steps run meanwhile. Only the second rollout has baselines, and so waits for samples.
   const first = server.rollOut('logs', 'quick')
   const second = first.then(async () => {
     const compared = async () => (await server.api(UsageService).listOutliers({})).compared
     await expect.poll(compared, OFTEN).toBe(8n)
-    await server.apply(family({ exporter: 'debug/new', spec: TELEMETRY }))
+    await server.apply(family({ exporter: 'otlphttp/new', spec: TELEMETRY }))
     return server.rollOut('logs', 'quick')
   })
 

@@ -150,11 +150,14 @@ fn what_a_debug_exporter_takes_has_not_left_the_collector() {
     let report = flow(&canary(with_debug, &[only_debug; 3]));
     assert_eq!(failure(&report), Some(Symptom::Dropping));
     assert_eq!(flow(&canary(with_debug, &[WELL; 3])).tally.passed, 1);
-    let never_exported = flow(&canary(only_debug, &[only_debug; 4])).summary;
-    assert!(
-        never_exported.starts_with("not verified"),
-        "{never_exported}"
-    );
+    for members in [1, 7] {
+        let members = vec![member(only_debug, &[only_debug; 4]); members];
+        let never_exported = flow(&wave(members, vec![peer(&[only_debug; 4])])).summary;
+        assert!(
+            never_exported.starts_with("not verified"),
+            "{never_exported}"
+        );
+    }
 }
 
 #[test]

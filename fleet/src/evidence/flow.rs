@@ -242,7 +242,11 @@ fn mark_lost_input(wave: &Wave, statuses: &mut [Status]) -> bool {
             .zip(statuses.iter())
             .filter(|(member, _)| is_steady(member))
     };
-    let silent = count(steady().filter(|(_, status)| **status == Status::Idle));
+    // A collector that only has a debug exporter is idle too, but it has input.
+    let is_silent = |member: &Agent, status: &Status| {
+        *status == Status::Idle && member.updated().iter().all(|usage| usage.discarded == 0.0)
+    };
+    let silent = count(steady().filter(|(member, status)| is_silent(member, status)));
     let updated = count(steady().filter(|(member, _)| !member.updated().is_empty()));
     let control = || {
         wave.control
@@ -257,7 +261,7 @@ fn mark_lost_input(wave: &Wave, statuses: &mut [Status]) -> bool {
         && silent * 10 >= updated * 9
         && control_has_input;
     for (member, status) in wave.members.iter().zip(statuses) {
-        if is_lost && is_steady(member) && *status == Status::Idle {
+        if is_lost && is_steady(member) && is_silent(member, status) {
             *status = Status::Failed(Symptom::NoInput);
         }
     }
