@@ -80,6 +80,12 @@ impl Partition {
         self.monotonic_ms().saturating_sub(since)
     }
 
+    /// See [`state::partition::evaluate::Context::offer_age_max_ms`]. It takes the core's lock.
+    pub(super) fn offer_age_max_ms(&self) -> u64 {
+        let suspended_ago_ms = self.core().suspended_ago_ms(self.monotonic_ms());
+        self.led_ms().min(suspended_ago_ms.unwrap_or(u64::MAX))
+    }
+
     /// Takes the control group's newest program; agents that it has something for are named to their gateways.
     pub fn take_program(&self) {
         let (before, program, same_policy) = {
@@ -120,12 +126,12 @@ impl Partition {
     pub fn notify_pending(&self, program: &Program) {
         let kind = notice::Kind::Pending.into();
         let re_offering = self.re_offering.load_full();
-        let (led_ms, timeout_ms) = (self.led_ms(), millis(self.config.offer_timeout));
+        let (age_max_ms, timeout_ms) = (self.offer_age_max_ms(), millis(self.config.offer_timeout));
         let notices: Vec<Notice> = {
             let columns = self.index.read();
             let rows = columns.rows.values();
             let due = rows.filter(|row| is_due(&columns, program, &re_offering, row));
-            let late = liveness::late(&columns, now_ms(), led_ms, u64::MAX, timeout_ms);
+            let late = liveness::late(&columns, now_ms(), age_max_ms, u64::MAX, timeout_ms);
             let named = due.map(|row| row.uid).chain(late.asked);
             named
                 .map(|uid| Notice {

@@ -162,6 +162,7 @@ impl Partition {
         let before = self.late_from_ms.swap(now, Ordering::SeqCst);
         let since_ms = now.saturating_sub(before) + TWICE_MS;
         let suspects = self.core().suspects(now);
+        let age_max_ms = self.offer_age_max_ms();
         let (mut connected, late) = {
             let columns = self.index.read();
             (
@@ -169,7 +170,7 @@ impl Partition {
                     Some(suspects) => liveness::connected_among(&columns, suspects),
                     None => liveness::connected(&columns),
                 },
-                liveness::late(&columns, now_ms(), self.led_ms(), since_ms, timeout_ms),
+                liveness::late(&columns, now_ms(), age_max_ms, since_ms, timeout_ms),
             )
         };
         let now = self.monotonic_ms();

@@ -281,6 +281,7 @@ impl Partition {
                 },
                 offer_timeout_ms: millis(self.config.offer_timeout),
                 led_ms: self.led_ms(),
+                offer_age_max_ms: self.offer_age_max_ms(),
                 now_ms: now_ms(),
                 new_uid: new_uid(uid),
                 duplicate: known.duplicate,

@@ -77,17 +77,17 @@ pub struct Late {
     pub asked: Vec<Uid>,
 }
 
-/// Whose offers have had their time. `led_ms`: see [`super::evaluate::Context`]. `since_ms`: those to be asked are named whose
-/// time has passed within so long.
+/// Whose offers have had their time. `offer_age_max_ms`: see [`super::evaluate::Context`]. `since_ms`: those to be
+/// asked are named whose time has passed within so long.
 pub fn late(
     columns: &Columns,
     wall_ms: u64,
-    led_ms: u64,
+    offer_age_max_ms: u64,
     since_ms: u64,
     offer_timeout_ms: u64,
 ) -> Late {
     let mut late = Late::default();
-    if led_ms < offer_timeout_ms {
+    if offer_age_max_ms < offer_timeout_ms {
         return late;
     }
     let mut rows = crate::Rising::of(&columns.rows);
@@ -100,7 +100,7 @@ pub fn late(
         let Some(mut offer) = row.offer(wall_ms) else {
             continue;
         };
-        offer.age_ms = offer.age_ms.min(led_ms);
+        offer.age_ms = offer.age_ms.min(offer_age_max_ms);
         let receipt = receipt_of(row.capabilities, row.link, row.duplicate);
         if on_time(&offer, offer_timeout_ms, receipt).is_some() {
             late.over.push(row.uid);

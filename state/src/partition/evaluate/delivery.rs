@@ -96,7 +96,7 @@ impl Turn<'_> {
             hash: Digest::from_slice(&d.hash)?,
             state: state(d.state())?,
             grants: d.offers,
-            age_ms: age_ms.min(self.ctx.led_ms),
+            age_ms: age_ms.min(self.ctx.offer_age_max_ms),
         })
     }
 

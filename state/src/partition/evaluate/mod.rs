@@ -89,9 +89,10 @@ pub struct Context<'a> {
     pub build: &'a dyn Fn(&[u8]) -> Option<Arc<Build>>,
     /// Unanswered offers of this age are closed.
     pub offer_timeout_ms: u64,
-    /// How long this node has led the partition, by its monotonic clock. No offer is taken for older: it may bear the stamp
-    /// of a node whose clock goes otherwise.
+    /// How long this node has led the partition, by its monotonic clock.
     pub led_ms: u64,
+    /// No offer counts as older than this. An earlier leader's clock may differ, and an overload delays or drops responses.
+    pub offer_age_max_ms: u64,
     /// Wall clock.
     pub now_ms: u64,
     /// A uid for an agent that asks for one; in the same slot.

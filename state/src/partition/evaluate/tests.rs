@@ -174,6 +174,7 @@ impl World {
             build: &|hash| self.build.clone().filter(|build| build.hash() == hash),
             offer_timeout_ms: OFFER_TIMEOUT_MS,
             led_ms: self.led_ms,
+            offer_age_max_ms: self.led_ms,
             now_ms: self.now_ms,
             new_uid: uid,
             duplicate: false,

@@ -72,6 +72,12 @@ impl Core {
         self.is_recent(self.overload.suspended_ms, now_ms)
     }
 
+    /// How long ago liveness was last suspended, if it ever was.
+    pub fn suspended_ago_ms(&self, now_ms: u64) -> Option<u64> {
+        let at_ms = self.overload.suspended_ms;
+        (at_ms > 0).then(|| now_ms.saturating_sub(at_ms))
+    }
+
     fn is_recent(&self, at_ms: u64, now_ms: u64) -> bool {
         at_ms > 0 && now_ms.saturating_sub(at_ms) < self.timing.lost_after_ms
     }
