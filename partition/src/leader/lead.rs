@@ -82,8 +82,8 @@ impl Partition {
 
     /// See [`state::partition::evaluate::Context::offer_age_max_ms`]. It takes the core's lock.
     pub(super) fn offer_age_max_ms(&self) -> u64 {
-        let suspended_ago_ms = self.core().suspended_ago_ms(self.monotonic_ms());
-        self.led_ms().min(suspended_ago_ms.unwrap_or(u64::MAX))
+        let overloaded_ago_ms = self.core().overloaded_ago_ms(self.monotonic_ms());
+        self.led_ms().min(overloaded_ago_ms.unwrap_or(u64::MAX))
     }
 
     /// Takes the control group's newest program; agents that it has something for are named to their gateways.

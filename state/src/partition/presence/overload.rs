@@ -72,9 +72,9 @@ impl Core {
         self.is_recent(self.overload.suspended_ms, now_ms)
     }
 
-    /// How long ago liveness was last suspended, if it ever was.
-    pub fn suspended_ago_ms(&self, now_ms: u64) -> Option<u64> {
-        let at_ms = self.overload.suspended_ms;
+    /// How long ago a gateway was last overloaded, if one ever was.
+    pub fn overloaded_ago_ms(&self, now_ms: u64) -> Option<u64> {
+        let at_ms = self.overload.turned_away_ms;
         (at_ms > 0).then(|| now_ms.saturating_sub(at_ms))
     }
 
