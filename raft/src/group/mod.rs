@@ -157,7 +157,10 @@ impl<M: StateMachine> Group<M> {
     fn gather(&self, entry: Bytes) -> impl Future<Output = gather::Answer> + use<M> {
         let (answer, answered) = oneshot::channel();
         // Where the queue has ended the answer's other end goes with it.
-        let _ended = self.shared.proposals.send(Gathered { entry, answer });
+        // A queue whose task is just being aborted can keep the proposal, so a stopped group sends none.
+        if !self.shared.stopped.is_completed() {
+            let _ended = self.shared.proposals.send(Gathered { entry, answer });
+        }
         async {
             let ended = |_| ProposeError::Fatal("the group has stopped".into());
             answered.await.map_err(ended)?
