@@ -108,7 +108,12 @@ async fn carry_on(nodes_each: u8) {
     assert_eq!(stopped.awaited_regions, ["ap"]);
     let mistaken = ["--without-region", "us", "--reason", "typo"];
     let refused = cli.run(&[&["rollout", "rollback", &bad], &mistaken[..]].concat());
-    assert!(refused.stderr.contains("Unavailable: ap"), "{refused:?}");
+    // Another region is listed too while one of its partitions has no confirmed leader.
+    let (_, unavailable) = refused.stderr.split_once("Unavailable: ").unwrap();
+    assert!(
+        refused.code == 4 && unavailable.contains("ap"),
+        "{refused:?}"
+    );
     let without = ["--without-region", "ap", "--reason", "ap is on fire"];
     cli.ok(&[&["rollout", "rollback", &bad], &without[..]].concat());
     world.reaches(&bad, "rolled back").await;
