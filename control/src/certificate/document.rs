@@ -65,7 +65,7 @@ pub struct Approval {
     pub plan: String,
 }
 
-/// A check that was not verified or was overridden, or a region that the certificate does not cover.
+/// A check or approval that was not verified, an override, or a region that the certificate does not cover.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Caveat {

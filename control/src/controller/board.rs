@@ -10,11 +10,11 @@ use super::tally;
 
 /// What each open rollout waits for, and what is left of budgets.
 #[derive(Clone, Default)]
-pub struct Board(
-    Arc<Mutex<HashMap<String, Vec<Waiting>>>>,
-    Arc<Mutex<Rooms>>,
-    Arc<Mutex<HashMap<String, ChurnFindings>>>,
-);
+pub struct Board {
+    waiting: Arc<Mutex<HashMap<String, Vec<Waiting>>>>,
+    rooms: Arc<Mutex<Rooms>>,
+    churn: Arc<Mutex<HashMap<String, ChurnFindings>>>,
+}
 
 /// By role and wave.
 type ChurnFindings = BTreeMap<(String, u32), fleet::churn::Findings>;
@@ -34,7 +34,7 @@ impl Board {
     /// What this rollout waits for; empty if it moves or is not open.
     pub fn of(&self, rollout: &str) -> Vec<Waiting> {
         let mut waiting = self
-            .0
+            .waiting
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .get(rollout)
@@ -59,12 +59,12 @@ impl Board {
 
     /// What the last division has found.
     pub fn rooms(&self) -> MutexGuard<'_, Rooms> {
-        self.1.lock().unwrap_or_else(PoisonError::into_inner)
+        self.rooms.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// How many rollouts wait for what, in one word each.
     pub fn kinds(&self) -> BTreeMap<&'static str, u64> {
-        let board = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let board = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
         let mut kinds = BTreeMap::new();
         for waiting in board.values() {
             let names: BTreeSet<_> = waiting.iter().map(tally::waiting_name).collect();
@@ -81,7 +81,7 @@ impl Board {
     }
 
     pub(super) fn write(&self, rollout: &str, waiting: Vec<Waiting>) {
-        self.0
+        self.waiting
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .insert(rollout.to_owned(), waiting);
@@ -100,13 +100,13 @@ impl Board {
     }
 
     fn churn_findings(&self) -> MutexGuard<'_, HashMap<String, ChurnFindings>> {
-        self.2.lock().unwrap_or_else(PoisonError::into_inner)
+        self.churn.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Forgets all others: what has ended waits for nothing.
     pub(super) fn keep(&self, open: &[String]) {
         self.churn_findings().retain(|id, _| open.contains(id));
-        self.0
+        self.waiting
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .retain(|rollout, _| open.contains(rollout));

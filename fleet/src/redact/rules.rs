@@ -68,12 +68,10 @@ pub(super) fn redact(text: &str, key: &str, class: Class) -> String {
             return pass(text, purpose, class);
         }
         statement_pass(text).unwrap_or_else(|| match text.contains('\n') {
-            true => Some(text::pass(text))
-                .filter(|hidden| hidden != text)
-                .map_or_else(
-                    || text.to_owned(),
-                    |hidden| hidden.replace(REDACTED, HIDDEN),
-                ),
+            true => match text::pass(text) {
+                unchanged if unchanged == text => unchanged,
+                hidden => hidden.replace(REDACTED, HIDDEN),
+            },
             false => pass(text, purpose, class),
         })
     })

@@ -6,8 +6,8 @@ use proto::api;
 use proto::store;
 use tonic::Status;
 
-use super::governance::{check_independent, with_caveat};
 use super::rollouts::unknown;
+use super::second_operator::{check_independent, with_caveat};
 use super::{Api, broken, not_stored, short};
 use crate::control::rollout_state;
 use crate::controller::verbs::done_to;

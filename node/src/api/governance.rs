@@ -12,12 +12,12 @@ use fleet::selector::Selector;
 use proto::api::governance_service_server::GovernanceService;
 use proto::store::{self, RevisionState};
 use proto::{api, uid::Uid};
-use state::control::operators::{Relation, relation};
 use tonic::{Request, Response, Status};
 
 use super::cursor::Cursor;
 use super::families::summary;
 use super::pinned::Pinned;
+use super::second_operator::{check_independent, with_caveat};
 use super::{Api, not_stored, short, teams};
 use crate::approvals::{approval_request, check_approvals};
 use crate::checks;
@@ -66,40 +66,6 @@ pub fn check_handover(documents: &Documents, from: &str, to: &str) -> Result<(),
     }
 }
 
-/// Refuses an `actor` who counts as one of the `others`. Returns the caveat if one person could still hold both
-/// credentials; empty: none. `what` completes "cannot".
-pub(super) fn check_independent<'a>(
-    documents: &Documents,
-    actor: &str,
-    others: impl IntoIterator<Item = &'a str>,
-    what: &str,
-) -> Result<String, Status> {
-    let mut caveat = None;
-    for other in others {
-        match relation(documents, actor, other, now_ms()) {
-            Relation::Distinct => {}
-            Relation::Unproven(why) => {
-                caveat.get_or_insert(format!("{actor} and {other} may be one person: {why}"));
-            }
-            Relation::Same(why) => {
-                return Err(Status::failed_precondition(format!(
-                    "{actor} cannot {what}: {why}, so they count as one operator. Ask an operator whose token another \
-                     admin issued, or who signs in"
-                )));
-            }
-        }
-    }
-    Ok(caveat.unwrap_or_default())
-}
-
-/// The detail of an audit event. The caveat goes first, so that a long reason cannot hide it.
-pub(super) fn with_caveat(detail: String, caveat: &str) -> String {
-    match caveat {
-        "" => detail,
-        caveat => format!("[{caveat}] {detail}"),
-    }
-}
-
 /// Warns that a rollout of this revision waits for approvals of another plan than this one.
 fn other_plan(
     documents: &Documents,
@@ -119,7 +85,7 @@ fn other_plan(
     })
 }
 
-/// A selector pin of a team's family holds only that team's agents, whoever sets it.
+/// A selector pin of a team's family holds only that team's agents, even if an admin sets it.
 fn within_team(documents: &Documents, family: &str, selector: &str) -> String {
     let team = teams::team_of(documents, family).filter(|_| !selector.is_empty());
     let Some(team) = team else {

@@ -21,6 +21,7 @@ mod pinned;
 mod proof;
 mod rollouts;
 mod rotation;
+mod second_operator;
 mod secrets;
 pub mod start;
 pub mod teams;

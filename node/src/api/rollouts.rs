@@ -16,7 +16,7 @@ use tonic::{Request, Response, Status};
 
 use super::cursor::Cursor;
 use super::families::on_stop_word;
-use super::governance::{check_independent, with_caveat};
+use super::second_operator::{check_independent, with_caveat};
 use super::start::schedule_lines;
 use super::teams;
 use super::watch::Watch;

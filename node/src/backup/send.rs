@@ -38,7 +38,7 @@ pub(crate) async fn send(
         groups: header.groups,
     };
     let read = all(&node, &layout, header, &to).await;
-    // Whoever is told of the end may begin the next one.
+    // Released before the last message, so that the client can start another backup at once.
     drop(alone);
     let told = match read {
         Ok(()) => say(&to, Part::End(end)).await,

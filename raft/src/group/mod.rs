@@ -156,8 +156,7 @@ impl<M: StateMachine> Group<M> {
     /// It is in the queue when this returns; its answer is waited for.
     fn gather(&self, entry: Bytes) -> impl Future<Output = gather::Answer> + use<M> {
         let (answer, answered) = oneshot::channel();
-        // Where the queue has ended the answer's other end goes with it.
-        // A queue whose task is just being aborted can keep the proposal, so a stopped group sends none.
+        // Dropping `answer` fails the proposal at once. A queue whose task is being aborted could keep it instead.
         if !self.shared.stopped.is_completed() {
             let _ended = self.shared.proposals.send(Gathered { entry, answer });
         }

@@ -1,7 +1,7 @@
 //! Whether two operators may be one person.
 //!
-//! Whoever creates or rotates a token sees its secret, and can act under its name. That is true in turn of whoever had
-//! issued their own token by then.
+//! An operator who creates or rotates a token sees its secret, and can act under its name. So can the earlier issuers of
+//! that operator's own token.
 
 use fleet::governance::grants::{is_same_person, is_signed_in, person, token_of};
 use proto::store::{Rotation, Token};
@@ -42,7 +42,7 @@ fn token<'d>(documents: &'d Documents, actor: &str) -> Option<&'d Token> {
         .then_some(token)
 }
 
-/// Who could act as `actor` at this time, nearest first, each with the time at which they issued the next token.
+/// The direct and indirect issuers of `actor`'s token up to `at_ms`, nearest first, each with the time of issue.
 fn issuers<'d>(documents: &'d Documents, actor: &'d str, at_ms: u64) -> Vec<(&'d str, u64)> {
     let mut found = vec![(actor, at_ms)];
     let mut next = 0;

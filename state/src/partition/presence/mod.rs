@@ -33,7 +33,7 @@ struct Live {
     digest: Digest,
     /// Monotonic.
     seen_ms: u64,
-    /// When it last spoke after more than half the time that makes it lost; 0 if it never has.
+    /// When it last checked in after a [long gap](fleet::churn::is_long_gap); 0 if it never has.
     returned_ms: u64,
     connection: u64,
     /// That served it last.
