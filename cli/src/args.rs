@@ -1,13 +1,9 @@
 //! The command line as a whole. Each command's own options stand beside the command.
 
-use std::path::PathBuf;
-
-use clap::{Args, Parser, Subcommand};
-
-use crate::exit;
-use crate::operator::Operator;
-use crate::operator::output::Format;
-use crate::server::{gateway, local_cluster, node, restore, serve};
+use clap::{Parser, Subcommand};
+use client::connection::Connection;
+use client::exit;
+use client::operator::Operator;
 
 const EXAMPLES: &str = "\
 Roll out a config change:
@@ -33,75 +29,41 @@ pub struct Cli {
     pub command: Command,
 }
 
-/// Where the server is, who asks, and how the answer is to look.
-#[derive(Args, Clone)]
-#[command(next_help_heading = "Global options")]
-pub struct Connection {
-    /// URL of the server's operator API
-    #[arg(
-        long,
-        global = true,
-        env = "MUSTER_SERVER",
-        value_name = "URL",
-        default_value = "http://127.0.0.1:4321"
-    )]
-    pub server: String,
-    /// Operator token. Prefer --token-file: other users of this host can read command lines
-    #[arg(
-        long,
-        global = true,
-        env = "MUSTER_TOKEN",
-        hide_env_values = true,
-        value_name = "TOKEN"
-    )]
-    pub token: Option<String>,
-    /// File containing the operator token; takes precedence over --token
-    #[arg(long, global = true, env = "MUSTER_TOKEN_FILE", value_name = "FILE")]
-    pub token_file: Option<PathBuf>,
-    /// Shell command that prints a token, run again when the token expires; takes precedence over --token-file
-    #[arg(
-        long,
-        global = true,
-        env = "MUSTER_TOKEN_COMMAND",
-        hide_env_values = true,
-        value_name = "COMMAND"
-    )]
-    pub token_command: Option<String>,
-    // The environment is read where the file is: `supervisor-config --ca-file` means a path of another host.
-    /// CA certificates (PEM) to trust for an https server, instead of the system's [env: MUSTER_CA_FILE=]
-    #[arg(long, global = true, value_name = "FILE")]
-    pub ca_file: Option<PathBuf>,
-    /// Output format: table, wide (more columns), json or yaml
-    #[arg(short, long, global = true, value_enum, default_value_t = Format::Table, value_name = "FORMAT", hide_possible_values = true)]
-    pub output: Format,
-}
-
-impl Connection {
-    /// Whether an option or its environment variable supplies the token.
-    pub fn has_token(&self) -> bool {
-        self.token.is_some() || self.token_file.is_some() || self.token_command.is_some()
-    }
-}
-
 /// What can be done.
 #[derive(Subcommand)]
 pub enum Command {
+    #[cfg(feature = "server")]
+    #[command(flatten)]
+    Server(ServerCommand),
+    #[command(flatten)]
+    Operator(Box<Operator>),
+    /// Print a completion script for a shell
+    #[command(
+        after_help = "Examples:\n  muster completion bash > /etc/bash_completion.d/muster\n  muster completion zsh > ~/.zfunc/_muster"
+    )]
+    Completion {
+        /// Shell to generate completions for
+        shell: clap_complete::Shell,
+    },
+    /// Print the CLI reference, or write the man pages (offline)
+    Manual(crate::manual::ManualArgs),
+}
+
+#[cfg(feature = "server")]
+#[derive(Subcommand)]
+pub enum ServerCommand {
     /// Try Muster with a temporary server and a simulated fleet
     Demo(crate::demo::DemoArgs),
     /// Run the control plane in one process
-    Serve(Box<serve::ServeArgs>),
+    Serve(Box<crate::server::serve::ServeArgs>),
     /// Run a cluster node, which stores and replicates state
-    Node(Box<node::NodeArgs>),
+    Node(Box<crate::server::node::NodeArgs>),
     /// Run a stateless gateway that connects agents and operators to a cluster
-    Gateway(Box<gateway::GatewayArgs>),
+    Gateway(Box<crate::server::gateway::GatewayArgs>),
     /// Run a multi-process test cluster on this machine
-    LocalCluster(Box<local_cluster::LocalClusterArgs>),
+    LocalCluster(Box<crate::server::local_cluster::LocalClusterArgs>),
     /// Restore a backup into a new data directory (offline)
-    Restore(Box<restore::RestoreArgs>),
-    #[command(flatten)]
-    Operator(Box<Operator>),
-    /// Print the CLI reference, or write the man pages (offline)
-    Manual(crate::manual::ManualArgs),
+    Restore(Box<crate::server::restore::RestoreArgs>),
 }
 
 /// Examples and exit codes, for `--help`.
@@ -266,5 +228,26 @@ mod tests {
                 .to_string()
                 .contains("stale preview")
         );
+    }
+
+    fn check(path: &str, command: &clap::Command) {
+        let help = command.clone().render_help().to_string();
+        assert!(
+            help.contains(&format!("\n  {path} ")) || help.contains(&format!("\n  {path}\n")),
+            "no example of `{path}` in its --help"
+        );
+        for below in command.get_subcommands() {
+            check(&format!("{path} {}", below.get_name()), below);
+        }
+    }
+
+    #[test]
+    fn help_of_every_operator_command_has_an_example_of_it() {
+        for command in Cli::command().get_subcommands() {
+            let server = ["serve", "node", "gateway", "local-cluster"];
+            if !server.contains(&command.get_name()) {
+                check(&format!("muster {}", command.get_name()), command);
+            }
+        }
     }
 }

@@ -6,12 +6,11 @@ mod fleet;
 mod sandbox;
 mod topology;
 
-use tokio_util::sync::CancellationToken;
-
-use crate::exit::Code;
-use crate::operator::output::talk;
+use client::exit::Code;
+use client::output::talk;
 use fleet::DemoFleet;
 use sandbox::Sandbox;
+use tokio_util::sync::CancellationToken;
 
 const MANIFESTS: [(&str, &str); 4] = [
     ("plan.yaml", include_str!("../../deploy/demo/plan.yaml")),

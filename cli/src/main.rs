@@ -1,27 +1,32 @@
-//! The `muster` binary: the control plane (`serve`) and the commands of its operators.
-//!
-//! Here: parse, dispatch, and the exit code. What a command does is in `operator`, how an answer looks in `render`.
+//! The `muster` binary. The crate `client` has the operator commands; the feature `server` adds the control plane.
 
 mod args;
+#[cfg(feature = "server")]
 mod demo;
-mod exit;
 mod manual;
+#[cfg(feature = "server")]
 mod observe;
-mod operator;
-mod render;
+#[cfg(feature = "server")]
 mod server;
 
 use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches};
+use client::exit::{Code, Failure};
+use client::operator::backup::ReadDataDir;
+use tokio::runtime::Builder;
 
 use args::{Cli, Command};
-use exit::{Code, Failure};
-use server::{gateway, local_cluster, node, restore, serve};
 
-/// Gives memory back to the system, which glibc's does not after a storm of registrations.
+/// Unlike glibc's allocator, it returns memory to the system after a burst of registrations.
+#[cfg(feature = "server")]
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+
+const READ_DATA_DIR: Option<ReadDataDir> = cfg_select! {
+    feature = "server" => Some(server::restore::read_data_dir),
+    _ => None,
+};
 
 fn main() -> ExitCode {
     let Cli {
@@ -34,15 +39,14 @@ fn main() -> ExitCode {
     // reqwest takes the process-wide provider. An error only means that one is installed already.
     let _installed = rustls::crypto::ring::default_provider().install_default();
     let ended = match command {
-        Command::Demo(args) => run_server(demo::run(args)),
-        Command::Manual(args) => manual::run(&args),
-        Command::Serve(args) => run_server(serve::run(*args)),
-        Command::Node(args) => run_server(node::run(*args)),
-        Command::Gateway(args) => run_server(gateway::run(*args)),
-        Command::LocalCluster(args) => run_server(local_cluster::run(*args)),
-        Command::Restore(args) => run_server(restore::run(*args)),
-        Command::Operator(command) => runtime(false)
-            .and_then(|runtime| runtime.block_on(operator::run(*command, &connection))),
+        #[cfg(feature = "server")]
+        Command::Server(command) => block_on(Builder::new_multi_thread(), run_server(command)),
+        Command::Operator(command) => block_on(
+            Builder::new_current_thread(),
+            client::operator::run(*command, &connection, READ_DATA_DIR),
+        ),
+        Command::Completion { shell } => manual::completion(shell, Cli::command()),
+        Command::Manual(args) => manual::run(&args, Cli::command()),
     };
     match ended {
         Ok(()) => Code::Ok.into(),
@@ -59,21 +63,26 @@ fn ignore_empty_env(command: clap::Command) -> clap::Command {
     command.mut_subcommands(ignore_empty_env)
 }
 
-fn run_server<E: Into<Failure>>(
-    server: impl Future<Output = Result<(), E>>,
-) -> Result<(), Failure> {
-    runtime(true).and_then(|runtime| runtime.block_on(server).map_err(Into::into))
+#[cfg(feature = "server")]
+async fn run_server(command: args::ServerCommand) -> Result<(), Failure> {
+    use args::ServerCommand::*;
+    match command {
+        Demo(args) => demo::run(args).await?,
+        Serve(args) => server::serve::run(*args).await?,
+        Node(args) => server::node::run(*args).await?,
+        Gateway(args) => server::gateway::run(*args).await?,
+        LocalCluster(args) => server::local_cluster::run(*args).await?,
+        Restore(args) => server::restore::run(*args).await?,
+    }
+    Ok(())
 }
 
-/// Many threads for the server; one is enough for a command.
-fn runtime(server: bool) -> Result<tokio::runtime::Runtime, Failure> {
-    let mut builder = if server {
-        tokio::runtime::Builder::new_multi_thread()
-    } else {
-        tokio::runtime::Builder::new_current_thread()
-    };
-    builder
-        .enable_all()
-        .build()
-        .map_err(|e| Failure::new(Code::Failed, format!("cannot start the async runtime: {e}")))
+fn block_on(
+    mut runtime: Builder,
+    run: impl Future<Output = Result<(), Failure>>,
+) -> Result<(), Failure> {
+    let runtime = runtime.enable_all().build();
+    runtime
+        .map_err(|e| Failure::new(Code::Failed, format!("cannot start the async runtime: {e}")))?
+        .block_on(run)
 }

@@ -1,13 +1,11 @@
-//! `muster manual`: the CLI reference and the man pages, generated from the help texts.
+//! The CLI reference, man pages and shell completions, generated from the help texts.
 
 use std::path::PathBuf;
 
 use anyhow::Context;
-use clap::{Arg, Command, CommandFactory};
-
-use crate::args::Cli;
-use crate::exit::Failure;
-use crate::operator::output::{Format, Output};
+use clap::{Arg, Command};
+use client::exit::Failure;
+use client::output::{Format, Output};
 
 /// Options of `muster manual`.
 #[derive(clap::Args)]
@@ -18,18 +16,24 @@ pub struct ManualArgs {
     man_dir: Option<PathBuf>,
 }
 
-pub fn run(args: &ManualArgs) -> Result<(), Failure> {
+pub fn run(args: &ManualArgs, root: Command) -> Result<(), Failure> {
     let Some(directory) = &args.man_dir else {
-        return Output::new(Format::Table).text(&markdown());
+        return Output::new(Format::Table).text(&markdown(root));
     };
     std::fs::create_dir_all(directory)
-        .and_then(|()| clap_mangen::generate_to(Cli::command(), directory))
+        .and_then(|()| clap_mangen::generate_to(root, directory))
         .with_context(|| format!("cannot write man pages to {}", directory.display()))
         .map_err(Failure::from)
 }
 
-fn markdown() -> String {
-    let mut root = Cli::command().disable_help_subcommand(true);
+pub fn completion(shell: clap_complete::Shell, mut root: Command) -> Result<(), Failure> {
+    let mut script = Vec::new();
+    clap_complete::generate(shell, &mut root, "muster", &mut script);
+    Output::new(Format::Table).text(&String::from_utf8_lossy(&script))
+}
+
+fn markdown(root: Command) -> String {
+    let mut root = root.disable_help_subcommand(true);
     root.build();
     let mut blocks = vec![
         "# CLI reference".to_owned(),
@@ -139,6 +143,9 @@ mod tests {
     fn the_cli_reference_is_up_to_date() {
         let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/cli.md");
         let page = std::fs::read_to_string(page).unwrap();
-        assert!(page == super::markdown(), "run `make docs`");
+        assert!(
+            page == super::markdown(<crate::args::Cli as clap::CommandFactory>::command()),
+            "run `make docs`"
+        );
     }
 }

@@ -7,21 +7,19 @@ mod settings;
 use std::io::IsTerminal;
 
 use anyhow::Context;
+use client::output::colours_on;
 use opentelemetry::trace::TracerProvider;
 use opentelemetry::{KeyValue, global};
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::metrics::SdkMeterProvider;
 use opentelemetry_sdk::resource::{EnvResourceDetector, TelemetryResourceDetector};
 use opentelemetry_sdk::trace::SdkTracerProvider;
+use settings::{Environment, Export, Signal};
 use tracing::Level;
 use tracing_subscriber::filter::{FilterExt, Targets, filter_fn};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer};
-
-use crate::operator::output::colours_on;
-
-use settings::{Environment, Export, Signal};
 
 /// How log lines look.
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]

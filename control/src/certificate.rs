@@ -4,18 +4,14 @@
 //! completes. The record is signed when it is exported.
 
 mod caveats;
-pub mod document;
-pub mod key;
-mod page;
 mod record;
 
 use std::fmt::Write;
 
-use fleet::certificate::Hash;
+use formats::certificate::document;
 use partition::ledger::Fatal;
 use proto::store;
 
-pub use page::Page;
 pub use record::record;
 
 use partition::ledger::{View, table};
@@ -79,12 +75,4 @@ pub fn timestamp(at_ms: u64) -> String {
         )
         .to_string(),
     }
-}
-
-fn sha256(parts: &[&[u8]]) -> Hash {
-    let mut context = ring::digest::Context::new(&ring::digest::SHA256);
-    parts.iter().for_each(|part| context.update(part));
-    let mut hash = Hash::default();
-    hash.copy_from_slice(context.finish().as_ref());
-    hash
 }

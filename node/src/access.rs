@@ -2,15 +2,15 @@
 
 use fleet::governance::actor::Role;
 use fleet::governance::grants::{Grants, is_signed_in, via_token};
+use partition::control::Documents;
+use partition::ledger::now_ms;
 use proto::cluster_id::ClusterId;
 use proto::credential::Credential;
 use proto::edge;
 use proto::token::{OPERATOR, SCOPED_OPERATOR};
 use state::control::tokens;
 
-use crate::api::Actor;
-use crate::control::Documents;
-use crate::ledger::now_ms;
+use crate::actor::Actor;
 use crate::local::Node;
 
 impl Node {

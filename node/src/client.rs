@@ -3,10 +3,9 @@
 mod group;
 mod remote;
 mod routes;
-mod server;
 mod transport;
 
-pub use group::{GroupClient, ReadAudit, export, is_unreadable};
-pub use partition::client::*;
+pub(crate) use group::export;
+pub use group::{GroupClient, ReadAudit, is_wanted, is_within};
 pub use routes::Routes;
 pub(crate) use transport::Peers;

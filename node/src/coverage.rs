@@ -5,21 +5,21 @@ pub mod hosts;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashSet};
 
+use control::drift::Norms;
 use fleet::bucket::UNHEALTHY_AFTER_MS;
 use fleet::coverage::{Agent, Host, Status, fill_count, match_hosts, normalise};
 use fleet::drift::Drift;
 use fleet::family::stop_delivery;
 use fleet::selector::{Facts, Selector};
+use partition::client::Query;
+use partition::ledger::{Fatal, View, now_ms, table};
+use partition::{Partition, desired_of, place_of};
 use proto::api::{CoverageCounts, CoverageGap, GapKind};
 use proto::store::{self, Link};
 use proto::uid::Uid;
+use state::inventory::Row;
 
-use crate::client::Query;
-use crate::drift::Norms;
-use crate::inventory::Row;
-use crate::ledger::{Fatal, View, now_ms, table};
 use crate::local::Node;
-use crate::partition::{Partition, desired_of, place_of};
 
 /// Expectations that can be stored. [`Matching`] has one bit for each.
 pub const EXPECTATIONS_MAX: usize = 100;
@@ -85,7 +85,7 @@ pub fn report(node: &Node, expectation: &str, environment: &str) -> Result<Repor
     };
     let query = Matching {
         selectors: declared.iter().map(selector).collect(),
-        norms: crate::drift::norms(node),
+        norms: control::drift::norms(node),
     };
     let (mut found, mut connected) = (Vec::new(), 0);
     for (agents, count) in node.gather(&query) {
@@ -249,7 +249,7 @@ struct Matching {
     norms: Norms,
 }
 
-crate::client::register!(Matching, "coverage");
+partition::client::register!(Matching, "coverage");
 
 impl Query for Matching {
     type Reply = (Vec<(u128, Agent)>, u64);

@@ -4,13 +4,12 @@ use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use fleet::governance::denials::Window;
-use prometheus_client::metrics::counter::Counter;
+use partition::chain;
+use partition::ledger::{act, entry};
 use proto::edge::Denials;
 use proto::store::Act;
 
-use crate::ledger::{act, entry};
 use crate::local::Node;
-use crate::partition::chain;
 
 /// How often the limits reset and the suppressed denials are summarised.
 pub const WINDOW: Duration = Duration::from_secs(600);
@@ -19,13 +18,6 @@ const ACTION: &str = "access.denied";
 /// No token can have this name.
 const UNAUTHENTICATED: &str = "(unauthenticated)";
 const DETAIL_BYTES_MAX: usize = 300;
-
-/// Denied requests since the start, including those that the audit log only summarises.
-#[derive(Clone, Default)]
-pub(crate) struct Totals {
-    pub forbidden: Counter,
-    pub unauthenticated: Counter,
-}
 
 impl Node {
     /// Records that an operator lacked the permission for an API method.

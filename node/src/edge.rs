@@ -1,6 +1,5 @@
 //! What gateways ask of this node: one stream each way, for everything.
 
-mod gateways;
 mod signs;
 
 use std::sync::Arc;
@@ -8,13 +7,13 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use opentelemetry::trace::FutureExt;
+use partition::{Error, chain};
 use proto::batch::{self, batches};
 use proto::cluster_id::{self, ClusterId};
-use proto::edge::BY_NODE_HEADER;
 use proto::edge::edge_server::{Edge, EdgeServer};
 use proto::edge::{
-    Answered, Answers, Ask, Closed, Downward, Hello, Notice, Notices, Presences, Refused, Route,
-    Routes, Upward, answered, downward, refused, upward,
+    Answered, Answers, Ask, BY_NODE_HEADER, Closed, Downward, Hello, Notice, Notices, Presences,
+    Refused, Route, Routes, Upward, answered, downward, refused, upward,
 };
 use proto::protocol::{self, Spoken};
 use proto::uid::Uid;
@@ -24,13 +23,11 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
-use gateways::Queues;
-pub use gateways::{Gateways, Streams};
-pub use signs::Signs;
-
 use crate::cluster::Door;
-use crate::local::{Node, RegionReplicas, group_of};
-use crate::partition::{Error, chain};
+use crate::gateways::{Queues, REPORTS, Signs};
+use crate::local::Node;
+use crate::replicas::RegionReplicas;
+use crate::store::group_of;
 use crate::trace;
 
 /// A gateway that does not say who it is within this is none.
@@ -48,14 +45,11 @@ const ASKED: Duration = Duration::from_secs(1);
 const LOOK: Duration = Duration::from_millis(100);
 const ROUTES: Duration = Duration::from_secs(1);
 
-/// Reports of one gateway that are under way here; more are shed.
-const REPORTS: usize = 16_384;
-
 /// Answers that go into one message, and agents whose records are changed together.
 const TOGETHER: usize = 512;
 
 /// Messages to a gateway that wait; then the slow gateway is waited for.
-const WAITING: usize = 256;
+pub(crate) const WAITING: usize = 256;
 
 /// A gateway whose stream was not made again within this is gone, and its connections with it.
 const GONE: Duration = Duration::from_secs(10);
@@ -538,7 +532,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn nobody_is_lost_for_a_silence_in_which_a_gateway_has_turned_agents_away() {
         let directory = tempfile::tempdir().unwrap();
-        let node = Node::alone(directory.path()).await;
+        let node = Node::standalone(directory.path()).await.unwrap();
         let (conversation, _answered) = conversation(&node);
         let uid = Uid::from_wire(&[7; 16]).unwrap();
         let partition = node.partition(uid);
@@ -557,7 +551,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn a_report_too_many_of_one_gateway_is_refused_at_once_and_counted() {
         let directory = tempfile::tempdir().unwrap();
-        let node = Node::alone(directory.path()).await;
+        let node = Node::standalone(directory.path()).await.unwrap();
         let (conversation, mut answered) = conversation(&node);
         conversation.ask(Ask {
             id: 7,

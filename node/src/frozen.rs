@@ -1,12 +1,11 @@
 //! Tables and keys of documents as they stand in databases: a line is never edited. What the documents hold is frozen in
 //! `proto/tests/frozen.rs`, what stands around them beside `ledger::machine`.
 
+use partition::control::{BUDGET_KEY, revision_key};
+use partition::history_key;
+use partition::ledger::table;
 use proto::uid::Uid;
-
-use crate::control::{BUDGET_KEY, revision_key};
-use crate::inventory::chunk;
-use crate::ledger::table;
-use crate::partition::history_key;
+use state::inventory::chunk;
 
 #[test]
 fn the_numbers_of_tables_are_frozen() {

@@ -1,38 +1,41 @@
-//! A node: storage, peers, backups and the operator API around the crates `partition` and `control`.
+//! A node: storage, peers and backups around the crates `partition` and `control`.
 //!
-//! `ledger` stores documents in Raft and RocksDB; `cluster` and `client` reach other nodes; `edge` serves gateways; `api`
-//! answers operators; `local` wires them together. It never speaks OpAMP to a socket: that is `gateway`.
-
-pub mod client;
-pub mod cluster;
-pub mod edge;
-pub mod ledger;
-mod trace;
-
-use ::control::{approvals, checks, folding, regions, typed};
-pub use ::control::{certificate, controller, drift, preview};
-pub use fleet::{selector, wording};
-pub use manifest;
-pub use partition::{self, control};
-pub use state::{inventory, layout};
-
-pub mod import;
-pub mod otelcol;
+//! Modules depend only on those in earlier lines:
+//!
+//! 1. `ledger` and `store` keep documents in Raft and RocksDB.
+//! 2. `peers`, `replicas` and `client` reach partitions here and on other nodes.
+//! 3. `local` defines [`Node`].
+//! 4. `cluster` serves other nodes and `edge` serves gateways; `backup`, `notifications` and the like do their own work.
+//! 5. `lifecycle` starts and stops all of it.
 
 mod access;
-pub mod api;
+mod actor;
 pub mod backup;
+pub mod client;
+pub mod cluster;
 pub mod coverage;
 mod denials;
+pub mod edge;
+#[cfg(test)]
+mod frozen;
+pub mod gateways;
+pub mod idempotency;
+pub mod ledger;
+mod lifecycle;
+mod local;
 pub mod memory;
 pub mod metrics;
 pub mod notifications;
+pub mod otelcol;
+pub mod peers;
+mod replicas;
 mod retention;
+mod store;
+mod trace;
 pub mod usage;
 
-mod local;
-
-#[cfg(test)]
-mod frozen;
-
-pub use local::{Config, Node, RegionReplicas, StartError, open};
+pub use actor::Actor;
+pub use lifecycle::Config;
+pub use local::Node;
+pub use replicas::RegionReplicas;
+pub use store::{StartError, group_of, open};

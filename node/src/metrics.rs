@@ -12,6 +12,12 @@ use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
+use control::controller::tally::{Counts, STEPS};
+use governance::Governance;
+use latencies::Latencies;
+use partition::client::Query;
+use partition::client::agents::CountLinks;
+use partition::{Partition, Recorded, Room};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{
     DescriptorEncoder, EncodeCounterValue, EncodeGaugeValue, EncodeLabelSet, EncodeMetric,
@@ -22,16 +28,9 @@ use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::registry::Registry;
 use raft::{DiskUse, GroupCounts, GroupId, GroupStatus, Progress, Role, quorum_silence};
 
-use crate::client::Query;
-use crate::client::agents::CountLinks;
 use crate::cluster::compare::{found_differing, found_disputed};
-use crate::controller::tally::{Counts, STEPS};
-use crate::edge::Streams;
+use crate::gateways::Streams;
 use crate::local::Node;
-use crate::partition::{Partition, Recorded, Room};
-
-use governance::Governance;
-use latencies::Latencies;
 
 /// A member that was heard within this answers: a leader speaks to each of them four times a second.
 const LATELY: Duration = Duration::from_secs(5);
@@ -60,7 +59,7 @@ struct Seen {
     agents: BTreeMap<&'static str, u64>,
     rollouts: BTreeMap<&'static str, u64>,
     governance: Governance,
-    denied: crate::denials::Totals,
+    denied: crate::local::Totals,
     waiting: BTreeMap<&'static str, u64>,
     groups: Vec<OneGroup>,
     partitions: Vec<OnePartition>,
@@ -131,10 +130,10 @@ impl Metrics {
         }
         let mut rollouts = BTreeMap::new();
         for rollout in node.control.read().rollouts.values() {
-            let state = crate::control::rollout_state(rollout.value.state());
+            let state = partition::control::rollout_state(rollout.value.state());
             *rollouts.entry(state.name()).or_default() += 1;
         }
-        let governance = Governance::of(&node.control.read(), crate::ledger::now_ms());
+        let governance = Governance::of(&node.control.read(), partition::ledger::now_ms());
         *self.known() = Known {
             node: Arc::downgrade(node),
             agents,

@@ -14,14 +14,14 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use conditions::Watcher;
+use outbox::Webhook;
+use partition::chain;
+use partition::ledger::{Fatal, ProposeError};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio_util::sync::CancellationToken;
 
-use crate::ledger::{Fatal, ProposeError};
 use crate::local::Node;
-use crate::partition::chain;
-use conditions::Watcher;
-use outbox::Webhook;
 
 const TICK: Duration = Duration::from_secs(1);
 /// The shortest pause between scans of the fleet.

@@ -3,14 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use partition::ledger::{act, delete, entry, now_ms, table};
+use partition::{chain, millis};
 use raft::NodeId;
 use state::control::rollout_state;
 use state::retention::{Retention, expired_rollouts};
 use tokio_util::sync::CancellationToken;
 
-use crate::ledger::{PruneError, Replica, act, delete, entry, now_ms, table};
+use crate::ledger::{PruneError, Replica};
 use crate::local::Node;
-use crate::partition::{chain, millis};
 
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(600);

@@ -1,9 +1,9 @@
 //! Collectors' own metrics on a node: samples from gateways, and the fleet-wide reads of them.
 
 mod backend;
-pub(crate) mod describe;
+pub mod describe;
 mod outliers;
-pub(crate) mod queries;
+pub mod queries;
 
 use std::collections::HashMap;
 
@@ -12,7 +12,7 @@ use proto::uid::Uid;
 
 pub use backend::Backend;
 pub use outliers::{Outlier, outliers};
-pub(crate) use outliers::{compare, outliers_of};
+pub use outliers::{compare, outliers_of};
 
 use crate::local::Node;
 

@@ -89,6 +89,7 @@ pub mod batch;
 pub mod cluster_id;
 pub mod credential;
 mod enums;
+pub mod operator;
 pub mod protocol;
 pub mod sequence;
 pub mod text;

@@ -19,6 +19,15 @@ pub struct Fatal {
     source: Option<Source>,
 }
 
+impl From<snapshot_format::Error> for Fatal {
+    fn from(error: snapshot_format::Error) -> Self {
+        match error {
+            snapshot_format::Error::Io(what, source) => Fatal::because(what, source),
+            snapshot_format::Error::Invalid(what) => Fatal::new(what),
+        }
+    }
+}
+
 impl Fatal {
     /// A broken invariant, with the operation that found it.
     pub fn new(what: impl Into<String>) -> Self {

@@ -45,7 +45,6 @@ pub use group::{
 pub use ids::{GroupId, NodeId, StoreId};
 pub use machine::StateMachine;
 pub use peers::{Incoming, NoPeers, PeerError, Peers, SnapshotFile};
-pub use snapshot::{Exported, check_export};
 pub use store::{DiskUse, Holding, ScratchFile, Store};
 pub use view::{Row, Rows, View};
 

@@ -14,7 +14,7 @@ use crate::types::{self, LeaderId, LogId, Proposal};
 use crate::{Fatal, GroupId};
 
 /// The version of every message below.
-pub(crate) const VERSION: u32 = 1;
+pub(crate) const VERSION: u32 = snapshot_format::VERSION;
 
 /// A log position. `node` is the leader that made the entry.
 #[derive(Clone, Copy, PartialEq, Message)]

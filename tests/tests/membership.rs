@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use node::cluster::Channels;
+use node::peers::Channels;
 use prost::Message;
 use proto::api::agent_service_client::AgentServiceClient;
 use proto::api::{Cluster as View, ClusterGroup, ListAgentsRequest};

@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use formats::certificate::document::TREE;
 use futures::StreamExt;
-use node::certificate::document::TREE;
 use proto::api::proof_service_client::ProofServiceClient;
 use proto::api::{self, CatalogChangeKind};
 use serde_json::{Value, json};

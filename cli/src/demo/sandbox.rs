@@ -7,11 +7,11 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, anyhow, ensure};
+use client::exit::Code;
+use client::output::talk;
 use tempfile::TempDir;
 use tokio::process::{Child, Command};
 
-use crate::exit::Code;
-use crate::operator::output::talk;
 use crate::server::ENDS_WITH_PARENT;
 
 const OPAMP_PORT: u16 = 4320;

@@ -6,12 +6,12 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::Context;
+use api::admin::new_secret;
+use api::{Actor, Role as Allowed};
 use axum::extract::{Request, State};
 use gateway::{Access, Denied, Operator, Role};
 use node::Node;
-use node::api::admin::new_secret;
-use node::api::{Actor, Role as Allowed};
-use node::ledger::{act, entry, now_ms, put, table};
+use partition::ledger::{act, entry, now_ms, put, table};
 use proto::credential::is_credential;
 use proto::store;
 use proto::token::secret_hash;

@@ -3,11 +3,11 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use api::PreviewQuota;
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
 use gateway::heartbeat;
-use node::api::PreviewQuota;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tonic::Status;
 

@@ -4,9 +4,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::anyhow;
+use control::controller::ask::{Credentials, HeadersFile};
 use gateway::Forward;
 use gateway::metrics::Exports;
-use node::controller::ask::{Credentials, HeadersFile};
 use node::usage::Backend;
 use tokio::sync::mpsc;
 

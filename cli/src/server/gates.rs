@@ -4,7 +4,7 @@ use std::ffi::OsStr;
 use std::path::PathBuf;
 
 use anyhow::anyhow;
-use node::controller::ask::{self, Credentials, HeadersFile};
+use control::controller::ask::{self, Credentials, HeadersFile};
 
 #[derive(clap::Args, Clone, Debug)]
 pub struct Gates {

@@ -29,7 +29,7 @@ pub struct GatewayArgs {
     nodes: Vec<String>,
 
     /// Region whose nodes store this gateway's agents [default: the cluster's first region]
-    #[arg(long, env = "MUSTER_REGION", value_name = "NAME", value_parser = node::layout::check_name)]
+    #[arg(long, env = "MUSTER_REGION", value_name = "NAME", value_parser = state::layout::check_name)]
     region: Option<String>,
 
     #[command(flatten)]

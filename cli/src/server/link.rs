@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 
 use futures::Stream;
 use gateway::{Link, LinkError};
-use node::edge::Signs;
-use node::partition::{Error, chain};
+use node::gateways::Signs;
 use node::{Node, RegionReplicas};
+use partition::{Error, chain};
 use proto::edge;
 use proto::uid::Uid;
 use tokio::sync::broadcast::error::RecvError;

@@ -120,7 +120,7 @@ fn reflection() -> tonic_reflection::server::Builder<'static> {
         "grpc.health.v1.Health",
         "grpc.reflection.v1.ServerReflection",
     ];
-    node::api::SERVICES
+    api::SERVICES
         .into_iter()
         .chain(standard)
         .fold(builder, |builder, name| builder.with_service_name(name))
@@ -138,7 +138,7 @@ async fn report_health(
         let draining = stop.run_until_cancelled(ticks.tick()).await.is_none();
         let serving = !draining && ready().is_ok();
         let status = if serving { Serving } else { NotServing };
-        for service in [""].into_iter().chain(node::api::SERVICES) {
+        for service in [""].into_iter().chain(api::SERVICES) {
             reporter.set_service_status(service, status).await;
         }
         if draining {

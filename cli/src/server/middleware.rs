@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
+use api::{Actor, Api, Role, idempotency, teams};
 use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
 use gateway::request::{self, PREFIX_BYTES, prefix};
 use node::Node;
-use node::api::{Actor, Api, Role, idempotency, teams};
 use tonic::{Code, Status};
 
 /// Audits calls that end in PERMISSION_DENIED.
@@ -38,7 +38,7 @@ pub async fn authorize(State(node): State<Arc<Node>>, request: Request, next: Ne
 
 async fn authorized(node: Arc<Node>, request: Request) -> Result<Request, Status> {
     let (caller, method) = caller_and_method(&request);
-    let caller = caller.ok_or_else(node::api::unauthenticated)?;
+    let caller = caller.ok_or_else(api::unauthenticated)?;
     let Some(descriptor) = request::method(request.uri().path()) else {
         return Err(Status::unimplemented(format!(
             "there is no method `{}`: see the API reference",

@@ -72,7 +72,7 @@ fn raise_descriptors() {
 
 /// The operators' services of a node, without reflection and health.
 fn operators(node: &Arc<Node>) -> axum::Router {
-    let routes = ::node::api::Api::new(node.clone()).routes();
+    let routes = api::Api::new(node.clone()).routes();
     routes
         .prepare()
         .into_axum_router()
@@ -87,8 +87,8 @@ fn operators(node: &Arc<Node>) -> axum::Router {
 }
 
 async fn finish_error(mut response: axum::response::Response) -> axum::response::Response {
-    ::node::api::details::add_default(response.headers_mut());
-    ::node::api::long_errors::limit(response.headers_mut());
+    api::details::add_default(response.headers_mut());
+    api::long_errors::limit(response.headers_mut());
     response
 }
 

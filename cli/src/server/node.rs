@@ -6,14 +6,15 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anyhow::Context;
+use api::{Actor, Role};
 use axum::body::Body;
 use axum::extract::Request;
 use axum::response::Response;
 use futures::{Stream, StreamExt};
 use node::Node;
-use node::api::{Actor, Role};
-use node::cluster::{Cluster, Config, Door, Identity, RESUME_ABOVE, join, may_found};
+use node::cluster::{Door, Identity, join, may_found};
 use node::edge::{AGE, EdgeDoor};
+use node::peers::{Cluster, Config, RESUME_ABOVE};
 use prometheus_client::registry::Registry;
 use proto::edge::{
     ACTOR_HEADER, ANSWERED_BY_ALL, GRANTS_HEADER, NOT_LEADER_HEADER, ROLE_HEADER, is_regional_read,

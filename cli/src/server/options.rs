@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use anyhow::Context;
 use gateway::{IpNet, Limits, Listener, TlsFiles, TrustedProxies};
-use node::cluster::Cluster;
-use node::{Config, memory, otelcol, partition};
+use node::peers::Cluster;
+use node::{Config, memory, otelcol};
 
 use crate::observe;
 

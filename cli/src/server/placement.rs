@@ -1,7 +1,7 @@
 //! The options of a node that decide where replicas go.
 
-use node::layout::{PARTITIONS_MAX, check_name};
 use proto::store::Placement;
+use state::layout::{PARTITIONS_MAX, check_name};
 
 /// The size of a region, read when it is created.
 #[derive(clap::Args, Clone, Debug)]

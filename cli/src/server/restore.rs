@@ -1,16 +1,20 @@
 //! `muster restore`: a new cluster, made of a backup in an empty data directory, while nothing runs there.
 
-use std::path::PathBuf;
+use std::fs::File;
+use std::io::BufWriter;
+use std::path::{Path, PathBuf};
 
 use anyhow::Context;
+use client::exit::{Code, Failure};
+use client::operator::backup::{KeyArgs, download};
+use client::output::talk;
+use client::render::backup::partitions;
+use client::render::text::{plural, timestamp};
+use formats::backup::Key;
+use futures::future::LocalBoxFuture;
 use raft::NodeId;
 
 use super::options::private_dir;
-use crate::exit::Failure;
-use crate::operator::backup::{KeyArgs, download};
-use crate::operator::output::talk;
-use crate::render::backup::partitions;
-use crate::render::text::{plural, timestamp};
 
 const EXAMPLES: &str = "\
 Restoring creates a new cluster from the backed-up state. Shut down the old cluster permanently
@@ -85,4 +89,16 @@ pub async fn run(args: RestoreArgs) -> Result<(), Failure> {
     }
     talk("tokens were restored too: repeat any revocations made since the backup");
     Ok(())
+}
+
+/// Implements `muster backup --data-dir`.
+pub fn read_data_dir<'a>(
+    dir: &'a Path,
+    sink: BufWriter<File>,
+    key: Option<&'a Key>,
+) -> LocalBoxFuture<'a, Result<BufWriter<File>, Failure>> {
+    Box::pin(async move {
+        let written = Box::pin(node::backup::of_data_dir(dir, sink, key)).await;
+        written.map_err(|error| Failure::new(Code::Failed, partition::chain(&error)))
+    })
 }

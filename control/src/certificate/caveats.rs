@@ -1,10 +1,10 @@
 //! What a completed rollout did not verify, and what operators overrode.
 
 use fleet::wording::plural;
+use formats::certificate::document::Caveat;
 use proto::api;
 use proto::store::{self, RolloutState};
 
-use super::document::Caveat;
 use crate::{Context, regions};
 
 const NOT_VERIFIED: &str = "not verified";
@@ -160,15 +160,4 @@ fn judge(observe: bool, measured: Option<&api::CheckEvidence>) -> Option<(&'stat
         _ => NOT_VERIFIED,
     };
     Some((kind, detail.to_owned()))
-}
-
-impl From<Caveat> for api::Caveat {
-    fn from(caveat: Caveat) -> Self {
-        api::Caveat {
-            kind: caveat.kind,
-            subject: caveat.subject,
-            detail: caveat.detail,
-            by: caveat.by,
-        }
-    }
 }

@@ -5,18 +5,21 @@ use std::collections::BTreeMap;
 use fleet::bucket::Bucket;
 use fleet::offer::Reported;
 use fleet::program::{Condition, ProgramRole, RevisionNumber};
-use partition::ledger::Fatal;
+use formats::certificate::document::{
+    Approval, Group, Kind, Line, Role, Statement, StatusCount, TREE,
+};
+use partition::client::{Query, StoreError};
+use partition::ledger::{
+    Fatal, Log, ProposeError, View, delete_any, entry, now_ms, put, put_any, table,
+};
+use partition::{Partition, chain, desired_of};
 use proto::store::{self, Link, Write};
 use proto::uid::Uid;
+use state::inventory::Row;
 use state::ledger::unchanged;
 
-use super::document::{Approval, Group, Kind, Line, Role, Statement, StatusCount, TREE};
 use super::{KEPT, LINES_KEPT, lines_key, timestamp};
 use crate::Context;
-use partition::client::{Query, StoreError};
-use partition::ledger::{Log, ProposeError, View, delete_any, entry, now_ms, put, put_any, table};
-use partition::{Partition, chain, desired_of};
-use state::inventory::Row;
 
 /// Lines in one stored chunk. With the longest names, a chunk is still well below the entry limit.
 const CHUNK_LINES: usize = 2_000;

@@ -6,18 +6,20 @@
 use std::io::Write;
 use std::path::Path;
 
+use formats::backup::{DATA_MAX, Key, Writer, partitions};
+use partition::control::{Control, IDENTITY_KEY};
+use partition::ledger::Mirror;
 use proto::api::backup_part::Part;
 use proto::api::{BackupEnd, BackupGroup, BackupHeader};
 use raft::{Bootstrap, GroupConfig, GroupId, Store};
+use state::inventory::Index;
 use state::layout::{Layout, group_name};
 
 use super::restore::aside;
-use super::{DATA_MAX, Error, Key, Writer, contents, partitions};
+use super::{Error, contents};
 use crate::cluster::Identity;
-use crate::control::{Control, IDENTITY_KEY};
-use crate::inventory::Index;
-use crate::ledger::{Ledger, Mirror};
-use crate::local::{Place, StartError, group_of, open, start_group};
+use crate::ledger::Ledger;
+use crate::store::{Place, StartError, group_of, open, start_group};
 
 /// Writes a backup of the groups in `dir`, and returns the sink. The header names the partitions that the node lacks.
 ///
@@ -28,7 +30,7 @@ pub async fn of_data_dir<W: Write + Send + 'static>(
     sink: W,
     key: Option<&Key>,
 ) -> Result<W, Error> {
-    let exists = Store::exists(dir).map_err(|source| Error::Open {
+    let exists = Store::exists(dir).map_err(|source| formats::backup::Error::Open {
         path: dir.to_owned(),
         source,
     })?;
@@ -146,7 +148,7 @@ async fn export<M: Mirror, W: Write + Send + 'static>(
         }))?;
         let mut data = std::io::BufWriter::with_capacity(DATA_MAX, Data(&mut writer));
         group.export(&mut data).map_err(unreadable(id))?;
-        data.flush().map_err(Error::Write)?;
+        data.flush().map_err(formats::backup::Error::Write)?;
         drop(data);
         Ok(writer)
     })

@@ -7,23 +7,21 @@
 use std::fs::File;
 use std::path::Path;
 
+use control::controller::set_state;
 use fleet::rollout::Transition;
+use formats::backup::{Key, Summary, each_group, verify};
+use partition::control::{Control, Documents, IDENTITY_KEY};
+use partition::ledger::{Mirror, act, delete, entry, now_ms, put, table};
 use proto::api::BackupHeader;
 use proto::store::{self, Entry};
 use raft::{GroupConfig, GroupId, NodeId, Store};
-
+use state::inventory::Index;
 use state::layout::{Layout, partition_name};
 
-use super::{Error, Key, Summary, each_group, verify, without};
+use super::{Error, without};
 use crate::cluster::lost_members::{self, ByPartition, Remaining};
-use crate::control::{Control, Documents, IDENTITY_KEY};
-use crate::controller::set_state;
-use crate::inventory::Index;
-use crate::ledger::{Ledger, Mirror, act, delete, entry, now_ms, put, table};
-use crate::local::{Place, group_of, open_any, start_group};
-
-/// Stands in the directory until the restore is finished.
-pub(crate) const UNFINISHED: &str = "restore.unfinished";
+use crate::ledger::Ledger;
+use crate::store::{Place, UNFINISHED, group_of, open_any, start_group};
 
 /// Who acts, in the audit log.
 const ACTOR: &str = "restore";
@@ -145,7 +143,7 @@ async fn begin(
         let groups = of.groups as usize + of.omitted_groups.len();
         if !layout.partitions().is_empty() && ends.all(|end| end + 1 != groups) {
             let found = format!("{} groups, which is part of a region", of.groups);
-            return Err(Error::Groups { found });
+            return Err(formats::backup::Error::Groups { found }.into());
         }
         let (agents, remaining) = check_partitions(store, &layout, &place).await?;
         let identity = store::Identity {
@@ -206,7 +204,7 @@ async fn check_audit<M: Mirror>(ledger: &Ledger<M>) -> Result<(), Error> {
     match aside(move || verified.verify()).await {
         Ok(Ok(_)) => Ok(()),
         Ok(Err(why)) => Err(broken(why.to_string())),
-        Err(error) => Err(broken(crate::partition::chain(&error))),
+        Err(error) => Err(broken(partition::chain(&error))),
     }
 }
 

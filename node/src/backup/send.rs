@@ -5,6 +5,7 @@ use std::io::Write;
 use std::sync::Arc;
 use std::time::Duration;
 
+use partition::chain;
 use proto::api::backup_part::Part;
 use proto::api::{BackupEnd, BackupGroup, BackupHeader, BackupPart};
 use state::layout::Layout;
@@ -15,19 +16,18 @@ use tonic::Status;
 
 use crate::client::GroupClient;
 use crate::local::Node;
-use crate::partition::chain;
 
 /// Bytes of state in one message.
 const CHUNK: usize = 256 << 10;
 
 /// Messages that wait for their reader.
-pub(crate) const WAITING: usize = 4;
+pub const WAITING: usize = 4;
 
 /// A reader that takes no message for so long is given up: what it reads from is kept for as long as it reads.
 const STALL: Duration = Duration::from_secs(60);
 
 /// Sends everything, and the end if all of it belongs together. `alone` is held while it is read.
-pub(crate) async fn send(
+pub async fn send(
     node: Arc<Node>,
     layout: Layout,
     header: BackupHeader,
@@ -57,18 +57,18 @@ async fn all(
     header: BackupHeader,
     to: &Sender<Result<BackupPart, Status>>,
 ) -> Result<(), Status> {
-    let clients: Vec<_> = super::partitions(&header)
+    let clients: Vec<_> = formats::backup::partitions(&header)
         .map(|at| node.client(at))
         .collect();
     say(to, Part::Header(header)).await?;
     let begun_before = begun(node);
     for client in clients {
         let unreadable = |why| unreadable(&client.name(), why);
-        let export = Box::pin(crate::client::export(node, client.index))
+        let export = Box::pin(crate::client::export(&node.peers, client.index))
             .await
             .map_err(unreadable)?;
         let chunks = begin(
-            crate::local::group_of(client.index),
+            crate::store::group_of(client.index),
             &client.name(),
             export.applied,
             to,
@@ -173,16 +173,16 @@ impl Write for Chunks {
 
 #[cfg(test)]
 mod tests {
+    use partition::ledger::{entry, put, table};
     use proto::store::{Rollout, RolloutState};
     use tokio::sync::mpsc;
 
     use super::*;
-    use crate::ledger::{entry, put, table};
 
     /// Answers how it ended where this rollout was stored after the first group had been read.
     async fn ends_with(rollout: Rollout) -> Result<(), Status> {
         let dir = tempfile::tempdir().unwrap();
-        let node = Node::alone(dir.path()).await;
+        let node = Node::standalone(dir.path()).await.unwrap();
         let (to, mut parts) = mpsc::channel(1);
         let sending = tokio::spawn({
             let node = node.clone();

@@ -6,18 +6,18 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use fleet::audit::{Broken, Head};
+use fleet::governance::grants::is_named;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use partition::client::{Query, StoreError};
+use partition::ledger::{Fatal, Mirror};
+use partition::{Partition, chain};
 use proto::store::ActRecord;
 use raft::GroupStatus;
-use tonic_types::StatusExt;
 
+use super::Peers;
 use super::remote::{Call, Method, Opened};
-use super::{Query, StoreError};
-use crate::api::admin::is_wanted;
-use crate::ledger::{Fatal, Ledger, Mirror, Replica};
-use crate::local::Node;
-use crate::partition::{Partition, chain};
+use crate::ledger::{Ledger, Replica};
 
 /// A replica of any Raft group on this node.
 pub trait GroupClient: Send + Sync {
@@ -137,7 +137,19 @@ impl ReadAudit {
     }
 }
 
-crate::client::register!(ReadAudit, "read_audit");
+pub fn is_wanted(act: &proto::store::Act, request: &proto::api::ListAuditRequest) -> bool {
+    act.object.starts_with(&request.object)
+        && act.action.starts_with(&request.action)
+        && (request.actor.is_empty() || is_named(&act.actor, &request.actor))
+        && is_within(act.at_ms, request.since_ms, request.until_ms)
+}
+
+/// Both bounds are inclusive. An `until_ms` of 0 means no upper bound.
+pub fn is_within(at_ms: u64, since_ms: u64, until_ms: u64) -> bool {
+    at_ms >= since_ms && (until_ms == 0 || at_ms <= until_ms)
+}
+
+partition::client::register!(ReadAudit, "read_audit");
 
 impl Query for ReadAudit {
     type Reply = Result<(Vec<ActRecord>, u64), StoreError>;
@@ -145,12 +157,6 @@ impl Query for ReadAudit {
     fn run(&self, partition: &Partition) -> Self::Reply {
         self.of(partition.storage())
     }
-}
-
-/// Whether an API error was made from [`super::Unreadable`].
-pub fn is_unreadable(status: &tonic::Status) -> bool {
-    let info = status.get_details_error_info();
-    info.is_some_and(|info| info.reason == "PARTITION_UNAVAILABLE")
 }
 
 /// A partition's whole state, confirmed by its leader and ready to be written.
@@ -166,15 +172,15 @@ enum Source {
 }
 
 /// Err: why the partition cannot be read.
-pub async fn export(node: &Node, partition: usize) -> Result<Export, String> {
-    if let Some(replica) = node.client(partition).local() {
+pub(crate) async fn export(peers: &Peers, partition: usize) -> Result<Export, String> {
+    if let Some(replica) = peers.replicas.get(partition) {
         let applied = GroupClient::sync(replica.storage()).await?;
         return Ok(Export {
             applied,
             source: Source::Local(replica),
         });
     }
-    let remote = node.peers.remote().ok_or("it has no replica")?;
+    let remote = peers.remote().ok_or("it has no replica")?;
     let call = Call {
         partition,
         method: Method::Export,

@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use partition::client::{Reply, Request, wire};
 use proto::cluster::partition_service_client::PartitionServiceClient;
 use proto::cluster::{PartitionReply, PartitionRequest};
 use tonic::{Code, Status, Streaming};
 
 use super::routes::{Routes, Target};
-use super::{Reply, Request, wire};
-use crate::cluster::Cluster;
+use crate::peers::Cluster;
 
 /// A node that sends no header within this is unreachable. It covers the server's own waits and a slow link.
 const HEADER: Duration = Duration::from_secs(3);

@@ -8,8 +8,8 @@ use proto::cluster::GroupDescription;
 use raft::NodeId;
 use tokio::sync::Notify;
 
-use crate::cluster::Cluster;
-use crate::local::group_of;
+use crate::peers::Cluster;
+use crate::store::group_of;
 
 /// The shortest pause between two descriptions of a node, while some partition has no known leader.
 const REFRESH: Duration = Duration::from_millis(250);
@@ -187,7 +187,7 @@ impl Routes {
             .is_some_and(|at| at.elapsed() < QUERIED)
     }
 
-    pub(super) fn set_queried(&self) {
+    pub(crate) fn set_queried(&self) {
         self.known().queried = Some(Instant::now());
     }
 }

@@ -5,6 +5,8 @@ use std::sync::{Arc, mpsc};
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use partition::client::{Failure, Pending, Reply, Request, Transport, Uncounted};
+use partition::control::Control;
 use partition::room::Lane;
 use partition::{Count, Counted, Partition};
 use proto::cluster::OpenRoomsRequest;
@@ -12,12 +14,12 @@ use raft::NodeId;
 use state::layout::{Layout, partition_name};
 use tonic::Code;
 
+use super::Routes;
 use super::remote::{Call, Method, Remote};
-use super::{Failure, Pending, Reply, Request, Routes, Transport, Uncounted};
-use crate::cluster::{Cluster, rooms};
-use crate::control::Control;
 use crate::ledger::Replica;
-use crate::local::{Replicas, group_of};
+use crate::peers::{Cluster, rooms};
+use crate::replicas::Replicas;
+use crate::store::group_of;
 
 /// A node's [`Transport`].
 pub(crate) struct Peers {

@@ -4,6 +4,8 @@
 //! returns therefore has nothing to contribute, whatever its disk holds.
 
 use fleet::wording::plural;
+use partition::control::Documents;
+use partition::ledger::{act, put, table};
 use proto::api::AbandonRegionResponse;
 use proto::store::{ClusterNode, Entry};
 use state::layout::{Layout, Region, partition_name, region_key};
@@ -11,8 +13,6 @@ use tonic::Status;
 
 use super::lost_members::{self, ByPartition};
 use super::plan;
-use crate::control::Documents;
-use crate::ledger::{act, put, table};
 
 /// Releases with this version prefix would keep waiting for the abandoned partitions.
 const TOO_OLD: &str = "0.1.";

@@ -3,20 +3,19 @@
 //! Replicas that have applied the same entries differ only where a disk or a program has failed silently: nothing else would
 //! ever tell, until such a replica leads. What is found stands in the document of its node, so that it outlives who has found it.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use partition::chain;
+use partition::control::Documents;
+use partition::ledger::{ProposeError, act, entry, put, table};
 use prost::Message;
 use proto::store::{ClusterNode, Entry};
 use raft::{GroupId, NodeId};
 
-use super::Cluster;
-use super::group::AnyGroup;
-use crate::control::Documents;
-use crate::ledger::{ProposeError, act, entry, put, table};
 use crate::local::Node;
-use crate::partition::chain;
+use crate::peers::Cluster;
+use crate::peers::group::AnyGroup;
 
 /// How far ahead the index lies: a busy group passes a near one before everybody has been asked, and a quiet one comes to a
 /// far one only by entries that are made for it.
@@ -28,10 +27,6 @@ const PUSHES_MAX: u64 = 256;
 /// After so long everybody has been asked.
 const ASKED: Duration = Duration::from_millis(300);
 
-/// By group: the last index at which this node has found all replicas that answered to be the same.
-#[derive(Default)]
-pub struct Compared(Mutex<BTreeMap<u32, u64>>);
-
 /// What a comparison has shown.
 struct Shown {
     index: u64,
@@ -41,17 +36,6 @@ struct Shown {
     seen: Vec<u64>,
     /// Those of them whose replica differs from the others'. None: they differ, and no majority says which is right.
     differs: Option<Vec<u64>>,
-}
-
-impl Compared {
-    /// 0: none yet.
-    pub fn same_at(&self, group: u32) -> u64 {
-        self.lock().get(&group).copied().unwrap_or(0)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<u32, u64>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 /// Nodes whose replica of this group was found to differ, until nothing of them is left.
@@ -275,7 +259,7 @@ mod tests {
             let value = Arc::new(node);
             documents
                 .nodes
-                .insert(value.id, crate::control::Doc { version: 1, value });
+                .insert(value.id, partition::control::Doc { version: 1, value });
         };
         for id in 1..=4 {
             keep(

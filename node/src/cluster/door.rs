@@ -6,6 +6,8 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use partition::control::Documents;
+use partition::{Count, Partition, chain};
 use proto::cluster::partition_service_server::PartitionServiceServer;
 use proto::cluster::peer_server::{Peer, PeerServer};
 use proto::cluster::{
@@ -21,14 +23,9 @@ use raft::{GroupId, NodeId, ReceiveError, Store};
 use tonic::{Request, Response, Status, Streaming};
 
 use super::arrivals::{self, Arrivals};
-use super::{Cluster, Told, members, rooms};
-use crate::control::Documents;
-use crate::ledger;
+use super::members;
 use crate::local::Node;
-use crate::partition::{Count, Partition, chain};
-
-/// One message: an append of a MiB, or one entry of 4 MiB, and what is around it.
-pub const MESSAGE_BYTES_MAX: usize = 16 << 20;
+use crate::peers::{Cluster, MESSAGE_BYTES_MAX, Told, rooms};
 
 /// A program that another node has stored arrives here within this, or the caller asks again.
 const PROGRAM: Duration = Duration::from_secs(2);
@@ -97,7 +94,7 @@ impl Door {
     /// The service through which other nodes read and change this node's partitions.
     pub fn partition_service(&self) -> PartitionServiceServer<Door> {
         PartitionServiceServer::new(self.clone())
-            .max_decoding_message_size(crate::client::REQUEST_BYTES_MAX)
+            .max_decoding_message_size(partition::client::REQUEST_BYTES_MAX)
     }
 
     /// The running node, if the caller is another node of this cluster.
@@ -453,7 +450,7 @@ impl Peer for Door {
 
 /// Bytes that replicas could not apply would end all of them, so they do not get into a log.
 fn appliable(caller: Option<&Caller>, entry: &[u8]) -> Result<(), Status> {
-    let Err(why) = ledger::read(entry) else {
+    let Err(why) = crate::ledger::read(entry) else {
         return Ok(());
     };
     let from = NodeId(caller.map_or(0, |caller| caller.from));
@@ -475,13 +472,13 @@ fn refused(error: ReceiveError) -> Status {
 mod tests {
     use std::collections::BTreeMap;
 
+    use partition::control::{Control, IDENTITY_KEY};
+    use partition::ledger::{Mirror, table};
     use prost::Message;
     use raft::StoreConfig;
 
-    use super::super::Config;
     use super::*;
-    use crate::control::{Control, IDENTITY_KEY};
-    use crate::ledger::{Mirror, table};
+    use crate::peers::Config;
 
     /// The door of node 1 of the cluster `prod`, which was restored once.
     fn door(dir: &std::path::Path, fresh: bool) -> Door {

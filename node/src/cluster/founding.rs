@@ -8,7 +8,7 @@ use raft::NodeId;
 use tonic::Code;
 
 use super::members::lost_its_data;
-use super::{Cluster, Told};
+use crate::peers::{Cluster, Told};
 
 /// Between two questions to founders that are not there yet.
 const AGAIN: Duration = Duration::from_millis(250);

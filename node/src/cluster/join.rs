@@ -8,7 +8,7 @@ use proto::store::Placement;
 use tonic::Code;
 use tonic::transport::Endpoint;
 
-use super::peers::client;
+use crate::peers::raft::client;
 
 const CONNECT: Duration = Duration::from_secs(2);
 const REGISTER: Duration = Duration::from_secs(10);

@@ -4,20 +4,20 @@
 
 use std::collections::BTreeMap;
 
+use control::controller::set_state;
 use fleet::rollout::State;
 use fleet::wording::plural;
+use partition::Partition;
+use partition::client::Query;
+use partition::control::Documents;
+use partition::ledger::{self, act, put, table};
 use proto::store::{self, Entry};
 use serde::{Deserialize, Serialize};
 use state::control::rollout_state;
+use state::inventory::Index;
 use state::layout::Region;
 
-use crate::client::Query;
-use crate::control::Documents;
-use crate::controller::set_state;
-use crate::inventory::Index;
-use crate::ledger::{self, act, put, table};
 use crate::local::Node;
-use crate::partition::Partition;
 
 const NO_CANARY: &str = "all its canaries were in an abandoned region";
 
@@ -74,7 +74,7 @@ impl Remaining {
 #[derive(Serialize, Deserialize)]
 struct CountRemaining;
 
-crate::client::register!(CountRemaining, "count_remaining");
+partition::client::register!(CountRemaining, "count_remaining");
 
 impl Query for CountRemaining {
     type Reply = Remaining;

@@ -4,6 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use partition::chain;
+use partition::control::{Documents, IDENTITY_KEY};
+use partition::ledger::{ProposeError, act, entry, now_ms, put, table};
 use prost::Message;
 use proto::cluster::change_request::Change;
 use proto::cluster::{
@@ -17,10 +20,7 @@ use tonic::Status;
 
 use super::handover::why_unfit;
 use super::plan::{self, GroupState, NodeState, Step};
-use crate::control::{Documents, IDENTITY_KEY};
-use crate::ledger::{ProposeError, act, entry, now_ms, put, table};
 use crate::local::Node;
-use crate::partition::chain;
 
 /// Leaders are spread, and new nodes get their documents, one step at a time.
 const BY_ITSELF: Duration = Duration::from_secs(5);
@@ -659,8 +659,9 @@ pub fn removal(
 
 #[cfg(test)]
 mod tests {
+    use partition::control::Doc;
+
     use super::*;
-    use crate::control::Doc;
 
     fn known() -> ClusterNode {
         ClusterNode {

@@ -4,15 +4,15 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use fleet::wording::plural;
+use partition::chain;
+use partition::ledger::{act, entry, put, table};
 use proto::store::{self, InitialVoters};
 use state::layout::{Layout, region_key};
 use tokio_util::sync::CancellationToken;
 
 use super::members::{find, state};
 use super::placement::{NewRegion, new_regions};
-use crate::ledger::{act, entry, put, table};
 use crate::local::Node;
-use crate::partition::chain;
 
 const POLL: Duration = Duration::from_millis(50);
 

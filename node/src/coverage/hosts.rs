@@ -10,10 +10,10 @@ use std::net::IpAddr;
 use fleet::coverage::{Host, normalise};
 use fleet::wording::{plural, thousands};
 use proto::api::{HostListFile, HostListFormat};
+use proto::operator::HOST_LIST_BYTES_MAX;
 
 /// Hosts in one list.
 pub const HOSTS_MAX: usize = 100_000;
-pub const FILE_BYTES_MAX: usize = 30 << 20;
 const ENVIRONMENT_BYTES_MAX: usize = 63;
 const ENVIRONMENTS_SHOWN: usize = 10;
 /// Of a value that is kept while a file is read: more than any host name or environment.
@@ -40,10 +40,10 @@ struct Entry {
 
 /// Parses a file. An error names the line, the cause and the fix.
 pub fn parse(file: &HostListFile) -> Result<HostList, String> {
-    if file.content.len() > FILE_BYTES_MAX {
+    if file.content.len() > HOST_LIST_BYTES_MAX {
         return Err(format!(
             "the file is larger than {} MiB: keep only the names, for example with `kubectl get nodes -o name`",
-            FILE_BYTES_MAX >> 20
+            HOST_LIST_BYTES_MAX >> 20
         ));
     }
     let text = decode(&file.content)?;

@@ -3,26 +3,20 @@
 //! Presence must never wait for these writes. Every other agent of that gateway would look silent meanwhile, be marked lost,
 //! and add two more writes.
 
-use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use partition::{Partition, Sign};
 use proto::uid::Uid;
 use tokio::sync::mpsc;
 
 use super::TOGETHER;
+use crate::gateways::Signs;
 use crate::local::Node;
-use crate::partition::{Partition, Sign};
 
 /// The length of one partition's queue. Further signs are dropped: an agent that left times out, and one that is back
 /// reports again.
 const QUEUED_MAX: usize = 16_384;
-
-type Queue = mpsc::Sender<(Uid, Sign)>;
-
-/// One queue for each partition, so that one without quorum does not delay the others.
-#[derive(Default)]
-pub struct Signs(Mutex<BTreeMap<usize, Queue>>);
 
 impl Signs {
     /// Returns at once. A background task stores the signs in order, unless the node stops first.
@@ -45,15 +39,6 @@ impl Signs {
             }
         }
     }
-
-    pub(super) fn waiting(&self) -> usize {
-        let waiting = |queue: &Queue| queue.max_capacity() - queue.capacity();
-        self.queues().values().map(waiting).sum()
-    }
-
-    fn queues(&self) -> MutexGuard<'_, BTreeMap<usize, Queue>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 async fn store(node: Arc<Node>, partition: usize, mut queued: mpsc::Receiver<(Uid, Sign)>) {
@@ -70,16 +55,16 @@ async fn store(node: Arc<Node>, partition: usize, mut queued: mpsc::Receiver<(Ui
 mod tests {
     use std::time::Duration;
 
+    use partition::ledger::{entry, put, table};
     use proto::store::{Agent, Link};
 
     use super::*;
-    use crate::ledger::{entry, put, table};
 
     // On one thread, the background task runs only while the test awaits.
     #[tokio::test]
     async fn signs_are_stored_in_the_background_and_a_full_queue_drops_the_rest() {
         let directory = tempfile::tempdir().unwrap();
-        let node = Node::alone(directory.path()).await;
+        let node = Node::standalone(directory.path()).await.unwrap();
         let uid = Uid::from_wire(&[7; 16]).unwrap();
         let partition = node.partition(uid);
         let lost = Agent {

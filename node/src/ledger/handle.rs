@@ -11,14 +11,13 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use fleet::audit;
 use fleet::digest::Digest;
-use partition::ledger::version_of;
+use partition::ledger::{LogError, Mirror, ProposeError, ReadMark, record, table, version_of};
 use prost::Message;
 use proto::store::{ActRecord, Entry, Outcome, outcome};
 use raft::{Fatal, Group, GroupId, NodeId, ReadError};
 
 use super::machine::{Machine, head_of, versioned};
 use super::prune::checkpoint;
-use super::{LogError, Mirror, ProposeError, ReadMark, record, table};
 
 type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
@@ -169,8 +168,9 @@ impl<M: Mirror> Ledger<M> {
     }
 
     /// Was a change with this idempotency key stored lately?
-    pub fn has_done(&self, key: &str) -> Result<bool, super::Fatal> {
-        self.is_stored(key).map_err(super::Fatal::storage)
+    pub fn has_done(&self, key: &str) -> Result<bool, partition::ledger::Fatal> {
+        self.is_stored(key)
+            .map_err(partition::ledger::Fatal::storage)
     }
 
     fn is_stored(&self, key: &str) -> Result<bool, Fatal> {
@@ -200,9 +200,12 @@ impl<M: Mirror> Ledger<M> {
     }
 
     /// Documents as they are now on this node.
-    pub fn view(&self) -> Result<super::View, super::Fatal> {
-        let view = self.group.view().map_err(super::Fatal::storage)?;
-        Ok(super::View::new(super::log::Documents(view)))
+    pub fn view(&self) -> Result<partition::ledger::View, partition::ledger::Fatal> {
+        let view = self
+            .group
+            .view()
+            .map_err(partition::ledger::Fatal::storage)?;
+        Ok(partition::ledger::View::new(super::log::Documents(view)))
     }
 
     /// Recomputes the chain from its checkpoint to its head: number of entries and head, or what is broken.

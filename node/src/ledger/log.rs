@@ -7,14 +7,15 @@ use bytes::{Buf, Bytes};
 use futures::future::BoxFuture;
 use futures::{FutureExt, TryFutureExt};
 use partition::Partition;
+use partition::ledger::{
+    Fatal, Leadership, Log, Mirror, ProposeError, ReadError, ReadMark, Scan, Snapshot, Stored,
+    View, audit,
+};
 use proto::store::Entry;
 use state::inventory::IndexMirror;
 
+use super::Ledger;
 use super::machine::{head_of, versioned};
-use super::{
-    Fatal, Leadership, Ledger, Log, Mirror, ProposeError, ReadError, ReadMark, Scan, Snapshot,
-    Stored, View, audit,
-};
 
 /// The Raft group and the storage below a partition of this node.
 pub trait Replica {

@@ -8,5 +8,4 @@ mod prune;
 pub use handle::{Leaders, Ledger, Proposed};
 pub use log::Replica;
 pub use machine::{Machine, Unreadable, read};
-pub use partition::ledger::*;
 pub use prune::PruneError;

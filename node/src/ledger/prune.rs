@@ -4,13 +4,14 @@
 
 use fleet::audit::{self, Broken, Head, Verifier};
 use fleet::digest::Digest;
+use partition::ledger::{Mirror, ProposeError, act, delete_any, entry, put, table};
 use prost::Message;
 use proto::store::{AuditCheckpoint, Entry};
 use raft::Fatal;
 
+use super::Ledger;
 use super::handle::audit_entry;
 use super::machine::{head_of, versioned};
-use super::{Ledger, Mirror, ProposeError, act, delete_any, entry, put, table};
 
 const CHECKPOINT_KEY: &[u8] = b"audit";
 
@@ -132,7 +133,7 @@ mod tests {
     /// A node whose control chain has this many events, each with its sequence number as its time.
     async fn with_events(count: u64) -> (tempfile::TempDir, Arc<Node>) {
         let directory = tempfile::tempdir().unwrap();
-        let node = Node::alone(directory.path()).await;
+        let node = Node::standalone(directory.path()).await.unwrap();
         let event = |at_ms| state::ledger::act("operator", "test", "x".into(), "".into(), at_ms);
         let events = entry(vec![], (1..=count).map(event).collect());
         node.control_ledger.propose(events).await.unwrap();
@@ -180,7 +181,7 @@ mod tests {
             seq: 3,
             hash: third.hash,
         };
-        let moved = crate::ledger::put_any(table::RETENTION, CHECKPOINT_KEY, &moved);
+        let moved = partition::ledger::put_any(table::RETENTION, CHECKPOINT_KEY, &moved);
         assert_eq!(
             tamper(&node, vec![moved]).await,
             Broken::Checkpoint { seq: 3 }

@@ -3,20 +3,21 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use control::approvals::still_missing;
 use fleet::digest::Digest;
 use fleet::rollout::{Check, Waiting};
 use fleet::wording::{plural, thousands};
+use partition::client::Info;
+use partition::ledger::{Fatal, entry, now_ms, put, table};
 use proto::api::{CoverageGap, EventType, GapKind};
+use proto::operator::type_name;
 use proto::store::{self, RolloutState};
 use serde_json::{Value, json};
 
 use super::Error;
-use super::event::{Event, one_line, type_name};
+use super::event::{Event, one_line};
 use super::known::Known;
 use super::outbox::{self, Webhook};
-use crate::approvals::still_missing;
-use crate::client::Info;
-use crate::ledger::{Fatal, entry, now_ms, put, table};
 use crate::local::Node;
 use crate::usage::{self, Outlier};
 

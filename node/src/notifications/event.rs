@@ -1,18 +1,9 @@
 //! Events, and the request bodies that carry them.
 
+use control::certificate::timestamp;
 use proto::api::{EventType, WebhookFormat};
+use proto::operator::type_name;
 use serde_json::{Value, json};
-
-use crate::certificate::timestamp;
-
-/// The types that a webhook can subscribe to.
-pub const SUBSCRIBABLE: [EventType; 5] = [
-    EventType::RolloutHalted,
-    EventType::RolloutCompleted,
-    EventType::ApprovalNeeded,
-    EventType::OutlierFound,
-    EventType::CoverageGap,
-];
 
 const LINE_BYTES_MAX: usize = 500;
 
@@ -26,19 +17,6 @@ pub struct Event {
     pub details: Vec<String>,
     /// A JSON object with the fields of this type.
     pub data: Value,
-}
-
-/// The `type` of the JSON body.
-pub fn type_name(kind: EventType) -> &'static str {
-    match kind {
-        EventType::RolloutHalted => "rollout.halted",
-        EventType::RolloutCompleted => "rollout.completed",
-        EventType::ApprovalNeeded => "approval.needed",
-        EventType::OutlierFound => "outlier.found",
-        EventType::CoverageGap => "coverage.gap",
-        EventType::Test => "webhook.test",
-        EventType::Unspecified => "unknown",
-    }
 }
 
 /// Text from outside as one line of bounded length.

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
+use partition::control::Doc;
+use partition::ledger::{Fatal, View, put, table};
 use proto::api::{EventType, WebhookDeliveryState, WebhookFormat};
 use proto::store::{self, NotifierProgress, WebhookDelivery, Write};
 use state::ledger::unchanged;
 
 use super::event::Event;
-use crate::control::Doc;
-use crate::ledger::{Fatal, View, put, table};
 
 pub const WEBHOOKS_MAX: usize = 20;
 

@@ -1,5 +1,6 @@
 //! Rollout events, read from the control audit chain.
 
+use partition::ledger::{Fatal, entry, put, table};
 use proto::api::EventType;
 use proto::store::{self, NotifierProgress};
 use serde_json::json;
@@ -7,7 +8,6 @@ use serde_json::json;
 use super::Error;
 use super::event::{Event, one_line};
 use super::outbox::{self, Webhook};
-use crate::ledger::{Fatal, entry, put, table};
 use crate::local::Node;
 
 const SOURCE: &str = "audit";

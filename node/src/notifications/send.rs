@@ -5,6 +5,7 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use http::StatusCode;
+use partition::ledger::{delete_any, entry, now_ms, table};
 use proto::api::WebhookDeliveryState;
 use proto::store::{self, WebhookDelivery};
 use ring::hmac;
@@ -12,7 +13,6 @@ use ring::hmac;
 use super::Error;
 use super::event::one_line;
 use super::outbox::{self, Webhook, is_pending};
-use crate::ledger::{delete_any, entry, now_ms, table};
 use crate::local::Node;
 
 const TIMEOUT: Duration = Duration::from_secs(10);

@@ -4,10 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use control::controller::ask::{Credentials, Http};
 use http::{Request, Uri, header};
 use http_body_util::Full;
-
-use crate::controller::ask::{Credentials, Http};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 const RESPONSE_BYTES_MAX: usize = 64 << 10;

@@ -7,17 +7,17 @@ use fleet::telemetry::{DEFAULT_INTERVAL_MS, Silence, why_ignored, why_silent};
 use fleet::usage::Usage;
 use fleet::usage::components::{Kind, Rates};
 use fleet::value::Value;
+use partition::client::Query;
+use partition::client::agents::merged_effective;
+use partition::ledger::now_ms;
+use partition::{Partition, Usages};
 use proto::api::{self, NoUsageReason};
 use proto::store::Link;
 use proto::uid::Uid;
 use proto::wire::Encoded;
+use state::inventory::Row;
 
 use super::queries::live_series;
-use crate::client::Query;
-use crate::client::agents::merged_effective;
-use crate::inventory::Row;
-use crate::ledger::now_ms;
-use crate::partition::{Partition, Usages};
 
 /// Added to the export interval before an export counts as missing: the time to apply a config and start.
 const START_MS: u64 = 10_000;
@@ -30,7 +30,7 @@ pub struct Describe {
     pub in_full: bool,
 }
 
-crate::client::register!(Describe, "describe_usage");
+partition::client::register!(Describe, "describe_usage");
 
 impl Query for Describe {
     type Reply = Vec<(Uid, Encoded<api::AgentUsageDetail>)>;
@@ -95,7 +95,7 @@ impl Describe {
                 role: role.to_owned(),
                 current: live.map(|(_, current)| interval(current)),
                 history,
-                connection: crate::typed::connection(row.link).into(),
+                connection: control::typed::connection(row.link).into(),
                 ..Default::default()
             }),
             components: components.into_iter().map(component).collect(),

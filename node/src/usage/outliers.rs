@@ -5,14 +5,14 @@ use std::fmt;
 use std::sync::Arc;
 
 use fleet::usage::outliers::{Finding, GROUP_MIN, Profile, find};
+use partition::Partition;
+use partition::client::Query;
+use partition::ledger::now_ms;
 use proto::uid::Uid;
+use state::inventory::Row;
 
 use super::queries::{Scope, live_series};
-use crate::client::Query;
-use crate::inventory::Row;
-use crate::ledger::now_ms;
 use crate::local::Node;
-use crate::partition::Partition;
 
 /// An agent that uses much more of one resource than its peers at similar load.
 #[derive(Clone, Debug)]
@@ -27,7 +27,7 @@ pub struct Outlier {
 
 /// The outliers in a scope, highest ratio first.
 #[derive(Default)]
-pub(crate) struct Comparison {
+pub struct Comparison {
     pub outliers: Vec<Outlier>,
     pub compared: u64,
     /// Agents with current usage, but too little history or too few peers.
@@ -41,7 +41,7 @@ pub fn outliers(node: &Node) -> Vec<Outlier> {
 }
 
 /// The outliers among the agents in `scope`. Their peers come from the whole fleet.
-pub(crate) fn compare(node: &Node, scope: &Scope) -> Comparison {
+pub fn compare(node: &Node, scope: &Scope) -> Comparison {
     compare_members(
         node,
         &Members {
@@ -52,7 +52,7 @@ pub(crate) fn compare(node: &Node, scope: &Scope) -> Comparison {
 }
 
 /// In what one agent is an outlier.
-pub(crate) fn outliers_of(node: &Node, uid: Uid) -> Vec<Outlier> {
+pub fn outliers_of(node: &Node, uid: Uid) -> Vec<Outlier> {
     let Ok(Some((group, _))) = node.client_of(uid).query(&Identify(uid)) else {
         return Vec::new();
     };
@@ -163,7 +163,7 @@ struct Members {
     only: Option<Group>,
 }
 
-crate::client::register!(Members, "usage_profiles");
+partition::client::register!(Members, "usage_profiles");
 
 impl Query for Members {
     type Reply = (BTreeMap<Group, Vec<Member>>, u64);
@@ -198,7 +198,7 @@ impl Query for Members {
 #[derive(serde::Serialize, serde::Deserialize)]
 struct Identify(Uid);
 
-crate::client::register!(Identify, "identify");
+partition::client::register!(Identify, "identify");
 
 impl Query for Identify {
     type Reply = Option<(Group, String)>;

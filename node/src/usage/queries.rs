@@ -5,14 +5,13 @@ use std::collections::BinaryHeap;
 use fleet::selector::Selector;
 use fleet::usage::Usage;
 use fleet::usage::series::Series;
+use partition::client::Query;
+use partition::ledger::now_ms;
+use partition::{Partition, Usages};
 use proto::api::UsageMetric;
 use proto::store::Link;
 use proto::uid::Uid;
-
-use crate::client::Query;
-use crate::inventory::Row;
-use crate::ledger::now_ms;
-use crate::partition::{Partition, Usages};
+use state::inventory::Row;
 
 /// The agents that a request is about.
 #[derive(Default, Clone, serde::Serialize, serde::Deserialize)]
@@ -70,7 +69,7 @@ pub struct Ranked {
     pub without_usage: u64,
 }
 
-crate::client::register!(Top, "top_usage");
+partition::client::register!(Top, "top_usage");
 
 impl Query for Top {
     type Reply = Ranked;

@@ -1,22 +1,9 @@
 //! A group's state as a stream for somebody else to keep, and what such a stream is of.
 
-use std::io::{Read, Write};
+use std::io::Write;
 
-use super::{Contents, Reader, write};
-use crate::{Fatal, Group, GroupId, StateMachine};
-
-/// What an exported stream is of.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Exported {
-    /// Which group.
-    pub group: GroupId,
-    /// Index of the last entry that was applied to it.
-    pub applied: u64,
-    /// Format of the machine that wrote it.
-    pub format: u32,
-    /// So many keys.
-    pub rows: u64,
-}
+use super::{Contents, write};
+use crate::{Fatal, Group, StateMachine};
 
 impl<M: StateMachine> Group<M> {
     /// Writes everything that is applied here now, as [`crate::Store::seed`] reads it. Blocks while `sink` does; what is
@@ -38,28 +25,4 @@ impl<M: StateMachine> Group<M> {
         };
         write(sink, &contents, view.everything())
     }
-}
-
-/// Reads an exported stream to its end, and says what it is of. Nothing is kept.
-///
-/// # Errors
-/// It is not one, it was cut short or altered, or it cannot be read.
-pub fn check_export(stream: impl Read) -> Result<Exported, Fatal> {
-    let mut reader = Reader::new(stream)?;
-    let mut rows = 0;
-    while let Some(block) = reader.block()? {
-        rows += block.len() as u64;
-    }
-    exported(reader.contents(), rows)
-}
-
-pub(super) fn exported(contents: &Contents, rows: u64) -> Result<Exported, Fatal> {
-    let last = contents.meta.last_log_id.as_ref();
-    let last = last.ok_or_else(|| Fatal::new("nothing was applied to it"))?;
-    Ok(Exported {
-        group: contents.group,
-        applied: last.index,
-        format: contents.sm_format,
-        rows,
-    })
 }

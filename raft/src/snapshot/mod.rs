@@ -1,9 +1,6 @@
-//! Snapshots: the state of a group as a stream that no engine and no software version owns.
+//! Snapshots: a group's state as a stream in the format of [`snapshot_format`].
 //!
-//! A backup is one such stream of each group; [`crate::Store::seed`] makes one the state of an empty store. The stream is magic, then records of
-//! `kind u8, length u32 le, crc32c u32 le, payload`: one header, blocks, one trailer. A block is
-//! zstd of rows `key length u32 le, value length u32 le, key, value`, keys ascending over the
-//! whole stream, with their table in front. The trailer is blake3 of all bytes before it.
+//! A backup holds one such stream for each group; [`crate::Store::seed`] loads one into an empty store.
 //!
 //! Invariants: what does not verify to the last byte is not a snapshot; the shelf holds at most
 //! one per group, the newest built or installed.
@@ -12,27 +9,33 @@ mod export;
 mod read;
 mod seed;
 mod shelf;
-mod write;
 
-pub use export::{Exported, check_export};
-pub(crate) use read::{Bytes, Reader, verify, verify_digest};
+use std::io::{Read, Write};
+
+use prost::Message;
+use snapshot_format::Reader;
+
+pub(crate) use read::{Bytes, verify, verify_digest};
 pub(crate) use shelf::{Shelf, remove_files};
-pub(crate) use write::write;
 
 use crate::stored::{self, SnapshotHeader};
 use crate::types::SnapshotMeta;
-use crate::{Fatal, GroupId};
+use crate::{Fatal, GroupId, Row};
 
-const MAGIC: &[u8; 8] = b"MUSTSNAP";
-const HEADER: u8 = 1;
-const BLOCK: u8 = 2;
-const TRAILER: u8 = 3;
-/// Rows gathered into one block, in bytes before compression.
-const BLOCK_BYTES: usize = 1 << 20;
-/// Longest payload and longest block accepted, in bytes: a block holds at least one row.
-const RECORD_BYTES_MAX: usize = 64 << 20;
-/// zstd level: the disk is not the limit, the processor is.
-const LEVEL: i32 = 1;
+/// Reads a stream's header, and returns the reader of its rows.
+pub(crate) fn open<R: Read>(source: R) -> Result<(Reader<R>, Contents), Fatal> {
+    let reader = Reader::new(source)?;
+    let contents = Contents::decode(reader.header())?;
+    Ok((reader, contents))
+}
+
+fn write(
+    sink: impl Write,
+    contents: &Contents,
+    rows: impl IntoIterator<Item = Result<Row, Fatal>>,
+) -> Result<(), Fatal> {
+    snapshot_format::write(sink, &contents.header().encode_to_vec(), rows)
+}
 
 /// What a snapshot is of, from its header.
 #[derive(Clone, Debug, PartialEq)]
@@ -101,12 +104,12 @@ mod tests {
     }
 
     fn read_all(bytes: &[u8]) -> Result<(Contents, usize), Fatal> {
-        let mut reader = Reader::new(bytes)?;
+        let (mut reader, contents) = open(bytes)?;
         let mut rows = 0;
         while let Some(block) = reader.block()? {
             rows += block.len();
         }
-        Ok((reader.contents().clone(), rows))
+        Ok((contents, rows))
     }
 
     #[test]
@@ -149,7 +152,7 @@ mod tests {
             81, 94, 70,
         ];
         let bytes = [&stream(0)[..55], &block, &trailer].concat();
-        let mut reader = Reader::new(bytes.as_slice()).unwrap();
+        let (mut reader, _) = open(bytes.as_slice()).unwrap();
         let rows = [("\u{1}a", "one"), ("\u{2}", "")];
         let rows = rows.map(|(key, value)| (key.as_bytes().to_vec(), value.as_bytes().to_vec()));
         assert_eq!(reader.block().unwrap(), Some(rows.to_vec()));

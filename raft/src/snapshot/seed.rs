@@ -10,8 +10,9 @@ use std::time::SystemTime;
 use prost::Message;
 use rocksdb::WriteBatch;
 
-use super::export::exported;
-use super::{Contents, Exported, Reader};
+use snapshot_format::Summary;
+
+use super::{Contents, open};
 use crate::store::keys::{self, Kind};
 use crate::stored::{self, Applied};
 use crate::types::{LeaderId, Membership, StoredMembership, Vote, log_id};
@@ -31,15 +32,14 @@ impl Store {
     /// # Errors
     /// The store has something of the group already, the stream is of another one, is cut short or altered, or the
     /// database failed.
-    pub fn seed(&self, group: GroupId, node: NodeId, stream: impl Read) -> Result<Exported, Fatal> {
+    pub fn seed(&self, group: GroupId, node: NodeId, stream: impl Read) -> Result<Summary, Fatal> {
         let db = &self.shared.db;
         let records = crate::store::records(db, group)?;
         let untouched = records.last.is_none() && records.vote.is_none();
         if !untouched || db.applied(group)? != Applied::default() {
             return Err(Fatal::new(format!("the store has something of {group}")));
         }
-        let mut reader = Reader::new(stream)?;
-        let contents = reader.contents().clone();
+        let (mut reader, contents) = open(stream)?;
         if contents.group != group {
             let found = contents.group;
             return Err(Fatal::new(format!("it is of {found}, not of {group}")));
@@ -56,7 +56,7 @@ impl Store {
             self.shared.stop.write(&db.engine, batch)?;
         }
         self.begin(group, node, &begins)?;
-        exported(&contents, rows)
+        Ok(Summary::new(reader.header(), rows)?)
     }
 
     /// The state, and the log that begins after it.
@@ -110,7 +110,7 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
-    use crate::{Batch, Group, GroupConfig, Role, StateMachine, StoreConfig, View, check_export};
+    use crate::{Batch, Group, GroupConfig, Role, StateMachine, StoreConfig, View};
 
     const GROUP: GroupId = GroupId(7);
 
@@ -170,7 +170,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::open(dir.path(), StoreConfig::default()).unwrap();
         let seeded = store.seed(GROUP, NodeId(5), bytes.as_slice()).unwrap();
-        assert_eq!(check_export(bytes.as_slice()).unwrap(), seeded);
+        assert_eq!(snapshot_format::verify(bytes.as_slice()).unwrap(), seeded);
         let group = start(&store, 5).await;
         assert_eq!(entries(&group), [b"one", b"two"]);
         let led = *group.leadership().borrow();
@@ -203,7 +203,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::open(dir.path(), StoreConfig::default()).unwrap();
         let cut = &bytes[..bytes.len() - 1];
-        assert!(check_export(cut).is_err());
+        assert!(snapshot_format::verify(cut).is_err());
         assert!(store.seed(GROUP, NodeId(1), cut).is_err());
         let group = start(&store, 1).await;
         assert_eq!(entries(&group), Vec::<Vec<u8>>::new());

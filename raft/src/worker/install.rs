@@ -8,7 +8,7 @@ use std::sync::{Arc, PoisonError};
 use rocksdb::WriteBatch;
 
 use super::Core;
-use crate::snapshot::{self, Bytes, Contents, Reader};
+use crate::snapshot::{self, Bytes, Contents};
 use crate::store::{Shared, keys};
 use crate::stored::Applied;
 use crate::types::SnapshotMeta;
@@ -68,7 +68,7 @@ impl<M: StateMachine> Core<M> {
         let space = next.space(self.group);
         remove(&self.store, self.group, next.generation)?;
         let family = self.store.db.family(keys::STATE);
-        let mut reader = Reader::new(Bytes::new(source))?;
+        let (mut reader, _) = snapshot::open(Bytes::new(source))?;
         while let Some(rows) = reader.block()? {
             let mut batch = WriteBatch::default();
             for (name, value) in rows {

@@ -19,7 +19,7 @@ use tokio_stream::wrappers::TcpListenerStream;
 use tonic::{Request, Response, Streaming};
 
 use super::*;
-use crate::cluster::{Cluster, Config, Wires};
+use crate::peers::{Cluster, Config, Wires};
 
 const GROUP: GroupId = GroupId(3);
 

@@ -1,0 +1,210 @@
+//! Which agents a query is about.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use control::drift::{KINDS, Norms};
+use fleet::program::Condition;
+use fleet::selector::Selector;
+use fleet::versions::is_unvalidated;
+use partition::is_failing;
+use proto::store::Link;
+use state::catalog::{Catalog, Cohort, FLAGS, Selection};
+use tonic::Status;
+
+use crate::{Api, selector};
+
+/// Names of connections, health and delivery states.
+const STATES: [&str; 22] = [
+    "connected",
+    "lost",
+    "left",
+    "absent",
+    "healthy",
+    "unhealthy",
+    "unassigned",
+    "unowned",
+    "pending pickup",
+    "not reached",
+    "applying",
+    "soaking",
+    "converged",
+    "unchanged",
+    "failed",
+    "failing",
+    "rolled back",
+    "refused",
+    "no answer",
+    "drifted",
+    "pinned",
+    "stopped",
+];
+
+/// The condition of an agent whose build was not there when its revision was rolled out.
+const UNVALIDATED: &str = "unvalidated version";
+
+/// By family, its revisions with the collector versions that each was rolled out to.
+type Validated = BTreeMap<String, Vec<(u64, BTreeSet<String>)>>;
+
+/// Behind a kind of drift: `content drift`.
+pub(super) const DRIFT: &str = " drift";
+
+/// Behind an alias, serde does not try to borrow it from the input.
+type Name = &'static str;
+
+/// What a listing asks for.
+#[derive(Clone, serde::Serialize, serde::Deserialize)]
+pub(super) struct Filter {
+    selector: Option<Selector>,
+    text: String,
+    state: String,
+    /// Only agents with this kind of drift.
+    #[serde(with = "state::wire")]
+    drift: Option<Name>,
+    /// Only agents under this condition.
+    #[serde(with = "state::wire")]
+    condition: Option<Name>,
+    /// Filled for [`UNVALIDATED`] only.
+    #[serde(default)]
+    validated: Validated,
+    /// Only agents with this folded error; empty: any.
+    error: String,
+    /// Only agents that this family owns; empty: any.
+    family: String,
+}
+
+impl Api {
+    /// As [`Filter::new`], and also for the condition that only the control group can decide.
+    pub(super) fn filter(&self, selector: &str, text: &str, state: &str) -> Result<Filter, Status> {
+        if state != UNVALIDATED {
+            return Filter::new(selector, text, state);
+        }
+        let mut validated = Validated::new();
+        for ((family, number), revision) in &self.node.control.read().revisions {
+            let versions = &revision.value.versions;
+            if !versions.is_empty() {
+                let of_family = validated.entry(family.clone()).or_default();
+                of_family.push((*number, versions.iter().cloned().collect()));
+            }
+        }
+        Ok(Filter {
+            // A node of an older release ignores `validated`, and then finds no agent instead of all.
+            condition: Some(UNVALIDATED),
+            validated,
+            ..Filter::new(selector, text, "")?
+        })
+    }
+}
+
+/// The name of a state as the CLI shows it. Responses have enum values, such as `AGENT_STATE_NOT_REACHED`.
+fn plain(state: &str) -> String {
+    let enums = [
+        ("AGENT_STATE_", ""),
+        ("CONNECTION_", ""),
+        ("DRIFT_KIND_", DRIFT),
+    ];
+    let name = enums.into_iter().find_map(|(prefix, suffix)| {
+        Some(state.strip_prefix(prefix)?.to_lowercase().replace('_', " ") + suffix)
+    });
+    name.unwrap_or_else(|| state.to_owned())
+}
+
+impl Filter {
+    pub(super) fn new(selector_text: &str, text: &str, given: &str) -> Result<Self, Status> {
+        let state = plain(given);
+        let state = state.as_str();
+        let kind = state.strip_suffix(DRIFT);
+        let drift = kind.and_then(|kind| KINDS.into_iter().find(|known| *known == kind));
+        let conditions = || Condition::NAMES.into_iter().chain(FLAGS);
+        let condition = conditions().find(|known| *known == state);
+        let is_other = drift.is_some() || condition.is_some();
+        if !given.is_empty() && !is_other && !STATES.contains(&state) {
+            let drifts = KINDS.map(|kind| format!("{kind}{DRIFT}"));
+            return Err(Status::invalid_argument(format!(
+                "there is no state `{given}`: use one of {}, {}, {UNVALIDATED}, {}",
+                STATES.join(", "),
+                conditions().collect::<Vec<_>>().join(", "),
+                drifts.join(", ")
+            )));
+        }
+        Ok(Filter {
+            selector: selector(selector_text)?,
+            text: text.to_owned(),
+            state: if is_other { "" } else { state }.to_owned(),
+            drift,
+            condition,
+            validated: Validated::new(),
+            error: String::new(),
+            family: String::new(),
+        })
+    }
+
+    pub(super) fn with_family(self, family: &str) -> Self {
+        Filter {
+            family: family.to_owned(),
+            ..self
+        }
+    }
+
+    pub(super) fn with_error(self, error: &str) -> Self {
+        Filter {
+            error: error.to_owned(),
+            ..self
+        }
+    }
+
+    pub(super) fn is_everybody(&self) -> bool {
+        let words = [&self.text, &self.state, &self.error, &self.family]
+            .iter()
+            .all(|word| word.is_empty());
+        let others = self.drift.is_none() && self.condition.is_none();
+        words && self.selector.is_none() && others
+    }
+
+    pub(super) fn select<'a>(&self, catalog: &'a Catalog, norms: &Norms) -> Selection<'a> {
+        let selection = catalog.select(|cohort| self.admits(cohort, norms));
+        let selection = match &self.selector {
+            Some(selector) => selection.matching(selector),
+            None => selection,
+        };
+        selection.containing(&self.text)
+    }
+
+    fn admits(&self, cohort: Cohort<'_>, norms: &Norms) -> bool {
+        let status = cohort.status;
+        (self.family.is_empty() || status.family() == self.family)
+            && (self.error.is_empty() || cohort.folded_error == self.error)
+            && (self.state.is_empty() || is_in(cohort, &self.state))
+            && self.condition.is_none_or(|name| match name {
+                UNVALIDATED => self.is_unvalidated(cohort),
+                name => status.conditions.contains(&name),
+            })
+            && self
+                .drift
+                .is_none_or(|kind| status.drift(norms).any(|has| has == kind))
+    }
+
+    fn is_unvalidated(&self, Cohort { status, .. }: Cohort<'_>) -> bool {
+        let revision = status.owner.as_ref().map(|owner| owner.revision);
+        let mut revisions = self.validated.get(status.family()).into_iter().flatten();
+        revisions.any(|(number, versions)| {
+            Some(*number) == revision && is_unvalidated(&status.version, versions)
+        })
+    }
+}
+
+/// Whether the agents are in one of [`STATES`].
+fn is_in(Cohort { status, state, .. }: Cohort<'_>, wanted: &str) -> bool {
+    match wanted {
+        "connected" => status.link == Link::Connected,
+        "lost" => status.link == Link::Lost,
+        "left" => status.link == Link::Left,
+        "absent" => status.link != Link::Connected,
+        "healthy" => status.counts_as_healthy(),
+        "unhealthy" => status.counts_as_unhealthy(),
+        "unowned" => status.owner.is_none(),
+        "failing" => is_failing(state),
+        // Older releases send these as a state.
+        flag if FLAGS.contains(&flag) => status.conditions.contains(&flag),
+        other => state == other,
+    }
+}

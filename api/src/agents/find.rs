@@ -1,0 +1,243 @@
+//! Resolves uids, names and selectors to agents.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use control::drift::Norms;
+use partition::Partition;
+use partition::client::agents::GetRow;
+use partition::client::{Located, Query, Unreadable, track};
+use proto::store::Link;
+use proto::uid::Uid;
+use tonic::Status;
+
+use super::filter::Filter;
+use crate::Api;
+
+/// How well an agent fits a name. The fields are in order of importance.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
+struct Fit {
+    by_name: bool,
+    connected: bool,
+    /// A pod that was replaced without a goodbye is silent for a while before it counts as lost.
+    reporting: bool,
+}
+
+/// Agents with this name or uid prefix.
+#[derive(serde::Serialize, serde::Deserialize)]
+struct Named(String);
+
+partition::client::register!(Named, "named");
+
+impl Query for Named {
+    type Reply = Vec<(Fit, Uid)>;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        let mut found = Vec::new();
+        let catalog = partition.catalog();
+        let is_connected = catalog.by_class(|cohort| cohort.status.link == Link::Connected);
+        let may_be_uid = self
+            .0
+            .bytes()
+            .all(|byte| byte.is_ascii_hexdigit() || byte == b'-');
+        for (table, slots) in catalog.select(|_| true).tables() {
+            let names = table.names();
+            for &slot in slots {
+                let by_name = names.is_some_and(|names| names.value(slot) == self.0);
+                if by_name || may_be_uid && table.uid(slot).text().starts_with(self.0.as_bytes()) {
+                    found.push((
+                        table.uid(slot),
+                        by_name,
+                        by_name && is_connected[table.class(slot).index()],
+                    ));
+                }
+            }
+        }
+        drop(catalog);
+        let fit = |(uid, by_name, connected)| {
+            let reporting = connected && partition.silent(&[uid]).is_empty();
+            (
+                Fit {
+                    by_name,
+                    connected,
+                    reporting,
+                },
+                uid,
+            )
+        };
+        found.into_iter().map(fit).collect()
+    }
+}
+
+/// The matching agents with the versions of their records, in uid order.
+#[derive(serde::Serialize, serde::Deserialize)]
+struct Matching(Filter, Norms);
+
+partition::client::register!(Matching, "matching");
+
+impl Query for Matching {
+    type Reply = Vec<(Uid, u64)>;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        let catalog = partition.catalog();
+        let selection = self.0.select(&catalog, &self.1);
+        let tables = selection.tables();
+        let found = tables.flat_map(|(table, slots)| {
+            slots
+                .iter()
+                .map(|slot| (table.uid(*slot), table.version(*slot)))
+        });
+        let mut found: Vec<_> = found.collect();
+        found.sort_unstable();
+        found
+    }
+}
+
+impl Api {
+    /// A uid, or a prefix or name that names one agent only. A name shared with absent agents means the one present.
+    pub(crate) fn find(&self, text: &str) -> Result<Located, Status> {
+        self.find_each(&[text.to_owned()]).remove(0)
+    }
+
+    /// As [`Api::find`], but while partitions are missing a reporting agent of that name will do.
+    pub(crate) fn find_to_read(&self, text: &str) -> Result<Located, Status> {
+        self.search(&[text.to_owned()], true).remove(0)
+    }
+
+    /// As [`Api::find`] for each text, in one round trip for the names and one for the uids.
+    pub(super) fn find_each(&self, texts: &[String]) -> Vec<Result<Located, Status>> {
+        let found = self.search(texts, false);
+        if self.node.layout().regions().len() <= 1 {
+            return found;
+        }
+        let layout = self.node.layout();
+        let records = |(_, uid): &Located| {
+            let uid = *uid;
+            layout.candidates(uid).map(move |at| (at, GetRow(uid)))
+        };
+        let queries: Vec<_> = found.iter().flatten().flat_map(records).collect();
+        let (rows, _) = track(|| self.node.scatter(&queries));
+        let mut tokens: BTreeMap<Uid, BTreeSet<String>> = BTreeMap::new();
+        for row in rows.into_iter().flatten().flatten() {
+            if row.link == Link::Connected {
+                tokens
+                    .entry(row.uid)
+                    .or_default()
+                    .insert(row.token.to_string());
+            }
+        }
+        // A uid is bound to its token only within a region.
+        let unambiguous = |agent: Located| match tokens.get(&agent.1) {
+            Some(tokens) if tokens.len() > 1 => Err(Status::failed_precondition(format!(
+                "agent {} is connected in several regions, with the tokens {tokens:?}: revoke the wrong one, or use a selector with `label:muster.region`",
+                agent.1
+            ))),
+            _ => Ok(agent),
+        };
+        found
+            .into_iter()
+            .map(|agent| agent.and_then(unambiguous))
+            .collect()
+    }
+
+    fn search(&self, texts: &[String], to_read: bool) -> Vec<Result<Located, Status>> {
+        let uids: Vec<Uid> = texts.iter().filter_map(|text| text.parse().ok()).collect();
+        let mut located = self.node.locate(&uids).into_iter();
+        let partitions = self.node.layout().partitions();
+        let names = texts
+            .iter()
+            .filter(|text| !text.is_empty() && text.parse::<Uid>().is_err());
+        let queries: Vec<_> = names
+            .flat_map(|name| partitions.clone().map(|at| (at, Named(name.clone()))))
+            .collect();
+        let (replies, missed) = track(|| self.node.scatter(&queries));
+        let mut replies = replies.into_iter();
+        let find = |text: &String| {
+            if let Some(agent) = text.parse::<Uid>().ok().and_then(|_| located.next()) {
+                return Ok(agent);
+            }
+            if text.is_empty() {
+                return Err(Status::invalid_argument(
+                    "no agent specified: provide a UID, UID prefix or host name",
+                ));
+            }
+            let mut ranked = Vec::new();
+            for (at, reply) in partitions.clone().zip(replies.by_ref()) {
+                ranked.extend(
+                    reply
+                        .into_iter()
+                        .flatten()
+                        .map(|(fit, uid)| (fit, (at, uid))),
+                );
+            }
+            // A partition that does not respond may have another agent of that name.
+            let will_do = to_read && ranked.iter().any(|(fit, _)| fit.reporting);
+            if !missed.missing.is_empty() && !will_do {
+                return Err(Unreadable::of(&self.node, missed.missing.clone()).into());
+            }
+            self.best(text, ranked)
+        };
+        texts.iter().map(find).collect()
+    }
+
+    fn best(&self, text: &str, ranked: Vec<(Fit, Located)>) -> Result<Located, Status> {
+        let best = ranked.iter().map(|(fit, _)| *fit).max();
+        let best = ranked.into_iter().filter(|(fit, _)| Some(*fit) == best);
+        match best.map(|(_, agent)| agent).collect::<Vec<_>>().as_slice() {
+            [] => Err(Status::not_found(format!(
+                "there is no agent `{text}`: list them with `muster agents list`"
+            ))),
+            [agent] => Ok(*agent),
+            // One agent that has reported to several regions.
+            [(_, uid), rest @ ..] if rest.iter().all(|(_, other)| other == uid) => {
+                Ok((self.node.client_of(*uid).index, *uid))
+            }
+            several => {
+                let several: Vec<String> = several
+                    .iter()
+                    .take(3)
+                    .map(|(_, uid)| uid.to_string())
+                    .collect();
+                Err(Status::failed_precondition(format!(
+                    "`{text}` matches several agents, e.g. {}: use a UID",
+                    several.join(", ")
+                )))
+            }
+        }
+    }
+
+    /// The matching agents, with the versions of their records.
+    pub(super) fn versions(&self, filter: Filter) -> Result<Vec<(Located, u64)>, Unreadable> {
+        let replies = self.node.complete(|| {
+            self.node
+                .gather_each(&Matching(filter, control::drift::norms(&self.node)))
+        })?;
+        let mut found = Vec::new();
+        for (at, reply) in replies.into_iter().enumerate() {
+            found.extend(
+                reply
+                    .into_iter()
+                    .flatten()
+                    .map(|(uid, version)| ((at, uid), version)),
+            );
+        }
+        Ok(found)
+    }
+
+    /// The agents that an operator means: these uids, or those that match.
+    pub(crate) fn chosen(
+        &self,
+        uids: &[String],
+        selector_text: &str,
+    ) -> Result<Vec<Located>, Status> {
+        if uids.is_empty() && selector_text.trim().is_empty() {
+            return Err(Status::invalid_argument(
+                "no agents specified: provide UIDs or a selector (`*` for all)",
+            ));
+        }
+        if !uids.is_empty() {
+            return self.find_each(uids).into_iter().collect();
+        }
+        let matching = self.versions(Filter::new(selector_text, "", "")?)?;
+        Ok(matching.into_iter().map(|(uid, _)| uid).collect())
+    }
+}

@@ -1,0 +1,244 @@
+//! The catalog at a past time and the difference between two times, in pages.
+
+use partition::Partition;
+use partition::client::Query;
+use partition::ledger::now_ms;
+use proto::api::{self, CatalogChangeKind, CatalogEntry, Registration};
+use proto::uid::Uid;
+use tonic::Status;
+
+use super::queries::{Key, Select};
+use crate::cursor::{self, Cursor, PAGE_MAX, Position};
+use crate::details::bad_field;
+use crate::{Api, selector};
+
+const PAGE_DEFAULT: usize = 100;
+/// Histories that one call reads.
+const EXAMINED_MAX: usize = 10_000;
+
+/// Histories that are read in one round trip.
+const REPLAY_BATCH: usize = 1_000;
+
+/// One page of a walk through the catalog.
+struct Walk<'a> {
+    list: &'a str,
+    selector: &'a str,
+    /// Ascending. A time in the future means now.
+    times_ms: Vec<u64>,
+    page_size: u32,
+    page_token: &'a str,
+}
+
+struct Page<T> {
+    items: Vec<T>,
+    times_ms: Vec<u64>,
+    next_token: String,
+}
+
+#[derive(serde::Serialize, serde::Deserialize)]
+struct HistoryFrom;
+
+partition::client::register!(HistoryFrom, "history_from");
+
+impl Query for HistoryFrom {
+    type Reply = u64;
+
+    fn run(&self, partition: &Partition) -> u64 {
+        partition.kept_from_ms()
+    }
+}
+
+impl Api {
+    pub(crate) fn catalog(
+        &self,
+        request: &api::ListCatalogRequest,
+    ) -> Result<api::ListCatalogResponse, Status> {
+        let walk = Walk {
+            list: "catalog",
+            selector: &request.selector,
+            times_ms: vec![required("at_ms", request.at_ms)?],
+            page_size: request.page_size,
+            page_token: &request.page_token,
+        };
+        let page = self.walk(&walk, |mut entries| {
+            let listed =
+                |entry: &CatalogEntry| request.include_unregistered || !is_unregistered(entry);
+            entries.pop().filter(listed)
+        })?;
+        Ok(api::ListCatalogResponse {
+            at_ms: page.times_ms[0],
+            entries: page.items,
+            next_page_token: page.next_token,
+            history_from_ms: self.node.gather(&HistoryFrom).max().unwrap_or(0),
+        })
+    }
+
+    pub(crate) fn catalog_changes(
+        &self,
+        request: &api::DiffCatalogRequest,
+    ) -> Result<api::DiffCatalogResponse, Status> {
+        let from_ms = required("from_ms", request.from_ms)?;
+        let to_ms = if request.to_ms == 0 {
+            u64::MAX
+        } else {
+            request.to_ms
+        };
+        if to_ms < from_ms {
+            let message = "the first time is later than the second: swap them".to_owned();
+            return Err(bad_field("to_ms", "INVALID_TIME_RANGE", message));
+        }
+        let walk = Walk {
+            list: "catalog changes",
+            selector: &request.selector,
+            times_ms: vec![from_ms, to_ms],
+            page_size: request.page_size,
+            page_token: &request.page_token,
+        };
+        let page = self.walk(&walk, |entries| {
+            let [before, after] = <[CatalogEntry; 2]>::try_from(entries).ok()?;
+            let kinds = changes(&before, &after);
+            (!kinds.is_empty()).then(|| api::CatalogChange {
+                kinds: kinds.into_iter().map(i32::from).collect(),
+                before: Some(before),
+                after: Some(after),
+            })
+        })?;
+        Ok(api::DiffCatalogResponse {
+            from_ms: page.times_ms[0],
+            to_ms: page.times_ms[1],
+            changes: page.items,
+            next_page_token: page.next_token,
+            history_from_ms: self.node.gather(&HistoryFrom).max().unwrap_or(0),
+        })
+    }
+
+    /// Replays agents in order until `item` has filled the page, or [`EXAMINED_MAX`] have been read.
+    fn walk<T>(
+        &self,
+        walk: &Walk<'_>,
+        item: impl Fn(Vec<CatalogEntry>) -> Option<T>,
+    ) -> Result<Page<T>, Status> {
+        let selector = selector(walk.selector)?;
+        let cursor = Cursor::new(&[walk.list, walk.selector, &format!("{:?}", walk.times_ms)]);
+        // The token carries the times, so that "now" is the same on every page.
+        let (times_ms, mut after): (Vec<u64>, Option<Key>) =
+            match cursor.position(walk.page_token)? {
+                None => (
+                    walk.times_ms
+                        .iter()
+                        .map(|at_ms| now_ms().min(*at_ms))
+                        .collect(),
+                    None,
+                ),
+                Some(position) => {
+                    let key = position.text.zip(Uid::from_wire(&position.uid).ok());
+                    if key.is_none() || position.numbers.len() != walk.times_ms.len() {
+                        return Err(cursor::invalid(walk.page_token));
+                    }
+                    (position.numbers, key)
+                }
+            };
+        let size = match walk.page_size as usize {
+            0 => PAGE_DEFAULT,
+            size => size.min(PAGE_MAX),
+        };
+        let (mut items, mut remaining) = (Vec::new(), 0);
+        // The first batch usually fills a page of the catalog, and costs far less to select.
+        for limit in [size, EXAMINED_MAX - size] {
+            let keys;
+            (keys, remaining) = self.select(&Select {
+                selector: selector.clone(),
+                forgotten_after_ms: times_ms[0],
+                after: after.clone(),
+                limit,
+            })?;
+
+            'batches: for batch in keys.chunks(REPLAY_BATCH) {
+                let agents: Vec<_> = batch.iter().map(|((_, uid), at)| (*at, *uid)).collect();
+                for ((key, _), entries) in batch.iter().zip(self.entries_at(&agents, &times_ms)?) {
+                    items.extend(item(entries));
+                    after = Some(key.clone());
+                    remaining -= 1;
+                    if items.len() == size {
+                        break 'batches;
+                    }
+                }
+            }
+            if items.len() == size || remaining == 0 {
+                break;
+            }
+        }
+        let next = after.filter(|_| remaining > 0).map(|(name, uid)| {
+            cursor.token(&Position {
+                numbers: times_ms.clone(),
+                text: Some(name),
+                uid: uid.as_bytes().to_vec(),
+            })
+        });
+        Ok(Page {
+            items,
+            times_ms,
+            next_token: next.unwrap_or_default(),
+        })
+    }
+}
+
+fn required(field: &str, at_ms: u64) -> Result<u64, Status> {
+    let message =
+        || format!("no time specified: set {field}, in milliseconds since the Unix epoch");
+    (at_ms != 0)
+        .then_some(at_ms)
+        .ok_or_else(|| bad_field(field, "TIME_REQUIRED", message()))
+}
+
+fn is_unregistered(entry: &CatalogEntry) -> bool {
+    matches!(
+        entry.registration(),
+        Registration::NotYet | Registration::Forgotten
+    )
+}
+
+fn changes(before: &CatalogEntry, after: &CatalogEntry) -> Vec<CatalogChangeKind> {
+    if [before, after]
+        .iter()
+        .any(|entry| entry.registration() == Registration::Unknown)
+    {
+        return vec![CatalogChangeKind::Unknown];
+    }
+    let (old, new) = match (
+        before.agent.as_ref().filter(|_| !is_unregistered(before)),
+        after.agent.as_ref().filter(|_| !is_unregistered(after)),
+    ) {
+        (None, None) => return vec![],
+        (None, Some(_)) => return vec![CatalogChangeKind::Added],
+        (Some(_), None) => return vec![CatalogChangeKind::Removed],
+        (Some(old), Some(new)) => (old, new),
+    };
+    let config = |agent: &api::AgentAt| {
+        (
+            agent.family.clone(),
+            agent.role.clone(),
+            agent.revision,
+            agent.delivery_hash.clone(),
+        )
+    };
+    let known_and_different =
+        |old: &str, new: &str| !old.is_empty() && !new.is_empty() && old != new;
+    let differences = [
+        (CatalogChangeKind::Config, config(old) != config(new)),
+        (CatalogChangeKind::State, old.state != new.state),
+        (
+            CatalogChangeKind::Version,
+            known_and_different(&before.version, &after.version),
+        ),
+        (
+            CatalogChangeKind::Health,
+            known_and_different(&old.health, &new.health),
+        ),
+        (CatalogChangeKind::Connection, old.link != new.link),
+    ];
+    differences
+        .into_iter()
+        .filter_map(|(kind, differs)| differs.then_some(kind))
+        .collect()
+}

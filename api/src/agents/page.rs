@@ -1,0 +1,365 @@
+//! One page of agents: each partition finds its first few after a position, and those are merged.
+
+use std::borrow::Cow;
+use std::cmp::Ordering;
+
+use control::drift::Norms;
+use control::typed;
+use fleet::bucket::Bucket;
+use fleet::redact::redact_text;
+use fleet::selector::Facts;
+use partition::Partition;
+use partition::client::Query;
+use partition::client::agents::GetRow;
+use proto::uid::Uid;
+use proto::{api, store};
+use state::catalog::{Cohort, Selection};
+use tonic::Status;
+
+use super::filter::Filter;
+use super::show::{Describe, Described, link_word};
+use super::top::Top;
+use crate::Api;
+use crate::cursor::{self, Cursor, PAGE_MAX, Position};
+use crate::rollouts::ABSENT;
+
+const PAGE: usize = 100;
+const ATTRIBUTES_MAX: usize = 32;
+
+/// What can be sorted by besides attributes.
+const COLUMNS: [&str; 8] = [
+    "", "name", "version", "state", "link", "family", "health", "seen",
+];
+
+/// A number, then a text.
+type Key<'a> = (u64, Cow<'a, str>);
+
+/// An agent's place in the list. The uid breaks ties.
+type Rank<'a> = (Key<'a>, Uid);
+
+/// The key of a column that depends on the agent's class alone.
+fn class_key(by: &str) -> Option<fn(Cohort<'_>) -> (u64, String)> {
+    Some(match by {
+        "version" => |cohort| (0, cohort.status.version.to_string()),
+        "state" => |cohort| (0, cohort.state.to_owned()),
+        "link" => |cohort| (0, link_word(cohort.status.link).to_owned()),
+        "family" => |cohort| {
+            let owner = cohort.status.owner.as_ref();
+            let text = owner.map(|o| format!("{}\0{}\0{:020}", o.family, o.role, o.revision));
+            (0, text.unwrap_or_default())
+        },
+        // The exact time changes with every check-in, so pages would skip and repeat agents.
+        "seen" => |cohort| (cohort.silent.into(), String::new()),
+        "health" => |cohort| (cohort.status.counts_as_healthy().into(), String::new()),
+        _ => return None,
+    })
+}
+
+/// Asks for the first `size` matching agents after a position.
+#[derive(serde::Serialize, serde::Deserialize)]
+struct Scan {
+    filter: Filter,
+    norms: Norms,
+    /// Only the members of a rollout in one bucket, or in any if that is empty.
+    members: Option<(store::Rollout, String)>,
+    by: String,
+    descending: bool,
+    after: Option<Rank<'static>>,
+    size: usize,
+}
+
+#[derive(Default, serde::Serialize, serde::Deserialize)]
+struct Scanned {
+    first: Vec<Rank<'static>>,
+    total: u64,
+    /// Matching agents after the position.
+    remaining: usize,
+    /// Some agent has the attribute to sort by.
+    has_key: bool,
+}
+
+partition::client::register!(Scan, "scan");
+
+impl Query for Scan {
+    type Reply = Scanned;
+
+    fn run(&self, partition: &Partition) -> Scanned {
+        let members = self
+            .members
+            .as_ref()
+            .map(|(rollout, bucket)| match bucket.as_str() {
+                ABSENT => partition.absent(&rollout.id),
+                _ => partition
+                    .members_in(rollout, |other| bucket.is_empty() || other.name() == bucket),
+            });
+        let catalog = partition.catalog();
+        let selection = self.filter.select(&catalog, &self.norms);
+        let (selection, unknown) = match members {
+            Some(members) => selection.among(&members),
+            None => (selection, vec![]),
+        };
+        let class_keys = class_key(&self.by).map(|key| catalog.by_class(key));
+        let (mut total, mut remaining) = (0, 0);
+        let mut top = Top::new(self.size, |a: &Rank<'_>, b: &Rank<'_>| {
+            compare(a, b, self.descending)
+        });
+        let mut offer = |rank| {
+            total += 1;
+            if self
+                .after
+                .as_ref()
+                .is_none_or(|after| compare(&rank, after, self.descending).is_gt())
+            {
+                remaining += 1;
+                top.offer(rank);
+            }
+        };
+        // Members that are counted but not in the catalog: forgotten agents, and uids that were replaced.
+        for uid in unknown.into_iter().filter(|_| self.filter.is_everybody()) {
+            offer((Key::default(), uid));
+        }
+        self.rank(&selection, class_keys.as_deref(), offer);
+        let owned = |((number, text), uid): Rank<'_>| ((number, text.into_owned().into()), uid);
+        Scanned {
+            first: top.into_sorted().into_iter().map(owned).collect(),
+            total,
+            remaining,
+            has_key: selection
+                .tables()
+                .any(|(table, _)| table.column(&self.by).is_some()),
+        }
+    }
+}
+
+impl Scan {
+    fn rank<'a>(
+        &self,
+        selection: &Selection<'a>,
+        class_keys: Option<&'a [(u64, String)]>,
+        mut offer: impl FnMut(Rank<'a>),
+    ) {
+        let (by_name, by_seen) = (matches!(self.by.as_str(), "" | "name"), self.by == "seen");
+        for (table, slots) in selection.tables() {
+            let column = if by_name {
+                table.names()
+            } else {
+                table.column(&self.by)
+            };
+            for &slot in slots {
+                let uid = table.uid(slot);
+                let key = if by_seen && table.absent_since_ms(slot) != u64::MAX {
+                    (u64::MAX - table.absent_since_ms(slot), Cow::default())
+                } else if let Some(keys) = class_keys {
+                    let (number, text) = &keys[table.class(slot).index()];
+                    (*number, text.into())
+                } else if let Some(column) = column {
+                    (0, column.value(slot).into())
+                } else if by_name {
+                    (0, uid.to_string().into())
+                } else {
+                    Key::default()
+                };
+                offer((key, uid));
+            }
+        }
+    }
+}
+
+#[inline]
+fn compare(a: &Rank<'_>, b: &Rank<'_>, descending: bool) -> Ordering {
+    let (first, second) = if descending {
+        (&b.0, &a.0)
+    } else {
+        (&a.0, &b.0)
+    };
+    // Agents with the same key usually share its text, and `memcmp` is slow on empty strings.
+    let texts = || match std::ptr::eq::<str>(&*first.1, &*second.1) {
+        true => Ordering::Equal,
+        false if first.1.is_empty() || second.1.is_empty() => first.1.len().cmp(&second.1.len()),
+        false => first.1.cmp(&second.1),
+    };
+    first
+        .0
+        .cmp(&second.0)
+        .then_with(texts)
+        .then_with(|| a.1.cmp(&b.1))
+}
+
+/// A member of a rollout whose record is gone.
+fn deleted(uid: Uid) -> api::Agent {
+    api::Agent {
+        uid: uid.to_string(),
+        name: uid.to_string(),
+        state: Bucket::Deleted.name().to_owned(),
+        agent_state: api::AgentState::Deleted.into(),
+        ..api::Agent::default()
+    }
+}
+
+impl Api {
+    pub(super) fn page(
+        &self,
+        request: &api::ListAgentsRequest,
+    ) -> Result<api::ListAgentsResponse, Status> {
+        let api::ListAgentsRequest {
+            selector,
+            text,
+            sort,
+            state,
+            rollout,
+            bucket,
+            error,
+            family,
+            ..
+        } = request;
+        if request.attributes.len() > ATTRIBUTES_MAX {
+            return Err(Status::invalid_argument(format!(
+                "{} attributes were asked for: name at most {ATTRIBUTES_MAX}",
+                request.attributes.len()
+            )));
+        }
+        let filter = self
+            .filter(selector, text, state)?
+            .with_error(error)
+            .with_family(family);
+        let in_bucket = bucket.replace('_', " ");
+        let listed = (!rollout.is_empty())
+            .then(|| self.listable(rollout, &in_bucket))
+            .transpose()?;
+        let by = sort.strip_prefix('-').unwrap_or(sort);
+        let cursor = Cursor::new(&[
+            "agents", selector, text, sort, state, rollout, bucket, error, family,
+        ]);
+        let after = cursor.position(&request.page_token)?.map(|position| {
+            self.rank_at(position, by)
+                .ok_or_else(|| cursor::invalid(&request.page_token))
+        });
+        let size = match request.page_size as usize {
+            0 => PAGE,
+            size => size.min(PAGE_MAX),
+        };
+        let scan = Scan {
+            filter,
+            norms: control::drift::norms(&self.node),
+            members: listed.map(|rollout| (rollout, in_bucket)),
+            by: by.to_owned(),
+            descending: by != sort,
+            after: after.transpose()?,
+            size,
+        };
+        let (found, partitions) = self.scan(&scan);
+        if !found.has_key && !COLUMNS.contains(&by) && found.total > 0 {
+            return Err(Status::invalid_argument(format!(
+                "no agent has `{by}` to sort by: use name, version, state, link, family, health, seen, or an attribute or \
+                 label that they have"
+            )));
+        }
+        let queries: Vec<_> = found
+            .first
+            .iter()
+            .zip(partitions)
+            .map(|((_, uid), at)| (at, Describe(*uid)))
+            .collect();
+        let line =
+            |(reply, (_, query)): (Option<Option<Described>>, &(usize, Describe))| match reply? {
+                Some(described) => Some(self.line(described, &scan.norms, &request.attributes)),
+                None => scan.members.is_some().then(|| deleted(query.0)),
+            };
+        let mut agents: Vec<_> = self
+            .node
+            .scatter(&queries)
+            .into_iter()
+            .zip(&queries)
+            .filter_map(line)
+            .collect();
+        if by == "seen" {
+            agents.sort_by_key(|agent| {
+                if scan.descending {
+                    u64::MAX - agent.last_seen_ms_ago
+                } else {
+                    agent.last_seen_ms_ago
+                }
+            });
+        }
+        let last = found.first.last().filter(|_| found.remaining > size);
+        Ok(api::ListAgentsResponse {
+            agents,
+            next_page_token: last
+                .map(|last| cursor.token(&position(last, by)))
+                .unwrap_or_default(),
+            total: found.total,
+            ..api::ListAgentsResponse::default()
+        })
+    }
+
+    /// The merged replies, and the partition of each of the first agents.
+    fn scan(&self, scan: &Scan) -> (Scanned, Vec<usize>) {
+        let (mut all, mut first) = (Scanned::default(), Vec::new());
+        for (at, part) in self.node.gather_each(scan).into_iter().enumerate() {
+            let part = part.unwrap_or_default();
+            first.extend(part.first.into_iter().map(|rank| (rank, at)));
+            all.total += part.total;
+            all.remaining += part.remaining;
+            all.has_key |= part.has_key;
+        }
+        first.sort_by(|a, b| compare(&a.0, &b.0, scan.descending));
+        let (first, partitions) = first.into_iter().take(scan.size).unzip();
+        (Scanned { first, ..all }, partitions)
+    }
+
+    fn rank_at(&self, position: Position, by: &str) -> Option<Rank<'static>> {
+        let uid = Uid::from_wire(&position.uid).ok()?;
+        let text = position.text.or_else(|| {
+            let row = self.node.client_of(uid).query(&GetRow(uid)).ok()??;
+            row.get(by).map(str::to_owned)
+        })?;
+        Some(((*position.numbers.first()?, text.into()), uid))
+    }
+
+    /// One line of a list.
+    fn line(&self, described: Described, norms: &Norms, attributes: &[String]) -> api::Agent {
+        let Described {
+            row, desired, line, ..
+        } = described;
+        let drift = norms.drift(&row, &desired);
+        let attributes = attributes
+            .iter()
+            .filter_map(|key| Some((key.clone(), row.get(key)?.to_owned())));
+        self.completed(api::Agent {
+            drift: drift.iter().map(|drift| drift.kind().to_owned()).collect(),
+            drift_kinds: drift
+                .iter()
+                .map(|drift| typed::drift_kind(drift.kind()).into())
+                .collect(),
+            attributes: attributes.collect(),
+            ..line
+        })
+    }
+}
+
+/// Anyone can decode a token, so an attribute that holds a secret is left out and read from the agent again.
+fn position(((number, text), uid): &Rank<'_>, by: &str) -> Position {
+    Position {
+        numbers: vec![*number],
+        text: (COLUMNS.contains(&by) || redact_text(text) == *text).then(|| text.to_string()),
+        uid: uid.as_bytes().to_vec(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_token_does_not_carry_a_secret_attribute() {
+        let at = |text: &str| {
+            position(
+                &((0, text.into()), Uid::from_wire(&[1; 16]).unwrap()),
+                "db.url",
+            )
+            .text
+        };
+        assert_eq!(at("postgres://app:hunter2hunter2@db/app"), None);
+        assert_eq!(at("postgres://db/app").unwrap(), "postgres://db/app");
+    }
+}

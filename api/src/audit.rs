@@ -1,0 +1,264 @@
+//! Pages and watches over the audit chains of all groups. A position is one sequence number for each group.
+
+mod names;
+
+use std::collections::{BTreeSet, VecDeque};
+use std::time::{Duration, Instant};
+
+use futures::{StreamExt, TryStreamExt};
+use node::client::ReadAudit;
+use proto::api;
+use tonic::Status;
+
+use super::admin::{check_span, entry_view};
+use super::cursor::{self, Cursor, Position};
+use super::watch::Watch;
+use super::{Api, heavy};
+
+const PAGE: usize = 100;
+const PAGE_MAX: usize = 10_000;
+
+/// Entries of one group that a watch reads at a time.
+const WATCH_BATCH: u64 = 10_000;
+/// A third of the 60 s after which load balancers close a quiet connection.
+const HEARTBEAT: Duration = Duration::from_secs(20);
+
+/// A group's entries, and the sequence number at which the range ended.
+type Entries = (Vec<api::AuditEntry>, u64);
+
+impl Api {
+    /// Reads each group with the query for its position, the control group first. None: a partition did not respond, or
+    /// is abandoned.
+    fn read_entries(
+        &self,
+        query: impl Fn(usize) -> ReadAudit,
+    ) -> Result<Vec<Option<Entries>>, Status> {
+        let (control, clients) = (&self.node.control_ledger, self.node.clients());
+        let queries: Vec<_> = clients
+            .iter()
+            .map(|client| (client.index, query(client.index + 1)))
+            .collect();
+        let replies =
+            std::iter::once(Some(query(0).of(control))).chain(self.node.scatter(&queries));
+        let names = std::iter::once(control.name().to_owned())
+            .chain(clients.iter().map(|client| client.name()));
+        let mut groups = Vec::new();
+        for (name, reply) in names.zip(replies) {
+            groups.push(reply.transpose()?.map(|(records, last)| {
+                (
+                    records
+                        .into_iter()
+                        .map(|record| entry_view(&name, record))
+                        .collect(),
+                    last,
+                )
+            }));
+        }
+        Ok(groups)
+    }
+
+    fn heads(&self) -> Result<Vec<u64>, Status> {
+        let query = |_| ReadAudit {
+            first: u64::MAX,
+            last: u64::MAX,
+            newest_first: false,
+            limit: 1,
+            filter: Default::default(),
+            objects: BTreeSet::new(),
+        };
+        let groups = self.node.complete(|| self.read_entries(query))??;
+        Ok(groups
+            .into_iter()
+            .map(|group| group.unwrap_or_default().1)
+            .collect())
+    }
+
+    /// One page, newest first.
+    pub(super) fn audit_page(
+        &self,
+        request: &api::ListAuditRequest,
+    ) -> Result<api::ListAuditResponse, Status> {
+        if !request.allow_partial {
+            return self.node.complete(|| self.readable_page(request))?;
+        }
+        let (page, unreadable) = self.node.partial(|| self.readable_page(request));
+        Ok(api::ListAuditResponse {
+            unreadable,
+            ..page?
+        })
+    }
+
+    fn readable_page(
+        &self,
+        request: &api::ListAuditRequest,
+    ) -> Result<api::ListAuditResponse, Status> {
+        check_span(request.since_ms, request.until_ms)?;
+        let limit = match request.limit as usize {
+            0 => PAGE,
+            limit => limit.min(PAGE_MAX),
+        };
+        let span = format!("{} {}", request.since_ms, request.until_ms);
+        let cursor = Cursor::new(&[
+            "audit",
+            &request.object,
+            &request.actor,
+            &request.action,
+            &span,
+        ]);
+        let position = cursor.position(&request.page_token)?;
+        if position
+            .as_ref()
+            .is_some_and(|position| position.numbers.len() > self.node.clients().len() + 1)
+        {
+            return Err(cursor::invalid(&request.page_token));
+        }
+        // The groups of a region that was added since the first page have only newer entries.
+        let start = |group: usize| match &position {
+            Some(position) => position.numbers.get(group).copied().unwrap_or(0),
+            None => u64::MAX,
+        };
+        let objects = names::resolve(&self.node, &request.object)?;
+        let query = |group: usize| ReadAudit {
+            first: 1,
+            last: start(group),
+            newest_first: true,
+            // One more than the page can take, so that each group's next entry is known.
+            limit: limit + 1,
+            filter: request.clone(),
+            objects: objects.clone(),
+        };
+        let groups = self.read_entries(query)?.into_iter();
+        let mut groups: Vec<_> = groups.map(|group| Some(VecDeque::from(group?.0))).collect();
+        // Taking only from the front of each group keeps the position exact even where timestamps go backwards.
+        let newest = || {
+            let newest = groups
+                .iter_mut()
+                .flatten()
+                .rev()
+                .max_by_key(|group| group.front().map(|entry| entry.at_ms));
+            newest?.pop_front()
+        };
+        let mut entries: Vec<_> = std::iter::from_fn(newest).take(limit).collect();
+        entries.sort_by_key(|entry| std::cmp::Reverse(entry.at_ms));
+        // A partition that does not respond keeps its position, in case it is back for a later page.
+        let next = |(at, group): (usize, &Option<VecDeque<api::AuditEntry>>)| match group {
+            Some(group) => group.front().map_or(0, |entry| entry.seq),
+            None => start(at),
+        };
+        let numbers: Vec<u64> = groups.iter().enumerate().map(next).collect();
+        let next_page_token = match groups.iter().flatten().any(|group| !group.is_empty()) {
+            true => cursor.token(&Position {
+                numbers,
+                ..Position::default()
+            }),
+            false => String::new(),
+        };
+        Ok(api::ListAuditResponse {
+            entries,
+            next_page_token,
+            unreadable: vec![],
+        })
+    }
+
+    /// The entries that are written from now on.
+    pub(super) fn audit_watch(
+        &self,
+        request: api::WatchAuditRequest,
+    ) -> Result<Watch<api::AuditEntry>, Status> {
+        let filter = api::ListAuditRequest {
+            object: request.object,
+            actor: request.actor,
+            action: request.action,
+            ..api::ListAuditRequest::default()
+        };
+        let mut sent = self.heads()?;
+        let objects = self
+            .node
+            .complete(|| names::resolve(&self.node, &filter.object))??;
+        let mut quiet_since = Instant::now();
+        let batches = self.ticks()?.map(move |api| {
+            let api = api?;
+            let mut entries = heavy::run(|| api.entries_after(&mut sent, &filter, &objects))?;
+            if request.heartbeats && entries.is_empty() && quiet_since.elapsed() >= HEARTBEAT {
+                entries.push(api::AuditEntry::default());
+            }
+            if !entries.is_empty() {
+                quiet_since = Instant::now();
+            }
+            Ok::<_, Status>(futures::stream::iter(entries).map(Ok))
+        });
+        Ok(batches.try_flatten().boxed())
+    }
+
+    /// A partition that does not respond keeps its position, so that its entries follow when it is back.
+    fn entries_after(
+        &self,
+        sent: &mut Vec<u64>,
+        filter: &api::ListAuditRequest,
+        objects: &BTreeSet<String>,
+    ) -> Result<Vec<api::AuditEntry>, Status> {
+        let groups = self.read_entries(|group| {
+            let sent = sent.get(group).copied().unwrap_or(0);
+            ReadAudit {
+                first: sent + 1,
+                last: sent + WATCH_BATCH,
+                newest_first: false,
+                limit: usize::MAX,
+                filter: filter.clone(),
+                objects: objects.clone(),
+            }
+        })?;
+        sent.resize(groups.len(), 0);
+        let mut entries = Vec::new();
+        for (group, sent) in groups.into_iter().zip(sent) {
+            let (found, last) = group.unwrap_or_default();
+            entries.extend(found);
+            *sent = last.max(*sent);
+        }
+        Ok(entries)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use node::Node;
+    use partition::ledger::{act, entry};
+
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_page_token_from_before_partitions_were_added_continues_without_them() {
+        let dir = tempfile::tempdir().unwrap();
+        let node = Node::standalone(dir.path()).await.unwrap();
+        let event = |object: &str| {
+            entry(
+                vec![],
+                vec![act("ci", "test", object.to_owned(), String::new())],
+            )
+        };
+        node.control_ledger.propose(event("old")).await.unwrap();
+        node.hosted()[0].ledger.propose(event("new")).await.unwrap();
+        let objects = |groups: usize| {
+            let position = Position {
+                numbers: vec![u64::MAX; groups],
+                ..Position::default()
+            };
+            let request = api::ListAuditRequest {
+                actor: "ci".to_owned(),
+                page_token: Cursor::new(&["audit", "", "ci", "", "0 0"]).token(&position),
+                ..api::ListAuditRequest::default()
+            };
+            let page = Api::new(node.clone()).audit_page(&request).ok()?;
+            Some(
+                page.entries
+                    .into_iter()
+                    .map(|entry| entry.object)
+                    .collect::<Vec<_>>(),
+            )
+        };
+        assert_eq!(objects(1).unwrap(), ["old"]);
+        assert_eq!(objects(9).unwrap().len(), 2);
+        assert_eq!(objects(10), None);
+        node.stop().await;
+    }
+}

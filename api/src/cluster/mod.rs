@@ -1,0 +1,362 @@
+//! The cluster itself: its status, plans, nodes that leave, backups.
+
+mod recovery;
+mod regions;
+mod status;
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use fleet::digest::Digest;
+use fleet::governance::actor::Act;
+use fleet::wording::plural;
+use node::backup::{self, send};
+use node::cluster::members::{self, Found};
+use node::cluster::{abandon, lost_members, plan};
+use partition::control::IDENTITY_KEY;
+use partition::ledger::{act, entry, now_ms, once, put, table};
+use proto::api::cluster_service_server::ClusterService;
+use proto::api::{
+    AbandonRegionRequest, AbandonRegionResponse, ApplyPlanRequest, BackupHeader, BackupPart,
+    BackupRequest, Cluster, ClusterPlan, ClusterProgress, GetClusterRequest, PlanClusterRequest,
+    RemoveNodeRequest, RemoveNodeResponse,
+};
+use proto::store;
+use raft::NodeId;
+use state::layout::group_name;
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::{Request, Response, Status};
+
+use super::{Api, heavy, not_stored, short};
+
+/// How long a plan waits for groups that can elect a leader, and how often it checks.
+const ELECTIONS: Duration = Duration::from_secs(15);
+const POLL: Duration = Duration::from_millis(250);
+
+/// What the nodes report, in the forms that the planner and operators need.
+struct Survey {
+    found: Vec<Found>,
+    state: plan::Cluster,
+    status: Cluster,
+}
+
+#[tonic::async_trait]
+impl ClusterService for Api {
+    async fn get_cluster(
+        &self,
+        request: Request<GetClusterRequest>,
+    ) -> Result<Response<Cluster>, Status> {
+        self.actor(&request, Act::Read)?;
+        let mut cluster = self.survey().await.status;
+        let advice = recovery::advice(&cluster);
+        cluster.remarks.splice(..0, advice);
+        Ok(Response::new(cluster))
+    }
+
+    async fn plan_cluster(
+        &self,
+        request: Request<PlanClusterRequest>,
+    ) -> Result<Response<ClusterPlan>, Status> {
+        self.actor(&request, Act::Read)?;
+        let Survey {
+            found,
+            state,
+            status,
+        } = self.survey_after_elections().await;
+        let steps = plan::plan(&state);
+        let leaderless = state
+            .groups
+            .iter()
+            .filter(|(_, group)| group.leader.is_none());
+        let silent = state
+            .nodes
+            .iter()
+            .filter(|(_, node)| !node.answers && !node.leaves)
+            .filter(|(node, _)| recovery::check_removal(&status, **node).is_ok());
+        let remarks = leaderless
+            .map(|(group, _)| format!("{} has no leader and is skipped", group_name(*group)))
+            .chain(silent.map(|(node, _)| {
+                format!("node {node} is unreachable and keeps its replicas: if it is permanently lost, run `muster cluster remove {node}`")
+            }))
+            .chain(recovery::advice(&status))
+            .chain(kept_votes(&state, &steps))
+            .chain(self.too_few(&found))
+            .chain(regions::remarks(&state));
+        Ok(Response::new(ClusterPlan {
+            id: plan_id(&steps),
+            steps: steps.iter().map(ToString::to_string).collect(),
+            remarks: remarks.collect(),
+            undrained: plan::undrained(&state),
+        }))
+    }
+
+    type ApplyPlanStream = ReceiverStream<Result<ClusterProgress, Status>>;
+
+    async fn apply_plan(
+        &self,
+        request: Request<ApplyPlanRequest>,
+    ) -> Result<Response<Self::ApplyPlanStream>, Status> {
+        let actor = self.actor(&request, Act::ManageCluster)?;
+        let asked = request.into_inner().plan;
+        // Two would undo each other's steps. This node says that it is at it before it asks whether another one is.
+        let alone = self.node.arranging.clone().try_acquire_owned();
+        let Survey { found, state, .. } = self.survey_after_elections().await;
+        let mut others = found.iter().filter(|other| other.id != self.node.id().0);
+        let (Ok(alone), false) = (alone, others.any(Found::is_arranging)) else {
+            return Err(Status::resource_exhausted(
+                "another plan is being applied: wait for it to finish, then run `muster cluster plan`",
+            ));
+        };
+        let steps = plan::plan(&state);
+        if !asked.is_empty() && asked != plan_id(&steps) {
+            return Err(Status::failed_precondition(
+                "the plan has changed: review it with `muster cluster plan`, then apply it",
+            ));
+        }
+        if !steps.is_empty() {
+            let said: Vec<String> = steps.iter().map(ToString::to_string).collect();
+            let act = act(
+                &actor,
+                "cluster.apply",
+                "cluster".to_owned(),
+                said.join("; "),
+            );
+            let proposed = self.node.control_ledger.propose(entry(vec![], vec![act]));
+            proposed.await.map_err(|error| not_stored(&error))?;
+        }
+        let (send, progress) = tokio::sync::mpsc::channel(4);
+        let node = self.node.clone();
+        tokio::spawn(async move {
+            let _alone = alone;
+            let of = u32::try_from(steps.len()).unwrap_or(u32::MAX);
+            for (number, step) in (1..).zip(&steps) {
+                let told = |done| ClusterProgress {
+                    number,
+                    of,
+                    step: step.to_string(),
+                    done,
+                };
+                // Who has gone does not want the next step: each is one that can be stopped after.
+                if send.send(Ok(told(false))).await.is_err() {
+                    return;
+                }
+                let only_waits = matches!(step, plan::Step::CatchUp { .. });
+                let taken = tokio::select! {
+                    taken = members::take(&node, step) => taken,
+                    () = send.closed(), if only_waits => return,
+                };
+                if let Err(why) = taken {
+                    let why = format!(
+                        "{step}: {why}; completed steps are kept: see the remaining ones with `muster cluster plan`"
+                    );
+                    let _gone = send.send(Err(Status::aborted(why))).await;
+                    return;
+                }
+                tracing::info!(%step, actor, "done");
+                if send.send(Ok(told(true))).await.is_err() {
+                    return;
+                }
+            }
+        });
+        Ok(Response::new(ReceiverStream::new(progress)))
+    }
+
+    async fn remove_node(
+        &self,
+        request: Request<RemoveNodeRequest>,
+    ) -> Result<Response<RemoveNodeResponse>, Status> {
+        let actor = self.actor(&request, Act::ManageCluster)?;
+        let request = request.into_inner();
+        short("reason", &request.reason)?;
+        let key = once(
+            "node.remove",
+            &request.node.to_string(),
+            &request.idempotency_key,
+        );
+        let node = &self.node;
+        let voters = node.control_ledger.group().status().voters;
+        let votes = voters.contains(&NodeId(request.node));
+        let status = self.survey().await.status;
+        self.decide(&key, |documents| {
+            let entry = members::removal(documents, request.node, votes, &actor, &request.reason)?;
+            if entry.is_some() {
+                recovery::check_removal(&status, request.node)
+                    .map_err(Status::failed_precondition)?;
+            }
+            Ok((entry, ()))
+        })
+        .await?;
+        let found = members::find(node).await;
+        let answers = found
+            .iter()
+            .any(|found| found.id == request.node && found.says.is_some());
+        let remarks = self.too_few(&found);
+        Ok(Response::new(RemoveNodeResponse { answers, remarks }))
+    }
+
+    async fn abandon_region(
+        &self,
+        request: Request<AbandonRegionRequest>,
+    ) -> Result<Response<AbandonRegionResponse>, Status> {
+        let actor = self.actor(&request, Act::ManageCluster)?;
+        let request = request.into_inner();
+        short("region", &request.region)?;
+        short("reason", &request.reason)?;
+        let Survey { state, status, .. } = self.survey().await;
+        let Some(region) = recovery::lost_region(&status, &state.layout, &request.region)? else {
+            return Ok(Response::new(AbandonRegionResponse::default()));
+        };
+        let lost = abandon::Abandonment {
+            region,
+            cluster: &state,
+            remaining: heavy::run(|| lost_members::outside(&self.node, region)),
+            actor: &actor,
+            reason: &request.reason,
+        };
+        let response = self.decide("", |documents| lost.entry(documents)).await?;
+        Ok(Response::new(response))
+    }
+
+    type BackupStream = ReceiverStream<Result<BackupPart, Status>>;
+
+    async fn backup(
+        &self,
+        request: Request<BackupRequest>,
+    ) -> Result<Response<Self::BackupStream>, Status> {
+        let actor = self.actor(&request, Act::ManageCluster)?;
+        let node = self.node.clone();
+        let Ok(alone) = node.backing_up.clone().try_acquire_owned() else {
+            return Err(Status::resource_exhausted(
+                "another backup is in progress: wait for it to finish",
+            ));
+        };
+        let Survey { state, status, .. } = self.survey().await;
+        let is_missing = |partition: usize| {
+            let name = state::layout::partition_name(partition);
+            let mut groups = status.groups.iter();
+            groups.any(|group| group.name == name && !status::has_quorum(group))
+        };
+        let allow_partial = request.get_ref().allow_partial;
+        let contents = backup::contents(&state.layout, |at| allow_partial && is_missing(at));
+        let at_ms = now_ms();
+        let fresh = uuid::Uuid::new_v4();
+        // Who reads everything is written down before anything is read. A process alone has an id from its first backup on.
+        let identity = self
+            .decide("", |documents| {
+                let known = documents.identity.get(IDENTITY_KEY);
+                let identity = known.map_or_else(
+                    || store::Identity {
+                        id: fresh.as_bytes().to_vec(),
+                        ..store::Identity::default()
+                    },
+                    |known| store::Identity::clone(&known.value),
+                );
+                let writes = match known {
+                    Some(_) => vec![],
+                    None => vec![put(table::IDENTITY, IDENTITY_KEY, 0, &identity)],
+                };
+                let object = format!("cluster/{}", hex::encode(&identity.id));
+                let acts = vec![act(
+                    &actor,
+                    "cluster.backup",
+                    object,
+                    backup::without(&contents),
+                )];
+                Ok((Some(entry(writes, acts)), identity))
+            })
+            .await?;
+        let name = node.cluster.as_ref().map(|c| c.config.name.clone());
+        let header = BackupHeader {
+            cluster: identity.id,
+            name: name.unwrap_or_default(),
+            incarnation: identity.incarnation,
+            at_ms,
+            ..contents
+        };
+        let (to, parts) = tokio::sync::mpsc::channel(send::WAITING);
+        tokio::spawn(send::send(node, state.layout, header, alone, to));
+        Ok(Response::new(ReceiverStream::new(parts)))
+    }
+}
+
+impl Api {
+    async fn survey(&self) -> Survey {
+        let node = &self.node;
+        let found = members::find(node).await;
+        let state = members::state(node, &found);
+        let names: Vec<_> = state
+            .groups
+            .keys()
+            .map(|id| (*id, group_name(*id)))
+            .collect();
+        let names: BTreeMap<u32, &str> = names
+            .iter()
+            .map(|(id, name)| (*id, name.as_str()))
+            .collect();
+        let name = node.cluster.as_ref().map(|c| c.config.name.clone());
+        let mut status = status::view(name.unwrap_or_default(), &found, &names);
+        status.answered_by = node.id().0;
+        status.remarks = self.too_few(&found);
+        regions::describe(&mut status, &state);
+        Survey {
+            found,
+            state,
+            status,
+        }
+    }
+
+    /// A plan skips groups without a leader, so one made just after a node died would leave replicas on it.
+    async fn survey_after_elections(&self) -> Survey {
+        let began = Instant::now();
+        loop {
+            let survey = self.survey().await;
+            let is_electing =
+                |group: &proto::api::ClusterGroup| group.leader == 0 && status::has_quorum(group);
+            if !survey.status.groups.iter().any(is_electing) || began.elapsed() > ELECTIONS {
+                return survey;
+            }
+            tokio::time::sleep(POLL).await;
+        }
+    }
+
+    /// What a cluster of so few nodes does not survive.
+    fn too_few(&self, found: &[Found]) -> Vec<String> {
+        let staying = found.iter().filter(|node| !node.leaves).count();
+        let few = self.node.cluster.is_some() && staying < 3;
+        let remark = format!(
+            "{} left, and the control group has a single voter: losing it blocks all changes. Add nodes until there \
+             are three (`muster node --join`), then `muster cluster apply`",
+            plural(staying as u64, "node")
+        );
+        few.then_some(remark).into_iter().collect()
+    }
+}
+
+/// Of exactly these steps.
+fn plan_id(steps: &[plan::Step]) -> String {
+    let words: Vec<String> = steps.iter().map(ToString::to_string).collect();
+    let parts: Vec<&[u8]> = words.iter().map(String::as_bytes).collect();
+    Digest::of("muster.cluster-plan.v1", &parts).to_hex()[..12].to_owned()
+}
+
+/// Nodes that leave and have to decide until others have joined.
+fn kept_votes(state: &plan::Cluster, steps: &[plan::Step]) -> Vec<String> {
+    let leaving = state.nodes.iter().filter(|(_, node)| node.leaves);
+    let is_moved = |group: &u32| {
+        let mut steps = steps.iter().filter(|step| step.group() == *group);
+        steps.any(|step| matches!(step, plan::Step::SetVoters { .. }))
+    };
+    let keeps = leaving.filter_map(|(node, _)| {
+        let votes = |group: &(&u32, &plan::GroupState)| group.1.voters.contains(node);
+        let groups = state.groups.iter().filter(votes);
+        let kept = groups.filter(|(group, _)| !is_moved(group)).count();
+        (kept > 0).then(|| {
+            format!(
+                "node {node} keeps its vote in {}: without it the reachable voters would lack a quorum; add a node \
+                 (`muster node --join`), then apply again",
+                plural(kept as u64, "group")
+            )
+        })
+    });
+    keeps.collect()
+}

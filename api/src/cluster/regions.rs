@@ -1,0 +1,321 @@
+//! The part of a cluster's status that is about regions and zones. Pure.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use fleet::wording::plural;
+use node::cluster::plan;
+use node::group_of;
+use proto::api::{Cluster, ClusterGroup, ClusterRegion};
+use state::layout::{REGIONS_MAX, Region, partition_name};
+
+use super::status::has_quorum;
+
+/// Adds regions, zones and their problems to a status whose groups are in order of their IDs.
+pub(super) fn describe(cluster: &mut Cluster, state: &plan::Cluster) {
+    for node in &mut cluster.nodes {
+        let placement = state.placements.get(&node.id);
+        node.region = state.region_of(node.id).to_owned();
+        node.zone = placement.map(|p| p.zone.clone()).unwrap_or_default();
+        node.control_only = !state.stores_partitions(node.id);
+    }
+    for gateway in &mut cluster.gateways {
+        gateway.region = state.layout.resolve(&gateway.region).to_owned();
+    }
+    let mut under_replicated = usize::from(lacks_voters(
+        cluster.groups.first(),
+        state.staying().count(),
+        3,
+    ));
+    for region in state.layout.regions() {
+        let first = partition_name(region.partitions.start);
+        let groups = cluster
+            .groups
+            .iter_mut()
+            .skip_while(|group| group.name != first);
+        let mut partitions_without_quorum = 0;
+        let (nodes, mut available_partitions) = (storing(state, &region.name).count(), 0);
+        for group in groups.take(region.partitions.len()) {
+            group.region.clone_from(&region.name);
+            available_partitions += u32::from(group.leader != 0);
+            partitions_without_quorum += u32::from(!has_quorum(group));
+            let lacks = lacks_voters(Some(group), nodes, region.replication_factor);
+            under_replicated += usize::from(lacks);
+        }
+        cluster.regions.push(ClusterRegion {
+            name: region.name.clone(),
+            partitions: region.partitions.len() as u32,
+            replication_factor: region.replication_factor as u32,
+            available_partitions,
+            partitions_without_quorum,
+        });
+    }
+    let abandoned = state.layout.abandoned();
+    let partitions = abandoned
+        .iter()
+        .flat_map(|region| region.partitions.clone());
+    cluster.abandoned_groups = partitions.map(partition_name).collect();
+    if under_replicated > 0 {
+        cluster.waits_for.push(format!(
+            "{} to have more voters, in order to survive the loss of a disk: `muster cluster apply`",
+            plural(under_replicated as u64, "group")
+        ));
+    }
+    let nodes = cluster
+        .nodes
+        .iter()
+        .filter(|n| !n.leaves && !n.control_only);
+    let named = nodes.map(|node| &node.region);
+    // A gateway that outlives its region is idle, and the cluster is complete without it.
+    let gateways = cluster.gateways.iter().map(|gateway| &gateway.region);
+    let (idle, served): (BTreeSet<_>, BTreeSet<_>) = gateways.partition(|name| {
+        state.layout.region(name).is_none() && abandoned.iter().any(|region| region.name == **name)
+    });
+    cluster.remarks.extend(idle.into_iter().map(|name| {
+        format!("region {name} was abandoned, so its gateways refuse agents: stop them, or start new nodes with `--region {name}` and run `muster cluster apply`")
+    }));
+    let named = named.chain(served);
+    let missing: BTreeSet<&String> = named
+        .filter(|name| state.layout.region(name).is_none())
+        .collect();
+    cluster.waits_for.extend(missing.into_iter().map(|name| {
+        format!("region {name} to be created: start its nodes with `--region {name}`, then `muster cluster apply`")
+    }));
+    cluster.remarks.extend(remarks(state));
+}
+
+fn lacks_voters(group: Option<&ClusterGroup>, nodes: usize, wanted: usize) -> bool {
+    let voters = group.iter().flat_map(|g| &g.replicas).filter(|r| r.votes);
+    nodes >= wanted && (1..wanted).contains(&voters.count())
+}
+
+/// The nodes that can store a region's partitions.
+fn storing(state: &plan::Cluster, region: &str) -> impl Iterator<Item = u64> {
+    let nodes = state.staying();
+    nodes.filter(move |node| state.region_of(*node) == region && state.stores_partitions(*node))
+}
+
+/// Failures that the placement would not survive, and options that have no effect.
+pub(super) fn remarks(state: &plan::Cluster) -> Vec<String> {
+    let regions = state.layout.regions();
+    let mut remarks = Vec::new();
+    for region in regions {
+        remarks.extend(ignored_options(state, region));
+        remarks.extend(zone_majority(state, region).map(|zone| {
+            format!(
+                "zone {zone} has a majority of a partition's voters, so losing it stops that partition: put the nodes of region {} in three zones, then `muster cluster apply`",
+                region.name
+            )
+        }));
+        let nodes = storing(state, &region.name).count();
+        // A cluster of fewer than three nodes has a remark of its own.
+        if nodes < region.replication_factor && state.staying().count() >= 3 {
+            remarks.push(format!(
+                "region {} has {} for partitions, fewer than its replication factor of {}: add nodes, then `muster cluster apply`",
+                region.name,
+                plural(nodes as u64, "node"),
+                region.replication_factor
+            ));
+        }
+    }
+    let sites: BTreeSet<&str> = state.staying().map(|node| state.region_of(node)).collect();
+    if regions.len() > 1 || sites.len() > 2 {
+        let fix = match sites.len() {
+            0..=2 => "put nodes in three regions, then",
+            _ => "run",
+        };
+        remarks.extend(control_majority(state).map(|region| {
+            format!(
+                "region {region} has a majority of the control voters, so losing it blocks all changes: {fix} `muster cluster apply`"
+            )
+        }));
+    }
+    remarks.extend(conflicting_options(state));
+    let is_new = |node| state.layout.region(state.region_of(node)).is_none();
+    if state
+        .staying()
+        .any(|node| is_new(node) && state.stores_partitions(node))
+    {
+        if state.replicate_all {
+            remarks.push("no region is created until every node is upgraded".to_owned());
+        }
+        if regions.len() >= REGIONS_MAX {
+            remarks.push(format!("a cluster has at most {REGIONS_MAX} regions"));
+        }
+    }
+    remarks
+}
+
+fn ignored_options(state: &plan::Cluster, region: &Region) -> Option<String> {
+    let differs = |given: u32, actual: usize| given != 0 && given as usize != actual;
+    let node = storing(state, &region.name).find(|node| {
+        state.placements.get(node).is_some_and(|given| {
+            differs(given.partitions, region.partitions.len())
+                || differs(given.replication_factor, region.replication_factor)
+        })
+    })?;
+    Some(format!(
+        "node {node}'s --partitions or --replication-factor has no effect: region {} was created with {} and {}",
+        region.name,
+        region.partitions.len(),
+        region.replication_factor
+    ))
+}
+
+/// Nodes of a region that is yet to be created, which disagree on a setting that cannot be changed afterwards.
+fn conflicting_options(state: &plan::Cluster) -> Vec<String> {
+    let mut given: BTreeMap<(&str, &str), BTreeSet<u32>> = BTreeMap::new();
+    for node in state.staying() {
+        let region = state.region_of(node);
+        let placement = state.placements.get(&node);
+        let Some(placement) = placement.filter(|_| state.layout.region(region).is_none()) else {
+            continue;
+        };
+        for (flag, value) in [
+            ("--partitions", placement.partitions),
+            ("--replication-factor", placement.replication_factor),
+        ] {
+            let values = given.entry((region, flag)).or_default();
+            values.extend((value != 0).then_some(value));
+        }
+    }
+    let conflicts = given.into_iter().filter(|(_, values)| values.len() > 1);
+    conflicts
+        .map(|((region, flag), _)| {
+            format!(
+                "the nodes of region {region} differ in {flag}: restart them with one value before you create the region"
+            )
+        })
+        .collect()
+}
+
+/// A zone whose loss would leave one of the region's partitions without a quorum, if the region has several zones.
+fn zone_majority<'a>(state: &'a plan::Cluster, region: &Region) -> Option<&'a str> {
+    let zone_of = |node: u64| state.placements.get(&node).map_or("", |p| p.zone.as_str());
+    let zones: BTreeSet<&str> = storing(state, &region.name).map(zone_of).collect();
+    let mut groups = (region.partitions.clone()).filter_map(|at| state.groups.get(&group_of(at).0));
+    let majority =
+        groups.find_map(|group| majority(&group.voters, zone_of).filter(|zone| !zone.is_empty()));
+    majority.filter(|_| zones.len() > 1)
+}
+
+/// The region whose loss would leave the control group without a quorum.
+fn control_majority(state: &plan::Cluster) -> Option<&str> {
+    majority(&state.groups.get(&0)?.voters, |node| state.region_of(node))
+}
+
+/// The failure domain that has at least half of the voters.
+fn majority<'a>(voters: &BTreeSet<u64>, domain_of: impl Fn(u64) -> &'a str) -> Option<&'a str> {
+    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+    for voter in voters {
+        *counts.entry(domain_of(*voter)).or_default() += 1;
+    }
+    let mut domains = counts.into_iter();
+    domains.find_map(|(domain, count)| (2 * count >= voters.len()).then_some(domain))
+}
+
+#[cfg(test)]
+mod tests {
+    use proto::api::{ClusterNode, ClusterReplica};
+    use proto::store::Placement;
+
+    use super::*;
+
+    /// Nodes with these options, whose control group has one voter.
+    fn status(placements: &[Placement]) -> Cluster {
+        let (mut cluster, mut state) = (Cluster::default(), plan::Cluster::default());
+        let partition = plan::GroupState {
+            voters: (1..).take(placements.len().min(3)).collect(),
+            ..plan::GroupState::default()
+        };
+        state.groups.insert(1, partition);
+        for (id, placement) in (1..).zip(placements) {
+            let responding = plan::NodeState {
+                answers: true,
+                leaves: false,
+                hands_over: false,
+            };
+            state.nodes.insert(id, responding);
+            state.placements.insert(id, placement.clone());
+            cluster.nodes.push(ClusterNode {
+                id,
+                ..ClusterNode::default()
+            });
+        }
+        let voter = ClusterReplica {
+            votes: true,
+            ..ClusterReplica::default()
+        };
+        cluster.groups.push(ClusterGroup {
+            replicas: vec![voter],
+            ..ClusterGroup::default()
+        });
+        describe(&mut cluster, &state);
+        cluster
+    }
+
+    #[test]
+    fn a_group_with_fewer_voters_than_it_could_have_is_not_healthy() {
+        let waits_for = |nodes| status(&vec![Placement::default(); nodes]).waits_for;
+        assert_eq!(
+            waits_for(3),
+            [
+                "1 group to have more voters, in order to survive the loss of a disk: `muster cluster apply`"
+            ]
+        );
+        assert_eq!(waits_for(2), Vec::<String>::new(), "there are no others");
+    }
+
+    #[test]
+    fn a_zone_with_a_majority_of_voters_is_named_where_there_are_several_zones() {
+        let remarks = |zones: [&str; 3]| {
+            let placement = |zone: &str| Placement {
+                zone: zone.to_owned(),
+                ..Placement::default()
+            };
+            status(&zones.map(placement)).remarks.concat()
+        };
+        assert!(remarks(["a", "b", "b"]).starts_with("zone b has a majority"));
+        for zones in [["a", "b", "c"], ["a", "a", "a"], ["", "", "a"]] {
+            assert_eq!(remarks(zones), "", "{zones:?}");
+        }
+    }
+
+    #[test]
+    fn nodes_of_a_new_region_that_differ_in_their_partition_count_are_named() {
+        let remarks = |counts: [u32; 2]| {
+            let placement = |partitions| Placement {
+                region: "eu".to_owned(),
+                partitions,
+                ..Placement::default()
+            };
+            status(&counts.map(placement)).remarks.concat()
+        };
+        assert!(remarks([4, 16]).starts_with("the nodes of region eu differ in --partitions"));
+        assert_eq!(remarks([4, 4]) + &remarks([4, 0]), "");
+    }
+
+    #[test]
+    fn a_region_that_does_not_exist_and_an_option_without_effect_are_named() {
+        let late = Placement {
+            partitions: 16,
+            ..Placement::default()
+        };
+        let elsewhere = Placement {
+            region: "eu".to_owned(),
+            ..Placement::default()
+        };
+        let cluster = status(&[late, elsewhere]);
+        assert_eq!(
+            cluster.waits_for,
+            [
+                "region eu to be created: start its nodes with `--region eu`, then `muster cluster apply`"
+            ]
+        );
+        assert_eq!(
+            cluster.remarks,
+            [
+                "node 1's --partitions or --replication-factor has no effect: region default was created with 8 and 3"
+            ]
+        );
+    }
+}

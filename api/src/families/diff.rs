@@ -1,0 +1,180 @@
+//! The differences between two revisions of a family.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use control::{checks, typed};
+use fleet::diff::{Change, Kind};
+use fleet::family::delivery_hash;
+use fleet::value::{Path, Value};
+use manifest::text_diff::{self, invisible_change, normalized};
+use manifest::{setting_changes, spec_of};
+use partition::control::{Documents, config_map};
+use partition::merged_config;
+use proto::api::diff_revisions_response::RoleDiff;
+use proto::{api, store};
+use tonic::Status;
+
+/// How long the search for the smallest diff may take, for all roles together.
+const DIFF_TIME: Duration = Duration::from_millis(500);
+
+/// A role, and a copy that has its baseline as `config`, so that both are redacted and compared alike.
+type Bodies = [store::Role; 2];
+
+pub(super) fn revision_diff(
+    documents: &Documents,
+    request: &api::DiffRevisionsRequest,
+    hides_secrets: bool,
+) -> Result<api::DiffRevisionsResponse, Status> {
+    let name = &request.family;
+    let unknown = || {
+        Status::not_found(format!(
+            "there is no family `{name}`: list them with `muster families list`"
+        ))
+    };
+    let family = &documents.families.get(name).ok_or_else(unknown)?.value;
+    let after = revision(documents, family, request.to)?;
+    let (to, last) = (after.number, documents.last_stable(family));
+    let from = match request.from {
+        0 if last != to => last,
+        0 => previous(documents, name, to),
+        from => from,
+    };
+    let before = (from != 0).then(|| revision(documents, family, from));
+    let before = before.transpose()?;
+    let (mut old, mut new) = (before.map(roles_of).unwrap_or_default(), roles_of(after));
+    if hides_secrets {
+        crate::secrets::hide_in_roles(old.values_mut().chain(new.values_mut()).flatten());
+    }
+    let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
+    let time = DIFF_TIME / u32::try_from(names.len().max(1)).unwrap_or(u32::MAX);
+    let roles: Vec<RoleDiff> = names
+        .into_iter()
+        .map(|name| role_diff(name, old.get(name), new.get(name), time))
+        .collect();
+    let (old, new) = (before.map(|r| spec_of(family, r)), spec_of(family, after));
+    let mut changes = setting_changes(old.as_ref(), &new);
+    if let Some(before) = before {
+        changes.extend(unshown(before, after, &roles, changes.is_empty()));
+    }
+    let findings = old.map(|old| checks::weakened(from, &old, &new));
+    Ok(api::DiffRevisionsResponse {
+        from,
+        to,
+        roles,
+        setting_changes: changes.iter().map(typed::change).collect(),
+        findings: findings.unwrap_or_default(),
+    })
+}
+
+/// Revision 0 is the latest.
+fn revision<'a>(
+    documents: &'a Documents,
+    family: &store::Family,
+    number: u64,
+) -> Result<&'a store::Revision, Status> {
+    let found = documents.revision(&family.name, number);
+    found.map(|found| &*found.value).ok_or_else(|| {
+        Status::not_found(format!(
+            "family {} has no revision {number}: its latest is {}",
+            family.name, family.latest
+        ))
+    })
+}
+
+/// The revision before this one; 0: it is the first. A family that was gone for a while does not begin with 1.
+fn previous(documents: &Documents, family: &str, number: u64) -> u64 {
+    let earlier = (family.to_owned(), 0)..(family.to_owned(), number);
+    let last = documents.revisions.range(earlier).next_back();
+    last.map_or(0, |((_, number), _)| *number)
+}
+
+/// The hashes of what differs although nothing shows it: a hidden secret, or a setting of a newer release.
+fn unshown(
+    before: &store::Revision,
+    after: &store::Revision,
+    roles: &[RoleDiff],
+    same_settings: bool,
+) -> Vec<Change> {
+    let change = |path: Path, old: String, new: String| {
+        (old != new).then(|| Change {
+            path,
+            kind: Kind::Changed,
+            before: Some(format!("hash {old}").into()),
+            after: Some(format!("hash {new}").into()),
+        })
+    };
+    let is_blank = |diff: &&RoleDiff| diff.text.is_empty();
+    let of_role = |diff: &RoleDiff| {
+        let hash = |revision: &store::Revision| {
+            let role = revision.roles.iter().find(|role| role.name == diff.role)?;
+            Some(delivery_hash(&config_map(&role.config)).to_hex())
+        };
+        let path = Path::of(["roles", &diff.role, "config"]);
+        change(path, hash(before)?, hash(after)?)
+    };
+    let mut changes: Vec<Change> = roles.iter().filter(is_blank).filter_map(of_role).collect();
+    if same_settings && changes.is_empty() && roles.iter().all(|diff| is_blank(&diff)) {
+        let (old, new) = (hex::encode(&before.hash), hex::encode(&after.hash));
+        changes.extend(change(Path::root(), old, new));
+    }
+    changes
+}
+
+fn roles_of(revision: &store::Revision) -> BTreeMap<String, Bodies> {
+    let bodies = |role: &store::Role| {
+        let baseline = store::Role {
+            config: role.baseline.clone(),
+            ..store::Role::default()
+        };
+        (role.name.clone(), [role.clone(), baseline])
+    };
+    revision.roles.iter().map(bodies).collect()
+}
+
+fn role_text([role, baseline]: &Bodies) -> String {
+    let mut text = format!(
+        "selector: {}\nafter: [{}]\n",
+        role.selector,
+        role.after.join(", ")
+    );
+    for (label, files) in [("", &role.config), ("baseline ", &baseline.config)] {
+        for (name, file) in files {
+            text.push_str(&format!("--- {label}{name}\n{}", file.body));
+            if !file.body.ends_with('\n') {
+                text.push('\n');
+            }
+        }
+    }
+    text
+}
+
+fn role_diff(
+    name: &str,
+    before: Option<&Bodies>,
+    after: Option<&Bodies>,
+    time: Duration,
+) -> RoleDiff {
+    let [old, new] = [before, after].map(|role| role.map(role_text).unwrap_or_default());
+    let unified = text_diff::unified(&normalized(&old), &normalized(&new), Instant::now() + time);
+    let mut changes = Vec::new();
+    for (at, root) in [Path::root(), Path::of(["baseline"])].iter().enumerate() {
+        let [old, new] = [before, after].map(|role| {
+            let merged = role.and_then(|role| merged_config(&config_map(&role[at].config)));
+            // A new role without a baseline adds none.
+            merged.filter(|merged| merged.as_map().is_none_or(|map| !map.is_empty()))
+        });
+        let diff = fleet::diff::diff(&old.unwrap_or(Value::Null), &new.unwrap_or(Value::Null));
+        changes.extend(diff.changes().iter().map(|change| Change {
+            path: root.join(&change.path),
+            ..change.clone()
+        }));
+    }
+    let lines = changes.iter().map(ToString::to_string);
+    RoleDiff {
+        role: name.to_owned(),
+        text: unified,
+        changes: lines.chain(invisible_change(&old, &new)).collect(),
+        config_changes: changes.iter().map(typed::change).collect(),
+    }
+}

@@ -1,0 +1,350 @@
+//! Webhooks for events that need attention.
+
+use fleet::governance::actor::Act;
+use http::Uri;
+use node::notifications::event::Event;
+use node::notifications::outbox::{self, WEBHOOKS_MAX, Webhook};
+use node::notifications::send;
+use partition::ledger::{act, delete, delete_any, entry, now_ms, once, put, table};
+use proto::api::notification_service_server::NotificationService;
+use proto::api::{self, EventType, WebhookFormat};
+use proto::operator::{SUBSCRIBABLE, type_name};
+use proto::store;
+use tokio::sync::Mutex;
+use tonic::{Request, Response, Status};
+
+use super::cursor::Cursor;
+use super::details::{bad_field, with_reason};
+use super::{Api, broken, not_stored};
+
+const PAGE_DEFAULT: u32 = 100;
+const URL_BYTES_MAX: usize = 2048;
+
+/// One addition at a time, so that the limit holds.
+static ADDITIONS: Mutex<()> = Mutex::const_new(());
+
+#[tonic::async_trait]
+impl NotificationService for Api {
+    async fn add_webhook(
+        &self,
+        request: Request<api::AddWebhookRequest>,
+    ) -> Result<Response<api::AddWebhookResponse>, Status> {
+        let actor = self.actor(&request, Act::Edit)?;
+        let request = request.into_inner();
+        let (name, action) = (request.name.as_str(), "webhook.add");
+        let key = once(action, name, &request.idempotency_key);
+        let ledger = &self.node.control_ledger;
+        let _turn = ADDITIONS.lock().await;
+        if !ledger.has_done(&key).map_err(|e| broken(&e))? {
+            let stored = self.new_webhook(&request, &actor)?;
+            // Deliveries that were queued while an earlier webhook of this name was being removed.
+            let mut writes = self.delete_deliveries(name)?;
+            writes.push(put(table::WEBHOOK, name, 0, &stored));
+            let events: Vec<&str> = events(&stored).map(type_name).collect();
+            let detail = format!("{} for {}", origin(&stored.url), events.join(", "));
+            let change = store::Entry {
+                idempotency_key: key,
+                ..entry(
+                    writes,
+                    vec![act(&actor, action, format!("webhook/{name}"), detail)],
+                )
+            };
+            ledger.propose(change).await.map_err(|e| not_stored(&e))?;
+        }
+        let stored = self.webhook(name)?.value;
+        // A retry must not reveal the secret of a webhook that has taken the name since.
+        if stored.created_by != actor || stored.url != request.url.trim() {
+            return Err(exists(name));
+        }
+        Ok(Response::new(api::AddWebhookResponse {
+            webhook: Some(self.webhook_view(&stored)?),
+            secret: send::secret_text(&stored.secret),
+        }))
+    }
+
+    async fn list_webhooks(
+        &self,
+        request: Request<api::ListWebhooksRequest>,
+    ) -> Result<Response<api::ListWebhooksResponse>, Status> {
+        self.actor(&request, Act::Read)?;
+        let all = self.webhooks()?;
+        let webhooks = all.iter().map(|webhook| self.webhook_view(&webhook.value));
+        Ok(Response::new(api::ListWebhooksResponse {
+            webhooks: webhooks.collect::<Result<_, _>>()?,
+        }))
+    }
+
+    async fn remove_webhook(
+        &self,
+        request: Request<api::RemoveWebhookRequest>,
+    ) -> Result<Response<api::RemoveWebhookResponse>, Status> {
+        let actor = self.actor(&request, Act::Edit)?;
+        let (name, action) = (request.get_ref().name.as_str(), "webhook.remove");
+        let key = once(action, name, &request.get_ref().idempotency_key);
+        let ledger = &self.node.control_ledger;
+        if !ledger.has_done(&key).map_err(|e| broken(&e))? {
+            let webhook = self.webhook(name)?;
+            let mut writes = self.delete_deliveries(name)?;
+            writes.push(delete(table::WEBHOOK, name, webhook.version));
+            let event = act(
+                &actor,
+                action,
+                format!("webhook/{name}"),
+                origin(&webhook.value.url),
+            );
+            let change = store::Entry {
+                idempotency_key: key,
+                ..entry(writes, vec![event])
+            };
+            ledger.propose(change).await.map_err(|e| not_stored(&e))?;
+        }
+        Ok(Response::new(api::RemoveWebhookResponse {}))
+    }
+
+    async fn test_webhook(
+        &self,
+        request: Request<api::TestWebhookRequest>,
+    ) -> Result<Response<api::WebhookDelivery>, Status> {
+        let actor = self.actor(&request, Act::Edit)?;
+        let name = request.get_ref().name.as_str();
+        let webhook = self.webhook(name)?;
+        let event = Event {
+            kind: EventType::Test,
+            at_ms: now_ms(),
+            summary: format!("Test of the Muster webhook {name}"),
+            details: vec![format!("sent by {actor}")],
+            data: serde_json::json!({"webhook": name, "actor": actor}),
+        };
+        let mut delivery = outbox::new_delivery(&webhook.value, &event);
+        send::attempt(&self.node, &webhook.value, &mut delivery, &[]).await;
+        let change = entry(
+            outbox::save(&webhook, 0, &delivery).to_vec(),
+            vec![act(
+                &actor,
+                "webhook.test",
+                format!("webhook/{name}"),
+                delivery.error.clone(),
+            )],
+        );
+        let outcome = self.node.control_ledger.propose(change).await;
+        outcome.map_err(|error| not_stored(&error))?;
+        Ok(Response::new(delivery_view(name, delivery)))
+    }
+
+    async fn list_deliveries(
+        &self,
+        request: Request<api::ListDeliveriesRequest>,
+    ) -> Result<Response<api::ListDeliveriesResponse>, Status> {
+        self.actor(&request, Act::Read)?;
+        let request = request.into_inner();
+        let webhooks = match request.webhook.as_str() {
+            "" => self.webhooks()?,
+            name => vec![self.webhook(name)?],
+        };
+        let mut all = Vec::new();
+        for name in webhooks.iter().map(|webhook| &webhook.value.name) {
+            all.extend(
+                self.deliveries(name)?
+                    .into_iter()
+                    .map(|delivery| delivery_view(name, delivery)),
+            );
+        }
+        all.sort_unstable_by(|a, b| b.id.cmp(&a.id));
+        let size = if request.page_size == 0 {
+            PAGE_DEFAULT
+        } else {
+            request.page_size
+        };
+        let cursor = Cursor::new(&["deliveries", &request.webhook]);
+        let (deliveries, next_page_token) = cursor.page(
+            all,
+            |delivery| delivery.id.clone(),
+            true,
+            (size, &request.page_token),
+        )?;
+        Ok(Response::new(api::ListDeliveriesResponse {
+            deliveries,
+            next_page_token,
+        }))
+    }
+}
+
+impl Api {
+    fn webhooks(&self) -> Result<Vec<Webhook>, Status> {
+        let view = self.node.control_ledger.view();
+        view.and_then(|view| outbox::webhooks(&view))
+            .map_err(|e| broken(&e))
+    }
+
+    fn webhook(&self, name: &str) -> Result<Webhook, Status> {
+        let found = self
+            .webhooks()?
+            .into_iter()
+            .find(|webhook| webhook.value.name == name);
+        found.ok_or_else(|| {
+            Status::not_found(format!(
+                "there is no webhook `{name}`: list them with `muster notifications list`"
+            ))
+        })
+    }
+
+    fn deliveries(&self, webhook: &str) -> Result<Vec<store::WebhookDelivery>, Status> {
+        let view = self.node.control_ledger.view();
+        let all = view
+            .and_then(|view| outbox::deliveries(&view, webhook))
+            .map_err(|e| broken(&e))?;
+        Ok(all.into_iter().map(|(_, delivery)| delivery).collect())
+    }
+
+    fn delete_deliveries(&self, webhook: &str) -> Result<Vec<store::Write>, Status> {
+        let keys = self
+            .deliveries(webhook)?
+            .into_iter()
+            .map(|delivery| outbox::key(webhook, &delivery.id));
+        Ok(keys
+            .map(|key| delete_any(table::WEBHOOK_DELIVERY, key))
+            .collect())
+    }
+
+    fn new_webhook(
+        &self,
+        request: &api::AddWebhookRequest,
+        actor: &str,
+    ) -> Result<store::Webhook, Status> {
+        fleet::family::check_name("webhook", &request.name)
+            .map_err(|error| bad_field("name", "INVALID_NAME", error.to_string()))?;
+        self.check_url(&request.url)
+            .map_err(|why| bad_field("url", "INVALID_WEBHOOK_URL", why))?;
+        let format = match WebhookFormat::try_from(request.format) {
+            Ok(WebhookFormat::Unspecified) => WebhookFormat::Json,
+            Ok(format) => format,
+            Err(_) => {
+                return Err(bad_field(
+                    "format",
+                    "INVALID_FORMAT",
+                    format!(
+                        "there is no webhook format {}: use JSON or SLACK",
+                        request.format
+                    ),
+                ));
+            }
+        };
+        let mut events = SUBSCRIBABLE.map(i32::from).to_vec();
+        if let Some(unknown) = request.events.iter().find(|event| !events.contains(event)) {
+            let message =
+                format!("a webhook cannot subscribe to event type {unknown}: leave it out");
+            return Err(bad_field("events", "INVALID_EVENT_TYPE", message));
+        }
+        events.retain(|event| request.events.is_empty() || request.events.contains(event));
+        let existing = self.webhooks()?;
+        if existing
+            .iter()
+            .any(|webhook| webhook.value.name == request.name)
+        {
+            return Err(exists(&request.name));
+        }
+        if existing.len() >= WEBHOOKS_MAX {
+            let message = format!(
+                "the limit is {WEBHOOKS_MAX} webhooks: remove one with `muster notifications remove`"
+            );
+            return Err(with_reason(
+                Status::resource_exhausted(message),
+                "TOO_MANY_WEBHOOKS",
+                &[],
+            ));
+        }
+        Ok(store::Webhook {
+            name: request.name.clone(),
+            url: request.url.trim().to_owned(),
+            format: format.into(),
+            events,
+            secret: rand::random::<[u8; 32]>().to_vec(),
+            created_by: actor.to_owned(),
+            created_ms: now_ms(),
+            audit_seq: self
+                .node
+                .control_ledger
+                .audit_head()
+                .map_err(|e| broken(&partition::ledger::Fatal::storage(e)))?,
+        })
+    }
+
+    /// No error quotes the URL, whose path may be a secret.
+    fn check_url(&self, url: &str) -> Result<(), String> {
+        if url.len() > URL_BYTES_MAX {
+            return Err(format!(
+                "the URL is longer than {URL_BYTES_MAX} bytes: use a shorter one"
+            ));
+        }
+        let uri = self.node.asker.webhook_uri(url)?;
+        match uri.authority().is_some_and(|authority| authority.as_str().contains('@')) {
+            true => Err("a user and password in the URL are not sent: start the server with --webhook-headers-file HOST=FILE instead".to_owned()),
+            false => Ok(()),
+        }
+    }
+
+    fn webhook_view(&self, stored: &store::Webhook) -> Result<api::Webhook, Status> {
+        let deliveries = self.deliveries(&stored.name)?;
+        let pending = deliveries
+            .iter()
+            .filter(|delivery| outbox::is_pending(delivery))
+            .count() as u64;
+        let attempted = deliveries
+            .into_iter()
+            .filter(|delivery| delivery.attempts > 0);
+        let last = attempted.max_by_key(|delivery| delivery.attempted_ms);
+        Ok(api::Webhook {
+            name: stored.name.clone(),
+            origin: origin(&stored.url),
+            format: stored.format,
+            events: stored.events.clone(),
+            created_by: stored.created_by.clone(),
+            created_ms: stored.created_ms,
+            pending,
+            last: last.map(|delivery| delivery_view(&stored.name, delivery)),
+        })
+    }
+}
+
+fn exists(name: &str) -> Status {
+    Status::already_exists(format!(
+        "webhook `{name}` already exists: remove it first, or use another name"
+    ))
+}
+
+fn events(webhook: &store::Webhook) -> impl Iterator<Item = EventType> {
+    webhook
+        .events
+        .iter()
+        .filter_map(|event| EventType::try_from(*event).ok())
+}
+
+/// The part of a URL that is not secret.
+fn origin(url: &str) -> String {
+    let uri = url.parse::<Uri>().unwrap_or_default();
+    let port = uri
+        .port()
+        .map(|port| format!(":{port}"))
+        .unwrap_or_default();
+    format!(
+        "{}://{}{port}",
+        uri.scheme_str().unwrap_or_default(),
+        uri.host().unwrap_or_default()
+    )
+}
+
+fn delivery_view(webhook: &str, stored: store::WebhookDelivery) -> api::WebhookDelivery {
+    api::WebhookDelivery {
+        id: stored.id,
+        webhook: webhook.to_owned(),
+        event: stored.event,
+        summary: stored.summary,
+        state: stored.state,
+        created_ms: stored.created_ms,
+        attempts: stored.attempts,
+        attempted_ms: stored.attempted_ms,
+        next_attempt_ms: stored.next_attempt_ms,
+        http_status: stored.http_status,
+        error: stored.error,
+    }
+}

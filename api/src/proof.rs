@@ -1,0 +1,225 @@
+//! Convergence certificates and the catalog at a past time.
+
+mod export;
+
+use control::certificate::{KEPT, LINES_KEPT};
+use fleet::certificate::Hash;
+use fleet::governance::actor::Act;
+use formats::certificate::document::Document;
+use formats::certificate::key::PrivateKey;
+use futures::stream::BoxStream;
+use partition::control::rollout_state;
+use partition::ledger::{ProposeError, act, entry, now_ms, once, put, table};
+use proto::api::proof_service_server::ProofService;
+use proto::{api, store};
+use tonic::{Request, Response, Status};
+
+use super::details::with_reason;
+use super::{Api, broken, heavy, not_stored};
+
+/// The key of the one [`store::SigningKey`].
+const SIGNING_KEY: &str = "certificates";
+
+#[tonic::async_trait]
+impl ProofService for Api {
+    type ExportCertificateStream = BoxStream<'static, Result<api::CertificateChunk, Status>>;
+
+    async fn get_certificate(
+        &self,
+        request: Request<api::GetCertificateRequest>,
+    ) -> Result<Response<api::CertificateSummary>, Status> {
+        self.actor(&request, Act::Read)?;
+        let (stored, document) = self.signed(&request.get_ref().rollout).await?;
+        let statement = document.statement;
+        let statuses =
+            statement
+                .statuses
+                .into_iter()
+                .map(|count| api::certificate_summary::StatusCount {
+                    status: count.status,
+                    agents: count.agents,
+                });
+        Ok(Response::new(api::CertificateSummary {
+            rollout: statement.rollout,
+            family: statement.family,
+            revision: statement.revision,
+            revision_hash: statement.revision_hash,
+            observed_ms: stored.observed_ms,
+            members: statement.members,
+            exceptions: statement.exceptions,
+            late_joiners: statement.late_joiners,
+            absent: statement.absent,
+            left_out: statement.left_out,
+            statuses: statuses.collect(),
+            caveats: statement.caveats.into_iter().map(Into::into).collect(),
+            merkle_root: document.merkle_root,
+            key_fingerprint: document.key_fingerprint,
+        }))
+    }
+
+    async fn export_certificate(
+        &self,
+        request: Request<api::ExportCertificateRequest>,
+    ) -> Result<Response<Self::ExportCertificateStream>, Status> {
+        self.actor(&request, Act::Read)?;
+        let request = request.into_inner();
+        let (stored, header) = self.signed(&request.rollout).await?;
+        let export =
+            export::Export::new(self.node.clone(), header, stored.chunks, request.format());
+        let stream = match request.agent.as_str() {
+            "" => export.whole()?,
+            agent => heavy::scan(|| export.excerpt(agent)).await?,
+        };
+        Ok(Response::new(stream))
+    }
+
+    async fn get_signing_key(
+        &self,
+        request: Request<api::GetSigningKeyRequest>,
+    ) -> Result<Response<api::SigningKey>, Status> {
+        self.actor(&request, Act::Read)?;
+        Ok(Response::new(public_key(&self.signing_key().await?)?))
+    }
+
+    async fn rotate_signing_key(
+        &self,
+        request: Request<api::RotateSigningKeyRequest>,
+    ) -> Result<Response<api::SigningKey>, Status> {
+        let actor = self.actor(&request, Act::ManageTokens)?;
+        let version = self.stored_key()?.map_or(0, |(version, _)| version);
+        let action = "signing-key.rotate";
+        let change = store::Entry {
+            idempotency_key: once(action, SIGNING_KEY, &request.get_ref().idempotency_key),
+            ..new_key(&actor, action, version)?
+        };
+        let stored = self.node.control_ledger.propose(change).await;
+        stored.map_err(|error| not_stored(&error))?;
+        Ok(Response::new(public_key(&self.signing_key().await?)?))
+    }
+
+    async fn list_catalog(
+        &self,
+        request: Request<api::ListCatalogRequest>,
+    ) -> Result<Response<api::ListCatalogResponse>, Status> {
+        self.actor(&request, Act::Read)?;
+        let page = heavy::scan(|| self.catalog(request.get_ref())).await;
+        page.map(Response::new)
+    }
+
+    async fn diff_catalog(
+        &self,
+        request: Request<api::DiffCatalogRequest>,
+    ) -> Result<Response<api::DiffCatalogResponse>, Status> {
+        self.actor(&request, Act::Read)?;
+        let page = heavy::scan(|| self.catalog_changes(request.get_ref())).await;
+        page.map(Response::new)
+    }
+}
+
+impl Api {
+    /// The record of a rollout, and its signed document without the agent lines.
+    async fn signed(&self, name: &str) -> Result<(store::Certificate, Document), Status> {
+        let stored = self.certificate(name)?;
+        let key = private_key(&self.signing_key().await?)?;
+        let statement = serde_json::from_str(&stored.statement).map_err(damaged)?;
+        let root = Hash::try_from(stored.agents_root.as_slice()).map_err(damaged)?;
+        let document = Document::sign(statement, &root, &key).map_err(damaged)?;
+        Ok((stored, document))
+    }
+
+    fn certificate(&self, name: &str) -> Result<store::Certificate, Status> {
+        let rollout = {
+            let documents = self.node.control.read();
+            let mut of_family = documents.of_family(name);
+            let completed =
+                of_family.find(|doc| doc.value.state() == store::RolloutState::Completed);
+            let found = documents.rollouts.get(name).or(completed);
+            found
+                .or_else(|| documents.find_rollout(name))
+                .map(|doc| doc.value.clone())
+        };
+        let id = rollout.as_ref().map_or(name, |rollout| &rollout.id);
+        let view = self.node.control_ledger.view().map_err(|e| broken(&e))?;
+        let stored = view.get::<store::Certificate>(table::CERTIFICATE, id.as_bytes());
+        let stored = stored.map_err(|e| broken(&e))?.map(|(_, stored)| stored);
+        if let Some(stored) = stored.filter(|stored| !stored.statement.is_empty()) {
+            return Ok(stored);
+        }
+        let (reason, message) = match rollout.as_ref().map(|rollout| rollout.state()) {
+            None => return Err(super::rollouts::unknown(name)),
+            Some(store::RolloutState::Completed) => (
+                "CERTIFICATE_NOT_KEPT",
+                format!(
+                    "rollout {id} has no certificate: an older release completed it, or it is beyond the newest {KEPT} certificates or {LINES_KEPT} agent lines; `muster agents at TIME` shows what ran, unsigned"
+                ),
+            ),
+            Some(state) => (
+                "ROLLOUT_NOT_COMPLETED",
+                format!(
+                    "rollout {id} is {}: only a completed rollout has a certificate",
+                    rollout_state(state).name()
+                ),
+            ),
+        };
+        Err(with_reason(
+            Status::failed_precondition(message),
+            reason,
+            &[],
+        ))
+    }
+
+    fn stored_key(&self) -> Result<Option<(u64, store::SigningKey)>, Status> {
+        let view = self.node.control_ledger.view();
+        view.and_then(|view| view.get(table::SIGNING_KEY, SIGNING_KEY.as_bytes()))
+            .map_err(|error| broken(&error))
+    }
+
+    /// Creates the key on first use.
+    async fn signing_key(&self) -> Result<store::SigningKey, Status> {
+        if self.stored_key()?.is_none() {
+            let create = new_key("controller", "signing-key.create", 0)?;
+            match self.node.control_ledger.propose(create).await {
+                Ok(_) | Err(ProposeError::Conflict(_)) => {}
+                Err(error) => return Err(not_stored(&error)),
+            }
+        }
+        let stored = self.stored_key()?.map(|(_, key)| key);
+        stored.ok_or_else(|| Status::unavailable("the signing key is not stored yet: try again"))
+    }
+}
+
+fn new_key(actor: &str, action: &str, version: u64) -> Result<store::Entry, Status> {
+    let key = store::SigningKey {
+        seed: rand::random::<[u8; 32]>().to_vec(),
+        created_ms: now_ms(),
+    };
+    let detail = format!("fingerprint {}", public_key(&key)?.fingerprint);
+    Ok(entry(
+        vec![put(table::SIGNING_KEY, SIGNING_KEY, version, &key)],
+        vec![act(
+            actor,
+            action,
+            format!("signing-key/{SIGNING_KEY}"),
+            detail,
+        )],
+    ))
+}
+
+fn private_key(stored: &store::SigningKey) -> Result<PrivateKey, Status> {
+    PrivateKey::from_seed(&stored.seed).ok_or_else(|| {
+        Status::internal("the stored signing key is damaged: replace it with `muster rollout signing-key --rotate`")
+    })
+}
+
+fn public_key(stored: &store::SigningKey) -> Result<api::SigningKey, Status> {
+    let key = private_key(stored)?.public();
+    Ok(api::SigningKey {
+        public_key_pem: key.pem(),
+        fingerprint: key.fingerprint(),
+        created_ms: stored.created_ms,
+    })
+}
+
+fn damaged(error: impl std::fmt::Display) -> Status {
+    Status::internal(format!("the stored certificate cannot be read: {error}"))
+}

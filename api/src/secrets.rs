@@ -1,0 +1,163 @@
+//! Literal secrets in family configs: a warning for their author, and redaction for viewers.
+
+use control::checks;
+use fleet::governance::actor::Act;
+use fleet::redact::{literal_secrets, redact, redact_text};
+use fleet::rollout::Check;
+use manifest::{FamilySpec, Manifest};
+use partition::merged_config;
+use proto::{api, store, yaml};
+use tonic::{Request, Status};
+
+use super::{Actor, Api};
+
+impl Api {
+    /// Whether the response to this request must be redacted.
+    pub(super) fn hides_secrets<T>(request: &Request<T>) -> bool {
+        !request
+            .extensions()
+            .get::<Actor>()
+            .is_some_and(|actor| actor.role.may(Act::ReadSecrets))
+    }
+}
+
+/// One warning for each role with literal secrets. It names their paths, never their values.
+pub(super) fn warnings(family: &FamilySpec) -> Vec<api::Finding> {
+    let warn = |role: &fleet::family::Role| {
+        // The generated reader has only references and paths, and copies of what the author's files say.
+        let mut authored = role.config.clone();
+        if family.settings.telemetry.is_some() {
+            authored.remove(fleet::telemetry::FILE);
+        }
+        let configs = [&authored, &role.baseline]
+            .into_iter()
+            .filter_map(merged_config);
+        let paths: Vec<String> = configs
+            .flat_map(|config| literal_secrets(&config))
+            .map(|path| format!("`{path}`"))
+            .collect();
+        (!paths.is_empty()).then(|| {
+            let message = format!(
+                "literal secret in {} is stored unencrypted: use ${{env:NAME}} or ${{file:PATH}}",
+                checks::summed(&paths)
+            );
+            checks::warning(&role.name, message)
+        })
+    };
+    family.roles.iter().filter_map(warn).collect()
+}
+
+/// Runs `hide` on a blocking thread, since configs can be megabytes.
+pub(super) async fn redacted<T: Send + 'static>(
+    mut response: T,
+    hide: fn(&mut T),
+) -> Result<T, Status> {
+    let done = tokio::task::spawn_blocking(move || {
+        hide(&mut response);
+        response
+    });
+    done.await
+        .map_err(|error| Status::internal(error.to_string()))
+}
+
+pub(super) fn hide_in_family(detail: &mut api::FamilyDetail) {
+    // A finding can quote the config.
+    let hide_in_finding =
+        |finding: &mut api::Finding| finding.message = redact_text(&finding.message);
+    detail
+        .revisions
+        .iter_mut()
+        .flat_map(|revision| &mut revision.findings)
+        .for_each(hide_in_finding);
+    if let Some(revision) = &mut detail.revision {
+        revision.findings.iter_mut().for_each(hide_in_finding);
+        revision
+            .roles
+            .iter_mut()
+            .flat_map(|role| &mut role.config)
+            .for_each(hide_in_file);
+    }
+}
+
+pub(super) fn hide_in_agent(detail: &mut api::AgentDetail) {
+    // An effective config may have been stored by a release with fewer rules.
+    detail
+        .delivered
+        .iter_mut()
+        .chain(&mut detail.effective)
+        .for_each(hide_in_file);
+    for attribute in &mut detail.attributes {
+        attribute.value = redact_text(&attribute.value);
+    }
+}
+
+pub(super) fn hide_in_groups(response: &mut api::GroupAgentsResponse) {
+    for group in &mut response.groups {
+        group.value = redact_text(&group.value);
+    }
+}
+
+/// Redacts both sides of a diff. All files are rewritten or none, so that formatting does not show as a change.
+pub(super) fn hide_in_roles<'a>(roles: impl Iterator<Item = &'a mut store::Role>) {
+    let files: Vec<_> = roles.flat_map(|role| role.config.values_mut()).collect();
+    if files.iter().any(|file| has_secrets(&file.body)) {
+        for file in files {
+            file.body = without_secrets(&file.body);
+        }
+    }
+}
+
+/// Returns whether anything was hidden.
+pub(super) fn hide_in_manifest(manifest: &mut Manifest) -> bool {
+    let before = manifest.clone();
+    match manifest {
+        Manifest::Family(family) => {
+            let configs = family
+                .roles
+                .iter_mut()
+                .flat_map(|role| [&mut role.config, &mut role.baseline]);
+            for file in configs.flat_map(|config| config.values_mut()) {
+                if has_secrets(&file.body) {
+                    file.body = without_secrets(&file.body);
+                }
+            }
+        }
+        Manifest::Plan { spec, .. } => {
+            for spec in spec.waves.iter_mut().flat_map(|wave| &mut wave.gate.checks) {
+                if let Check::Webhook(text) | Check::Unknown { text, .. } = &mut spec.check {
+                    *text = redact_text(text);
+                }
+            }
+        }
+        Manifest::Budget(_) => {}
+    }
+    *manifest != before
+}
+
+pub(super) fn hide_in_list(response: &mut api::ListAgentsResponse) {
+    for value in response
+        .agents
+        .iter_mut()
+        .flat_map(|agent| agent.attributes.values_mut())
+    {
+        *value = redact_text(value);
+    }
+}
+
+fn hide_in_file(file: &mut api::ConfigFile) {
+    if has_secrets(&file.body) {
+        file.body = without_secrets(&file.body);
+    }
+}
+
+/// The text rules cover comments, which parsing drops.
+fn has_secrets(body: &str) -> bool {
+    redact_text(body) != body || yaml::parse(body).is_ok_and(|config| redact(&config) != config)
+}
+
+fn without_secrets(body: &str) -> String {
+    yaml::parse(body).map_or_else(
+        |_| redact_text(body),
+        |config| yaml::to_yaml(&redact(&config)),
+    )
+}

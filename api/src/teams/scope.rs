@@ -1,0 +1,377 @@
+//! Which objects belong to a team.
+//!
+//! An agent belongs to the team in its trusted `team` label. A family belongs to the team in `metadata.owner`, as long as
+//! everything that it delivers is confined to that team's agents. A refusal does not say whether the object exists.
+
+use fleet::governance::actor::Act;
+use fleet::governance::grants::{TEAM_LABEL, Teams, is_confined, team_term};
+use fleet::rollout::State;
+use fleet::selector::{Facts, Selector};
+use manifest::Manifest;
+use partition::client::agents::GetRow;
+use partition::control::{Documents, rollout_state};
+use proto::{api, store};
+use tonic::{Code, Status};
+
+use super::outside;
+use crate::{Actor, Api, selector};
+
+type Checked = Result<(), Status>;
+
+/// The teams of one call.
+pub(super) struct Scope<'a> {
+    api: &'a Api,
+    caller: &'a Actor,
+    teams: &'a Teams,
+}
+
+fn refusal(caller: &Actor, teams: &Teams, what: &str) -> Status {
+    let teams: Vec<_> = teams.iter().map(String::as_str).collect();
+    outside(format!(
+        "{what} does not belong to team {}, to which this role of {} is limited",
+        teams.join(" or "),
+        caller.name
+    ))
+}
+
+/// Also true of a revision that does not exist, since it delivers nothing. Revision 0 is none here.
+fn is_confined_revision(documents: &Documents, family: &store::Family, number: u64) -> bool {
+    let confined =
+        |role: &store::Role| is_confined(&Selector::from_stored(&role.selector), &family.owner);
+    let revision = || documents.revision(&family.name, number);
+    number == 0 || revision().is_none_or(|revision| revision.value.roles.iter().all(confined))
+}
+
+fn owned<'d>(documents: &'d Documents, teams: &Teams, name: &str) -> Option<&'d store::Family> {
+    let family = &*documents.families.get(name)?.value;
+    let delivers_inside = || {
+        let rollouts = documents.of_family(name).map(|rollout| &rollout.value);
+        let open = rollouts.filter(|rollout| !rollout_state(rollout.state()).is_final());
+        let delivered = open.flat_map(|rollout| [rollout.from, rollout.to]);
+        let mut delivered = delivered.chain([family.stable]);
+        delivered.all(|number| is_confined_revision(documents, family, number))
+    };
+    (teams.contains(&family.owner) && delivers_inside()).then_some(family)
+}
+
+/// Whether the family is one of these teams'. Without teams, the caller has the whole fleet.
+pub(crate) fn owns_family(documents: &Documents, teams: Option<&Teams>, name: &str) -> bool {
+    teams.is_none_or(|teams| owned(documents, teams, name).is_some())
+}
+
+/// The team that a family belongs to; none: it is fleet-wide.
+pub(crate) fn team_of(documents: &Documents, name: &str) -> Option<String> {
+    let owner = &documents.families.get(name)?.value.owner;
+    owned(documents, &Teams::from([owner.clone()]), name).map(|_| owner.clone())
+}
+
+fn owns_revision(documents: &Documents, teams: &Teams, name: &str, number: u64) -> bool {
+    owned(documents, teams, name).is_some_and(|family| {
+        let number = if number == 0 { family.latest } else { number };
+        is_confined_revision(documents, family, number)
+    })
+}
+
+/// Refuses a team's role a revision that is not the team's. Revision 0 is the latest.
+pub(crate) fn check_revision(
+    documents: &Documents,
+    caller: &Actor,
+    name: &str,
+    number: u64,
+) -> Checked {
+    match &caller.teams {
+        Some(teams) if !owns_revision(documents, teams, name, number) => Err(refusal(
+            caller,
+            teams,
+            &format!("this revision of family `{name}`"),
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// Whether any role of the caller may read the secrets of this revision. A team's agent can run another team's config.
+pub(crate) fn reads_secrets_of(
+    documents: &Documents,
+    caller: &Actor,
+    name: &str,
+    number: u64,
+) -> bool {
+    let teams = caller.grants.team_roles(Act::ReadSecrets);
+    let teams = teams.map(|(_, team)| team.to_owned()).collect();
+    caller.grants.fleet_role(Act::ReadSecrets).is_some()
+        || owns_revision(documents, &teams, name, number)
+}
+
+/// As [`owns_family`]. A rollout from before the family was confined, or of a deleted namesake, is not the team's.
+pub(crate) fn owns_rollout(
+    documents: &Documents,
+    teams: Option<&Teams>,
+    rollout: &store::Rollout,
+) -> bool {
+    teams.is_none_or(|teams| {
+        owned(documents, teams, &rollout.family).is_some_and(|family| {
+            let mut revisions = [rollout.from, rollout.to].into_iter();
+            documents.revision(&family.name, rollout.to).is_some()
+                && revisions.all(|number| is_confined_revision(documents, family, number))
+        })
+    })
+}
+
+/// Whether the freeze stops any family of these teams.
+pub(crate) fn covers_freeze(
+    documents: &Documents,
+    teams: Option<&Teams>,
+    freeze: &store::Freeze,
+) -> bool {
+    let mut families = freeze.families.iter();
+    freeze.families.is_empty() || families.any(|name| owns_family(documents, teams, name))
+}
+
+/// A team's role applies only its own families, and only through a source that has nothing else to prune.
+pub(crate) fn check_apply(
+    documents: &Documents,
+    caller: &Actor,
+    source: &str,
+    manifests: &[Manifest],
+) -> Checked {
+    let Some(teams) = &caller.teams else {
+        return Ok(());
+    };
+    let refuse = |what: String| Err(refusal(caller, teams, &what));
+    let is_foreign = |name: &str| owned(documents, teams, name).is_none();
+    if !source.is_empty() {
+        let mut families = documents.families.values().map(|family| &family.value);
+        let has_others = families.any(|f| f.source == source && is_foreign(&f.name))
+            || documents.plans.values().any(|p| p.value.source == source)
+            || documents.budgets.values().any(|b| b.value.source == source);
+        if has_others || !documents.sources.contains_key(source) {
+            return refuse(format!("source `{source}`"));
+        }
+    }
+    for manifest in manifests {
+        let family = match manifest {
+            Manifest::Family(family) => family,
+            Manifest::Plan { name, .. } => return refuse(format!("plan `{name}`")),
+            Manifest::Budget(_) => return refuse("the budget".to_owned()),
+        };
+        let (name, owner) = (&family.name, &family.owner);
+        if !teams.contains(owner) {
+            return refuse(format!("family `{name}` with metadata.owner `{owner}`"));
+        }
+        let stored = documents.families.get(name);
+        if stored.is_some_and(|stored| stored.value.owner != *owner || is_foreign(name)) {
+            return refuse(format!("the existing family `{name}`"));
+        }
+        let mut roles = family.roles.iter();
+        if let Some(role) = roles.find(|role| !is_confined(&role.selector, owner)) {
+            return Err(outside(format!(
+                "role {} of family {name} could claim another team's agents: add `{}` to its selector",
+                role.name,
+                team_term([owner.as_str()])
+            )));
+        }
+    }
+    Ok(())
+}
+
+impl<'a> Scope<'a> {
+    pub fn new(api: &'a Api, caller: &'a Actor, teams: &'a Teams) -> Self {
+        Scope { api, caller, teams }
+    }
+
+    pub fn refuse(&self, what: &str) -> Status {
+        refusal(self.caller, self.teams, what)
+    }
+
+    fn require(&self, kind: &str, name: &str, holds: impl FnOnce(&Documents) -> bool) -> Checked {
+        match holds(&self.api.node.control.read()) {
+            true => Ok(()),
+            false => Err(self.refuse(&format!("{kind} `{name}`"))),
+        }
+    }
+
+    pub fn family(&self, name: &str) -> Checked {
+        self.require("family", name, |documents| {
+            owned(documents, self.teams, name).is_some()
+        })
+    }
+
+    /// Revision 0 is the latest.
+    pub fn revision(&self, name: &str, number: u64) -> Checked {
+        self.family(name)?;
+        self.require("this revision of family", name, |documents| {
+            owns_revision(documents, self.teams, name, number)
+        })
+    }
+
+    pub fn preview(&self, id: &str) -> Checked {
+        self.require("preview", id, |documents| {
+            documents.previews.get(id).is_some_and(|preview| {
+                let (name, number) = (&preview.value.family, preview.value.revision);
+                let confined = |family| is_confined_revision(documents, family, number);
+                documents.revision(name, number).is_some()
+                    && owned(documents, self.teams, name).is_some_and(confined)
+            })
+        })
+    }
+
+    pub fn rollout(&self, id: &str) -> Checked {
+        self.require("rollout", id, |documents| {
+            match documents.find_rollout(id) {
+                Some(rollout) => owns_rollout(documents, Some(self.teams), &rollout.value),
+                // The handler says that the team's family has no rollout yet.
+                None => owned(documents, self.teams, id).is_some(),
+            }
+        })
+    }
+
+    /// Replaces a family's name with the ID of its newest completed rollout.
+    pub fn completed_rollout(&self, id: &mut String) -> Checked {
+        let found = {
+            let documents = self.api.node.control.read();
+            let mut of_family = documents.of_family(id);
+            let newest = of_family.find(|it| rollout_state(it.value.state()) == State::Completed);
+            let found = documents.rollouts.get(id.as_str()).or(newest);
+            found
+                .filter(|rollout| owns_rollout(&documents, Some(self.teams), &rollout.value))
+                .map(|rollout| rollout.value.id.clone())
+        };
+        *id = found.ok_or_else(|| self.refuse(&format!("a completed rollout `{id}`")))?;
+        Ok(())
+    }
+
+    pub fn freeze(&self, name: &str) -> Checked {
+        self.require("freeze", name, |documents| {
+            documents.freezes.get(name).is_some_and(|freeze| {
+                let families = &freeze.value.families;
+                let is_own = |family: &String| owned(documents, self.teams, family).is_some();
+                !families.is_empty() && families.iter().all(is_own)
+            })
+        })
+    }
+
+    pub fn new_freeze(&self, request: &api::SetFreezeRequest) -> Checked {
+        if request.families.is_empty() {
+            return Err(self.refuse("a freeze of all families"));
+        }
+        request.families.iter().try_for_each(|f| self.family(f))?;
+        let name = &request.name;
+        let replaces = self.api.node.control.read().freezes.contains_key(name);
+        if replaces { self.freeze(name) } else { Ok(()) }
+    }
+
+    pub fn pin(&self, name: &str) -> Checked {
+        self.require("pin", name, |documents| {
+            let pin = documents.pins.get(name);
+            pin.is_some_and(|pin| owned(documents, self.teams, &pin.value.family).is_some())
+        })
+    }
+
+    pub fn new_pin(&self, request: &mut api::SetPinRequest) -> Checked {
+        match request.revision {
+            0 => self.family(&request.family)?,
+            number => self.revision(&request.family, number)?,
+        }
+        let name = &request.name;
+        let replaces = self.api.node.control.read().pins.contains_key(name);
+        if replaces {
+            self.pin(name)?;
+        }
+        if !request.agent.is_empty() {
+            self.agent(&mut request.agent)?;
+        }
+        self.narrow_given(&mut request.selector)
+    }
+
+    /// Adds the teams' term to a selector in which empty means all agents.
+    pub fn narrow(&self, text: &mut String) -> Checked {
+        let term = team_term(self.teams.iter().map(String::as_str));
+        // From the parsed form, so that an unclosed quote cannot swallow the term.
+        *text = match selector(text)?.filter(|parsed| !parsed.is_all()) {
+            Some(parsed) => format!("{parsed}, {term}"),
+            None => term,
+        };
+        Ok(())
+    }
+
+    /// As [`Scope::narrow`], where empty means no agents.
+    fn narrow_given(&self, text: &mut String) -> Checked {
+        match text.trim().is_empty() {
+            true => Ok(()),
+            false => self.narrow(text),
+        }
+    }
+
+    /// Replaces names and prefixes with uids, so that the handler finds the agents that were checked.
+    pub fn agents(&self, names: &mut [String]) -> Checked {
+        if names.is_empty() {
+            return Ok(());
+        }
+        let refuse = |names: &[String]| match names {
+            [name] => self.refuse(&format!("agent `{name}`")),
+            _ => self.refuse("one of these agents"),
+        };
+        let found = self.api.chosen(names, "");
+        let found = found.map_err(|status| match status.code() {
+            Code::NotFound => refuse(names),
+            // The usual message lists uids, which may be another team's.
+            Code::FailedPrecondition => {
+                Status::failed_precondition("a name matches several agents: use a UID")
+            }
+            _ => status,
+        })?;
+        let queries: Vec<_> = found.iter().map(|(at, uid)| (*at, GetRow(*uid))).collect();
+        for row in self.api.node.scatter(&queries) {
+            let unreadable = || Status::unavailable("cannot read an agent's team: try again");
+            let row = row.ok_or_else(unreadable)?;
+            let team = row.as_ref().and_then(|row| Facts::label(row, TEAM_LABEL));
+            if !team.is_some_and(|team| self.teams.contains(team)) {
+                return Err(refuse(names));
+            }
+        }
+        for (name, (_, uid)) in names.iter_mut().zip(found) {
+            *name = uid.to_string();
+        }
+        Ok(())
+    }
+
+    pub fn agent(&self, name: &mut String) -> Checked {
+        self.agents(std::slice::from_mut(name))
+    }
+
+    pub fn chosen(&self, names: &mut [String], selector: &mut String) -> Checked {
+        self.agents(names)?;
+        self.narrow_given(selector)
+    }
+
+    pub fn explained_agent(&self, request: &mut api::GetAgentRequest) -> Checked {
+        if !request.why.is_empty() {
+            self.family(&request.why)?;
+        }
+        self.agent(&mut request.uid)
+    }
+
+    pub fn listed_agents(&self, request: &mut api::ListAgentsRequest) -> Checked {
+        if !request.rollout.is_empty() {
+            self.rollout(&request.rollout)?;
+        }
+        self.narrow(&mut request.selector)
+    }
+
+    pub fn labels(&self, request: &mut api::LabelAgentsRequest) -> Checked {
+        let mut keys = request.set.keys().chain(&request.remove);
+        if keys.any(|key| key == TEAM_LABEL) {
+            return Err(outside(format!(
+                "the label `{TEAM_LABEL}` moves agents between teams: ask an operator whose role is not limited to a team"
+            )));
+        }
+        self.chosen(&mut request.uids, &mut request.selector)
+    }
+
+    pub fn forgotten(&self, request: &mut api::ForgetAgentsRequest) -> Checked {
+        match request.state.is_empty() {
+            true => self.narrow_given(&mut request.selector),
+            false => self.narrow(&mut request.selector),
+        }
+    }
+}

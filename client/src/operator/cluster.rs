@@ -1,0 +1,221 @@
+//! `muster cluster`: is it healthy, and what is it waiting for.
+
+use std::time::{Duration, Instant};
+
+use clap::Subcommand;
+use proto::api;
+
+use crate::connection::Connection;
+use crate::exit::{Code, Failure};
+use crate::operator::client::{Client, idempotency_key};
+use crate::output::{Output, confirm, talk};
+use crate::render::cluster as render;
+use crate::render::text::{clean, plural};
+
+/// Time between two requests of `status --wait`.
+const POLL: Duration = Duration::from_millis(500);
+
+const ABANDON_EXAMPLES: &str = "\
+The records, labels, history and audit entries of the region's agents are lost, even if its nodes
+return. The agents keep running, and register again in another region or in a new one of the same
+name. The command is refused while every partition of the region has a quorum.
+
+Example:
+  muster cluster abandon-region ap --reason 'the data centre burnt down'
+  muster cluster apply
+  muster cluster status --wait 1m";
+
+#[derive(Subcommand)]
+pub enum Command {
+    /// Show cluster health and anything that needs attention
+    #[command(
+        after_help = "Examples:\n  muster cluster status\n  muster cluster status -o wide   # include each group's replicas"
+    )]
+    Status {
+        /// Exit with code 4 unless the cluster is healthy
+        #[arg(long)]
+        check: bool,
+        /// Wait up to this long for the cluster to become healthy; implies --check
+        #[arg(long, value_name = "DURATION", value_parser = proto::duration::parse)]
+        wait: Option<Duration>,
+    },
+    /// Show the steps needed to rebalance the Raft groups, without changing anything
+    #[command(after_help = "Example:\n  muster cluster plan")]
+    Plan,
+    /// Rebalance the cluster one step at a time. Ctrl-C stops after the current step; run again to continue
+    #[command(
+        after_help = "Exits with 4 if a removed node still has replicas afterwards.\n\nExamples:\n  muster cluster apply\n  muster cluster apply --plan 0f3a91c2d4e5 --yes"
+    )]
+    Apply {
+        /// Apply only the plan with this ID, as shown by `muster cluster plan`
+        #[arg(long, value_name = "ID")]
+        plan: Option<String>,
+        /// Skip the confirmation prompt
+        #[arg(long)]
+        yes: bool,
+    },
+    /// Remove a node permanently. The next `muster cluster apply` moves its replicas; its ID is never reused
+    #[command(
+        after_help = "Example:\n  muster cluster remove 2 --reason 'its disk is broken'\n  muster cluster apply"
+    )]
+    Remove {
+        /// ID of the node to remove
+        node: u64,
+        /// Reason for removing the node
+        #[arg(long, value_name = "TEXT")]
+        reason: String,
+        /// Skip the confirmation prompt
+        #[arg(long)]
+        yes: bool,
+    },
+    /// Permanently discard the partitions of a lost region, and remove its unreachable nodes
+    #[command(after_help = ABANDON_EXAMPLES)]
+    AbandonRegion {
+        /// Name of the region
+        region: String,
+        /// Reason to record in the audit log
+        #[arg(
+            long,
+            value_name = "TEXT",
+            default_value = "",
+            hide_default_value = true
+        )]
+        reason: String,
+        /// Skip the confirmation prompt
+        #[arg(long)]
+        yes: bool,
+    },
+}
+
+/// Runs one of them.
+pub async fn run(command: Command, connection: &Connection, out: Output) -> Result<(), Failure> {
+    let connect = || Client::connect(connection);
+    match command {
+        Command::Status { check, wait } => {
+            let cluster = status(connection, wait.unwrap_or_default()).await?;
+            out.show(&cluster, render::status)?;
+            if (check || wait.is_some()) && !cluster.waits_for.is_empty() {
+                return Err(Failure::new(Code::Conflict, "the cluster is not healthy"));
+            }
+            Ok(())
+        }
+        Command::Plan => out.show(&plan(&connect().await?).await?, render::plan),
+        Command::Apply { plan: id, yes } => apply(id, yes, &connect().await?, out).await,
+        Command::Remove { node, reason, yes } => {
+            let client = connect().await?;
+            confirm(
+                yes,
+                &format!("Permanently remove node {node} from the cluster?"),
+            )?;
+            let request = api::RemoveNodeRequest {
+                node,
+                reason,
+                idempotency_key: idempotency_key(),
+            };
+            let answer = client
+                .call(&format!("remove node {node}"), async || {
+                    client.cluster().remove_node(request.clone()).await
+                })
+                .await?;
+            out.show(&answer, |answer, _| render::removed(node, answer))
+        }
+        Command::AbandonRegion {
+            region,
+            reason,
+            yes,
+        } => {
+            let (client, name) = (connect().await?, clean(&region));
+            confirm(
+                yes,
+                &format!(
+                    "Permanently discard the records and audit entries of all agents in region {name}, and remove its unreachable nodes?"
+                ),
+            )?;
+            let request = api::AbandonRegionRequest { region, reason };
+            let answer = client
+                .call(&format!("abandon region {name}"), async || {
+                    client.cluster().abandon_region(request.clone()).await
+                })
+                .await?;
+            out.show(&answer, |answer, _| render::abandoned(&name, answer))
+        }
+    }
+}
+
+/// Polls until the cluster is healthy or `wait` is over, and returns the last result.
+async fn status(connection: &Connection, wait: Duration) -> Result<api::Cluster, Failure> {
+    let started = Instant::now();
+    loop {
+        let result = async {
+            let client = Client::connect(connection).await?;
+            client
+                .call("read the cluster status", async || {
+                    client
+                        .cluster()
+                        .get_cluster(api::GetClusterRequest {})
+                        .await
+                })
+                .await
+        }
+        .await;
+        let settled = match &result {
+            Ok(cluster) => cluster.waits_for.is_empty(),
+            Err(failure) => failure.code() != Code::Unreachable,
+        };
+        if settled || started.elapsed() >= wait {
+            return result;
+        }
+        tokio::time::sleep(POLL).await;
+    }
+}
+
+async fn plan(client: &Client) -> Result<api::ClusterPlan, Failure> {
+    client
+        .call("plan the cluster", async || {
+            client
+                .cluster()
+                .plan_cluster(api::PlanClusterRequest {})
+                .await
+        })
+        .await
+}
+
+async fn apply(id: Option<String>, yes: bool, client: &Client, out: Output) -> Result<(), Failure> {
+    let shown = plan(client).await?;
+    if shown.steps.is_empty() {
+        out.show(&shown, render::plan)?;
+        return check_drained(&shown);
+    }
+    if !yes || !shown.remarks.is_empty() {
+        talk(render::steps(&shown).trim_end());
+    }
+    confirm(
+        yes,
+        &format!("Take {}?", plural(shown.steps.len() as u64, "step")),
+    )?;
+    let request = api::ApplyPlanRequest {
+        plan: id.unwrap_or_else(|| shown.id.clone()),
+    };
+    let failed = |status: &tonic::Status| client.failure("apply the plan", status);
+    let stream = client.cluster().apply_plan(request).await;
+    let mut stream = stream.map_err(|status| failed(&status))?.into_inner();
+    loop {
+        match stream.message().await {
+            Ok(Some(progress)) => talk(render::progress(&progress)),
+            Ok(None) => return check_drained(&shown).and_then(|()| out.text("done\n")),
+            Err(status) => return Err(failed(&status)),
+        }
+    }
+}
+
+/// An operator takes success as permission to wipe the removed nodes.
+fn check_drained(plan: &api::ClusterPlan) -> Result<(), Failure> {
+    match plan.undrained.as_slice() {
+        [] => Ok(()),
+        nodes => Err(Failure::new(
+            Code::Conflict,
+            format!("replicas remain on removed {}", render::nodes(nodes)),
+        )
+        .hint("keep the data there, follow the notes of `muster cluster plan`, and apply again")),
+    }
+}

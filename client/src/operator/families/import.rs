@@ -1,0 +1,89 @@
+//! `muster families import`: a family manifest from an agent's effective config. Changes nothing on the server.
+
+use fleet::selector::Selector;
+use formats::import::{
+    DEFAULT_NAME, family_name, imported, manifest, next_precedence, notes, own_selector,
+};
+use proto::api;
+use serde_json::json;
+
+use crate::exit::{Code, Failure};
+use crate::operator::client::Client;
+use crate::output::{Output, talk};
+use crate::render::text::clean;
+
+const HELP: &str = "\
+The manifest leaves out the Supervisor's own keys and has ${env:NAME} in place of secrets. Its
+first lines list the variables to set in the Supervisor's environment before a rollout.
+
+Review it: a collector reports its defaults too, resolves references, and omits a few settings.
+
+Examples:
+  muster families import web-01 > family.yaml
+  muster families import web-01 --name web --selector 'role = web' > family.yaml";
+
+#[derive(clap::Args)]
+#[command(after_help = HELP)]
+pub struct ImportArgs {
+    /// Agent name, uid or uid prefix
+    agent: String,
+    /// Name of the family
+    #[arg(long, default_value = DEFAULT_NAME, value_parser = family_name)]
+    name: String,
+    /// Agents that the family selects [default: this agent's host]
+    #[arg(long, short = 'l', value_parser = Selector::parse)]
+    selector: Option<Selector>,
+    /// Precedence of the family [default: 10 above the highest]
+    #[arg(long, value_name = "N", allow_negative_numbers = true)]
+    precedence: Option<i64>,
+}
+
+pub async fn run(args: ImportArgs, client: &Client, out: Output) -> Result<(), Failure> {
+    let doing = format!("import agent {}", args.agent);
+    let request = api::GetAgentRequest {
+        uid: args.agent.clone(),
+        ..Default::default()
+    };
+    let detail = client
+        .call(&doing, async || {
+            client.agents().get_agent(request.clone()).await
+        })
+        .await?;
+    let failure = |why: &str| Failure::new(Code::Conflict, format!("cannot {doing}: {why}"));
+    let import = imported(&detail).map_err(failure)?;
+    let selector = args
+        .selector
+        .map(|selector| selector.to_string())
+        .or_else(|| own_selector(&detail));
+    let selector = selector.ok_or_else(|| {
+        failure("it reports no host.name or service.instance.id; pass --selector")
+    })?;
+    let precedence = match args.precedence {
+        Some(precedence) => precedence,
+        None => {
+            let list = async || {
+                client
+                    .families()
+                    .list_families(api::ListFamiliesRequest::default())
+                    .await
+            };
+            let families = client.call(&doing, list).await?.families;
+            next_precedence(families.iter().map(|family| family.precedence))
+        }
+    };
+    let notes = notes(&import, |text| clean(text).to_string());
+    let manifest = manifest(&args.name, precedence, &selector, &import, &notes);
+    if out.for_programs() {
+        let variables: Vec<_> = import
+            .variables
+            .iter()
+            .map(|v| json!({"name": v.name, "path": v.path.to_string()}))
+            .collect();
+        return out.item(
+            &json!({"manifest": manifest, "variables": variables, "warnings": import.warnings}),
+        );
+    }
+    out.text(&manifest)?;
+    notes.iter().for_each(talk);
+    Ok(())
+}

@@ -1,0 +1,245 @@
+//! The commands of an operator: each asks the API, and hands the answer to `render`.
+//!
+//! Nothing here decides about the fleet; what the server refuses is shown with its reason.
+
+pub mod address;
+pub mod agents;
+pub mod apply;
+pub mod approve;
+pub mod audit;
+pub mod backup;
+pub mod budget;
+pub mod catalog;
+pub mod certificate;
+pub mod certs;
+pub mod client;
+pub mod cluster;
+pub mod coverage;
+pub mod enroll;
+pub mod families;
+pub mod files;
+pub mod freeze;
+pub mod judge;
+pub mod login;
+pub mod manifests;
+pub mod moment;
+pub mod names;
+pub mod notifications;
+pub mod pin;
+pub mod plans;
+pub mod preview;
+pub mod rollout;
+pub mod session;
+pub mod sources;
+pub mod start;
+pub mod supervisor;
+pub mod tokens;
+pub mod trouble;
+pub mod watch;
+
+use clap::Subcommand;
+use client::Client;
+
+use crate::connection::Connection;
+use crate::exit::Failure;
+use crate::output::{self, Output};
+
+/// Commands that speak to a server, and the few that need none.
+#[derive(Subcommand)]
+pub enum Operator {
+    /// Inspect, label and control agents
+    #[command(
+        subcommand,
+        visible_alias = "agent",
+        after_help = "Examples:\n  muster agents list -l 'role = agent' --state failed\n  muster agents get web-1\n  muster agents count --by service.version"
+    )]
+    Agents(agents::Command),
+    /// Store family, plan and budget manifests; configs are delivered by a separate rollout
+    Apply(apply::ApplyArgs),
+    /// Inspect, validate, deactivate and delete families
+    #[command(
+        subcommand,
+        visible_alias = "family",
+        after_help = "Examples:\n  muster families list\n  muster families diff pii-redaction"
+    )]
+    Families(families::Command),
+    /// Inspect and delete rollout plans
+    #[command(
+        subcommand,
+        visible_alias = "plan",
+        after_help = "Examples:\n  muster plans list\n  muster plans delete careful"
+    )]
+    Plans(plans::Command),
+    /// Manage the limit on concurrent agent updates across all rollouts
+    #[command(
+        subcommand,
+        after_help = "Examples:\n  muster budget get\n  muster budget delete\n\nSet the budget with a manifest: muster apply -f budget.yaml"
+    )]
+    Budget(budget::Command),
+    /// Manage manifest sources, such as Git repositories
+    #[command(
+        subcommand,
+        visible_alias = "source",
+        after_help = "Examples:\n  muster sources list\n  muster sources set platform-git --plan careful"
+    )]
+    Sources(sources::Command),
+    /// Transfer ownership of families, plans or the budget to or from a source
+    Adopt(sources::AdoptArgs),
+    /// Show which agents a rollout would change, and how
+    Preview(preview::PreviewArgs),
+    /// Approve another operator's revision for rollout with a given plan
+    Approve(approve::ApproveArgs),
+    /// Reject a revision so that it cannot be rolled out
+    Reject(approve::RejectArgs),
+    /// Start, watch, halt and roll back rollouts
+    #[command(
+        subcommand,
+        visible_alias = "rollouts",
+        after_help = "Examples:\n  muster rollout start pii-redaction --plan careful --wait\n  muster rollout watch pii-redaction\n  muster rollout halt pii-redaction --reason INC-4711"
+    )]
+    Rollout(rollout::Command),
+    /// Block new rollout waves during a time window
+    #[command(
+        subcommand,
+        visible_alias = "freezes",
+        after_help = "Examples:\n  muster freeze set incident --for 2h --reason INC-4711\n  muster freeze list"
+    )]
+    Freeze(freeze::Command),
+    /// Hold agents at a revision temporarily
+    #[command(
+        subcommand,
+        visible_alias = "pins",
+        after_help = "Examples:\n  muster pin set legacy --family web --agent web-7 --for 30d --reason 'old kernel'\n  muster pin list"
+    )]
+    Pin(pin::Command),
+    /// Declare which collectors should report, and list those that do not
+    #[command(after_help = coverage::EXAMPLES)]
+    Coverage(coverage::CoverageArgs),
+    /// Send signed webhooks for events that need attention
+    #[command(
+        subcommand,
+        visible_alias = "notification",
+        after_help = "Examples:\n  muster notifications add chat --url-file slack-url --format slack\n  muster notifications deliveries"
+    )]
+    Notifications(notifications::Command),
+    /// Sign in to the server with its identity provider
+    #[command(after_help = "Example:\n  muster login --server https://muster.example:4321")]
+    Login,
+    /// Delete the saved sign-in and revoke its refresh token
+    #[command(after_help = "Example:\n  muster logout")]
+    Logout,
+    /// Show your name and roles, as the server sees them
+    #[command(after_help = "Example:\n  muster whoami")]
+    Whoami,
+    /// Trade an enrolment token for this host's own credential, and write the Supervisor config
+    #[command(after_help = enroll::EXAMPLES)]
+    Enroll(Box<enroll::EnrollArgs>),
+    /// Create, list and revoke agent and operator tokens
+    #[command(
+        subcommand,
+        visible_alias = "token",
+        after_help = "Examples:\n  muster tokens create prod-edge --label env=prod --expires-in 90d > token\n  muster tokens create ci --kind operator --role editor"
+    )]
+    Tokens(tokens::Command),
+    /// List, export and verify the audit log
+    #[command(
+        subcommand,
+        after_help = "Examples:\n  muster audit list --since 2h\n  muster audit verify\n  muster audit export > audit.jsonl && muster audit check audit.jsonl"
+    )]
+    Audit(audit::Command),
+    /// Back up a running server or cluster, or a stopped node, to a file
+    Backup(backup::BackupArgs),
+    /// Inspect and rebalance the cluster, and remove nodes or lost regions
+    #[command(subcommand, after_help = "Example:\n  muster cluster status")]
+    Cluster(cluster::Command),
+    /// Create mutual TLS certificates for nodes and gateways (offline)
+    #[command(
+        subcommand,
+        after_help = "Examples:\n  muster certs init --cluster prod --dir ./authority\n  muster certs issue --cluster prod --dir ./authority --node 1 --out ./node-1"
+    )]
+    Certs(certs::Command),
+    /// Print a config for a given OpAMP Supervisor version (offline)
+    SupervisorConfig(Box<supervisor::SupervisorArgs>),
+}
+
+/// Runs one command. `read_data_dir` is `None` in a build without the server.
+pub async fn run(
+    command: Operator,
+    connection: &Connection,
+    read_data_dir: Option<backup::ReadDataDir>,
+) -> Result<(), Failure> {
+    let out = Output::new(connection.output);
+    match command {
+        Operator::SupervisorConfig(args) => {
+            if let Some(warning) = supervisor::warning(&args) {
+                output::talk(format_args!("warning: {warning}"));
+            }
+            out.text(&supervisor::config(&args))
+        }
+        Operator::Login => login::login(connection, out).await,
+        Operator::Logout => login::logout(connection).await,
+        Operator::Whoami => login::whoami(&Client::connect(connection).await?, out).await,
+        Operator::Enroll(args) => enroll::run(*args, connection, out).await,
+        Operator::Certs(command) => certs::run(command, out),
+        Operator::Agents(command) => {
+            agents::run(command, &Client::connect(connection).await?, out).await
+        }
+        // Files are read first: a mistake in them shows without a server.
+        Operator::Apply(args) => {
+            args.check()?;
+            let manifests = manifests::read_all(&args.file)?;
+            apply::run(args, manifests, &Client::connect(connection).await?, out).await
+        }
+        Operator::Families(command) => {
+            families::run(command, &Client::connect(connection).await?, out).await
+        }
+        Operator::Plans(command) => {
+            plans::run(command, &Client::connect(connection).await?, out).await
+        }
+        Operator::Budget(command) => {
+            budget::run(command, &Client::connect(connection).await?, out).await
+        }
+        Operator::Sources(command) => {
+            sources::run(command, &Client::connect(connection).await?, out).await
+        }
+        Operator::Adopt(args) => {
+            sources::adopt(args, &Client::connect(connection).await?, out).await
+        }
+        Operator::Preview(args) => {
+            preview::run(args, &Client::connect(connection).await?, out).await
+        }
+        Operator::Approve(args) => {
+            approve::approve(args, &Client::connect(connection).await?, out).await
+        }
+        Operator::Reject(args) => {
+            approve::reject(args, &Client::connect(connection).await?, out).await
+        }
+        Operator::Coverage(args) => {
+            coverage::run(args, &Client::connect(connection).await?, out).await
+        }
+        Operator::Notifications(command) => {
+            notifications::run(command, &Client::connect(connection).await?, out).await
+        }
+        Operator::Rollout(rollout::Command::Verify(args)) => certificate::verify(&args, out),
+        Operator::Rollout(command) => {
+            rollout::run(command, &Client::connect(connection).await?, out).await
+        }
+        Operator::Freeze(command) => {
+            freeze::run(command, &Client::connect(connection).await?, out).await
+        }
+        Operator::Pin(command) => pin::run(command, &Client::connect(connection).await?, out).await,
+        Operator::Tokens(command) => {
+            tokens::run(command, &Client::connect(connection).await?, out).await
+        }
+        Operator::Cluster(command) => cluster::run(command, connection, out).await,
+        Operator::Backup(backup::BackupArgs {
+            command: Some(backup::Command::Verify { file, key }),
+            ..
+        }) => backup::verify(&file, &key, out).await,
+        Operator::Backup(args) => backup::run(args, connection, read_data_dir, out).await,
+        Operator::Audit(audit::Command::Check { files }) => audit::check::run(&files, out),
+        Operator::Audit(command) => {
+            audit::run(command, &Client::connect(connection).await?, out).await
+        }
+    }
+}

@@ -1,0 +1,192 @@
+//! `muster notifications`: webhooks for events that need attention.
+
+use std::path::PathBuf;
+
+use clap::{ArgGroup, Args, Subcommand, ValueEnum};
+use proto::api::{self, EventType, WebhookDeliveryState, WebhookFormat};
+
+use crate::exit::{Code, Failure};
+use crate::operator::client::{Client, idempotency_key};
+use crate::operator::files;
+use crate::output::{Output, talk};
+use crate::render::notifications as render;
+use crate::render::text::clean;
+
+const ADD_EXAMPLES: &str = "\
+Prints the signing secret, which cannot be shown again. The server's --webhook-hosts must allow the host.
+
+Examples:
+  muster notifications add pager --url https://hooks.example.com/muster > pager.secret
+  muster notifications add chat --url-file slack-url --format slack --events rollout.halted,approval.needed";
+
+#[derive(Subcommand)]
+pub enum Command {
+    /// Add a webhook
+    #[command(after_help = ADD_EXAMPLES)]
+    Add(AddArgs),
+    /// List webhooks
+    #[command(
+        visible_alias = "ls",
+        after_help = "Example:\n  muster notifications list"
+    )]
+    List,
+    /// Remove a webhook and its pending deliveries
+    #[command(after_help = "Example:\n  muster notifications remove pager")]
+    Remove {
+        /// Webhook name
+        name: String,
+    },
+    /// Send a test event once, and exit with 1 if it is not delivered
+    #[command(after_help = "Example:\n  muster notifications test pager")]
+    Test {
+        /// Webhook name
+        name: String,
+    },
+    /// List pending and recent deliveries, newest first
+    #[command(
+        after_help = "Examples:\n  muster notifications deliveries\n  muster notifications deliveries pager --limit 10"
+    )]
+    Deliveries {
+        /// Webhook name [default: all]
+        name: Option<String>,
+        /// Maximum number of deliveries to show
+        #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..=1000))]
+        limit: u32,
+    },
+}
+
+#[derive(Args)]
+#[command(group(ArgGroup::new("receiver").required(true).args(["url", "url_file"])))]
+pub struct AddArgs {
+    /// Webhook name
+    name: String,
+    /// URL of the receiver. Prefer --url-file for a secret URL, such as Slack's
+    #[arg(long)]
+    url: Option<String>,
+    /// File containing the URL, or - for stdin
+    #[arg(long, value_name = "FILE")]
+    url_file: Option<PathBuf>,
+    /// Format of the request body
+    #[arg(long, value_enum, default_value_t = Body::Json)]
+    format: Body,
+    /// Comma-separated events to send [default: all]
+    #[arg(long, value_enum, value_delimiter = ',', value_name = "EVENT")]
+    events: Vec<Event>,
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+enum Body {
+    Json,
+    Slack,
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+enum Event {
+    #[value(name = "rollout.halted")]
+    Halted,
+    #[value(name = "rollout.completed")]
+    Completed,
+    #[value(name = "approval.needed")]
+    Approval,
+    #[value(name = "outlier.found")]
+    Outlier,
+    #[value(name = "coverage.gap")]
+    Gap,
+}
+
+pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), Failure> {
+    match command {
+        Command::Add(args) => add(args, client, out).await,
+        Command::List => {
+            let list = client.call("list webhooks", async || {
+                client
+                    .notifications()
+                    .list_webhooks(api::ListWebhooksRequest {})
+                    .await
+            });
+            out.show(&list.await?, render::webhooks)
+        }
+        Command::Remove { name } => {
+            let request = api::RemoveWebhookRequest {
+                name: name.clone(),
+                idempotency_key: idempotency_key(),
+            };
+            let doing = format!("remove webhook {name}");
+            let removed = client.call(&doing, async || {
+                client.notifications().remove_webhook(request.clone()).await
+            });
+            out.show(&removed.await?, |_, _| format!("webhook {name} removed"))
+        }
+        Command::Test { name } => {
+            let request = api::TestWebhookRequest { name: name.clone() };
+            let doing = format!("test webhook {name}");
+            let delivery = client
+                .call(&doing, async || {
+                    client.notifications().test_webhook(request.clone()).await
+                })
+                .await?;
+            let delivered = delivery.state() == WebhookDeliveryState::Delivered;
+            out.show(&delivery, |delivery, _| match delivered {
+                true => format!("delivered to {name}: HTTP {}", delivery.http_status),
+                false => String::new(),
+            })?;
+            match delivered {
+                true => Ok(()),
+                false => Err(Failure::new(
+                    Code::Failed,
+                    format!(
+                        "the test of webhook {name} failed: {}",
+                        clean(&delivery.error)
+                    ),
+                )),
+            }
+        }
+        Command::Deliveries { name, limit } => {
+            let request = api::ListDeliveriesRequest {
+                webhook: name.unwrap_or_default(),
+                page_size: limit,
+                page_token: String::new(),
+            };
+            let list = client.call("list deliveries", async || {
+                client
+                    .notifications()
+                    .list_deliveries(request.clone())
+                    .await
+            });
+            out.show(&list.await?, render::deliveries)
+        }
+    }
+}
+
+async fn add(args: AddArgs, client: &Client, out: Output) -> Result<(), Failure> {
+    let from_file = args.url_file.as_deref().map(files::read_text).transpose()?;
+    let format = match args.format {
+        Body::Json => WebhookFormat::Json,
+        Body::Slack => WebhookFormat::Slack,
+    };
+    let events = args.events.iter().map(|event| match event {
+        Event::Halted => EventType::RolloutHalted,
+        Event::Completed => EventType::RolloutCompleted,
+        Event::Approval => EventType::ApprovalNeeded,
+        Event::Outlier => EventType::OutlierFound,
+        Event::Gap => EventType::CoverageGap,
+    });
+    let request = api::AddWebhookRequest {
+        name: args.name,
+        url: from_file.or(args.url).unwrap_or_default(),
+        format: format.into(),
+        events: events.map(i32::from).collect(),
+        idempotency_key: idempotency_key(),
+    };
+    let doing = format!("add webhook {}", request.name);
+    let added = client
+        .call(&doing, async || {
+            client.notifications().add_webhook(request.clone()).await
+        })
+        .await?;
+    talk(format!(
+        "webhook {0} added; its signing secret is shown only once. Try it with `muster notifications test {0}`",
+        request.name
+    ));
+    out.show(&added, |added, _| added.secret.clone())
+}

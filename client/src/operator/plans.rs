@@ -1,0 +1,76 @@
+//! `muster plans`: how rollouts may go.
+
+use clap::Subcommand;
+use proto::api;
+
+use crate::exit::{Code, Failure};
+use crate::operator::client::{Client, idempotency_key};
+use crate::output::{Ending, Output, confirm};
+use crate::render::text::clean;
+use crate::render::{applied, plans as render};
+
+#[derive(Subcommand)]
+pub enum Command {
+    /// List plans with their waves and failure policy
+    #[command(
+        visible_alias = "ls",
+        after_help = "Examples:\n  muster plans list\n  muster plans list -o wide"
+    )]
+    List,
+    /// Show one plan: waves with their gates and checks
+    #[command(after_help = "Examples:\n  muster plans get careful")]
+    Get {
+        /// Name of the plan
+        plan: String,
+    },
+    /// Delete a plan; rollouts that have already started are unaffected
+    #[command(after_help = "Examples:\n  muster plans delete careful")]
+    Delete {
+        /// Name of the plan
+        plan: String,
+        #[command(flatten)]
+        how: Ending,
+    },
+}
+
+/// Runs one of them.
+pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), Failure> {
+    match command {
+        Command::List => out.show(&list(client).await?, render::plans),
+        Command::Get { plan: name } => {
+            let all = list(client).await?;
+            let found = all.plans.iter().find(|plan| plan.name == name);
+            let unknown = || {
+                let what = format!("there is no plan `{}`", clean(&name));
+                Failure::new(Code::NotFound, what).hint("list them: muster plans list")
+            };
+            out.show(found.ok_or_else(unknown)?, render::plan)
+        }
+        Command::Delete {
+            plan,
+            how: Ending { yes, reason },
+        } => {
+            confirm(yes, &format!("Delete plan {}?", clean(&plan)))?;
+            let doing = format!("delete plan {plan}");
+            let request = api::DeletePlanRequest {
+                name: plan,
+                reason,
+                idempotency_key: idempotency_key(),
+            };
+            let answer = client
+                .call(&doing, async || {
+                    client.families().delete_plan(request.clone()).await
+                })
+                .await?;
+            out.show(&answer, applied::applied)
+        }
+    }
+}
+
+async fn list(client: &Client) -> Result<api::ListPlansResponse, Failure> {
+    client
+        .call("list plans", async || {
+            client.families().list_plans(api::ListPlansRequest {}).await
+        })
+        .await
+}

@@ -1,0 +1,288 @@
+//! `muster tokens`: what agents enrol with and operators speak with.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use clap::{Subcommand, ValueEnum};
+use proto::api;
+
+use crate::exit::{Code, Failure};
+use crate::operator::client::{Client, idempotency_key};
+use crate::output::{Output, talk};
+use crate::render::admin as render;
+
+const CREATE_EXAMPLES: &str = "\
+Only the secret is printed to stdout. The server stores its hash and cannot show it again.
+
+Examples:
+  muster tokens create prod-edge --label env=prod --label role=agent --expires-in 90d > token
+  muster tokens create prod-hosts --kind enrolment --label env=prod --expires-in 1d > enrolment.token
+  muster tokens create ci --kind operator --role editor
+  muster tokens create web-ci --kind operator --role editor --team web";
+
+#[derive(Subcommand)]
+pub enum Command {
+    /// Create a token and print its secret, which is shown only once
+    #[command(after_help = CREATE_EXAMPLES)]
+    Create {
+        /// Name of the token
+        name: String,
+        /// Whether the token authenticates agents or an operator, or is traded for agent credentials by `muster enroll`
+        #[arg(long, value_enum, default_value_t = Kind::Agent)]
+        kind: Kind,
+        /// Label to set on every agent that enrols with this token (repeatable)
+        #[arg(long = "label", value_name = "KEY=VALUE", value_parser = key_value)]
+        labels: Vec<(String, String)>,
+        /// Validity period, e.g. 12h or 90d [default: no expiry]
+        #[arg(long, value_name = "DURATION", value_parser = proto::duration::parse)]
+        expires_in: Option<Duration>,
+        /// Role of an operator token (required with --kind operator)
+        #[arg(long, value_enum, required_if_eq("kind", "operator"))]
+        role: Option<Role>,
+        /// Limit the role to this team's families and agents
+        #[arg(long, requires = "role", value_name = "TEAM")]
+        team: Option<String>,
+    },
+    /// List tokens, without their secrets
+    #[command(visible_alias = "ls", after_help = "Example:\n  muster tokens list")]
+    List,
+    /// Give a token a new secret and print it once; the old secret works until the overlap ends
+    #[command(
+        after_help = "Examples:\n  muster tokens rotate prod-edge --overlap 7d > token\n  muster tokens rotate ci --overlap 0s"
+    )]
+    Rotate {
+        /// Name of the token
+        name: String,
+        /// How long earlier secrets keep working
+        #[arg(long, default_value = "24h", value_name = "DURATION", value_parser = proto::duration::parse)]
+        overlap: Duration,
+        /// Lifetime of the new secret [default: the same as the old one had]
+        #[arg(long, value_name = "DURATION", value_parser = proto::duration::parse)]
+        expires_in: Option<Duration>,
+    },
+    /// Revoke a token
+    #[command(after_help = "Example:\n  muster tokens revoke prod-edge")]
+    Revoke {
+        /// Name of the token
+        name: String,
+    },
+    /// Revoke the credential that one host got from `muster enroll`
+    #[command(
+        after_help = "Examples:\n  muster tokens revoke-credential --agent web-1\n  muster tokens revoke-credential prod-hosts/5f0c1e9a7b3d2c48"
+    )]
+    RevokeCredential {
+        /// Name of the credential, as `muster enroll` and the audit log show it
+        #[arg(required_unless_present = "agent", value_name = "TOKEN/ID")]
+        credential: Option<String>,
+        /// UID or name of an agent that uses the credential
+        #[arg(long, conflicts_with = "credential")]
+        agent: Option<String>,
+    },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Kind {
+    Agent,
+    Operator,
+    #[value(alias = "enrollment")]
+    Enrolment,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Role {
+    Viewer,
+    Editor,
+    Approver,
+    Admin,
+}
+
+/// Runs one of them.
+pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), Failure> {
+    match command {
+        Command::Create {
+            name,
+            kind,
+            labels,
+            expires_in,
+            role,
+            team,
+        } => {
+            let mut request = request(name, kind, labels, expires_in, role)?;
+            if let Some(team) = &team {
+                request.team_role = format!("{}@{team}", std::mem::take(&mut request.role));
+            }
+            let doing = format!("create token {}", request.name);
+            let answer = client
+                .call(&doing, async || {
+                    client.admin().create_token(request.clone()).await
+                })
+                .await?;
+            if team.is_some() && answer.token.as_ref().is_none_or(|it| it.team.is_empty()) {
+                let name = &request.name;
+                let what = format!(
+                    "the server is too old for teams, and created {name} as a viewer of the fleet"
+                );
+                let hint = format!(
+                    "its secret is not shown; run `muster tokens revoke {name}` and finish the upgrade"
+                );
+                return Err(Failure::new(Code::Failed, what).hint(hint));
+            }
+            talk(format_args!(
+                "token {} created; its secret is not shown again",
+                request.name
+            ));
+            if let Some(token) = answer.token.as_ref().filter(|token| token.expires_ms > 0) {
+                talk(format_args!(
+                    "it expires at {}",
+                    crate::render::text::timestamp(token.expires_ms)
+                ));
+            }
+            out.show(&answer, |answer, _| answer.secret.clone())
+        }
+        Command::List => {
+            let answer = client
+                .call("list tokens", async || {
+                    client
+                        .admin()
+                        .list_tokens(api::ListTokensRequest::default())
+                        .await
+                })
+                .await?;
+            out.show(&answer, render::tokens)
+        }
+        Command::Rotate {
+            name,
+            overlap,
+            expires_in,
+        } => {
+            let doing = format!("rotate token {name}");
+            let request = api::RotateTokenRequest {
+                name,
+                overlap_s: Some(overlap.as_secs()),
+                expires_in_s: expires_in.map_or(0, |expires| expires.as_secs().max(1)),
+                idempotency_key: idempotency_key(),
+            };
+            let answer = client
+                .call(&doing, async || {
+                    client.admin().rotate_token(request.clone()).await
+                })
+                .await?;
+            if let Some(token) = &answer.token {
+                talk(render::rotated(token));
+            }
+            out.show(&answer, |answer, _| answer.secret.clone())
+        }
+        Command::RevokeCredential { credential, agent } => {
+            let request = api::RevokeCredentialRequest {
+                agent: agent.unwrap_or_default(),
+                credential: credential.unwrap_or_default(),
+            };
+            let revoke = async || client.admin().revoke_credential(request.clone()).await;
+            let answer = client.call("revoke the credential", revoke).await?;
+            out.show(&answer, |answer, _| {
+                format!("credential {} revoked", answer.credential)
+            })
+        }
+        Command::Revoke { name } => {
+            let doing = format!("revoke token {name}");
+            let request = api::RevokeTokenRequest {
+                name,
+                idempotency_key: idempotency_key(),
+            };
+            let answer = client
+                .call(&doing, async || {
+                    client.admin().revoke_token(request.clone()).await
+                })
+                .await?;
+            if answer.last_admin {
+                talk(
+                    "warning: no valid admin token remains; restart the server, or every node, with --require-tokens to write a new one to admin.token in the data directory",
+                );
+            }
+            out.show(&answer, |token, _| format!("token {} revoked", token.name))
+        }
+    }
+}
+
+fn request(
+    name: String,
+    kind: Kind,
+    labels: Vec<(String, String)>,
+    expires_in: Option<Duration>,
+    role: Option<Role>,
+) -> Result<api::CreateTokenRequest, Failure> {
+    if kind == Kind::Operator && !labels.is_empty() {
+        return Err(Failure::usage("--label applies only to agent tokens"));
+    }
+    if kind != Kind::Operator && role.is_some() {
+        return Err(
+            Failure::usage("--role applies only to operator tokens").hint("give --kind operator")
+        );
+    }
+    Ok(api::CreateTokenRequest {
+        name,
+        kind: word(kind),
+        labels: BTreeMap::from_iter(labels),
+        // Zero means for ever, so the shortest life is a second.
+        expires_in_s: expires_in.map_or(0, |expires| expires.as_secs().max(1)),
+        idempotency_key: idempotency_key(),
+        role: role.map(word).unwrap_or_default(),
+        team_role: String::new(),
+    })
+}
+
+fn word(value: impl ValueEnum) -> String {
+    value
+        .to_possible_value()
+        .map(|value| value.get_name().to_owned())
+        .unwrap_or_default()
+}
+
+fn key_value(text: &str) -> Result<(String, String), String> {
+    match text.split_once('=') {
+        Some((key, value)) if !key.is_empty() => Ok((key.to_owned(), value.to_owned())),
+        _ => Err("expected KEY=VALUE".to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn agent_token_carries_its_labels_and_life() {
+        let labels = vec![key_value("env=prod").unwrap()];
+        let request = request(
+            "t".into(),
+            Kind::Agent,
+            labels,
+            Some(Duration::from_secs(60)),
+            None,
+        )
+        .unwrap();
+        assert_eq!(
+            (
+                request.kind.as_str(),
+                request.expires_in_s,
+                request.role.as_str()
+            ),
+            ("agent", 60, "")
+        );
+        assert_eq!(request.labels["env"], "prod");
+    }
+
+    #[test]
+    fn labels_of_an_operator_and_role_of_an_agent_are_refused() {
+        assert!(
+            request(
+                "t".into(),
+                Kind::Operator,
+                vec![("a".into(), "b".into())],
+                None,
+                Some(Role::Admin)
+            )
+            .is_err()
+        );
+        assert!(request("t".into(), Kind::Agent, vec![], None, Some(Role::Admin)).is_err());
+    }
+}

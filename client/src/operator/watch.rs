@@ -1,0 +1,359 @@
+//! Follows a rollout: redrawn on a terminal, appended lines elsewhere, objects for programs.
+//!
+//! A stream that breaks is opened again; the rollout does not notice who watches.
+
+use std::io::IsTerminal;
+use std::time::Duration;
+
+use indicatif::{ProgressBar, ProgressStyle};
+use proto::api::{Rollout, WatchRolloutRequest};
+use tokio::time::Instant;
+use tonic::Status;
+
+use crate::exit::{Code, Failure};
+use crate::operator::client::Client;
+use crate::operator::names;
+use crate::operator::rollout::{self, Until};
+use crate::operator::trouble::http_status;
+use crate::output::{Output, now_ms, talk};
+use crate::render::text::{clean, timestamp};
+use crate::render::{Look, frame, progress, rollout as render};
+
+/// A watch ends when its stream has failed for this long without a message in between.
+const GONE_MAX: Duration = Duration::from_secs(60);
+/// Pause before the stream is opened again.
+const REOPEN: Duration = Duration::from_secs(1);
+
+/// Follows `watched` until it ends, as `until` understands it.
+pub async fn run(
+    watched: Rollout,
+    until: Until,
+    client: &Client,
+    out: Output,
+) -> Result<(), Failure> {
+    let id = watched.id.clone();
+    let mut screen = Screen::new(out);
+    let followed = tokio::select! {
+        ended = follow(watched, until.follow, client, &mut screen) => ended,
+        () = after(until.timeout) => Err(left(&id, Code::NotCompleted, "did not end before the timeout")),
+        _ = tokio::signal::ctrl_c() => Err(left(&id, Code::Interrupted, "is no longer watched")),
+    };
+    screen.close();
+    let last = followed?;
+    if matches!(screen, Screen::Live(..)) {
+        rollout::show(&last, client, out).await?;
+    }
+    verdict(&last)
+}
+
+async fn follow(
+    mut now: Rollout,
+    through_halts: bool,
+    client: &Client,
+    screen: &mut Screen,
+) -> Result<Rollout, Failure> {
+    let request = WatchRolloutRequest { id: now.id.clone() };
+    screen.update(&now, client).await?;
+    let mut retries = Retries::default();
+    while !is_over(&now, through_halts) {
+        let token = client.token();
+        let ended = match client.rollouts().watch_rollout(request.clone()).await {
+            Ok(stream) => {
+                let mut stream = stream.into_inner();
+                loop {
+                    let next = match stream.message().await {
+                        Ok(Some(next)) => next,
+                        Ok(None) => break Status::unavailable("the server closed the watch"),
+                        Err(status) => break status,
+                    };
+                    retries.received();
+                    // A new stream starts with the current state, and a quiet one repeats it.
+                    if next != now {
+                        screen.update(&next, client).await?;
+                        now = next;
+                    }
+                    if is_over(&now, through_halts) {
+                        return Ok(now);
+                    }
+                }
+            }
+            Err(status) => status,
+        };
+        match retries.after(&ended, Instant::now()) {
+            Next::Reopen { first: true } => screen.note("connection to the server lost, retrying"),
+            Next::Reopen { first: false } => {}
+            Next::Renew if client.await_renewal(&token).await? => {}
+            Next::Renew | Next::Stop => return Err(stopped(&now.id, &ended, client)),
+        }
+        tokio::time::sleep(REOPEN).await;
+    }
+    Ok(now)
+}
+
+fn stopped(id: &str, status: &Status, client: &Client) -> Failure {
+    let failure = client.failure(&format!("watch rollout {id}"), status);
+    let again = format!("the rollout continues; watch it again: muster rollout watch {id}");
+    match status.code() {
+        tonic::Code::Unauthenticated if !client.is_signed_in() => failure.hint(format!(
+            "{again}\nto outlast a short-lived token, use --token-command, or keep the file of --token-file current"
+        )),
+        _ if failure.code() == Code::Unreachable => failure.hint(again),
+        _ => failure,
+    }
+}
+
+/// Decides what follows the end of a stream.
+#[derive(Default)]
+struct Retries {
+    has_received: bool,
+    /// The first failure since the last message. The silence before it does not count.
+    failing_since: Option<Instant>,
+    /// Whether the last stream was the first with a new token.
+    just_renewed: bool,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+enum Next {
+    Reopen { first: bool },
+    Renew,
+    Stop,
+}
+
+impl Retries {
+    fn received(&mut self) {
+        *self = Retries {
+            has_received: true,
+            ..Retries::default()
+        };
+    }
+
+    fn after(&mut self, ended: &Status, now: Instant) -> Next {
+        use tonic::Code::*;
+        let just_renewed = std::mem::take(&mut self.just_renewed);
+        let is_temporary = match ended.code() {
+            Unauthenticated if just_renewed => false,
+            Unauthenticated => {
+                self.just_renewed = true;
+                return Next::Renew;
+            }
+            // A stream that a load balancer resets ends as `Internal`.
+            Unavailable | Unknown | Cancelled | DeadlineExceeded | Internal => true,
+            // The server may still count the broken stream against the caller's limit.
+            ResourceExhausted => self.has_received,
+            // Some proxies respond with 404 while no backend is ready.
+            Unimplemented => http_status(ended).is_some(),
+            _ => false,
+        };
+        let first = self.failing_since.is_none();
+        let since = *self.failing_since.get_or_insert(now);
+        match is_temporary && now.duration_since(since) <= GONE_MAX {
+            true => Next::Reopen { first },
+            false => Next::Stop,
+        }
+    }
+}
+
+/// Where the figures go.
+enum Screen {
+    /// Redrawn in place, on stderr.
+    Live(ProgressBar, Look),
+    /// Lines for what changed, on stdout.
+    Lines {
+        out: Output,
+        look: Look,
+        before: Box<Option<Rollout>>,
+    },
+    /// One object for each update, on stdout.
+    Items(Output),
+}
+
+// === impl Screen ===
+
+impl Screen {
+    fn new(out: Output) -> Self {
+        if out.for_programs() {
+            return Screen::Items(out);
+        }
+        if !(std::io::stdout().is_terminal() && std::io::stderr().is_terminal()) {
+            return Screen::Lines {
+                out,
+                look: out.look(),
+                before: Box::new(None),
+            };
+        }
+        let bar = ProgressBar::new_spinner();
+        bar.set_style(
+            ProgressStyle::with_template("{msg}")
+                .unwrap_or_else(|_| ProgressStyle::default_spinner()),
+        );
+        Screen::Live(bar, out.look())
+    }
+
+    async fn update(&mut self, now: &Rollout, client: &Client) -> Result<(), Failure> {
+        if let Screen::Live(_, look) | Screen::Lines { look, .. } = self {
+            names::learn(&mut look.names, render::examples(now), client).await;
+        }
+        match self {
+            Screen::Live(bar, look) => {
+                look.now_ms = now_ms();
+                bar.set_message(frame::frame(now, look));
+                Ok(())
+            }
+            Screen::Lines { out, look, before } => {
+                let stamp = timestamp(now_ms());
+                for line in progress::lines(before.as_ref().as_ref(), now, look) {
+                    out.text(&format!("{stamp} {line}"))?;
+                }
+                **before = Some(now.clone());
+                Ok(())
+            }
+            Screen::Items(out) => out.item(now),
+        }
+    }
+
+    fn note(&self, note: &str) {
+        match self {
+            Screen::Live(bar, _) => bar.println(note),
+            Screen::Lines { .. } | Screen::Items(_) => talk(note),
+        }
+    }
+
+    fn close(&self) {
+        if let Screen::Live(bar, _) = self {
+            bar.finish_and_clear();
+        }
+    }
+}
+
+/// Whether nothing more will happen: it ended, or it halted and is not rolling back by itself.
+fn is_over(rollout: &Rollout, through_halts: bool) -> bool {
+    match rollout.state.as_str() {
+        "completed" | "rolled back" | "aborted" | "superseded" => true,
+        "halted" => !through_halts && rollout.rolling_back.is_empty(),
+        // A state of a newer server that has an end is an end.
+        _ => rollout.ended_ms != 0,
+    }
+}
+
+fn verdict(last: &Rollout) -> Result<(), Failure> {
+    if last.state == "completed" {
+        return Ok(());
+    }
+    let (id, family) = (clean(&last.id), clean(&last.family));
+    let cause = if last.cause.is_empty() {
+        String::new()
+    } else {
+        format!(": {}", clean(&last.cause))
+    };
+    let failure = Failure::new(
+        Code::NotCompleted,
+        format!("rollout {id} of {family} is {}{cause}", clean(&last.state)),
+    );
+    Err(match last.state.as_str() {
+        "halted" => failure.hint(format!(
+            "details:   muster rollout get {id}\nresume:    muster rollout resume {id}\nroll back: muster rollout rollback {id}"
+        )),
+        _ => failure,
+    })
+}
+
+fn left(id: &str, code: Code, why: &str) -> Failure {
+    Failure::new(
+        code,
+        format!("rollout {id} {why}; it continues on the server"),
+    )
+    .hint(format!("watch it again: muster rollout watch {id}"))
+}
+
+async fn after(timeout: Option<Duration>) {
+    match timeout {
+        Some(timeout) => tokio::time::sleep(timeout).await,
+        None => std::future::pending().await,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn rollout(state: &str) -> Rollout {
+        Rollout {
+            id: "r1".into(),
+            family: "f".into(),
+            state: state.into(),
+            ..Default::default()
+        }
+    }
+
+    #[test]
+    fn the_time_limit_counts_from_the_first_failure_after_a_message() {
+        let (mut retries, start) = (Retries::default(), Instant::now());
+        let lost = Status::unavailable("lost");
+        for quiet_s in [3600, 7200] {
+            retries.received();
+            let mut fail = |s: u64| retries.after(&lost, start + Duration::from_secs(quiet_s + s));
+            assert_eq!(fail(0), Next::Reopen { first: true });
+            assert_eq!(fail(60), Next::Reopen { first: false });
+            assert_eq!(fail(61), Next::Stop);
+        }
+    }
+
+    #[test]
+    fn what_a_proxy_does_to_a_stream_is_retried_and_a_refusal_is_not() {
+        let no_backend = "grpc-status header missing, mapped from HTTP status code 404";
+        for (status, is_retried) in [
+            (Status::internal("h2 protocol error"), true),
+            (Status::deadline_exceeded("stream timeout"), true),
+            (Status::unimplemented(no_backend), true),
+            (Status::resource_exhausted("too many watches"), true),
+            (Status::unimplemented("no such method"), false),
+            (Status::permission_denied("another team's"), false),
+            (Status::not_found("no such rollout"), false),
+        ] {
+            let mut retries = Retries::default();
+            retries.received();
+            let next = retries.after(&status, Instant::now());
+            assert_eq!(next != Next::Stop, is_retried, "{status}");
+        }
+        let full = Status::resource_exhausted("too many watches");
+        assert_eq!(Retries::default().after(&full, Instant::now()), Next::Stop);
+    }
+
+    #[test]
+    fn a_token_is_renewed_again_only_after_the_new_one_worked() {
+        let (mut retries, now) = (Retries::default(), Instant::now());
+        let expired = Status::unauthenticated("expired");
+        assert_eq!(retries.after(&expired, now), Next::Renew);
+        retries.received();
+        assert_eq!(retries.after(&expired, now), Next::Renew);
+        assert_eq!(retries.after(&expired, now), Next::Stop);
+    }
+
+    #[test]
+    fn only_completion_is_success() {
+        assert!(verdict(&rollout("completed")).is_ok());
+        for state in ["halted", "rolled back", "aborted", "superseded"] {
+            assert_eq!(
+                verdict(&rollout(state)).unwrap_err().code(),
+                Code::NotCompleted,
+                "{state}"
+            );
+        }
+    }
+
+    #[test]
+    fn halt_ends_a_watch_unless_it_follows_or_rolls_back_by_itself() {
+        assert!(is_over(&rollout("halted"), false));
+        assert!(!is_over(&rollout("halted"), true));
+        assert!(!is_over(
+            &Rollout {
+                rolling_back: "wave 1 of agent".into(),
+                ..rollout("halted")
+            },
+            false
+        ));
+        assert!(!is_over(&rollout("paused"), false));
+        assert!(!is_over(&rollout("rolling back"), false));
+        assert!(!is_over(&rollout("awaiting approval"), false));
+    }
+}

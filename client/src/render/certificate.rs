@@ -1,0 +1,130 @@
+//! Convergence certificates.
+
+use fleet::wording::{plural, thousands};
+use formats::certificate::document::{Line, Statement};
+use proto::api;
+use serde::Serialize;
+
+use crate::render::table::facts;
+use crate::render::text::{clean, revision, timestamp};
+use crate::render::{Look, Tone};
+
+/// What a verified file proves.
+#[derive(Serialize)]
+pub struct Verified<'a> {
+    pub statement: &'a Statement,
+    pub merkle_root: &'a str,
+    pub key_fingerprint: &'a str,
+    /// The only line of an excerpt.
+    pub excerpt: Option<&'a Line>,
+}
+
+pub fn summary(summary: &api::CertificateSummary, _: &Look) -> String {
+    let statuses = summary
+        .statuses
+        .iter()
+        .map(|count| (count.agents, count.status.as_str()));
+    facts([
+        ("Rollout", clean(&summary.rollout)),
+        (
+            "Revision",
+            format!("{} {}", clean(&summary.family), revision(summary.revision)),
+        ),
+        ("Revision hash", clean(&summary.revision_hash)),
+        ("Completed", timestamp(summary.observed_ms)),
+        ("Members", members(summary.members, statuses)),
+        ("Exceptions", thousands(summary.exceptions)),
+        (
+            "Not members",
+            others(summary.late_joiners, summary.absent, summary.left_out),
+        ),
+        ("Merkle root", clean(&summary.merkle_root)),
+        ("Signing key", clean(&summary.key_fingerprint)),
+    ]) + &caveats(summary.caveats.iter().cloned())
+}
+
+pub fn verified(verified: &Verified<'_>, look: &Look) -> String {
+    let statement = verified.statement;
+    let scope = match verified.excerpt {
+        Some(_) => format!(
+            "an excerpt with 1 of {}",
+            plural(statement.agents, "agent line")
+        ),
+        None => format!(
+            "the whole certificate, with {}",
+            plural(statement.agents, "agent line")
+        ),
+    };
+    let agent = verified.excerpt.map(|line| {
+        clean(&format!(
+            "{} ({}): {}, reported hash {}",
+            line.name, line.uid, line.status, line.reported_hash
+        ))
+    });
+    let statuses = statement
+        .statuses
+        .iter()
+        .map(|count| (count.agents, count.status.as_str()));
+    let facts = facts([
+        ("Agent", agent.unwrap_or_default()),
+        ("Rollout", clean(&statement.rollout)),
+        (
+            "Revision",
+            format!(
+                "{} {}",
+                clean(&statement.family),
+                revision(statement.revision)
+            ),
+        ),
+        ("Revision hash", clean(&statement.revision_hash)),
+        ("Completed", clean(&statement.observed_at)),
+        ("Members", members(statement.members, statuses)),
+        ("Exceptions", thousands(statement.exceptions)),
+        (
+            "Not members",
+            others(statement.late_joiners, statement.absent, statement.left_out),
+        ),
+        ("Merkle root", clean(verified.merkle_root)),
+        ("Signing key", clean(verified.key_fingerprint)),
+    ]);
+    let caveats = caveats(statement.caveats.iter().cloned().map(Into::into));
+    format!(
+        "{}: {scope}\n{facts}{caveats}",
+        look.paint(Tone::Good, "verified")
+    )
+}
+
+fn caveats(caveats: impl Iterator<Item = api::Caveat>) -> String {
+    let line = |caveat: api::Caveat| {
+        let part = |before, text: &str| match text {
+            "" => String::new(),
+            text => format!("{before}{text}"),
+        };
+        let (by, detail) = (part(" by ", &caveat.by), part(": ", &caveat.detail));
+        let text = format!("{} ({}{by}{detail})", caveat.subject, caveat.kind);
+        format!("  {}\n", clean(&text))
+    };
+    match caveats.map(line).collect::<String>() {
+        lines if lines.is_empty() => lines,
+        lines => format!("\nCaveats\n{lines}"),
+    }
+}
+
+fn members<'a>(total: u64, statuses: impl Iterator<Item = (u64, &'a str)>) -> String {
+    let statuses: Vec<String> = statuses
+        .map(|(agents, status)| format!("{} {}", thousands(agents), clean(status)))
+        .collect();
+    match statuses.is_empty() {
+        true => thousands(total),
+        false => format!("{} ({})", thousands(total), statuses.join(", ")),
+    }
+}
+
+fn others(late: u64, absent: u64, left_out: u64) -> String {
+    format!(
+        "{}, {} absent, {} left out",
+        plural(late, "late joiner"),
+        thousands(absent),
+        thousands(left_out)
+    )
+}

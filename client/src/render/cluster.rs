@@ -1,0 +1,372 @@
+//! The cluster.
+
+use std::time::Duration;
+
+use proto::api;
+
+use crate::render::Look;
+use crate::render::table::table;
+use crate::render::text::{clean, or_dash, plural};
+
+/// `cluster status`: one line that says how it is, then nodes, gateways and groups.
+pub fn status(cluster: &api::Cluster, look: &Look) -> String {
+    let mut text = String::new();
+    let name = match cluster.name.as_str() {
+        "" => "this process".to_owned(),
+        name => format!("cluster {}", clean(name)),
+    };
+    match cluster.waits_for.as_slice() {
+        [] => text.push_str(&format!("{name} is healthy\n")),
+        waits => {
+            let seen = match cluster.name.as_str() {
+                "" => String::new(),
+                _ => format!(", as node {} sees it,", cluster.answered_by),
+            };
+            text.push_str(&format!("{name}{seen} waits for\n"));
+            for wait in waits {
+                text.push_str(&format!("  {}\n", clean(wait)));
+            }
+        }
+    }
+    text.push_str(&notes(&cluster.remarks));
+    text.push('\n');
+    text.push_str(&table(
+        &[
+            "NODE",
+            "ADDRESS",
+            "STATE",
+            ">LEADS",
+            ">REPLICAS",
+            "UP",
+            "VERSION",
+        ],
+        cluster.nodes.iter().map(|node| {
+            vec![
+                node.id.to_string(),
+                or_dash(&node.address),
+                match (node.answers, node.leaves) {
+                    (true, false) if node.slow => "slow disk",
+                    (true, false) => "answers",
+                    (true, true) => "leaves",
+                    (false, false) => "silent",
+                    (false, true) => "gone",
+                }
+                .to_owned(),
+                node.leads.to_string(),
+                node.replicas.to_string(),
+                up(node),
+                match node.commit.as_str() {
+                    "" => or_dash(&node.version),
+                    commit => clean(&format!("{} ({commit})", node.version)),
+                },
+            ]
+        }),
+    ));
+    text.push('\n');
+    text.push_str(&regions(cluster));
+    text.push_str(&gateways(&cluster.gateways));
+    let mut headers = vec!["GROUP", "LEADER", ">TERM", ">ENTRIES", "REPLICAS"];
+    if look.wide {
+        headers.extend(["APPLIED", "COMPARED"]);
+    }
+    text.push_str(&table(
+        &headers,
+        cluster.groups.iter().map(|group| {
+            let leader = match group.leader {
+                0 => "none".to_owned(),
+                node => format!("node {node}"),
+            };
+            let mut row = vec![
+                clean(&group.name),
+                leader,
+                group.term.to_string(),
+                group.last_log.to_string(),
+                replicas(group),
+            ];
+            if look.wide {
+                row.extend([applied(group), compared(group)]);
+            }
+            row
+        }),
+    ));
+    text
+}
+
+/// Nothing unless regions or zones are in use.
+fn regions(cluster: &api::Cluster) -> String {
+    let is_plain = |node: &api::ClusterNode| {
+        ["", state::layout::DEFAULT_REGION].contains(&node.region.as_str())
+            && node.zone.is_empty()
+            && !node.control_only
+    };
+    if cluster.regions.len() < 2 && cluster.nodes.iter().all(is_plain) {
+        return String::new();
+    }
+    let describe = |node: &api::ClusterNode| {
+        let role = if node.control_only {
+            "no partitions"
+        } else {
+            ""
+        };
+        let notes: Vec<&str> = [node.zone.as_str(), role]
+            .into_iter()
+            .filter(|note| !note.is_empty())
+            .collect();
+        match notes.as_slice() {
+            [] => node.id.to_string(),
+            notes => format!("{} ({})", node.id, clean(&notes.join(", "))),
+        }
+    };
+    let row = |region: &api::ClusterRegion| {
+        let nodes = cluster
+            .nodes
+            .iter()
+            .filter(|node| node.region == region.name);
+        let gateways = cluster
+            .gateways
+            .iter()
+            .filter(|gateway| gateway.region == region.name);
+        vec![
+            clean(&region.name),
+            format!(
+                "{} of {} available",
+                region.available_partitions, region.partitions
+            ),
+            region.replication_factor.to_string(),
+            gateways.count().to_string(),
+            or_dash(&nodes.map(describe).collect::<Vec<_>>().join(", ")),
+        ]
+    };
+    let headers = [
+        "REGION",
+        "PARTITIONS",
+        ">REPLICATION",
+        ">GATEWAYS",
+        "NODES (ZONE)",
+    ];
+    table(&headers, cluster.regions.iter().map(row)) + "\n"
+}
+
+/// Nothing for one process, which is its own gateway.
+fn gateways(gateways: &[api::ClusterGateway]) -> String {
+    if gateways.is_empty() {
+        return String::new();
+    }
+    let row = |gateway: &api::ClusterGateway| {
+        let nodes: Vec<String> = gateway.nodes.iter().map(u64::to_string).collect();
+        vec![
+            clean(&gateway.name),
+            or_dash(&gateway.address),
+            nodes.join(", "),
+        ]
+    };
+    table(
+        &["GATEWAY", "HOST", "REACHES NODES"],
+        gateways.iter().map(row),
+    ) + "\n"
+}
+
+/// `cluster plan`.
+pub fn plan(plan: &api::ClusterPlan, _: &Look) -> String {
+    let mut text = steps(plan);
+    match plan.steps.as_slice() {
+        [] if !plan.undrained.is_empty() => text.push_str("no replica can be moved yet\n"),
+        [] => text.push_str("nothing to move: all groups are correctly placed\n"),
+        _ => text.push_str(&format!(
+            "plan {}; next: muster cluster apply\n",
+            clean(&plan.id)
+        )),
+    }
+    text
+}
+
+/// What a plan does, and what is to be said of it.
+pub fn steps(plan: &api::ClusterPlan) -> String {
+    let steps = (1..).zip(&plan.steps);
+    let steps = steps.map(|(number, step)| format!("{number:>3}. {}\n", clean(step)));
+    steps.collect::<String>() + &notes(&plan.remarks)
+}
+
+fn notes(remarks: &[String]) -> String {
+    let note = |remark: &String| format!("note: {}\n", clean(remark));
+    remarks.iter().map(note).collect()
+}
+
+/// One line of `cluster apply`.
+pub fn progress(progress: &api::ClusterProgress) -> String {
+    let state = if progress.done { "done" } else { "…" };
+    format!(
+        "{:>3}/{} {} {state}",
+        progress.number,
+        progress.of,
+        clean(&progress.step)
+    )
+}
+
+/// `cluster remove`.
+pub fn removed(node: u64, answer: &api::RemoveNodeResponse) -> String {
+    let then = match answer.answers {
+        true => "; stop its process after that",
+        false => "",
+    };
+    let notes = notes(&answer.remarks);
+    format!(
+        "node {node} is being removed\n{notes}next: muster cluster apply moves its replicas{then}\n"
+    )
+}
+
+/// `cluster abandon-region`.
+pub fn abandoned(region: &str, answer: &api::AbandonRegionResponse) -> String {
+    let mut text = match answer.partitions.len() as u64 {
+        0 => format!("region {region} was abandoned already\n"),
+        count => format!(
+            "region {region} is abandoned: {} discarded\n",
+            plural(count, "partition")
+        ),
+    };
+    if !answer.removed_nodes.is_empty() {
+        text.push_str(&format!("removed {}\n", nodes(&answer.removed_nodes)));
+    }
+    for id in answer.halted_rollouts.iter().map(|id| clean(id)) {
+        text.push_str(&format!(
+            "rollout {id} is halted because it has no canary left: start a new one\n"
+        ));
+    }
+    text + "next: muster cluster apply; point the region's agents at other gateways, or give it new nodes\n"
+}
+
+/// `node 3`, or `nodes 3, 4`.
+pub fn nodes(ids: &[u64]) -> String {
+    let noun = if ids.len() == 1 { "node" } else { "nodes" };
+    let ids: Vec<String> = ids.iter().map(u64::to_string).collect();
+    format!("{noun} {}", ids.join(", "))
+}
+
+fn up(node: &api::ClusterNode) -> String {
+    match node.answers {
+        true => humantime::format_duration(Duration::from_secs(node.running_ms / 1000)).to_string(),
+        false => "-".to_owned(),
+    }
+}
+
+/// `3 of 3 voters`, and what is not as it should be.
+fn replicas(group: &api::ClusterGroup) -> String {
+    let voters = group.replicas.iter().filter(|replica| replica.votes);
+    let there = voters.clone().filter(|replica| replica.answers).count();
+    let mut text = format!("{there} of {} voters", voters.count());
+    let learners = group
+        .replicas
+        .iter()
+        .filter(|replica| !replica.votes)
+        .count();
+    if learners > 0 {
+        text.push_str(&format!(", {learners} learning"));
+    }
+    text
+}
+
+/// What the last comparison of its replicas has shown.
+fn compared(group: &api::ClusterGroup) -> String {
+    let nodes: Vec<String> = group.differs.iter().map(u64::to_string).collect();
+    match (nodes.as_slice(), group.same_at) {
+        ([], _) if !group.disputed.is_empty() => "disputed".to_owned(),
+        ([], 0) => "not yet".to_owned(),
+        ([], index) => format!("same at {index}"),
+        (nodes, _) => format!("node {} differs", nodes.join(", ")),
+    }
+}
+
+fn applied(group: &api::ClusterGroup) -> String {
+    let replica = |replica: &api::ClusterReplica| match (replica.answers, replica.behind) {
+        (false, _) => format!("{}: silent", replica.node),
+        (true, 0) => format!("{}: all", replica.node),
+        (true, behind) => format!("{}: {behind} behind", replica.node),
+    };
+    group
+        .replicas
+        .iter()
+        .map(replica)
+        .collect::<Vec<_>>()
+        .join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn status_says_first_what_the_cluster_waits_for() {
+        let replica = |node, answers| api::ClusterReplica {
+            node,
+            votes: true,
+            answers,
+            applied: 12,
+            behind: 0,
+        };
+        let cluster = api::Cluster {
+            name: "prod".into(),
+            nodes: vec![
+                api::ClusterNode {
+                    id: 1,
+                    address: "10.0.0.1:4322".into(),
+                    answers: true,
+                    version: "0.1.0".into(),
+                    commit: "4d866a5".into(),
+                    leads: 1,
+                    replicas: 1,
+                    running_ms: 61_000,
+                    ..Default::default()
+                },
+                api::ClusterNode {
+                    id: 2,
+                    address: "10.0.0.2:4322".into(),
+                    replicas: 1,
+                    ..Default::default()
+                },
+            ],
+            groups: vec![api::ClusterGroup {
+                name: "control".into(),
+                leader: 1,
+                term: 4,
+                last_log: 12,
+                replicas: vec![replica(1, true), replica(2, false)],
+                ..Default::default()
+            }],
+            waits_for: vec!["node 2 at 10.0.0.2:4322, which does not answer".into()],
+            gateways: vec![api::ClusterGateway {
+                name: "gateway-7".into(),
+                address: "10.0.0.7".into(),
+                nodes: vec![1],
+                ..Default::default()
+            }],
+            regions: vec![],
+            abandoned_groups: vec![],
+            answered_by: 1,
+            remarks: vec!["2 nodes left".into()],
+        };
+        assert_eq!(
+            status(&cluster, &Look::default()),
+            "\
+cluster prod, as node 1 sees it, waits for
+  node 2 at 10.0.0.2:4322, which does not answer
+note: 2 nodes left
+
+NODE   ADDRESS         STATE     LEADS   REPLICAS   UP      VERSION
+1      10.0.0.1:4322   answers       1          1   1m 1s   0.1.0 (4d866a5)
+2      10.0.0.2:4322   silent        0          1   -       -
+
+GATEWAY     HOST       REACHES NODES
+gateway-7   10.0.0.7   1
+
+GROUP     LEADER   TERM   ENTRIES   REPLICAS
+control   node 1      4        12   1 of 2 voters
+"
+        );
+        let wide = Look {
+            wide: true,
+            ..Look::default()
+        };
+        assert!(status(&cluster, &wide).contains("1: all, 2: silent"));
+        assert!(status(&cluster, &wide).contains("not yet"));
+    }
+}

@@ -1,0 +1,17 @@
+//! The signed convergence certificate: its JSON document, its keys and its HTML page.
+
+pub mod document;
+pub mod key;
+mod page;
+
+use fleet::certificate::Hash;
+
+pub use page::Page;
+
+fn sha256(parts: &[&[u8]]) -> Hash {
+    let mut context = ring::digest::Context::new(&ring::digest::SHA256);
+    parts.iter().for_each(|part| context.update(part));
+    let mut hash = Hash::default();
+    hash.copy_from_slice(context.finish().as_ref());
+    hash
+}

@@ -1,0 +1,245 @@
+//! The signed JSON document and its verification.
+//!
+//! Leaves are canonical JSON: sorted keys and no whitespace. The fields of every hashed struct are therefore declared in
+//! alphabetical order. Unknown fields are refused, because a reader would take them for signed.
+
+use fleet::certificate::{Hash, Merkle};
+use serde::{Deserialize, Serialize};
+
+use super::key::{PrivateKey, PublicKey};
+
+pub const FORMAT: &str = "muster.certificate.v1";
+pub const TREE: Merkle = Merkle(super::sha256);
+
+/// A certificate, or an excerpt with one agent.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Document {
+    pub format: String,
+    pub statement: Statement,
+    pub merkle_root: String,
+    pub key_fingerprint: String,
+    pub signature: String,
+    /// Present in an excerpt.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub inclusion: Option<Inclusion>,
+    /// Last, so that it can be streamed.
+    pub agents: Vec<Line>,
+}
+
+/// What is certified about the rollout as a whole.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Statement {
+    pub absent: u64,
+    /// The number of agent lines.
+    pub agents: u64,
+    pub approvals: Vec<Approval>,
+    pub break_glass: bool,
+    /// Left out when empty, so that certificates from before this field still verify.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub caveats: Vec<Caveat>,
+    /// Empty for a single process that has never made a backup.
+    pub cluster: String,
+    pub exceptions: u64,
+    pub family: String,
+    pub groups: Vec<Group>,
+    pub late_joiners: u64,
+    pub left_out: u64,
+    pub members: u64,
+    pub observed_at: String,
+    pub revision: u64,
+    pub revision_hash: String,
+    pub roles: Vec<Role>,
+    pub rollout: String,
+    pub started_at: String,
+    pub started_by: String,
+    pub statuses: Vec<StatusCount>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Approval {
+    pub at: String,
+    pub by: String,
+    pub plan: String,
+}
+
+/// A check or approval that was not verified, an override, or a region that the certificate does not cover.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Caveat {
+    /// The operator who decided it, if one did.
+    pub by: String,
+    /// The cause, or the operator's reason.
+    pub detail: String,
+    /// `not verified`, `not enforced`, `overridden` or `missing region`.
+    pub kind: String,
+    pub subject: String,
+}
+
+/// The position of one Raft group and of its audit chain.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Group {
+    /// Empty for a chain without events.
+    pub audit_hash: String,
+    pub audit_seq: u64,
+    pub log_index: u64,
+    pub name: String,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Role {
+    pub delivery_hash: String,
+    pub name: String,
+    pub selector: String,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct StatusCount {
+    pub agents: u64,
+    pub status: String,
+}
+
+/// The section of the certificate that an agent is in, in the order of the document.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Kind {
+    /// A member that was neither converged nor unchanged.
+    Exception,
+    LateJoiner,
+    Absent,
+    LeftOut,
+    #[default]
+    Member,
+}
+
+/// One agent when the rollout completed. Unknown values are empty.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Line {
+    pub connection: String,
+    /// When it converged on the config of its role.
+    pub converged_at: String,
+    pub healthy: bool,
+    pub kind: Kind,
+    pub name: String,
+    pub reported_hash: String,
+    pub role: String,
+    /// The last report that changed its record. Heartbeats are not stored.
+    pub seen_at: String,
+    pub status: String,
+    pub uid: String,
+}
+
+/// Where the line of an excerpt is among all lines.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Inclusion {
+    pub index: usize,
+    pub path: Vec<String>,
+}
+
+/// Why a file does not verify.
+#[derive(Debug, thiserror::Error)]
+pub enum Invalid {
+    #[error("it is not a certificate in JSON: {0}")]
+    Malformed(#[from] serde_json::Error),
+    #[error("its format is `{0}`, but this version reads {FORMAT}")]
+    Format(String),
+    #[error("it names the signing key {named}, but the given key is {given}")]
+    OtherKey { named: String, given: String },
+    #[error("its signature is not valid for the given key")]
+    Signature,
+    #[error("it has {found} agent lines instead of {expected}")]
+    Count { found: u64, expected: u64 },
+    #[error("its statement or an agent line was changed after signing")]
+    Altered,
+}
+
+impl Document {
+    /// Signs a statement and the root of its lines. The result has no lines yet.
+    pub fn sign(
+        statement: Statement,
+        agents_root: &Hash,
+        key: &PrivateKey,
+    ) -> serde_json::Result<Self> {
+        let merkle_root = hex::encode(root(&statement, agents_root)?);
+        Ok(Document {
+            format: FORMAT.to_owned(),
+            signature: hex::encode(key.sign(message(&merkle_root).as_bytes())),
+            key_fingerprint: key.public().fingerprint(),
+            statement,
+            merkle_root,
+            inclusion: None,
+            agents: Vec::new(),
+        })
+    }
+
+    /// Parses a document and checks all of it against a key that the caller trusts.
+    pub fn verify(json: &str, key: &PublicKey) -> Result<Self, Invalid> {
+        let document: Document = serde_json::from_str(json)?;
+        if document.format != FORMAT {
+            return Err(Invalid::Format(document.format));
+        }
+        if document.key_fingerprint != key.fingerprint() {
+            return Err(Invalid::OtherKey {
+                named: document.key_fingerprint,
+                given: key.fingerprint(),
+            });
+        }
+        let signature = hex::decode(&document.signature).unwrap_or_default();
+        if !key.verifies(message(&document.merkle_root).as_bytes(), &signature) {
+            return Err(Invalid::Signature);
+        }
+        let computed = root(&document.statement, &document.agents_root()?)?;
+        match hex::encode(computed) == document.merkle_root {
+            true => Ok(document),
+            false => Err(Invalid::Altered),
+        }
+    }
+
+    fn agents_root(&self) -> Result<Hash, Invalid> {
+        let found = self.agents.len() as u64;
+        let expected = self.inclusion.as_ref().map_or(self.statement.agents, |_| 1);
+        if found != expected {
+            return Err(Invalid::Count { found, expected });
+        }
+        let leaves: Vec<Hash> = self.agents.iter().map(leaf).collect::<Result<_, _>>()?;
+        let Some(inclusion) = &self.inclusion else {
+            return Ok(TREE.root(&leaves));
+        };
+        let parse = |text: &String| Hash::try_from(hex::decode(text).ok()?).ok();
+        let path: Option<Vec<Hash>> = inclusion.path.iter().map(parse).collect();
+        let size = usize::try_from(self.statement.agents).ok();
+        path.zip(size)
+            .and_then(|(path, size)| TREE.root_from(leaves[0], inclusion.index, size, &path))
+            .ok_or(Invalid::Altered)
+    }
+}
+
+fn leaf(value: &impl Serialize) -> serde_json::Result<Hash> {
+    Ok(TREE.leaf(&serde_json::to_vec(value)?))
+}
+
+fn root(statement: &Statement, agents_root: &Hash) -> serde_json::Result<Hash> {
+    Ok(TREE.node(&leaf(statement)?, agents_root))
+}
+
+fn message(merkle_root: &str) -> String {
+    format!("{FORMAT}:{merkle_root}")
+}
+
+impl From<Caveat> for proto::api::Caveat {
+    fn from(caveat: Caveat) -> Self {
+        proto::api::Caveat {
+            kind: caveat.kind,
+            subject: caveat.subject,
+            detail: caveat.detail,
+            by: caveat.by,
+        }
+    }
+}

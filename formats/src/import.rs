@@ -1,0 +1,147 @@
+//! A family manifest from what the public API shows of an agent.
+
+use std::collections::BTreeMap;
+
+pub use fleet::import::Import;
+use fleet::import::import;
+use fleet::selector::Selector;
+use fleet::telemetry;
+use fleet::value::Value;
+use proto::api;
+
+/// Of an imported family, unless another is given.
+pub const DEFAULT_NAME: &str = "imported";
+
+/// A precedence above all of these, with room in between.
+pub fn next_precedence(taken: impl Iterator<Item = i64>) -> i64 {
+    taken.max().unwrap_or(0).saturating_add(10)
+}
+
+/// The name, if a family may have it.
+pub fn family_name(name: &str) -> Result<String, fleet::family::Error> {
+    fleet::family::check_name("family", name).map(|()| name.to_owned())
+}
+
+/// The config that the agent runs, or why it cannot be imported.
+pub fn imported(detail: &api::AgentDetail) -> Result<Import, &'static str> {
+    if detail.effective.is_empty() {
+        return Err("it has not reported an effective config; enable reports_effective_config");
+    }
+    let Some(Value::Map(effective)) = merged(&in_effect(&detail.effective)) else {
+        return Err(
+            "its effective config is too large or is not a YAML map; copy the config from the host",
+        );
+    };
+    let applied = detail
+        .delivery
+        .as_ref()
+        .is_some_and(|delivery| delivery.state == "applied");
+    let runs_it = applied && detail.drift.iter().all(|drift| drift.kind == "version");
+    let delivered = merged(&detail.delivered)
+        .filter(|_| runs_it)
+        .unwrap_or_default();
+    let attributes: Vec<&str> = detail.attributes.iter().map(|a| a.key.as_str()).collect();
+    let mut import = import(&effective, &delivered, &attributes);
+    // Left in the config, Muster's reader would send metrics that no gate looks at.
+    if detail
+        .delivered
+        .iter()
+        .any(|file| file.name == telemetry::FILE)
+    {
+        import.telemetry_interval_ms = telemetry::remove_reader(&mut import.config);
+        import.warnings.push(
+            "spec.telemetry has only its interval: copy any other options from the agent's family"
+                .to_owned(),
+        );
+    }
+    match import.config.at(&["service", "pipelines"]) {
+        Some(_) => Ok(import),
+        None => Err("it runs no pipeline; choose an agent that has a config"),
+    }
+}
+
+/// The entries of a reported effective config that make up what runs: see [`fleet::merge::in_effect`].
+pub fn in_effect(effective: &[api::ConfigFile]) -> Vec<api::ConfigFile> {
+    let files = fleet::merge::in_effect(effective, |file| &file.name);
+    files.cloned().collect()
+}
+
+fn merged(files: &[api::ConfigFile]) -> Option<Value> {
+    let parse = |file: &api::ConfigFile| {
+        let body = proto::yaml::parse(&file.body).ok();
+        Some((file.name.clone(), body.filter(|_| file.note.is_empty())?))
+    };
+    let bodies: Option<BTreeMap<_, _>> = files.iter().map(parse).collect();
+    fleet::merge::merge(&bodies?).ok()
+}
+
+/// A selector for this agent's host.
+pub fn own_selector(detail: &api::AgentDetail) -> Option<String> {
+    ["host.name", "service.instance.id"]
+        .into_iter()
+        .find_map(|key| {
+            let value = &detail.attributes.iter().find(|a| a.key == key)?.value;
+            let escaped = value.replace('\\', "\\\\").replace('"', "\\\"");
+            Some(
+                Selector::parse(&format!("{key} = \"{escaped}\""))
+                    .ok()?
+                    .to_string(),
+            )
+        })
+}
+
+/// The family as YAML, below `notes` as comments. Each note must be one line.
+pub fn manifest(
+    name: &str,
+    precedence: i64,
+    selector: &str,
+    import: &Import,
+    notes: &[String],
+) -> String {
+    let mut lines: Vec<String> = notes.iter().map(|note| format!("# {note}")).collect();
+    let telemetry = import.telemetry_interval_ms.map(|ms| {
+        format!(
+            "\n  telemetry: {{interval: {}}}",
+            manifest::duration_text(ms)
+        )
+    });
+    let telemetry = telemetry.unwrap_or_default();
+    lines.push(format!(
+        "apiVersion: muster/v1
+kind: Family
+metadata:
+  name: {}
+spec:
+  precedence: {precedence}{telemetry}
+  roles:
+    - name: agent
+      selector: {}
+      config: |",
+        Value::from(name),
+        Value::from(selector)
+    ));
+    let config = proto::yaml::to_yaml(&import.config);
+    lines.extend(config.lines().map(|line| format!("        {line}")));
+    lines.join("\n") + "\n"
+}
+
+/// The variables to set and the warnings, a line each. `clean` makes an agent's text one printable line.
+pub fn notes(import: &Import, clean: impl Fn(&str) -> String) -> Vec<String> {
+    let mut notes = Vec::new();
+    if !import.variables.is_empty() {
+        notes.push("Set these variables in each Supervisor's environment (empty if the setting is unused):".to_owned());
+    }
+    notes.extend(
+        import
+            .variables
+            .iter()
+            .map(|v| format!("  {} for {}", v.name, clean(&v.path.to_string()))),
+    );
+    notes.extend(
+        import
+            .warnings
+            .iter()
+            .map(|warning| format!("warning: {}", clean(warning))),
+    );
+    notes
+}

@@ -1,0 +1,57 @@
+//! Limits the number of stored idempotency keys. The API binds each key to the first request that uses it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use partition::chain;
+use partition::ledger::{View, delete, entry, table};
+use proto::store::{RequestBinding, Write};
+
+use crate::local::Node;
+
+/// Bindings kept: more than the keys that all groups remember together.
+const KEPT: usize = 100_000;
+/// Deletions in one entry.
+const PRUNED_AT_ONCE: usize = 10_000;
+pub(crate) const PRUNE_EVERY: Duration = Duration::from_secs(600);
+
+/// Removes the oldest bindings beyond the limit.
+pub(crate) async fn prune(node: Arc<Node>) {
+    if !node.leads() {
+        return;
+    }
+    let ledger = node.control_ledger.clone();
+    let found = tokio::task::spawn_blocking(move || surplus(&ledger.view()?, KEPT)).await;
+    match found.unwrap_or_else(|error| {
+        Err(partition::ledger::Fatal::because(
+            "scan idempotency keys",
+            error,
+        ))
+    }) {
+        Ok(writes) => {
+            for writes in writes.chunks(PRUNED_AT_ONCE) {
+                remove(&node, writes.to_vec()).await;
+            }
+        }
+        Err(error) => tracing::warn!(error = %chain(&error), "cannot read idempotency keys"),
+    }
+}
+
+/// The deletions that leave only the newest `kept` bindings.
+pub fn surplus(view: &View, kept: usize) -> Result<Vec<Write>, partition::ledger::Fatal> {
+    let mut all: Vec<_> = view
+        .scan::<RequestBinding>(table::REQUEST, &[])
+        .collect::<Result<_, _>>()?;
+    all.sort_unstable_by_key(|(_, version, _)| std::cmp::Reverse(*version));
+    Ok(all
+        .into_iter()
+        .skip(kept)
+        .map(|(id, version, _)| delete(table::REQUEST, id, version))
+        .collect())
+}
+
+pub async fn remove(node: &Node, writes: Vec<Write>) {
+    if let Err(error) = node.control_ledger.propose(entry(writes, vec![])).await {
+        tracing::warn!(error = %chain(&error), "cannot free idempotency keys");
+    }
+}

@@ -1,0 +1,195 @@
+//! Starts and removes this node's partition replicas.
+//!
+//! A replica starts if the store has its data, if this node is one of its initial voters, or when a peer sends it a Raft
+//! message. It is erased once its leader no longer lists this node, or its region is abandoned. One task does
+//! both, so they never overlap.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use partition::{Partition, chain};
+use raft::{Bootstrap, Holding, NodeId, Store};
+use state::inventory::Index;
+use state::layout::{Layout, partition_name, stored_region};
+use tokio_util::sync::CancellationToken;
+
+use super::tasks;
+use crate::cluster::members::{Found, find};
+use crate::ledger::Replica;
+use crate::local::Node;
+use crate::replicas::{Running, lock};
+use crate::store::{StartError, group_of, start_group};
+
+/// How often a node asks the others whether its replicas are still needed.
+const COLLECT_EVERY: Duration = Duration::from_secs(10);
+
+impl Node {
+    /// Reads the layout, and starts every replica that should run and does not.
+    pub(super) async fn start_replicas(&self, store: &Store) -> Result<(), StartError> {
+        let replicas = &self.replicas;
+        let layout = Arc::new(Layout::of(&self.control.read(), replicas.standalone));
+        let before = replicas.layout.swap(layout.clone());
+        let requested = std::mem::take(&mut *lock(&replicas.requested));
+        // A partition that was considered before starts only on request.
+        let is_due = |at: &usize| !before.partitions().contains(at) || requested.contains(at);
+        let missing = layout.live_partitions().filter(is_due);
+        let missing = missing.filter(|partition| self.replica(*partition).is_none());
+        let starting = missing.map(|at| self.start_replica(store, at, requested.contains(&at)));
+        let started = futures::future::join_all(starting).await;
+        let abandoned = |at: &usize| layout.is_abandoned(*at) && !before.is_abandoned(*at);
+        for partition in layout.partitions().filter(abandoned) {
+            if let Err(error) = self.discard_replica(store, partition).await {
+                tracing::warn!(partition = partition_name(partition), error = %chain(&error), "cannot erase a replica of an abandoned region");
+            }
+        }
+        started.into_iter().collect()
+    }
+
+    async fn discard_replica(&self, store: &Store, partition: usize) -> Result<(), raft::Fatal> {
+        if let Some(replica) = self.replica(partition) {
+            self.stop_replica(&replica).await;
+        }
+        if store.holding(group_of(partition))? == Holding::Replica {
+            store.erase(group_of(partition)).await?;
+            tracing::info!(
+                partition = partition_name(partition),
+                "erased a replica of an abandoned region"
+            );
+        }
+        Ok(())
+    }
+
+    async fn start_replica(
+        &self,
+        store: &Store,
+        partition: usize,
+        requested: bool,
+    ) -> Result<(), StartError> {
+        let (name, id) = (partition_name(partition), group_of(partition));
+        let holding = store.holding(id).map_err(|source| StartError::Read {
+            name: name.clone(),
+            source,
+        })?;
+        let initial = self.initial_voters(partition);
+        let mut place = self.replicas.place.clone();
+        place.group.bootstrap = match holding {
+            _ if self.cluster.is_none() => Bootstrap::Alone,
+            Holding::Nothing if initial.contains(&self.id()) => Bootstrap::Voters(initial),
+            Holding::Nothing | Holding::Trace if !requested => return Ok(()),
+            _ => Bootstrap::Join,
+        };
+        let index = Index::default();
+        let ledger = start_group(store, id.0, &name, index.mirror(), &place).await?;
+        let replica = Arc::new(Partition::new(
+            partition,
+            Arc::new(ledger),
+            index,
+            self.control.clone(),
+            self.replicas.config.clone(),
+            self.notices.clone(),
+            self.cluster.is_some(),
+        ));
+        let leadership = replica.ledger.leadership();
+        if leadership.leads {
+            partition::tasks::take_lead(&replica, leadership.term).await;
+        }
+        let stop = self.stop.child_token();
+        let tasks = tasks::of_replica(&replica, &stop);
+        lock(&self.replicas.tasks).insert(partition, (stop, tasks));
+        self.replicas.running.rcu(|running| {
+            let mut running = Running::clone(running);
+            running.insert(partition, replica.clone());
+            running
+        });
+        self.gateways
+            .each_name(|gateway| replica.gateway_is_here(gateway, true));
+        Ok(())
+    }
+
+    fn initial_voters(&self, partition: usize) -> BTreeSet<NodeId> {
+        let documents = self.control.read();
+        let initial = stored_region(&documents, partition).and_then(|region| {
+            let at = partition - region.first_partition as usize;
+            region.initial_voters.get(at)
+        });
+        let nodes = initial.into_iter().flat_map(|initial| &initial.nodes);
+        nodes.copied().map(NodeId).collect()
+    }
+
+    /// Erases the replicas that have moved to other nodes.
+    async fn collect_replicas(&self, store: &Store) -> Result<(), StartError> {
+        let mut moved = self.hosted();
+        moved.retain(|replica| !replica.storage().leads());
+        if moved.is_empty() {
+            return Ok(());
+        }
+        let found = find(self).await;
+        moved.retain(|replica| self.has_moved(replica, &found));
+        for replica in moved {
+            self.stop_replica(&replica).await;
+            // Asked again, now that the replica can no longer acknowledge anything: see `Store::erase`.
+            if !self.has_moved(&replica, &find(self).await) {
+                self.start_replica(store, replica.number(), true).await?;
+                continue;
+            }
+            let name = replica.ledger.name();
+            match store.erase(replica.storage().group().id()).await {
+                Ok(()) => tracing::info!(partition = name, "erased a replica that has moved"),
+                Err(error) => {
+                    tracing::warn!(partition = name, error = %chain(&error), "cannot erase a replica that has moved");
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether a leader of the replica's term, or a later one, does not list this node.
+    fn has_moved(&self, replica: &Partition, found: &[Found]) -> bool {
+        let status = replica.storage().group().status();
+        let mut nodes = found.iter().filter_map(|node| node.says.as_ref());
+        nodes.any(|says| {
+            says.groups.iter().any(|group| {
+                let mut members = group.voters.iter().chain(&group.learners);
+                (group.group, group.leader) == (status.group.0, says.node)
+                    && group.term >= status.leadership.term
+                    && members.all(|member| *member != self.id().0)
+            })
+        })
+    }
+
+    async fn stop_replica(&self, replica: &Partition) {
+        let partition = replica.number();
+        self.replicas.running.rcu(|running| {
+            let mut running = Running::clone(running);
+            running.remove(&partition);
+            running
+        });
+        let tasks = lock(&self.replicas.tasks).remove(&partition);
+        if let Some((stop, mut tasks)) = tasks {
+            stop.cancel();
+            tasks.shutdown().await;
+        }
+        replica.storage().group().release().await;
+    }
+}
+
+/// Keeps the replicas in step with the layout and with their groups' members, until told to stop.
+pub(super) async fn supervise(node: Arc<Node>, store: Store, stop: CancellationToken) {
+    let mut changes = node.control.changes();
+    let mut collect = tokio::time::interval(COLLECT_EVERY);
+    collect.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    collect.reset();
+    changes.mark_changed();
+    loop {
+        let done = tokio::select! {
+            () = stop.cancelled() => return,
+            Ok(()) = changes.changed() => node.start_replicas(&store).await,
+            () = node.replicas.wake.notified() => node.start_replicas(&store).await,
+            _ = collect.tick() => node.collect_replicas(&store).await,
+        };
+        if let Err(error) = done {
+            tracing::error!(error = %chain(&error), "cannot start a replica");
+        }
+    }
+}

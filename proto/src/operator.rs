@@ -1,0 +1,31 @@
+//! Conventions of the operator API that the `.proto` files cannot express.
+
+use crate::api::EventType;
+
+/// Set on a status whose message was shortened.
+pub const TRUNCATED_HEADER: &str = "muster-truncated";
+
+/// Leaves room for the rest of the request within the API's 32 MiB.
+pub const HOST_LIST_BYTES_MAX: usize = 30 << 20;
+
+/// The types that a webhook can subscribe to.
+pub const SUBSCRIBABLE: [EventType; 5] = [
+    EventType::RolloutHalted,
+    EventType::RolloutCompleted,
+    EventType::ApprovalNeeded,
+    EventType::OutlierFound,
+    EventType::CoverageGap,
+];
+
+/// The `type` in a webhook's JSON body.
+pub fn type_name(kind: EventType) -> &'static str {
+    match kind {
+        EventType::RolloutHalted => "rollout.halted",
+        EventType::RolloutCompleted => "rollout.completed",
+        EventType::ApprovalNeeded => "approval.needed",
+        EventType::OutlierFound => "outlier.found",
+        EventType::CoverageGap => "coverage.gap",
+        EventType::Test => "webhook.test",
+        EventType::Unspecified => "unknown",
+    }
+}
