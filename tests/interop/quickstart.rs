@@ -6,7 +6,7 @@ use system_tests::network::in_own_network;
 use crate::peers::programs;
 
 #[test]
-fn the_quickstart_redacts_the_logs_of_a_real_collector() {
+fn the_quickstart_redacts_the_logs_of_a_real_collector_and_rolls_back_a_typo() {
     // Before entering the namespace, where they could not be downloaded.
     let programs = [
         ("opampsupervisor", programs().join("opampsupervisor")),
@@ -20,8 +20,20 @@ fn the_quickstart_redacts_the_logs_of_a_real_collector() {
             .collect();
         assert_eq!(
             logged,
-            ["login by user@example.com", "login by ****"],
+            [
+                "login by user@example.com",
+                "login by ****",
+                "login by ****"
+            ],
             "{output}"
         );
+        for expected in [
+            "has invalid keys: blocked_valeus",
+            "r2 → r3 rolled back",
+            "exit code 7",
+            "logs/agent r2   converged   healthy",
+        ] {
+            assert!(output.contains(expected), "no `{expected}` in:\n{output}");
+        }
     });
 }
