@@ -404,7 +404,7 @@ fn rule(map: &Map, at: &str, reader: &mut Reader) -> Option<Rule> {
     None
 }
 
-/// A rule in words; also what the revision hash covers.
+/// A policy as a phrase for messages, such as "no `debug` exporter where env = prod".
 pub fn policy_text(policy: &Policy) -> String {
     let rule = match &policy.rule {
         Rule::RequireProcessor {
@@ -412,7 +412,7 @@ pub fn policy_text(policy: &Policy) -> String {
             processor,
         } => format!("{pipeline} pipelines contain a `{processor}` processor"),
         Rule::ForbidComponent { kind, component } => {
-            format!("no `{component}` {kind:?}").to_lowercase()
+            format!("no `{component}` {kind}").to_lowercase()
         }
     };
     match &policy.only {

@@ -3,6 +3,7 @@
 mod budget;
 mod changes;
 mod family;
+mod hash;
 mod inline;
 mod plan;
 mod reader;
@@ -16,7 +17,6 @@ mod write;
 use std::collections::BTreeMap;
 
 use fleet::budget::Budget;
-use fleet::digest::Digest;
 pub use fleet::duration::duration_text;
 use fleet::family::Role;
 use fleet::rollout::PlanSpec;
@@ -100,24 +100,6 @@ pub fn spec_of(family: &store::Family, revision: &store::Revision) -> FamilySpec
         approvals: revision.approvals,
         settings: revision_settings(family, revision),
         paths: ConfigPaths::default(),
-    }
-}
-
-// === impl FamilySpec ===
-
-impl FamilySpec {
-    /// Of everything that decides a revision's outcome. Approvals and settings are among it: who changes them makes a new
-    /// revision, and whoever approves that has seen them.
-    pub fn revision_hash(&self) -> Digest {
-        let mut lines: Vec<String> = self.policies.iter().map(policy_text).collect();
-        if self.approvals > 0 {
-            lines.push(format!("needs {} approvals", self.approvals));
-        }
-        // The defaults are not named, as in revisions from before there were settings.
-        if self.settings != Settings::default() {
-            lines.push(settings_text(&self.settings));
-        }
-        fleet::family::revision_hash(self.precedence, &self.roles, &lines)
     }
 }
 

@@ -76,9 +76,8 @@ fn parts(settings: &Settings) -> [(&'static str, String); 6] {
     ]
 }
 
-/// Equal for equal settings only. Revision hashes cover it: see the test before a word is changed.
+/// Lists the settings on one line. `identity` and `telemetry` appear only if they are set.
 pub fn settings_text(settings: &Settings) -> String {
-    // Later settings are omitted at their defaults, so that revisions that predate them keep their hashes.
     let parts = parts(settings)
         .into_iter()
         .filter(|(key, _)| *key != "identity" || !settings.identity.is_empty())
@@ -102,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_words_that_revision_hashes_cover_stay_as_they_are() {
+    fn settings_and_their_changes_are_described() {
         let all = Settings {
             owner_change: OwnerChange::Auto,
             drift: drift::Policy::ReOffer,

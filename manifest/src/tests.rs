@@ -195,9 +195,6 @@ fn approvals_and_settings_are_part_of_the_revision() {
     assert_ne!(plain.revision_hash(), asking.revision_hash());
     assert_ne!(plain.revision_hash(), set.revision_hash());
     assert_eq!(plain.revision_hash(), none.revision_hash());
-    let policies: Vec<String> = plain.policies.iter().map(policy_text).collect();
-    let before = fleet::family::revision_hash(plain.precedence, &plain.roles, &policies);
-    assert_eq!(plain.revision_hash(), before);
 }
 
 #[test]
