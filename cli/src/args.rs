@@ -1,4 +1,4 @@
-//! The command line as a whole. Each command's own options stand beside the command.
+//! The top-level command line. Each command defines its options in its own module.
 
 use clap::{Parser, Subcommand};
 use client::connection::Connection;
@@ -29,7 +29,6 @@ pub struct Cli {
     pub command: Command,
 }
 
-/// What can be done.
 #[derive(Subcommand)]
 pub enum Command {
     #[cfg(feature = "server")]
@@ -66,7 +65,6 @@ pub enum ServerCommand {
     Restore(Box<crate::server::restore::RestoreArgs>),
 }
 
-/// Examples and exit codes, for `--help`.
 fn long_examples() -> String {
     format!("{EXAMPLES}\n\n{}", exit::HELP)
 }
@@ -87,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn server_defaults_to_the_loopback_port_and_may_stand_anywhere() {
+    fn server_option_is_global_and_defaults_to_loopback() {
         assert_eq!(
             parse("muster agents list").unwrap().connection.server,
             "http://127.0.0.1:4321"
@@ -107,13 +105,13 @@ mod tests {
     }
 
     #[test]
-    fn rollback_and_halt_want_an_object() {
+    fn rollback_and_halt_need_a_rollout() {
         assert!(parse("muster rollout halt").is_err());
         assert!(parse("muster rollout rollback f --reason why").is_ok());
     }
 
     #[test]
-    fn a_backup_wants_a_file_and_a_restore_wants_a_directory() {
+    fn backup_needs_a_file_and_restore_a_directory() {
         assert!(parse("muster backup").is_err());
         assert!(parse("muster backup verify").is_err());
         assert!(parse("muster restore f.bak").is_err());
@@ -203,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn what_contradicts_itself_is_refused() {
+    fn incomplete_or_invalid_arguments_are_refused() {
         for line in [
             "muster preview f --back",
             "muster rollout start f --supersede later",
@@ -236,8 +234,8 @@ mod tests {
             help.contains(&format!("\n  {path} ")) || help.contains(&format!("\n  {path}\n")),
             "no example of `{path}` in its --help"
         );
-        for below in command.get_subcommands() {
-            check(&format!("{path} {}", below.get_name()), below);
+        for subcommand in command.get_subcommands() {
+            check(&format!("{path} {}", subcommand.get_name()), subcommand);
         }
     }
 

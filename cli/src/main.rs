@@ -36,9 +36,9 @@ fn main() -> ExitCode {
         &ignore_empty_env(Cli::command().version(env!("MUSTER_BUILD_VERSION"))).get_matches(),
     )
     .unwrap_or_else(|error| error.exit());
-    // reqwest takes the process-wide provider. An error only means that one is installed already.
+    // reqwest needs a process-wide TLS crypto provider. An error only means that one is already installed.
     let _installed = rustls::crypto::ring::default_provider().install_default();
-    let ended = match command {
+    let result = match command {
         #[cfg(feature = "server")]
         Command::Server(command) => block_on(Builder::new_multi_thread(), run_server(command)),
         Command::Operator(command) => block_on(
@@ -48,13 +48,13 @@ fn main() -> ExitCode {
         Command::Completion { shell } => manual::completion(shell, Cli::command()),
         Command::Manual(args) => manual::run(&args, Cli::command()),
     };
-    match ended {
+    match result {
         Ok(()) => Code::Ok.into(),
         Err(failure) => failure.report().into(),
     }
 }
 
-/// Treats an empty environment variable as unset, which is what templates mean by it.
+/// Treats an empty environment variable as unset, because Helm and Compose templates often produce empty ones.
 fn ignore_empty_env(command: clap::Command) -> clap::Command {
     let command = command.mut_args(|arg| match arg.get_env().and_then(std::env::var_os) {
         Some(value) if value.is_empty() => arg.env(None),

@@ -7,7 +7,6 @@ use clap::{Arg, Command};
 use client::exit::Failure;
 use client::output::{Format, Output};
 
-/// Options of `muster manual`.
 #[derive(clap::Args)]
 #[command(after_help = "Example:\n  muster manual --man-dir ~/.local/share/man/man1")]
 pub struct ManualArgs {
@@ -57,11 +56,11 @@ fn describe(command: &Command, path: &str, blocks: &mut Vec<String>) {
     let subcommands = || {
         command
             .get_subcommands()
-            .filter(|below| !below.is_hide_set())
+            .filter(|subcommand| !subcommand.is_hide_set())
     };
-    let links = subcommands().map(|below| {
-        let name = below.get_name();
-        let about = below.get_about().map(ToString::to_string);
+    let links = subcommands().map(|subcommand| {
+        let name = subcommand.get_name();
+        let about = subcommand.get_about().map(ToString::to_string);
         (
             format!("[{name}](#{}-{name})", path.replace(' ', "-")),
             about.unwrap_or_default(),
@@ -80,8 +79,12 @@ fn describe(command: &Command, path: &str, blocks: &mut Vec<String>) {
             .map(code),
     );
 
-    for below in subcommands() {
-        describe(below, &format!("{path} {}", below.get_name()), blocks);
+    for subcommand in subcommands() {
+        describe(
+            subcommand,
+            &format!("{path} {}", subcommand.get_name()),
+            blocks,
+        );
     }
 }
 
@@ -107,13 +110,14 @@ fn argument(arg: &Arg) -> (String, String) {
             "Values",
             possible.iter().map(|value| value.get_name()).collect(),
         );
-        add(
-            "Default",
-            arg.get_default_values()
-                .iter()
-                .filter_map(|value| value.to_str())
-                .collect(),
-        );
+        // A hidden default is a placeholder such as 0, and the help text describes the real one.
+        if !arg.is_hide_default_value_set() {
+            let defaults = arg.get_default_values().iter();
+            add(
+                "Default",
+                defaults.filter_map(|value| value.to_str()).collect(),
+            );
+        }
     }
     add(
         "Environment",

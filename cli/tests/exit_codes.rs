@@ -194,7 +194,7 @@ fn each_refusal_has_its_exit_code_and_says_what_to_do() {
         (
             "rollout pass r1",
             4,
-            "cannot answer a check of rollout r1: no check asks a person now",
+            "cannot pass a check of rollout r1: no check asks a person now",
         ),
         (
             "rollout review r1 --note fine",

@@ -39,7 +39,7 @@ pub struct Connection {
         value_name = "COMMAND"
     )]
     pub token_command: Option<String>,
-    // The environment is read where the file is: `supervisor-config --ca-file` means a path of another host.
+    // Not `env = ...`: clap would also apply the variable to `supervisor-config --ca-file`, a path on another host.
     /// CA certificates (PEM) to trust for an https server, instead of the system's [env: MUSTER_CA_FILE=]
     #[arg(long, global = true, value_name = "FILE")]
     pub ca_file: Option<PathBuf>,

@@ -1,7 +1,6 @@
-//! How a command ends: the exit codes scripts rely on, and the one way from an error to them.
+//! Exit codes, and the error type that every command returns.
 //!
-//! A failure says what could not be done, to which object, and what to do next. A reader of stdout that has left
-//! (`muster agents list | head`) is no failure.
+//! An error names the action, the object and the fix. A closed stdout (`muster agents list | head`) is not an error.
 
 use std::fmt;
 use std::io::{self, Write};
@@ -11,7 +10,6 @@ use tonic::Status;
 
 use crate::render::text::clean;
 
-/// The table of exit codes, for `--help`.
 pub const HELP: &str = "\
 Exit codes:
   0    success
@@ -27,46 +25,31 @@ Exit codes:
   10   partial result: some partitions cannot be read (audit, backup)
   130  interrupted";
 
-/// What a script sees. A number, once given out, keeps its meaning.
+/// Scripts rely on these numbers, so a released one never changes its meaning. [`HELP`] describes them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Code {
-    /// Done.
     Ok = 0,
-    /// Failed here, or refused by the server.
     Failed = 1,
-    /// The command line asks for something that cannot be.
     Usage = 2,
-    /// No such object.
     NotFound = 3,
-    /// A precondition does not hold: stale preview, reach limit, wrong state.
     Conflict = 4,
-    /// The server did not answer.
     Unreachable = 5,
-    /// No token, a wrong one, or one without the right.
     Permission = 6,
-    /// The watched rollout ended otherwise than completed.
     NotCompleted = 7,
-    /// The audit log or a certificate is not what was written.
     NotIntact = 8,
-    /// Expected collectors are not covered.
     NotCovered = 9,
-    /// The output is valid, but leaves out partitions that cannot be read.
     Partial = 10,
-    /// Ctrl-C.
     Interrupted = 130,
 }
 
-/// Why a command failed.
 #[derive(Debug)]
 pub struct Failure {
     code: Code,
-    what: String,
+    message: String,
     hint: Option<String>,
-    below: Option<String>,
+    attachment: Option<String>,
 }
-
-// === impl Code ===
 
 impl From<Code> for ExitCode {
     fn from(code: Code) -> Self {
@@ -96,57 +79,50 @@ impl From<tonic::Code> for Code {
     }
 }
 
-// === impl Failure ===
-
 impl Failure {
-    /// A failure with its exit code; `what` is one sentence without a full stop.
-    pub fn new(code: Code, what: impl Into<String>) -> Self {
+    /// `message` is one sentence without a full stop.
+    pub fn new(code: Code, message: impl Into<String>) -> Self {
         Failure {
             code,
-            what: what.into(),
+            message: message.into(),
             hint: None,
-            below: None,
+            attachment: None,
         }
     }
 
-    /// The command line asks for something that cannot be.
-    pub fn usage(what: impl Into<String>) -> Self {
-        Failure::new(Code::Usage, what)
+    pub fn usage(message: impl Into<String>) -> Self {
+        Failure::new(Code::Usage, message)
     }
 
-    /// Adds what to do about it.
+    /// Sets the suggested fix, which is printed indented below the message.
     pub fn hint(mut self, hint: impl Into<String>) -> Self {
         self.hint = Some(hint.into());
         self
     }
 
-    /// Adds text that is printed as it is, for people to take: a patch.
-    pub fn below(mut self, text: impl Into<String>) -> Self {
-        self.below = Some(text.into());
+    /// Appends text without indentation, so that it can be copied. Used for patches.
+    pub fn attach(mut self, text: impl Into<String>) -> Self {
+        self.attachment = Some(text.into());
         self
     }
 
-    /// What the server answered while this client tried to `doing` ("read agent web-1").
-    pub fn from_status(doing: &str, status: &Status) -> Self {
-        let code = Code::from(status.code());
+    /// `action` completes the sentence "cannot …", for example "read agent web-1".
+    pub fn from_status(action: &str, status: &Status) -> Self {
         let message = match status.message() {
             "" => status.code().description().to_owned(),
             message => clean(message),
         };
         Failure {
-            code,
-            what: format!("cannot {doing}: {message}"),
-            hint: advice(status.code()).map(str::to_owned),
-            below: None,
+            hint: default_hint(status.code()).map(str::to_owned),
+            ..Failure::new(status.code().into(), format!("cannot {action}: {message}"))
         }
     }
 
-    /// The exit code.
     pub fn code(&self) -> Code {
         self.code
     }
 
-    /// Tells the person at stderr, unless nothing went wrong, and answers the exit code.
+    /// Prints the error to stderr and returns the exit code. Prints nothing for `Code::Ok`.
     pub fn report(&self) -> Code {
         if self.code != Code::Ok {
             // A closed stderr cannot be reported anywhere.
@@ -158,11 +134,11 @@ impl Failure {
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "error: {}", self.what)?;
+        write!(f, "error: {}", self.message)?;
         if let Some(hint) = &self.hint {
             write!(f, "\n  {}", hint.replace('\n', "\n  "))?;
         }
-        match &self.below {
+        match &self.attachment {
             Some(text) => write!(f, "\n\n{}", text.trim_end_matches('\n')),
             None => Ok(()),
         }
@@ -171,7 +147,7 @@ impl fmt::Display for Failure {
 
 impl std::error::Error for Failure {}
 
-/// Writing to stdout failed. A closed pipe means that the reader has seen enough.
+/// For errors writing to stdout. A closed pipe, as with `| head`, counts as success.
 impl From<io::Error> for Failure {
     fn from(error: io::Error) -> Self {
         match error.kind() {
@@ -187,8 +163,7 @@ impl From<anyhow::Error> for Failure {
     }
 }
 
-/// What to do where the code alone tells.
-fn advice(code: tonic::Code) -> Option<&'static str> {
+fn default_hint(code: tonic::Code) -> Option<&'static str> {
     match code {
         tonic::Code::Unauthenticated => Some("give a token: --token-file FILE, or MUSTER_TOKEN"),
         tonic::Code::PermissionDenied => {
@@ -208,7 +183,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_answer_of_the_server_has_the_documented_exit_code() {
+    fn each_status_has_the_documented_exit_code() {
         for (status, code) in [
             (Status::not_found("x"), 3),
             (Status::failed_precondition("x"), 4),
@@ -230,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn failure_names_the_act_the_object_and_the_remedy() {
+    fn failure_names_the_action_the_object_and_the_fix() {
         let failure = Failure::from_status(
             "read agent web-1",
             &Status::unauthenticated("a token is needed"),

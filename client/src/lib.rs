@@ -2,6 +2,7 @@
 //!
 //! `operator` calls the API, `render` turns responses into text, and `output` prints it.
 
+mod compat;
 pub mod connection;
 pub mod exit;
 pub mod operator;
@@ -17,4 +18,10 @@ struct Cli {
     connection: connection::Connection,
     #[command(subcommand)]
     command: operator::Operator,
+}
+
+#[cfg(test)]
+fn test_connection(options: &str) -> connection::Connection {
+    let line = format!("muster {options} agents list");
+    <Cli as clap::Parser>::parse_from(line.split_whitespace()).connection
 }

@@ -1,17 +1,18 @@
-//! stdout is data, stderr is talk. Neither ever panics because its reader has left.
+//! Prints data to stdout, and notices and prompts to stderr. Unlike `println!`, nothing here panics on a closed pipe.
 
 use std::fmt::Display;
 use std::io::{self, IsTerminal, Write};
 
 use clap::ValueEnum;
+use indicatif::ProgressBar;
+use proto::api::UnreadablePartition;
 use serde::Serialize;
 
 use crate::exit::{Code, Failure};
-use crate::render::Look;
 use crate::render::names::Names;
 use crate::render::text::escape_controls;
+use crate::render::{Look, unreadable};
 
-/// How data is printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Format {
     /// Human-readable table
@@ -24,9 +25,9 @@ pub enum Format {
     Yaml,
 }
 
-/// How something is ended.
+// The options of commands that delete or deactivate an object.
 #[derive(clap::Args)]
-pub struct Ending {
+pub struct DeleteOptions {
     /// Skip the confirmation prompt
     #[arg(long, short = 'y')]
     pub yes: bool,
@@ -35,41 +36,37 @@ pub struct Ending {
     pub reason: String,
 }
 
-/// Prints answers in the format that was asked for.
+/// Prints responses in the format chosen with `-o`.
 #[derive(Clone, Copy)]
 pub struct Output {
     format: Format,
 }
 
-// === impl Output ===
-
 impl Output {
-    /// Prints in this format.
     pub fn new(format: Format) -> Self {
         Output { format }
     }
 
-    /// The format that was asked for.
     pub fn format(self) -> Format {
         self.format
     }
 
-    /// Whether a program, not a person, will read the data.
+    /// Whether the format is JSON or YAML.
     pub fn for_programs(self) -> bool {
         matches!(self.format, Format::Json | Format::Yaml)
     }
 
-    /// How text on stdout is to look.
+    /// The rendering options for stdout.
     pub fn look(self) -> Look {
         self.look_on(io::stdout().is_terminal())
     }
 
-    /// How text on stderr is to look.
-    pub fn look_of_talk(self) -> Look {
+    /// The rendering options for stderr, which may be a terminal when stdout is not.
+    pub fn stderr_style(self) -> Look {
         self.look_on(io::stderr().is_terminal())
     }
 
-    /// Prints `data` as it is, or the text made of it.
+    /// Serialises `data` for JSON and YAML. For tables, prints what `text` renders.
     pub fn show<T: Serialize>(
         self,
         data: &T,
@@ -78,7 +75,7 @@ impl Output {
         self.show_named(data, Names::default(), text)
     }
 
-    /// The same, where the text names agents.
+    /// Like [`Output::show`], with the names to display for agent UIDs.
     pub fn show_named<T: Serialize>(
         self,
         data: &T,
@@ -108,7 +105,7 @@ impl Output {
         }
     }
 
-    /// Prints text, with a line end if it lacks one. Empty text prints nothing.
+    /// Adds a final newline if it is missing. Empty text prints nothing.
     pub fn text(self, text: &str) -> Result<(), Failure> {
         let mut stdout = io::stdout().lock();
         stdout.write_all(text.as_bytes())?;
@@ -142,28 +139,34 @@ fn yaml(data: &impl Serialize) -> Result<String, Failure> {
     json(data)
 }
 
-/// Whether colours may be used: on a terminal that has them, unless the person wants none (no-color.org).
+/// Colours need a terminal, and are turned off by `NO_COLOR` or `TERM=dumb`.
 pub fn colours_on(terminal: bool) -> bool {
     let unwanted = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
     let dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
     terminal && !dumb && !unwanted
 }
 
-/// Says something to the person, on stderr.
-pub fn talk(what: impl Display) {
-    // Nobody is left to be told that stderr is closed.
-    let _ = writeln!(io::stderr().lock(), "{what}");
+/// Prints a line to stderr, so that it does not mix with the data on stdout.
+pub fn talk(message: impl Display) {
+    // A closed stderr cannot be reported anywhere.
+    let _ = writeln!(io::stderr().lock(), "{message}");
 }
 
-/// Names the partitions that a response leaves out or has old data of.
-pub fn warn_unreadable(partitions: &[proto::api::UnreadablePartition]) {
-    crate::render::unreadable::warnings(partitions)
-        .into_iter()
-        .for_each(talk);
+/// Draws on stderr, and only if that is a terminal.
+pub fn spinner(message: &str) -> ProgressBar {
+    let spinner = ProgressBar::new_spinner().with_message(message.to_owned());
+    spinner.enable_steady_tick(std::time::Duration::from_millis(100));
+    spinner
 }
 
-/// Asks on the terminal, "no" being the default. Answers `None` where there is no terminal to ask on.
-pub fn ask(question: &str) -> Option<bool> {
+/// Warns that a response lacks the agents of these partitions, or has stale data about them.
+pub fn warn_unreadable<'a>(partitions: impl IntoIterator<Item = &'a UnreadablePartition>) {
+    let partitions: Vec<_> = partitions.into_iter().cloned().collect();
+    unreadable::warnings(&partitions).into_iter().for_each(talk);
+}
+
+/// Asks a yes/no question whose default is no. Returns `None` without a terminal.
+fn ask(question: &str) -> Option<bool> {
     if !can_ask() {
         return None;
     }
@@ -171,20 +174,19 @@ pub fn ask(question: &str) -> Option<bool> {
     write!(stderr, "{question} [y/N] ")
         .and_then(|()| stderr.flush())
         .ok()?;
-    let mut answer = String::new();
-    io::stdin().read_line(&mut answer).ok()?;
+    let mut reply = String::new();
+    io::stdin().read_line(&mut reply).ok()?;
     Some(matches!(
-        answer.trim().to_ascii_lowercase().as_str(),
+        reply.trim().to_ascii_lowercase().as_str(),
         "y" | "yes"
     ))
 }
 
-/// Whether there is somebody to ask.
 pub fn can_ask() -> bool {
     io::stdin().is_terminal() && io::stderr().is_terminal()
 }
 
-/// Asks unless `yes`; a "no", or nobody to ask, ends the command.
+/// Succeeds at once if `yes` is set. Otherwise prompts, and fails if the user declines or there is no terminal.
 pub fn confirm(yes: bool, question: &str) -> Result<(), Failure> {
     match yes.then_some(true).or_else(|| ask(question)) {
         Some(true) => Ok(()),
@@ -199,7 +201,7 @@ pub fn confirm(yes: bool, question: &str) -> Result<(), Failure> {
     }
 }
 
-/// Milliseconds since 1970.
+/// Unix time in milliseconds.
 pub fn now_ms() -> u64 {
     let since = std::time::SystemTime::now()
         .duration_since(std::time::UNIX_EPOCH)
@@ -216,7 +218,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_no_terminal_gets_no_colours() {
+    fn colours_need_a_terminal() {
         assert!(!colours_on(false));
     }
 }

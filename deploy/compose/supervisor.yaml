@@ -1,4 +1,4 @@
-# OpAMP Supervisor 0.158, managed by Muster. Other versions may want another file:
+# OpAMP Supervisor 0.158, managed by Muster. For another version, generate a new file:
 # muster supervisor-config --version V
 server:
   # http(s) polls every 30 s, ws(s) keeps a connection.
@@ -37,9 +37,9 @@ capabilities:
   reports_available_components: true
   # muster agents restart
   accepts_restart_command: true
-  # Settings offered by a server replace headers and TLS of the connection: off.
+  # Off, because the server's settings would replace this connection's headers and TLS.
   accepts_opamp_connection_settings: false
 
 storage:
-  # Holds the agent's uid. A copied disk makes two agents of one uid: leave this out of images.
+  # Holds the agent's UID. Leave it out of machine images, or their agents will share one UID.
   directory: "/var/lib/otelcol/supervisor"

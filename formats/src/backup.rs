@@ -1,6 +1,6 @@
-//! The backup file: the state of each inventory group in order, then that of the control group.
+//! The backup file: the state of each partition's Raft group in order, then that of the control group.
 //!
-//! `file` has the byte format and `key` the encryption. A backup is valid only if it verifies to its last byte.
+//! `file` has the byte format and `key` the encryption. A backup can be trusted only once its final hash is verified.
 
 mod file;
 mod key;
@@ -28,14 +28,14 @@ pub enum Error {
     #[error("the backup cannot be written")]
     Write(#[source] std::io::Error),
     #[error("this is not a Muster backup")]
-    NotOne,
+    NotABackup,
     #[error(
         "the backup has format {found}, this version reads {}: use the version of muster that made it",
         file::FORMAT
     )]
     Format { found: u32 },
     #[error("the backup is truncated and cannot be restored: use another backup")]
-    Cut,
+    Truncated,
     #[error("the backup is damaged ({0}) and cannot be restored: use another backup")]
     Damaged(String),
     #[error("the backup is encrypted: give its key with --key-file or --identity")]
@@ -47,7 +47,7 @@ pub enum Error {
     #[error("the backup was encrypted with a different key")]
     WrongKey,
     #[error("{} does not contain a valid key: expected 32 bytes, raw or as 64 hex digits, e.g. from `openssl rand -hex 32`", path.display())]
-    NoKey { path: PathBuf },
+    InvalidKey { path: PathBuf },
     #[error("{0}")]
     AgeKey(String),
     #[error("the state of group {group} in the backup cannot be used")]
@@ -60,32 +60,27 @@ pub enum Error {
     Groups { found: String },
 }
 
-/// What a backup is of.
 #[derive(Clone, Debug)]
 pub struct Summary {
-    /// Of which cluster, and when it was made.
     pub header: BackupHeader,
-    /// Every group in it, in order.
+    /// The Raft groups in file order, each with the summary of its snapshot.
     pub groups: Vec<(BackupGroup, snapshot_format::Summary)>,
 }
 
-/// The partitions that a backup holds, in order.
+/// The indexes of the partitions in a backup. Partition `n` is Raft group `n + 1`; group 0 is the control group.
 pub fn partitions(header: &BackupHeader) -> impl Iterator<Item = usize> {
     let held = (0..).filter(|at| !header.omitted_groups.contains(&(*at as u32 + 1)));
     held.take((header.groups as usize).saturating_sub(1))
 }
 
-/// Reads a backup to its end and says what it is of. Blocks.
-///
-/// # Errors
-/// It is not one, not whole, not with this key, or holds other groups than this version has.
+/// Reads the whole file with blocking I/O, and checks its hash and that it has the expected groups.
 pub fn verify(path: &Path, key: Option<&Key>) -> Result<Summary, Error> {
     let summary = each_group(path, key, |_, stream| snapshot_format::verify(stream))?;
     check_groups(&summary)?;
     Ok(summary)
 }
 
-/// Hands the state of each group to `take`, which reads it to its end.
+/// Passes each group's snapshot to `take`, which must read it to the end.
 pub fn each_group<E: std::error::Error + Send + Sync + 'static>(
     path: &Path,
     key: Option<&Key>,
@@ -104,9 +99,9 @@ pub fn each_group<E: std::error::Error + Send + Sync + 'static>(
             Part::Group(group) => group,
             Part::End(end) => {
                 reader.finish()?;
-                let is_whole =
+                let is_complete =
                     end.groups == header.groups && groups.len() as u64 == u64::from(end.groups);
-                return match is_whole {
+                return match is_complete {
                     true => Ok(Summary { header, groups }),
                     false => Err(Error::Damaged("groups are missing".into())),
                 };
@@ -115,7 +110,7 @@ pub fn each_group<E: std::error::Error + Send + Sync + 'static>(
                 return Err(Error::Damaged("its parts are out of order".into()));
             }
         };
-        let mut state = State {
+        let mut state = SnapshotReader {
             reader: &mut reader,
             chunk: Vec::new(),
             at: 0,
@@ -136,26 +131,26 @@ pub fn each_group<E: std::error::Error + Send + Sync + 'static>(
     }
 }
 
-/// One group's state, as a stream that ends where the next part begins.
-struct State<'a, R> {
+/// Reads one group's snapshot by joining its data frames. It ends at the first frame of another kind.
+struct SnapshotReader<'a, R> {
     reader: &'a mut Reader<R>,
     chunk: Vec<u8>,
     at: usize,
-    /// What follows the state; set at its end.
+    /// The frame that ended the snapshot, once it has been read.
     next: Option<Part>,
     failed: Option<Error>,
 }
 
-impl<R: Read> Read for State<'_, R> {
+impl<R: Read> Read for SnapshotReader<'_, R> {
     fn read(&mut self, buffer: &mut [u8]) -> std::io::Result<usize> {
         while self.at == self.chunk.len() && self.next.is_none() {
             match self.reader.read_part() {
                 Ok(Part::Data(data)) => (self.chunk, self.at) = (data, 0),
                 Ok(other) => self.next = Some(other),
                 Err(error) => {
-                    let told = std::io::Error::other(error.to_string());
+                    let io_error = std::io::Error::other(error.to_string());
                     self.failed = Some(error);
-                    return Err(told);
+                    return Err(io_error);
                 }
             }
         }
@@ -167,7 +162,7 @@ impl<R: Read> Read for State<'_, R> {
     }
 }
 
-/// The control group last, and every inventory group that the header does not omit once, in order.
+/// Expects each partition that the header does not omit, in order, and then the control group.
 fn check_groups(Summary { header, groups }: &Summary) -> Result<(), Error> {
     let expected = partitions(header).map(|at| at as u32 + 1).chain([0]);
     let found = groups.iter().map(|(_, exported)| exported.group);

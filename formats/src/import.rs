@@ -1,4 +1,4 @@
-//! A family manifest from what the public API shows of an agent.
+//! Builds a family manifest from the config that an agent reports.
 
 use std::collections::BTreeMap;
 
@@ -9,20 +9,19 @@ use fleet::telemetry;
 use fleet::value::Value;
 use proto::api;
 
-/// Of an imported family, unless another is given.
 pub const DEFAULT_NAME: &str = "imported";
 
-/// A precedence above all of these, with room in between.
+/// Ten above the highest existing precedence, which leaves room for later families in between.
 pub fn next_precedence(taken: impl Iterator<Item = i64>) -> i64 {
     taken.max().unwrap_or(0).saturating_add(10)
 }
 
-/// The name, if a family may have it.
+/// Validates a family name.
 pub fn family_name(name: &str) -> Result<String, fleet::family::Error> {
     fleet::family::check_name("family", name).map(|()| name.to_owned())
 }
 
-/// The config that the agent runs, or why it cannot be imported.
+/// Extracts the agent's effective config. The error is a reason to show to the user.
 pub fn imported(detail: &api::AgentDetail) -> Result<Import, &'static str> {
     if detail.effective.is_empty() {
         return Err("it has not reported an effective config; enable reports_effective_config");
@@ -36,13 +35,13 @@ pub fn imported(detail: &api::AgentDetail) -> Result<Import, &'static str> {
         .delivery
         .as_ref()
         .is_some_and(|delivery| delivery.state == "applied");
-    let runs_it = applied && detail.drift.iter().all(|drift| drift.kind == "version");
+    let runs_it = applied && detail.drift.iter().all(is_version_drift);
     let delivered = merged(&detail.delivered)
         .filter(|_| runs_it)
         .unwrap_or_default();
     let attributes: Vec<&str> = detail.attributes.iter().map(|a| a.key.as_str()).collect();
     let mut import = import(&effective, &delivered, &attributes);
-    // Left in the config, Muster's reader would send metrics that no gate looks at.
+    // Muster adds its own metrics reader to configs. Turn it back into the family's `telemetry` setting.
     if detail
         .delivered
         .iter()
@@ -60,7 +59,15 @@ pub fn imported(detail: &api::AgentDetail) -> Result<Import, &'static str> {
     }
 }
 
-/// The entries of a reported effective config that make up what runs: see [`fleet::merge::in_effect`].
+fn is_version_drift(drift: &api::Drift) -> bool {
+    match drift.drift_kind() {
+        // The first release has no enum fields.
+        api::DriftKind::Unspecified => drift.kind == "version",
+        kind => kind == api::DriftKind::Version,
+    }
+}
+
+/// Keeps the reported config files that the collector actually runs. See [`fleet::merge::in_effect`].
 pub fn in_effect(effective: &[api::ConfigFile]) -> Vec<api::ConfigFile> {
     let files = fleet::merge::in_effect(effective, |file| &file.name);
     files.cloned().collect()
@@ -90,7 +97,7 @@ pub fn own_selector(detail: &api::AgentDetail) -> Option<String> {
         })
 }
 
-/// The family as YAML, below `notes` as comments. Each note must be one line.
+/// Writes the manifest as YAML, with `notes` as leading comments. Each note must be a single line.
 pub fn manifest(
     name: &str,
     precedence: i64,
@@ -125,7 +132,7 @@ spec:
     lines.join("\n") + "\n"
 }
 
-/// The variables to set and the warnings, a line each. `clean` makes an agent's text one printable line.
+/// Lists the environment variables to set, then the warnings. `clean` must reduce untrusted text to one safe line.
 pub fn notes(import: &Import, clean: impl Fn(&str) -> String) -> Vec<String> {
     let mut notes = Vec::new();
     if !import.variables.is_empty() {

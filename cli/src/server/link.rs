@@ -12,6 +12,9 @@ use proto::edge;
 use proto::uid::Uid;
 use tokio::sync::broadcast::error::RecvError;
 
+/// The name of the gateway that is embedded in `muster serve`.
+pub const GATEWAY_NAME: &str = "serve";
+
 /// A report without a leader is held for so long.
 const HOLD: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(50);
@@ -73,7 +76,7 @@ impl Link for Embedded {
             .into_iter()
             .filter_map(|presence| Some((Uid::from_wire(&presence.instance_uid).ok()?, presence)));
         for (partition, batch) in self.replicas.split(agents) {
-            let back = partition.heard(super::serve::NAME, &batch);
+            let back = partition.heard(GATEWAY_NAME, &batch);
             self.signs.queue(&self.node, partition, back);
         }
     }

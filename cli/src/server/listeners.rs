@@ -13,10 +13,8 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::options::Edge;
+use super::probes::Ready;
 use crate::observe;
-
-/// Is this ready, and if not, why.
-pub type Ready = Arc<dyn Fn() -> Result<(), String> + Send + Sync>;
 
 /// How often the health service looks.
 const HEALTH: Duration = Duration::from_secs(1);

@@ -29,8 +29,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::observe;
 
-use listeners::Ready;
 use options::Log;
+use probes::Ready;
 
 /// Set for the processes of a local cluster: they stop when what has started them is gone, also when it was killed.
 pub const ENDS_WITH_PARENT: &str = "MUSTER_ENDS_WITH_PARENT";

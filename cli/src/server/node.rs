@@ -16,18 +16,17 @@ use node::cluster::{Door, Identity, join, may_found};
 use node::edge::{AGE, EdgeDoor};
 use node::peers::{Cluster, Config, RESUME_ABOVE};
 use prometheus_client::registry::Registry;
-use proto::edge::{
-    ACTOR_HEADER, ANSWERED_BY_ALL, GRANTS_HEADER, NOT_LEADER_HEADER, ROLE_HEADER, is_regional_read,
-};
+use proto::edge::{ACTOR_HEADER, ANSWERED_BY_ALL, GRANTS_HEADER, ROLE_HEADER, is_regional_read};
 use raft::NodeId;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use tower::ServiceExt;
 
-use super::listeners::{Ready, export};
+use super::listeners::export;
 use super::options::{Certificates, Log, State, private_dir};
-use super::passing::{find_node, is_of_gateway};
+use super::passing::{find_node, is_of_gateway, not_leader};
 use super::places::{self, Accepted};
+use super::probes::Ready;
 use super::serve::gauge;
 use super::{access, operators, ready, with_telemetry};
 use crate::observe::figures::Figures;
@@ -457,11 +456,11 @@ impl Operators {
         let by_all = path == ANSWERED_BY_ALL || is_cut_off && is_regional_read(path);
         let node = self.door.node().filter(|node| by_all || node.leads());
         let Some(node) = node else {
-            return elsewhere();
+            return not_leader();
         };
         let confirmed = async { node.control_ledger.group().linearize().await.is_ok() };
         if !by_all && !confirmed.await {
-            return elsewhere();
+            return not_leader();
         }
         let services = self.services.get_or_init(|| operators(node)).clone();
         match services.oneshot(name_actor(node, request)).await {
@@ -469,16 +468,6 @@ impl Operators {
             Err(never) => match never {},
         }
     }
-}
-
-/// Nothing happens here, and the gateway is told so.
-pub fn elsewhere() -> Response {
-    let status =
-        Status::unavailable("this node does not lead the control group or cannot reach it");
-    let mut answer = status.into_http::<Body>();
-    let yes = axum::http::HeaderValue::from_static("1");
-    answer.headers_mut().insert(NOT_LEADER_HEADER, yes);
-    answer
 }
 
 /// The operator that the gateway has let in, if this node agrees. Calls without one are refused as unauthenticated.

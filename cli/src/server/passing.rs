@@ -7,12 +7,10 @@ use axum::response::Response;
 use gateway::cluster::{is_unreached, pass_on};
 use node::cluster::Door;
 use node::edge::passed_on_by;
-use proto::edge::{BY_NODE_HEADER, FOR_NODE_HEADER};
+use proto::edge::{BY_NODE_HEADER, FOR_NODE_HEADER, NOT_LEADER_HEADER};
 use raft::NodeId;
 use tonic::Status;
 use tonic::transport::server::{TcpConnectInfo, TlsConnectInfo};
-
-use super::node::elsewhere;
 
 /// What gateways ask for: their own conversation, and what operators want to know. Never what nodes say to each other.
 const PASSED_ON: [&str; 2] = ["/muster.edge.v1.", "/muster.v1."];
@@ -45,11 +43,11 @@ async fn to_node(door: &Door, to: NodeId, mut call: Request) -> Result<Response,
     }
     let (cluster, own) = (door.cluster(), door.cluster().config.node);
     let Some(channel) = cluster.channels.alone(to) else {
-        return Ok(elsewhere());
+        return Ok(not_leader());
     };
     call.headers_mut().insert(BY_NODE_HEADER, own.0.into());
     match pass_on(channel, call).await {
-        Err(error) if is_unreached(&error) => Ok(elsewhere()),
+        Err(error) if is_unreached(&error) => Ok(not_leader()),
         answered => answered.map_err(|_| {
             Status::unavailable(format!(
                 "{to} did not respond to a request forwarded by {own}"
@@ -64,4 +62,14 @@ pub fn is_of_gateway(door: &Door, call: &Request) -> bool {
     let shown = info.and_then(TlsConnectInfo::peer_certs);
     let peer = tls::Peer::of(shown.as_deref().map(Vec::as_slice));
     door.admits_gateway(&peer, passed_on_by(call.headers()))
+}
+
+/// Tells the gateway that the request had no effect, so that it can safely retry on another node.
+pub fn not_leader() -> Response {
+    let status =
+        Status::unavailable("this node does not lead the control group or cannot reach it");
+    let mut response = status.into_http::<Body>();
+    let yes = axum::http::HeaderValue::from_static("1");
+    response.headers_mut().insert(NOT_LEADER_HEADER, yes);
+    response
 }

@@ -9,7 +9,8 @@ use gateway::{Access, Denied, Limits, Listener, Operator};
 use prometheus_client::registry::Registry;
 use tokio_util::sync::CancellationToken;
 
-use super::listeners::Ready;
+/// The readiness check. Its error says why the process is not ready.
+pub type Ready = Arc<dyn Fn() -> Result<(), String> + Send + Sync>;
 
 /// Keeps this port from using up the file descriptors that agents and the store need.
 const CONNECTIONS: usize = 1024;

@@ -16,9 +16,6 @@ use super::{access, link, operators, ready, with_telemetry};
 /// managers kill.
 const STOP: Duration = Duration::from_millis(3500);
 
-/// Of the gateway in this process.
-pub const NAME: &str = "serve";
-
 /// How often the gauges read the fleet.
 const GAUGES: Duration = Duration::from_secs(5);
 
@@ -64,7 +61,7 @@ async fn serve(args: ServeArgs, stop: CancellationToken) -> anyhow::Result<()> {
     let gauges = node::metrics::Metrics::register(&mut registry);
     let gauging = tokio::spawn(gauge(node.clone(), gauges, stop.clone()));
     let behind = Behind {
-        name: NAME.to_owned(),
+        name: link::GATEWAY_NAME.to_owned(),
         link: Arc::new(link::Embedded::new(node.clone())),
         access: access::Tokens::new(node.clone(), required),
         api: operators(&node).layer(axum::middleware::map_request_with_state(

@@ -1,4 +1,4 @@
-//! Where the server is, and which certificates it is trusted by.
+//! Parses the server URL and loads the CA certificates that verify the server.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -8,11 +8,10 @@ use tonic::transport::{Certificate, ClientTlsConfig, Endpoint};
 use crate::connection::Connection;
 use crate::exit::Failure;
 
-/// A server that does not take a connection in this time is called unreachable.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// Pings of an idle connection, so that a watch notices a server that is gone without a word.
+/// Ping interval on an idle connection, so that a watch notices a server that died without closing it.
 const KEEP_ALIVE: Duration = Duration::from_secs(20);
-/// Where systems keep the certificates they trust.
+/// CA bundles of common Linux distributions.
 const SYSTEM_ROOTS: [&str; 4] = [
     "/etc/ssl/certs/ca-certificates.crt",
     "/etc/pki/tls/certs/ca-bundle.crt",
@@ -20,7 +19,6 @@ const SYSTEM_ROOTS: [&str; 4] = [
     "/etc/ssl/cert.pem",
 ];
 
-/// The address, checked, with what TLS needs.
 pub fn endpoint(connection: &Connection) -> Result<Endpoint, Failure> {
     let bad = |why: String| {
         Failure::usage(format!(
@@ -78,7 +76,7 @@ pub fn roots(ca_file: Option<&Path>) -> Result<String, Failure> {
     })
 }
 
-/// A file that an option names.
+/// `what` names the file in the error, such as "CA file".
 pub fn read(path: &Path, what: &str) -> Result<String, Failure> {
     std::fs::read_to_string(path).map_err(|error| {
         Failure::usage(format!(
@@ -88,7 +86,6 @@ pub fn read(path: &Path, what: &str) -> Result<String, Failure> {
     })
 }
 
-/// Whether nobody else can listen in between.
 pub fn is_loopback(endpoint: &Endpoint) -> bool {
     let host = endpoint
         .uri()
@@ -101,7 +98,7 @@ pub fn is_loopback(endpoint: &Endpoint) -> bool {
             .is_ok_and(|address| address.is_loopback())
 }
 
-/// The causes only: the outermost error of the transport says no more than that it failed.
+/// Joins an error's sources. tonic's outermost error says only "transport error", so it is left out.
 pub fn causes(error: &dyn std::error::Error) -> String {
     let mut causes: Vec<String> = std::iter::successors(error.source(), |e| e.source())
         .map(ToString::to_string)
@@ -116,16 +113,9 @@ pub fn causes(error: &dyn std::error::Error) -> String {
 
 #[cfg(test)]
 mod tests {
-    use clap::Parser;
-
     use super::*;
-    use crate::Cli;
     use crate::exit::Code;
-
-    fn connection(options: &str) -> Connection {
-        let line = format!("muster {options} agents list");
-        Cli::parse_from(line.split_whitespace()).connection
-    }
+    use crate::test_connection as connection;
 
     #[test]
     fn address_without_a_scheme_is_a_usage_error() {

@@ -1,5 +1,4 @@
-//! `muster apply`: sends manifests to be stored, all or nothing. Nothing is delivered by it, unless a source may
-//! activate what it writes.
+//! `muster apply`: stores manifests atomically. Agents get nothing unless `--activate` starts rollouts.
 
 use std::path::PathBuf;
 
@@ -8,7 +7,7 @@ use proto::api;
 use tonic::Status;
 
 use crate::exit::{Code, Failure};
-use crate::operator::client::{Client, idempotency_key};
+use crate::operator::client::{Client, Families, idempotency_key};
 use crate::output::{Output, talk};
 use crate::render::applied as render;
 use crate::render::text::{clean, plural};
@@ -66,10 +65,8 @@ pub struct ApplyArgs {
     pub activate: bool,
 }
 
-// === impl ApplyArgs ===
-
 impl ApplyArgs {
-    /// Refuses what cannot be, before a file is read.
+    /// Checks the combination of flags before any file is read.
     pub fn check(&self) -> Result<(), Failure> {
         if self.activate && self.source.is_none() {
             return Err(Failure::usage(
@@ -83,68 +80,57 @@ impl ApplyArgs {
     }
 }
 
-/// Sends them.
 pub async fn run(
     args: ApplyArgs,
     manifests: Vec<api::Manifest>,
     client: &Client,
     out: Output,
 ) -> Result<(), Failure> {
-    let ApplyArgs {
-        file: _,
-        dry_run,
-        draft,
-        note,
-        source,
-        keep_gone,
-        commit,
-        activate,
-    } = args;
     let request = api::ApplyRequest {
         manifests,
         idempotency_key: idempotency_key(),
-        dry_run,
-        note,
-        source: source.unwrap_or_default(),
-        keep_gone,
-        commit,
-        activate,
-        draft,
+        dry_run: args.dry_run,
+        note: args.note,
+        source: args.source.unwrap_or_default(),
+        keep_gone: args.keep_gone,
+        commit: args.commit,
+        activate: args.activate,
+        draft: args.draft,
         ..Default::default()
     };
-    let answer = client
-        .call("apply the manifests", async || {
-            match client.families().apply(request.clone()).await {
-                Err(status) => Err(in_full(status, &request, client).await),
-                applied => applied,
-            }
-        })
-        .await?;
-    out.show(&answer, render::applied)?;
-    if dry_run {
+    let apply = async |families: &mut Families, request: api::ApplyRequest| match families
+        .apply(request.clone())
+        .await
+    {
+        Err(status) => Err(untruncated(status, request, families).await),
+        applied => applied,
+    };
+    let response = client.call("apply the manifests", apply, &request).await?;
+    out.show(&response, render::applied)?;
+    if args.dry_run {
         talk("dry run: nothing was stored");
         return Ok(());
     }
-    if let Some(next) = next(&answer) {
-        talk(next);
+    if let Some(hint) = next_step(&response) {
+        talk(hint);
     }
-    verdict(&answer)
+    check_started(&response)
 }
 
-/// Fetches the errors and the patch that did not fit into the status.
-async fn in_full(status: Status, request: &api::ApplyRequest, client: &Client) -> Status {
+/// A gRPC status has limited room. If the server truncated it, this fetches all errors and the patch.
+async fn untruncated(
+    status: Status,
+    request: api::ApplyRequest,
+    families: &mut Families,
+) -> Status {
     if !status
         .metadata()
         .contains_key(proto::operator::TRUNCATED_HEADER)
     {
         return status;
     }
-    match client
-        .families()
-        .explain_apply(request.clone())
-        .await
-        .map(tonic::Response::into_inner)
-    {
+    let explained = families.explain_apply(request).await;
+    match explained.map(tonic::Response::into_inner) {
         Ok(full) if !full.errors.is_empty() => Status::new(
             status.code(),
             format!("{}\n{}", full.errors.join("\n"), full.patch),
@@ -153,18 +139,14 @@ async fn in_full(status: Status, request: &api::ApplyRequest, client: &Client) -
     }
 }
 
-/// Changes that make a revision, or make something of one.
+/// The values of `change` after which a revision is ready to preview.
 const NEW: [&str; 3] = ["created", "new revision", "validated"];
 
-/// What a person does next: look at what a rollout would do, where none was started.
-fn next(answer: &api::ApplyResponse) -> Option<String> {
-    let mut results = answer.results.iter();
-    if answer
-        .results
-        .iter()
-        .any(|result| !result.rollout.is_empty())
-    {
-        return Some("follow them: muster rollout list --open".to_owned());
+/// Suggests the command to run next.
+fn next_step(response: &api::ApplyResponse) -> Option<String> {
+    let mut results = response.results.iter();
+    if results.clone().any(|result| !result.rollout.is_empty()) {
+        return Some("follow the rollouts: muster rollout list --open".to_owned());
     }
     let new = results.find(|r| r.kind == "Family" && NEW.contains(&r.change.as_str()))?;
     let family = clean(&new.name);
@@ -177,9 +159,12 @@ fn next(answer: &api::ApplyResponse) -> Option<String> {
     })
 }
 
-/// Everything is stored; a rollout that was asked for and not started fails the command, so that a pipeline sees it.
-fn verdict(answer: &api::ApplyResponse) -> Result<(), Failure> {
-    let refused = answer.results.iter().filter(|r| !r.not_started.is_empty());
+/// Fails if `--activate` could not start a rollout, so that a CI job notices. The manifests stay stored.
+fn check_started(response: &api::ApplyResponse) -> Result<(), Failure> {
+    let refused = response
+        .results
+        .iter()
+        .filter(|r| !r.not_started.is_empty());
     let refused: Vec<String> = refused
         .map(|r| format!("{}: {}", clean(&r.name), clean(&r.not_started)))
         .collect();
@@ -210,7 +195,7 @@ mod tests {
         }
     }
 
-    fn answer(change: &str, rollout: &str, not_started: &str) -> api::ApplyResponse {
+    fn response(change: &str, rollout: &str, not_started: &str) -> api::ApplyResponse {
         let result = api::apply_response::Result {
             kind: "Family".into(),
             name: "pii".into(),
@@ -225,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn activation_without_a_source_is_refused_with_the_way_out() {
+    fn activation_without_a_source_is_refused_with_a_hint() {
         let failure = parsed("--activate").unwrap().check().unwrap_err();
         assert_eq!(failure.code(), Code::Usage);
         assert!(
@@ -236,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn what_belongs_to_a_source_wants_one() {
+    fn source_options_require_a_source() {
         for refused in ["--keep-gone", "--commit abc", "--source="] {
             assert!(parsed(refused).is_none(), "{refused}");
         }
@@ -247,25 +232,26 @@ mod tests {
 
     #[test]
     fn rollout_that_did_not_start_fails_the_command() {
-        let failure = verdict(&answer("new revision", "", "rollout r1 is open")).unwrap_err();
+        let failure =
+            check_started(&response("new revision", "", "rollout r1 is open")).unwrap_err();
         assert_eq!(failure.code(), Code::Conflict);
         assert!(
             failure.to_string().contains("pii: rollout r1 is open"),
             "{failure}"
         );
-        assert!(verdict(&answer("new revision", "r1", "")).is_ok());
+        assert!(check_started(&response("new revision", "r1", "")).is_ok());
     }
 
     #[test]
     fn next_is_a_preview_unless_rollouts_were_started() {
-        let said = |change, rollout| next(&answer(change, rollout, ""));
-        assert!(said("created", "").unwrap().ends_with("muster preview pii"));
-        assert!(said("new revision", "r1").unwrap().contains("rollout list"));
-        assert_eq!(said("unchanged", ""), None);
-        assert_eq!(said("pruned", ""), None);
-        let mut draft = answer("created", "", "");
+        let hint = |change, rollout| next_step(&response(change, rollout, ""));
+        assert!(hint("created", "").unwrap().ends_with("muster preview pii"));
+        assert!(hint("new revision", "r1").unwrap().contains("rollout list"));
+        assert_eq!(hint("unchanged", ""), None);
+        assert_eq!(hint("pruned", ""), None);
+        let mut draft = response("created", "", "");
         draft.results[0].draft = true;
-        let said = next(&draft).unwrap();
-        assert!(said.ends_with("muster families validate pii"), "{said}");
+        let hint = next_step(&draft).unwrap();
+        assert!(hint.ends_with("muster families validate pii"), "{hint}");
     }
 }

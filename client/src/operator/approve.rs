@@ -1,10 +1,11 @@
-//! `muster approve` and `muster reject`: what somebody else than the author says of a revision.
+//! `muster approve` and `muster reject`: a second operator's decision on a revision.
 
 use clap::Args;
-use proto::api;
+use proto::api::{self, RolloutState};
 
+use crate::compat::rollout_state;
 use crate::exit::Failure;
-use crate::operator::client::{Client, idempotency_key};
+use crate::operator::client::{Client, Families, Governance, Rollouts, idempotency_key};
 use crate::operator::moment::revision;
 use crate::output::{Output, can_ask, confirm};
 use crate::render::governance as render;
@@ -62,38 +63,25 @@ pub struct RejectArgs {
     reason: String,
 }
 
-/// Approves a revision with a plan.
 pub async fn approve(args: ApproveArgs, client: &Client, out: Output) -> Result<(), Failure> {
-    let ApproveArgs {
-        family,
-        revision,
-        plan,
-        hash,
-        deletion,
-        reason,
-    } = args;
-    if deletion {
-        return approve_deletion(family, reason, client, out).await;
+    if args.deletion {
+        return approve_deletion(args.family, args.reason, client, out).await;
     }
-    let doing = format!("approve family {family}");
+    let action = format!("approve family {}", args.family);
     let mut request = api::ApproveRequest {
-        family,
-        revision,
-        plan,
-        revision_hash: hash,
-        reason,
+        family: args.family,
+        revision: args.revision,
+        plan: args.plan,
+        revision_hash: args.hash,
+        reason: args.reason,
         idempotency_key: idempotency_key(),
     };
     if request.revision_hash.is_empty() && can_ask() {
-        look_at(&mut request, client, &doing).await?;
+        confirm_revision(&mut request, client, &action).await?;
     }
-    let answer = client
-        .call(&doing, async || {
-            client.governance().approve(request.clone()).await
-        })
-        .await?;
-    out.show(&answer, |answer, look| {
-        render::approved(&request.family, answer, look)
+    let call = client.call(&action, Governance::approve, &request);
+    out.show(&call.await?, |response, look| {
+        render::approved(&request.family, response, look)
     })
 }
 
@@ -109,86 +97,65 @@ async fn approve_deletion(
         reason,
         idempotency_key: idempotency_key(),
     };
-    let answer = client
-        .call(&format!("approve {what}"), async || {
-            client.governance().approve_deletion(request.clone()).await
-        })
-        .await?;
-    out.show(&answer, |answer, _| {
+    let action = format!("approve {what}");
+    let call = client.call(&action, Governance::approve_deletion, &request);
+    out.show(&call.await?, |response, _| {
         format!(
             "{what} has {} of {} approvals",
-            answer.approvers.len(),
-            answer.needed
+            response.approvers.len(),
+            response.needed
         )
     })
 }
 
-/// Has the person see what would be approved, and binds the approval to that.
-async fn look_at(
+/// Prompts with the revision and puts its hash in the request, so that only what was shown can be approved.
+async fn confirm_revision(
     request: &mut api::ApproveRequest,
     client: &Client,
-    doing: &str,
+    action: &str,
 ) -> Result<(), Failure> {
-    let asked = api::ListRolloutsRequest {
+    let list = api::ListRolloutsRequest {
         family: request.family.clone(),
         open_only: true,
-        ..api::ListRolloutsRequest::default()
+        ..Default::default()
     };
-    let open = client
-        .call(doing, async || {
-            client.rollouts().list_rollouts(asked.clone()).await
-        })
-        .await?;
-    let all = open.rollouts;
-    // Where no revision is named it is the one that a rollout waits for, as at the server.
-    let mut awaiting = all.iter().filter(|r| r.state == "awaiting approval");
-    let waits = awaiting.next().map_or(0, |rollout| rollout.to);
-    let asked = api::GetFamilyRequest {
+    let open = client.call(action, Rollouts::list_rollouts, &list).await?;
+    let open = open.rollouts;
+    let is_waiting =
+        |rollout: &&api::Rollout| rollout_state(rollout) == RolloutState::AwaitingApproval;
+    // As on the server, the revision and plan default to those of the waiting rollout.
+    let get = api::GetFamilyRequest {
         name: request.family.clone(),
         revision: match request.revision {
-            0 => waits,
-            named => named,
+            0 => open.iter().find(is_waiting).map_or(0, |rollout| rollout.to),
+            given => given,
         },
     };
-    let found = client
-        .call(doing, async || {
-            client.families().get_family(asked.clone()).await
-        })
-        .await?;
-    let revision = found.revision.unwrap_or_default();
-    // The server takes the plan of this one where none is named.
-    let open = all.iter().find(|open| open.to == revision.number);
-    if let Some(open) = open.filter(|_| request.plan.is_empty()) {
-        request.plan.clone_from(&open.plan);
+    let family = client.call(action, Families::get_family, &get).await?;
+    let revision = family.revision.unwrap_or_default();
+    let rollout = open.iter().find(|rollout| rollout.to == revision.number);
+    if let Some(rollout) = rollout.filter(|_| request.plan.is_empty()) {
+        request.plan.clone_from(&rollout.plan);
     }
-    let waits = open.filter(|open| open.state == "awaiting approval");
-    let replaced = all.iter().find(|open| Some(*open) != waits);
-    confirm(false, &render::asks(request, &revision, (waits, replaced)))?;
+    let waiting = rollout.filter(is_waiting);
+    let replaced = open.iter().find(|rollout| Some(*rollout) != waiting);
+    let prompt = render::approval_prompt(request, &revision, waiting, replaced);
+    confirm(false, &prompt)?;
     request.revision = revision.number;
     request.revision_hash = revision.hash;
     Ok(())
 }
 
-/// Rejects a revision.
 pub async fn reject(args: RejectArgs, client: &Client, out: Output) -> Result<(), Failure> {
-    let RejectArgs {
-        family,
-        revision,
-        reason,
-    } = args;
-    let doing = format!("reject family {family}");
+    let action = format!("reject family {}", args.family);
     let request = api::RejectRequest {
-        family,
-        revision,
-        reason,
+        family: args.family,
+        revision: args.revision,
+        reason: args.reason,
         idempotency_key: idempotency_key(),
     };
-    let answer = client
-        .call(&doing, async || {
-            client.governance().reject(request.clone()).await
-        })
-        .await?;
-    out.show(&answer, |answer, look| {
-        render::rejected(&request.family, answer, look)
+    let call = client.call(&action, Governance::reject, &request);
+    out.show(&call.await?, |response, look| {
+        render::rejected(&request.family, response, look)
     })
 }

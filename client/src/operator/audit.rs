@@ -1,26 +1,23 @@
-//! `muster audit`: who changed what, and the proof that the log is what was written.
+//! `muster audit`: lists, exports and verifies the hash-chained audit log.
 
 pub mod check;
 
 use std::path::PathBuf;
-use std::time::Duration;
 
-use clap::Subcommand;
-use indicatif::ProgressBar;
+use clap::{Args, Subcommand};
 use proto::api;
 use tonic::{Status, Streaming};
 
 use crate::exit::{Code, Failure};
-use crate::operator::client::Client;
+use crate::operator::client::{Admin, Client, Cluster};
 use crate::operator::moment::Moment;
 use crate::operator::names;
-use crate::output::{Output, now_ms, talk};
+use crate::output::{Output, now_ms, spinner, talk};
 use crate::render::audit as render;
 use crate::render::backup::partitions;
-use crate::render::names::Names;
 use crate::render::text::{clean, plural, thousands};
 
-/// Text is gathered to so many bytes before it is written.
+/// An export is buffered up to this size between writes to stdout.
 const WRITE_BYTES: usize = 1 << 16;
 
 const CHECK_EXAMPLES: &str = "\
@@ -41,26 +38,7 @@ pub enum Command {
         visible_alias = "ls",
         after_help = "Examples:\n  muster audit list --since 2h\n  muster audit list --actor alice --object family/pii-redaction\n  muster audit list --since 14:00 --until 14:05 --action rollout."
     )]
-    List {
-        /// Maximum number of entries to show
-        #[arg(long, default_value_t = 100)]
-        limit: u32,
-        /// Only actions with this prefix, e.g. rollout. or token.create
-        #[arg(long, default_value = "", hide_default_value = true)]
-        action: String,
-        /// Only objects with this prefix, e.g. family/, or the agents named in agent/NAME
-        #[arg(long, default_value = "", hide_default_value = true)]
-        object: String,
-        /// Only entries by this actor
-        #[arg(long, default_value = "", hide_default_value = true)]
-        actor: String,
-        /// Start of the time range, in UTC: 2h or 7d (ago), 14:02 (today) or 2026-09-01T14:02:00Z
-        #[arg(long, value_name = "TIME", value_parser = Moment::parse)]
-        since: Option<Moment>,
-        /// End of the time range, in the same formats as --since
-        #[arg(long, value_name = "TIME", value_parser = Moment::parse)]
-        until: Option<Moment>,
-    },
+    List(ListArgs),
     /// Verify the audit log's hash chains on the server; exits with 8 if one is broken, and 10 if one cannot be read
     #[command(
         after_help = "Examples:\n  muster audit verify\n  muster audit verify -o json | jq -r '.[] | [.group, .entries, .head] | @tsv' > heads.tsv\n  muster audit verify --exports audit-*.jsonl"
@@ -74,14 +52,7 @@ pub enum Command {
     #[command(
         after_help = "The -o option is ignored. Verify the output with `muster audit check`.\n\nExamples:\n  muster audit export > audit.jsonl\n  muster audit export --since 30d | gzip > audit.jsonl.gz"
     )]
-    Export {
-        /// Start of the time range, in UTC: 2h or 7d (ago), 14:02 (today) or 2026-09-01T14:02:00Z
-        #[arg(long, value_name = "TIME", value_parser = Moment::parse)]
-        since: Option<Moment>,
-        /// End of the time range, in the same formats as --since
-        #[arg(long, value_name = "TIME", value_parser = Moment::parse)]
-        until: Option<Moment>,
-    },
+    Export(TimeRange),
     /// Verify the hash chains of an exported log (offline); exits with 8 if one is broken
     #[command(after_help = CHECK_EXAMPLES)]
     Check {
@@ -91,93 +62,98 @@ pub enum Command {
     },
 }
 
-/// Runs one of them.
+#[derive(Args)]
+pub struct ListArgs {
+    /// Maximum number of entries to show
+    #[arg(long, default_value_t = 100)]
+    limit: u32,
+    /// Only actions with this prefix, e.g. rollout. or token.create
+    #[arg(long, default_value = "", hide_default_value = true)]
+    action: String,
+    /// Only objects with this prefix, e.g. family/, or the agents named in agent/NAME
+    #[arg(long, default_value = "", hide_default_value = true)]
+    object: String,
+    /// Only entries by this actor
+    #[arg(long, default_value = "", hide_default_value = true)]
+    actor: String,
+    #[command(flatten)]
+    range: TimeRange,
+}
+
+#[derive(Args, Clone, Copy)]
+pub struct TimeRange {
+    /// Start of the time range, in UTC: 2h or 7d (ago), 14:02 (today) or 2026-09-01T14:02:00Z
+    #[arg(long, value_name = "TIME", value_parser = Moment::parse)]
+    since: Option<Moment>,
+    /// End of the time range, in the same formats as --since
+    #[arg(long, value_name = "TIME", value_parser = Moment::parse)]
+    until: Option<Moment>,
+}
+
 pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), Failure> {
     match command {
-        Command::List {
-            limit,
-            action,
-            object,
-            actor,
-            since,
-            until,
-        } => {
-            let (since_ms, until_ms) = span(since, until)?;
-            let narrowed = [&action, &object, &actor].iter().any(|by| !by.is_empty())
-                || since.is_some()
-                || until.is_some();
-            let request = api::ListAuditRequest {
-                limit,
-                object,
-                actor,
-                since_ms,
-                until_ms,
-                action,
-                allow_partial: true,
-                ..Default::default()
-            };
-            let answer = client
-                .call("list the audit log", async || {
-                    client.admin().list_audit(request.clone()).await
-                })
-                .await?;
-            let mut known = Names::default();
-            if !out.for_programs() {
-                let agents = answer.entries.iter().filter_map(render::agent_of);
-                names::learn(&mut known, agents, client).await;
-            }
-            out.show_named(&answer, known, |answer, look| {
-                if answer.entries.is_empty() {
-                    render::no_entries(narrowed).to_owned()
-                } else {
-                    render::audit(answer, look)
-                }
-            })?;
-            let (missing, stale): (Vec<_>, Vec<_>) =
-                answer.unreadable.into_iter().partition(|it| it.missing);
-            if !stale.is_empty() {
-                talk(format!(
-                    "warning: the newest entries of {} may be missing",
-                    partitions(&stale)
-                ));
-            }
-            complete((!missing.is_empty()).then(|| {
-                format!(
-                    "{} cannot be read: see `muster cluster status`",
-                    partitions(&missing)
-                )
-            }))
-        }
+        Command::List(args) => list(args, client, out).await,
         Command::Verify { exports } => verify(&exports, client, out).await,
-        Command::Export { since, until } => export(since, until, client, out).await,
-        // Also run without a client: it needs no server.
+        Command::Export(range) => export(range, client, out).await,
         Command::Check { files } => check::run(&files, out),
     }
 }
 
-async fn export(
-    since: Option<Moment>,
-    until: Option<Moment>,
-    client: &Client,
-    out: Output,
-) -> Result<(), Failure> {
-    let doing = "export the audit log";
-    let (since_ms, until_ms) = span(since, until)?;
-    let request = api::ExportAuditRequest { since_ms, until_ms };
-    let bar = ProgressBar::new_spinner().with_message("exporting");
-    bar.enable_steady_tick(Duration::from_millis(100));
-    let mut stream = client
-        .call(doing, async || client.admin().export_audit(request).await)
+async fn list(args: ListArgs, client: &Client, out: Output) -> Result<(), Failure> {
+    let TimeRange { since, until } = args.range;
+    let (since_ms, until_ms) = range_ms(since, until)?;
+    let filters = [&args.action, &args.object, &args.actor];
+    let filtered = since.or(until).is_some() || filters.iter().any(|filter| !filter.is_empty());
+    let request = api::ListAuditRequest {
+        limit: args.limit,
+        object: args.object,
+        actor: args.actor,
+        since_ms,
+        until_ms,
+        action: args.action,
+        allow_partial: true,
+        ..Default::default()
+    };
+    let response = client
+        .call("list the audit log", Admin::list_audit, &request)
         .await?;
-    let (mut entries, mut lines, mut unread) = (0u64, String::new(), None);
-    while let Some(entry) = next(&mut stream, &mut unread)
+    let agents = response.entries.iter().filter_map(render::agent_of);
+    let names = names::lookup(agents, client, out).await;
+    out.show_named(&response, names, |response, look| {
+        match response.entries.is_empty() {
+            true => render::no_entries(filtered).to_owned(),
+            false => render::audit(response, look),
+        }
+    })?;
+    let (missing, stale): (Vec<_>, Vec<_>) =
+        response.unreadable.into_iter().partition(|it| it.missing);
+    if !stale.is_empty() {
+        let stale = partitions(&stale);
+        talk(format!(
+            "warning: the newest entries of {stale} may be missing"
+        ));
+    }
+    check_complete((!missing.is_empty()).then(|| {
+        let missing = partitions(&missing);
+        format!("{missing} cannot be read: see `muster cluster status`")
+    }))
+}
+
+async fn export(range: TimeRange, client: &Client, out: Output) -> Result<(), Failure> {
+    let action = "export the audit log";
+    let (since_ms, until_ms) = range_ms(range.since, range.until)?;
+    let request = api::ExportAuditRequest { since_ms, until_ms };
+    let bar = spinner("exporting");
+    let mut stream = client.call(action, Admin::export_audit, &request).await?;
+    let (mut entries, mut lines, mut unreadable) = (0u64, String::new(), None);
+    while let Some(entry) = next(&mut stream, &mut unreadable)
         .await
-        .map_err(|status| client.failure(doing, &status))?
+        .map_err(|status| client.failure(action, &status))?
     {
         entries += 1;
         lines += &serde_json::to_string(&entry)
             .map(|line| crate::render::text::escape_controls(&line))
-            .map_err(|error| Failure::new(Code::Failed, format!("cannot {doing}: {error}")))?;
+            .map_err(|error| Failure::new(Code::Failed, format!("cannot {action}: {error}")))?;
         lines.push('\n');
         if lines.len() >= WRITE_BYTES {
             out.text(&lines)?;
@@ -185,40 +161,40 @@ async fn export(
             bar.set_message(format!("{} exported", plural_entries(entries)));
         }
     }
-    if let Some(why) = &unread {
-        // A pipeline loses the exit code, so the file has to say it too.
+    if let Some(why) = &unreadable {
+        // A shell pipeline loses the exit code, so the file itself records that it is partial.
         lines += &serde_json::json!({ "partial": why }).to_string();
     }
     out.text(&lines)?;
     bar.finish_and_clear();
     talk(format_args!("{} exported", plural_entries(entries)));
-    complete(unread)
+    check_complete(unreadable)
 }
 
-/// The next message. An error that names unreadable partitions follows all other groups, and goes to `unread`.
+/// Reads the next message. The server reports unreadable partitions as a final error, which is stored in `unread`.
 async fn next<T>(
     stream: &mut Streaming<T>,
-    unread: &mut Option<String>,
+    unreadable: &mut Option<String>,
 ) -> Result<Option<T>, Status> {
     match stream.message().await {
         Err(status) if is_unreadable(&status) => {
-            *unread = Some(clean(status.message()));
+            *unreadable = Some(clean(status.message()));
             Ok(None)
         }
         message => message,
     }
 }
 
-/// Fails if there is a reason why the result is partial.
-fn complete(unread: Option<String>) -> Result<(), Failure> {
-    match unread {
+/// Exits with 10 if `unread` gives a reason why the result is partial.
+fn check_complete(unreadable: Option<String>) -> Result<(), Failure> {
+    match unreadable {
         None => Ok(()),
         Some(why) => Err(Failure::new(Code::Partial, "the result is partial").hint(why)),
     }
 }
 
-/// From and until in ms since 1970, 0 where nothing was said.
-fn span(since: Option<Moment>, until: Option<Moment>) -> Result<(u64, u64), Failure> {
+/// Converts the range to Unix milliseconds, with 0 for an open end.
+fn range_ms(since: Option<Moment>, until: Option<Moment>) -> Result<(u64, u64), Failure> {
     let now_ms = now_ms();
     let at_ms = |moment: Option<Moment>| moment.map_or(0, |moment| moment.at_ms(now_ms));
     let (since_ms, until_ms) = (at_ms(since), at_ms(until));
@@ -232,22 +208,16 @@ fn span(since: Option<Moment>, until: Option<Moment>) -> Result<(u64, u64), Fail
 }
 
 async fn verify(exports: &[PathBuf], client: &Client, out: Output) -> Result<(), Failure> {
-    let doing = "verify the audit log";
+    let action = "verify the audit log";
     let earlier = check::Log::of(exports)?;
-    let bar = ProgressBar::new_spinner().with_message("recomputing the hash chains");
-    bar.enable_steady_tick(Duration::from_millis(100));
+    let bar = spinner("recomputing the hash chains");
     let mut stream = client
-        .call(doing, async || {
-            client
-                .admin()
-                .verify_audit(api::VerifyAuditRequest {})
-                .await
-        })
+        .call(action, Admin::verify_audit, &api::VerifyAuditRequest {})
         .await?;
-    let (mut groups, mut unread) = (Vec::new(), None);
-    while let Some(group) = next(&mut stream, &mut unread)
+    let (mut groups, mut unreadable) = (Vec::new(), None);
+    while let Some(group) = next(&mut stream, &mut unreadable)
         .await
-        .map_err(|status| client.failure(doing, &status))?
+        .map_err(|status| client.failure(action, &status))?
     {
         bar.set_message(format!(
             "{} verified",
@@ -256,47 +226,41 @@ async fn verify(exports: &[PathBuf], client: &Client, out: Output) -> Result<(),
         groups.push(group);
     }
     bar.finish_and_clear();
-    if exports.is_empty() || verdict(&groups).is_err() {
+    if exports.is_empty() || check_intact(&groups).is_err() {
         out.show(&groups, |groups, look| render::verified(groups, look))?;
-        return verdict(&groups).and(complete(unread));
+        return check_intact(&groups).and(check_complete(unreadable));
     }
     let partial = earlier.partial();
-    let (chains, unread) = join(earlier, client).await?;
+    let (chains, unreadable) = join(earlier, client).await?;
     out.show(&chains, |chains, look| render::chains(chains, look))?;
     let name = format!("{} and the server", check::names(exports));
-    check::verdict(&name, &chains).and(complete(unread.or(partial)))
+    check::check_intact(&name, &chains).and(check_complete(unreadable.or(partial)))
 }
 
-/// Continues earlier exports with the server's log. Also returns why that was partial, if it was.
+/// Appends the server's log to the exports in `log`. The second result says why the server's log was partial, if it was.
 async fn join(
     mut log: check::Log,
     client: &Client,
 ) -> Result<(Vec<render::Chain>, Option<String>), Failure> {
-    let doing = "compare the exports with the audit log";
+    let action = "compare the exports with the audit log";
     let request = api::ExportAuditRequest::default();
-    let mut stream = client
-        .call(doing, async || client.admin().export_audit(request).await)
-        .await?;
-    let mut unread = None;
-    while let Some(entry) = next(&mut stream, &mut unread)
+    let mut stream = client.call(action, Admin::export_audit, &request).await?;
+    let mut unreadable = None;
+    while let Some(entry) = next(&mut stream, &mut unreadable)
         .await
-        .map_err(|status| client.failure(doing, &status))?
+        .map_err(|status| client.failure(action, &status))?
     {
         serde_json::to_string(&entry)
             .map_err(|error| error.to_string())
             .and_then(|line| log.take(&line))
-            .map_err(|why| Failure::new(Code::Failed, format!("cannot {doing}: {why}")))?;
+            .map_err(|why| Failure::new(Code::Failed, format!("cannot {action}: {why}")))?;
     }
-    if unread.is_none() {
-        let status = async || {
-            client
-                .cluster()
-                .get_cluster(api::GetClusterRequest {})
-                .await
-        };
-        log.expect_every_chain(&client.call(doing, status).await?.abandoned_groups);
+    if unreadable.is_none() {
+        let request = api::GetClusterRequest {};
+        let cluster = client.call(action, Cluster::get_cluster, &request).await?;
+        log.expect_every_chain(&cluster.abandoned_groups);
     }
-    Ok((log.end(), unread))
+    Ok((log.end(), unreadable))
 }
 
 fn plural_entries(entries: u64) -> String {
@@ -306,7 +270,7 @@ fn plural_entries(entries: u64) -> String {
     }
 }
 
-fn verdict(groups: &[api::VerifyAuditResponse]) -> Result<(), Failure> {
+fn check_intact(groups: &[api::VerifyAuditResponse]) -> Result<(), Failure> {
     let broken: Vec<&str> = groups
         .iter()
         .filter(|g| !g.intact)
@@ -332,6 +296,8 @@ fn is_unreadable(status: &tonic::Status) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     fn group(intact: bool) -> api::VerifyAuditResponse {
@@ -343,26 +309,28 @@ mod tests {
     }
 
     #[test]
-    fn broken_chain_and_no_chain_at_all_are_not_intact() {
-        assert!(verdict(&[group(true)]).is_ok());
+    fn broken_or_missing_chains_are_not_intact() {
+        assert!(check_intact(&[group(true)]).is_ok());
         assert_eq!(
-            verdict(&[group(true), group(false)]).unwrap_err().code(),
+            check_intact(&[group(true), group(false)])
+                .unwrap_err()
+                .code(),
             Code::NotIntact
         );
-        assert_eq!(verdict(&[]).unwrap_err().code(), Code::NotIntact);
+        assert_eq!(check_intact(&[]).unwrap_err().code(), Code::NotIntact);
     }
 
     #[test]
-    fn span_that_ends_before_it_begins_is_refused() {
+    fn range_that_ends_before_it_starts_is_refused() {
         let ago = |hours: u64| Some(Moment::Ago(Duration::from_secs(hours * 3600)));
-        assert_eq!(span(None, None).unwrap(), (0, 0));
-        let (since, until) = span(ago(2), ago(1)).unwrap();
+        assert_eq!(range_ms(None, None).unwrap(), (0, 0));
+        let (since, until) = range_ms(ago(2), ago(1)).unwrap();
         assert_eq!(until - since, 3_600_000);
-        assert_eq!(span(ago(1), ago(2)).unwrap_err().code(), Code::Usage);
+        assert_eq!(range_ms(ago(1), ago(2)).unwrap_err().code(), Code::Usage);
     }
 
     #[test]
-    fn entries_are_counted_in_words() {
+    fn entry_counts_are_pluralised() {
         assert_eq!(plural_entries(1), "1 entry");
         assert_eq!(plural_entries(1_200), "1,200 entries");
     }

@@ -1,4 +1,4 @@
-//! `muster backup`: everything that a server or cluster keeps, in one file.
+//! `muster backup`: writes the whole state of a server or cluster to one file, and verifies such files.
 
 mod s3;
 
@@ -6,12 +6,10 @@ use std::fs::File;
 use std::io::BufWriter;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use formats::backup::{self, Key, Summary, Writer};
 use futures::future::LocalBoxFuture;
-use indicatif::ProgressBar;
 use proto::api;
 use proto::api::backup_part::Part;
 use s3::{Location, Staged};
@@ -19,14 +17,14 @@ use tonic::Status;
 
 use crate::connection::Connection;
 use crate::exit::{Code, Failure};
-use crate::operator::client::Client;
-use crate::output::{Output, talk};
+use crate::operator::client::{Client, Cluster};
+use crate::output::{Output, spinner, talk};
 use crate::render::backup as render;
-use crate::render::backup::{Group, Made};
+use crate::render::backup::{Group, Report};
 use crate::render::text::thousands;
 
-/// A backup during which a rollout began is made again, at most so often in all.
-const TRIES: usize = 3;
+/// The server aborts a backup if a rollout starts meanwhile. This limits the attempts.
+const ATTEMPTS_MAX: usize = 3;
 
 const EXAMPLES: &str = "\
 A backup contains all configs, agent records, the audit log and token hashes, so protect it like the
@@ -54,7 +52,6 @@ Examples:
   muster backup verify muster.bak
   muster backup verify muster.bak --key-file backup.key -o json | jq .at_ms";
 
-/// Options of `muster backup`.
 #[derive(Args)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true, after_help = EXAMPLES)]
 pub struct BackupArgs {
@@ -77,13 +74,11 @@ pub struct BackupArgs {
     data_dir: Option<PathBuf>,
 }
 
-/// Where the data comes from.
 enum Source {
     Server(Box<Client>),
     DataDir(PathBuf, ReadDataDir),
 }
 
-/// The key that opens an encrypted backup.
 #[derive(Args, Debug)]
 pub struct KeyArgs {
     /// File containing the backup's encryption key
@@ -95,7 +90,6 @@ pub struct KeyArgs {
 }
 
 impl KeyArgs {
-    /// The key, if one was given.
     pub fn read(&self) -> Result<Option<Key>, Failure> {
         let secret = self.key_file.as_deref().map(Key::read);
         let key = secret.or_else(|| self.identity.as_deref().map(Key::read_identities));
@@ -152,16 +146,16 @@ pub async fn run(
     };
     let key = key.transpose().map_err(|error| failure(&error))?;
     let object = location.map(Location::for_writing).transpose()?;
-    let made = match &object {
+    let report = match &object {
         Some(object) => to_object(object, key.as_ref(), source).await?,
         None => to_file(&file, key.as_ref(), source).await?,
     };
     if key.is_none() && !out.for_programs() {
         talk("not encrypted: protect this file like the data directory");
     }
-    let shown = out.show(&made, render::made);
-    // A partial backup must not push out a complete one.
-    check_complete(&made)?;
+    let shown = out.show(&report, render::report);
+    // Checked before pruning, so that a partial backup never causes a complete one to be deleted.
+    check_complete(&report)?;
     if let Some((object, keep)) = object.zip(args.keep) {
         for name in object.prune(keep.get()).await? {
             talk(format!("deleted {name}"));
@@ -170,29 +164,28 @@ pub async fn run(
     shown
 }
 
-/// Says what a backup is of. Needs no server.
 pub async fn verify(file: &Path, key: &KeyArgs, out: Output) -> Result<(), Failure> {
     let key = key.read()?;
     let staged = download(file).await?;
     let file = staged.as_ref().map_or(file, |staged| &staged.path);
-    let made = check(file, key.as_ref())?;
-    out.show(&made, render::made)?;
-    check_complete(&made)
+    let report = check(file, key.as_ref())?;
+    out.show(&report, render::report)?;
+    check_complete(&report)
 }
 
-fn check_complete(made: &Made) -> Result<(), Failure> {
-    if made.missing.is_empty() {
+fn check_complete(report: &Report) -> Result<(), Failure> {
+    if report.missing.is_empty() {
         return Ok(());
     }
     let what = format!(
         "the backup is partial: it lacks {}",
-        render::partitions(&made.missing)
+        render::partitions(&report.missing)
     );
     Err(Failure::new(Code::Partial, what)
         .hint("it can be restored, but their agents then have to register again"))
 }
 
-/// A temporary copy of the backup at an S3 URL, or none for a local path.
+/// Downloads an S3 URL to a temporary file. Returns `None` for a local path.
 pub async fn download(file: &Path) -> Result<Option<Staged>, Failure> {
     match Location::parse(file)? {
         Some(location) => Box::pin(location.download()).await.map(Some),
@@ -200,40 +193,44 @@ pub async fn download(file: &Path) -> Result<Option<Staged>, Failure> {
     }
 }
 
-async fn to_file(file: &Path, key: Option<&Key>, source: &Source) -> Result<Made, Failure> {
+async fn to_file(file: &Path, key: Option<&Key>, source: &Source) -> Result<Report, Failure> {
     if file.exists() {
         let what = format!("{} already exists", file.display());
         return Err(Failure::new(Code::Conflict, what)
             .hint("choose another file name: backups never overwrite files"));
     }
-    let partial = beside(file);
-    let made = make(&partial, key, source).await;
-    let placed = made.and_then(|made| {
-        name(&partial, file).map_err(|error| unwritable(file, &error))?;
+    let partial = partial_path(file);
+    let report = write_verified(&partial, key, source).await;
+    let result = report.and_then(|report| {
+        rename_no_replace(&partial, file).map_err(|error| unwritable(file, &error))?;
         sync_parent(file).map_err(|error| unwritable(file, &error))?;
-        Ok(made)
+        Ok(report)
     });
-    if placed.is_err() {
-        // Nobody takes half a backup for one.
-        let _gone = std::fs::remove_file(&partial);
+    if result.is_err() {
+        // Best effort: a leftover file could be mistaken for a complete backup.
+        let _best_effort = std::fs::remove_file(&partial);
     }
-    placed
+    result
 }
 
 async fn to_object(
     object: &s3::Object,
     key: Option<&Key>,
     source: &Source,
-) -> Result<Made, Failure> {
+) -> Result<Report, Failure> {
     object.check_absent().await?;
     let staged = Staged::new()?;
-    let made = make(&staged.path, key, source).await?;
+    let report = write_verified(&staged.path, key, source).await?;
     object.upload(&staged).await?;
     let url = Some(object.url());
-    Ok(Made { url, ..made })
+    Ok(Report { url, ..report })
 }
 
-async fn make(partial: &Path, key: Option<&Key>, source: &Source) -> Result<Made, Failure> {
+async fn write_verified(
+    partial: &Path,
+    key: Option<&Key>,
+    source: &Source,
+) -> Result<Report, Failure> {
     let client = match source {
         Source::Server(client) => client,
         Source::DataDir(dir, read) => {
@@ -241,13 +238,13 @@ async fn make(partial: &Path, key: Option<&Key>, source: &Source) -> Result<Made
             return check(partial, key);
         }
     };
-    let mut tries = 0;
+    let mut attempts = 0;
     loop {
-        tries += 1;
+        attempts += 1;
         match receive(partial, key, client).await? {
             Ok(()) => return check(partial, key),
-            Err(status) if status.code() == tonic::Code::Aborted && tries < TRIES => {
-                talk(format!("once more: {}", status.message()));
+            Err(status) if status.code() == tonic::Code::Aborted && attempts < ATTEMPTS_MAX => {
+                talk(format!("retrying the backup: {}", status.message()));
             }
             Err(status) => return Err(client.failure("create the backup", &status)),
         }
@@ -255,7 +252,7 @@ async fn make(partial: &Path, key: Option<&Key>, source: &Source) -> Result<Made
 }
 
 fn create(partial: &Path) -> Result<BufWriter<File>, Failure> {
-    let _gone = std::fs::remove_file(partial);
+    let _best_effort = std::fs::remove_file(partial);
     let file = File::options()
         .write(true)
         .create_new(true)
@@ -273,24 +270,19 @@ fn sync(sink: BufWriter<File>, partial: &Path) -> Result<(), Failure> {
     synced.map_err(|error| unwritable(partial, &error))
 }
 
-/// Writes what the server sends. The inner error is the server's.
+/// Streams the backup into `partial`. The outer error is final; the inner one is from the stream and may be retried.
 async fn receive(
     partial: &Path,
     key: Option<&Key>,
     client: &Client,
 ) -> Result<Result<(), Status>, Failure> {
     let mut sink = Some(create(partial)?);
-    let bar = ProgressBar::new_spinner().with_message("waiting for the server");
-    bar.enable_steady_tick(Duration::from_millis(100));
+    let bar = spinner("waiting for the server");
+    let request = api::BackupRequest {
+        allow_partial: true,
+    };
     let mut stream = client
-        .call("create the backup", async || {
-            client
-                .cluster()
-                .backup(api::BackupRequest {
-                    allow_partial: true,
-                })
-                .await
-        })
+        .call("create the backup", Cluster::backup, &request)
         .await?;
     let mut writer: Option<Writer<BufWriter<File>>> = None;
     let mut group = String::new();
@@ -301,8 +293,8 @@ async fn receive(
         };
         match (part, sink.take(), writer.take()) {
             (Some(Part::Header(header)), Some(sink), None) => {
-                let begun = Writer::new(sink, &header, key);
-                writer = Some(begun.map_err(|error| failure(&error))?);
+                let started = Writer::new(sink, &header, key);
+                writer = Some(started.map_err(|error| failure(&error))?);
             }
             (Some(Part::End(end)), None, Some(writer)) => {
                 let (sink, _) = writer.end(&end).map_err(|error| failure(&error))?;
@@ -327,7 +319,7 @@ async fn receive(
     }
 }
 
-fn check(file: &Path, key: Option<&Key>) -> Result<Made, Failure> {
+fn check(file: &Path, key: Option<&Key>) -> Result<Report, Failure> {
     let Summary { header, groups } = backup::verify(file, key).map_err(|error| failure(&error))?;
     let bytes = std::fs::metadata(file)
         .map_err(|error| unwritable(file, &error))?
@@ -340,7 +332,7 @@ fn check(file: &Path, key: Option<&Key>) -> Result<Made, Failure> {
             rows,
         }
     };
-    Ok(Made {
+    Ok(Report {
         cluster: hex::encode(&header.cluster),
         name: header.name,
         incarnation: header.incarnation,
@@ -354,9 +346,8 @@ fn check(file: &Path, key: Option<&Key>) -> Result<Made, Failure> {
     })
 }
 
-/// Gives a finished backup its name. A link replaces nothing, also if somebody has made such a file meanwhile; not every file
-/// system has links.
-fn name(partial: &Path, file: &Path) -> std::io::Result<()> {
+/// Uses a hard link, which fails if `file` was created meanwhile. Falls back to a rename on file systems without links.
+fn rename_no_replace(partial: &Path, file: &Path) -> std::io::Result<()> {
     match std::fs::hard_link(partial, file) {
         Ok(()) => std::fs::remove_file(partial),
         Err(_) if !file.exists() => std::fs::rename(partial, file),
@@ -364,8 +355,7 @@ fn name(partial: &Path, file: &Path) -> std::io::Result<()> {
     }
 }
 
-/// Where it is written first.
-fn beside(file: &Path) -> PathBuf {
+fn partial_path(file: &Path) -> PathBuf {
     let mut name = file.as_os_str().to_owned();
     name.push(".partial");
     name.into()
@@ -385,7 +375,7 @@ fn unwritable(file: &Path, error: &std::io::Error) -> Failure {
     )
 }
 
-/// With everything below it.
+/// The message includes the error's whole source chain.
 fn failure(error: &backup::Error) -> Failure {
     Failure::new(
         Code::Failed,
@@ -401,12 +391,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_backup_is_written_beside_its_place() {
-        assert_eq!(beside(Path::new("a/b.bak")), Path::new("a/b.bak.partial"));
+    fn the_partial_file_is_in_the_target_directory() {
+        assert_eq!(
+            partial_path(Path::new("a/b.bak")),
+            Path::new("a/b.bak.partial")
+        );
     }
 
     #[test]
-    fn what_is_no_backup_is_refused_by_name() {
+    fn a_file_that_is_not_a_backup_is_refused() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("notes.txt");
         std::fs::write(&file, "not a backup at all").unwrap();

@@ -1,11 +1,11 @@
-//! `muster budget`: how many agents may be in work at once.
+//! `muster budget`: the fleet-wide limit on how many agents may be updating or unhealthy at once.
 
 use clap::Subcommand;
 use proto::api;
 
 use crate::exit::Failure;
-use crate::operator::client::{Client, idempotency_key};
-use crate::output::{Ending, Output, confirm};
+use crate::operator::client::{Client, Families, idempotency_key};
+use crate::output::{DeleteOptions, Output, confirm};
 use crate::render::{applied, budget as render};
 
 #[derive(Subcommand)]
@@ -19,35 +19,30 @@ pub enum Command {
     )]
     Delete {
         #[command(flatten)]
-        how: Ending,
+        options: DeleteOptions,
     },
 }
 
-/// Runs one of them.
 pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), Failure> {
     match command {
         Command::Get => {
-            let answer = client
-                .call("read the budget", async || {
-                    client.families().get_budget(api::GetBudgetRequest {}).await
-                })
-                .await?;
-            out.show(&answer, |answer, _| render::budget(answer))
+            let call = client.call(
+                "read the budget",
+                Families::get_budget,
+                &api::GetBudgetRequest {},
+            );
+            out.show(&call.await?, |response, _| render::budget(response))
         }
         Command::Delete {
-            how: Ending { yes, reason },
+            options: DeleteOptions { yes, reason },
         } => {
             confirm(yes, "Delete the budget of the fleet?")?;
             let request = api::DeleteBudgetRequest {
                 reason,
                 idempotency_key: idempotency_key(),
             };
-            let answer = client
-                .call("delete the budget", async || {
-                    client.families().delete_budget(request.clone()).await
-                })
-                .await?;
-            out.show(&answer, applied::applied)
+            let call = client.call("delete the budget", Families::delete_budget, &request);
+            out.show(&call.await?, applied::applied)
         }
     }
 }

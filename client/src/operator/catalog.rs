@@ -1,11 +1,11 @@
-//! The catalog at a past time, and the difference between two times.
+//! `muster agents at` and `agents diff`: what the agents ran at a past time, and what changed between two times.
 
 use clap::Args;
 use proto::api;
 use tonic::{Code, Response};
 
 use crate::exit::Failure;
-use crate::operator::client::Client;
+use crate::operator::client::{Agents, Client, Proof};
 use crate::operator::moment::Moment;
 use crate::output::{Output, now_ms};
 use crate::render::catalog as render;
@@ -33,12 +33,12 @@ pub struct DiffArgs {
     selector: String,
 }
 
-/// As AgentsAt, but for any number of selected agents.
+/// Pages through `ListCatalog` for a selector, because `AgentsAt` limits the number of agents it returns.
 pub async fn at(
     request: api::AgentsAtRequest,
     client: &Client,
 ) -> Result<api::AgentsAtResponse, Failure> {
-    let doing = "read what ran on agents";
+    let action = "read what the agents were running";
     let mut all = api::AgentsAtResponse::default();
     let mut next = api::ListCatalogRequest {
         at_ms: request.at_ms,
@@ -47,15 +47,18 @@ pub async fn at(
         page_size: PAGE,
         page_token: String::new(),
     };
+    let list = async |proof: &mut Proof, request: api::ListCatalogRequest| match proof
+        .list_catalog(request)
+        .await
+    {
+        Err(status) if status.code() == Code::Unimplemented => Ok(Response::new(None)),
+        other => other.map(|page| page.map(Some)),
+    };
     while request.uids.is_empty() {
-        let page = client.call(doing, async || {
-            match client.proof().list_catalog(next.clone()).await {
-                Err(status) if status.code() == Code::Unimplemented => Ok(Response::new(None)),
-                other => other.map(|page| page.map(Some)),
-            }
-        });
-        // An older server has only AgentsAt.
-        let Some(page) = page.await? else { break };
+        // An older server has no `ListCatalog`.
+        let Some(page) = client.call(action, &list, &next).await? else {
+            break;
+        };
         all.at_ms = page.at_ms;
         all.agents
             .extend(page.entries.into_iter().filter_map(|entry| entry.agent));
@@ -64,11 +67,12 @@ pub async fn at(
         }
         next.page_token = page.next_page_token;
     }
-    client
-        .call(doing, async || {
-            client.agents().agents_at(request.clone()).await
-        })
-        .await
+    client.call(action, Agents::agents_at, &request).await
+}
+
+pub fn in_the_future(at_ms: u64) -> Failure {
+    Failure::usage(format!("{} is in the future", timestamp(at_ms)))
+        .hint("times are UTC; include the date for another day: 2026-09-01T14:02:00Z")
 }
 
 pub async fn diff(args: DiffArgs, client: &Client, out: Output) -> Result<(), Failure> {
@@ -82,17 +86,12 @@ pub async fn diff(args: DiffArgs, client: &Client, out: Output) -> Result<(), Fa
     };
     let latest_ms = request.from_ms.max(request.to_ms);
     if latest_ms > now_ms {
-        return Err(
-            Failure::usage(format!("{} is in the future", timestamp(latest_ms)))
-                .hint("times are UTC; include the date for another day: 2026-09-01T14:02:00Z"),
-        );
+        return Err(in_the_future(latest_ms));
     }
     let mut changes = Vec::new();
     loop {
         let mut page = client
-            .call("compare the catalog", async || {
-                client.proof().diff_catalog(request.clone()).await
-            })
+            .call("compare the catalog", Proof::diff_catalog, &request)
             .await?;
         changes.append(&mut page.changes);
         if page.next_page_token.is_empty() {

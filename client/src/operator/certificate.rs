@@ -1,4 +1,4 @@
-//! `muster rollout certificate`, `verify` and `signing-key`.
+//! `muster rollout certificate`, `verify` and `signing-key`: the signed proof that a rollout completed.
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -10,7 +10,7 @@ use formats::certificate::key::PublicKey;
 use proto::api::{self, CertificateFormat};
 
 use crate::exit::{Code, Failure};
-use crate::operator::client::{Client, idempotency_key};
+use crate::operator::client::{Client, Proof, idempotency_key};
 use crate::operator::files::{Replacement, read_text};
 use crate::output::{Format, Output, confirm, talk};
 use crate::render::certificate as render;
@@ -73,14 +73,12 @@ pub async fn export(args: CertificateArgs, client: &Client, out: Output) -> Resu
         return Err(Failure::usage("--agent selects a line to export")
             .hint("add --json FILE, --html FILE or -o json"));
     }
-    let doing = format!("read the certificate of {}", args.rollout);
+    let action = format!("read the certificate of {}", args.rollout);
     let request = api::GetCertificateRequest {
         rollout: args.rollout,
     };
     let summary = client
-        .call(&doing, async || {
-            client.proof().get_certificate(request.clone()).await
-        })
+        .call(&action, Proof::get_certificate, &request)
         .await?;
     let request = |format: CertificateFormat| api::ExportCertificateRequest {
         rollout: summary.rollout.clone(),
@@ -93,7 +91,7 @@ pub async fn export(args: CertificateArgs, client: &Client, out: Output) -> Resu
     ] {
         if let Some(path) = path {
             let mut file = Replacement::new(path)?;
-            download(client, &doing, request(format), |bytes| file.write(bytes)).await?;
+            download(client, &action, request(format), |bytes| file.write(bytes)).await?;
             file.finish()?;
             talk(format!("wrote {}", path.display()));
         }
@@ -101,29 +99,27 @@ pub async fn export(args: CertificateArgs, client: &Client, out: Output) -> Resu
     if !to_stdout {
         return out.show(&summary, render::summary);
     }
-    // Each chunk ends between two agent lines, so it is valid UTF-8 by itself.
+    // The server splits the stream between agents, never inside a character, so each chunk is valid UTF-8.
     let print = |bytes: &[u8]| {
         let text = escape_controls(&String::from_utf8_lossy(bytes));
         Ok(std::io::stdout().write_all(text.as_bytes())?)
     };
-    download(client, &doing, request(CertificateFormat::Json), print).await
+    download(client, &action, request(CertificateFormat::Json), print).await
 }
 
 async fn download(
     client: &Client,
-    doing: &str,
+    action: &str,
     request: api::ExportCertificateRequest,
     mut write: impl FnMut(&[u8]) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let mut chunks = client
-        .call(doing, async || {
-            client.proof().export_certificate(request.clone()).await
-        })
+        .call(action, Proof::export_certificate, &request)
         .await?;
     while let Some(chunk) = chunks
         .message()
         .await
-        .map_err(|status| client.failure(doing, &status))?
+        .map_err(|status| client.failure(action, &status))?
     {
         write(&chunk.data)?;
     }
@@ -177,18 +173,19 @@ pub async fn signing_key(args: KeyArgs, client: &Client, out: Output) -> Result<
             idempotency_key: idempotency_key(),
         };
         client
-            .call("rotate the signing key", async || {
-                client.proof().rotate_signing_key(request.clone()).await
-            })
+            .call(
+                "rotate the signing key",
+                Proof::rotate_signing_key,
+                &request,
+            )
             .await?
     } else {
         client
-            .call("read the signing key", async || {
-                client
-                    .proof()
-                    .get_signing_key(api::GetSigningKeyRequest {})
-                    .await
-            })
+            .call(
+                "read the signing key",
+                Proof::get_signing_key,
+                &api::GetSigningKeyRequest {},
+            )
             .await?
     };
     talk(format!("fingerprint: {}", clean(&key.fingerprint)));

@@ -1,4 +1,4 @@
-//! `muster certs`: a certificate authority for a cluster, for those who have none. Works on files, without a server.
+//! `muster certs`: a minimal certificate authority for mutual TLS between nodes and gateways. It needs no server.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -9,10 +9,8 @@ use tls::{Authority, IssueError, Name};
 use crate::exit::{Code, Failure};
 use crate::output::Output;
 
-/// A year, for certificates of processes.
-const LIFE: &str = "365d";
-/// Ten years, for the authority.
-const AUTHORITY_LIFE: &str = "3650d";
+const NODE_VALIDITY: &str = "365d";
+const CA_VALIDITY: &str = "3650d";
 
 #[derive(Subcommand)]
 pub enum Command {
@@ -27,7 +25,7 @@ pub enum Command {
         #[arg(long, value_name = "DIR")]
         dir: PathBuf,
         /// Validity period of the CA certificate
-        #[arg(long, default_value = AUTHORITY_LIFE, value_name = "DURATION", value_parser = proto::duration::parse)]
+        #[arg(long, default_value = CA_VALIDITY, value_name = "DURATION", value_parser = proto::duration::parse)]
         expires_in: Duration,
     },
     /// Issue a certificate for a node or for gateways
@@ -51,12 +49,11 @@ pub enum Command {
         #[arg(long, value_name = "DIR")]
         out: PathBuf,
         /// Validity period of the certificate
-        #[arg(long, default_value = LIFE, value_name = "DURATION", value_parser = proto::duration::parse)]
+        #[arg(long, default_value = NODE_VALIDITY, value_name = "DURATION", value_parser = proto::duration::parse)]
         expires_in: Duration,
     },
 }
 
-/// Runs one of them.
 pub fn run(command: Command, out: Output) -> Result<(), Failure> {
     let failed = |error: IssueError| Failure::new(Code::Failed, error.to_string());
     match command {
@@ -65,7 +62,7 @@ pub fn run(command: Command, out: Output) -> Result<(), Failure> {
             dir,
             expires_in,
         } => {
-            make(&dir)?;
+            create_dir(&dir)?;
             let authority = Authority::new(&cluster, expires_in).map_err(failed)?;
             authority.write(&dir).map_err(failed)?;
             out.text(&format!(
@@ -84,7 +81,7 @@ pub fn run(command: Command, out: Output) -> Result<(), Failure> {
             let name = node.map_or(Name::Gateway, Name::Node);
             let authority = Authority::read(&dir, &cluster).map_err(failed)?;
             let issued = authority.issue(name, expires_in).map_err(failed)?;
-            make(&into)?;
+            create_dir(&into)?;
             let (certificate, key) = issued.write(&into, name).map_err(failed)?;
             out.text(&format!(
                 "{}: start it with\n  --peer-cert {} --peer-key {} --peer-ca {}\n",
@@ -97,7 +94,7 @@ pub fn run(command: Command, out: Output) -> Result<(), Failure> {
     }
 }
 
-fn make(dir: &std::path::Path) -> Result<(), Failure> {
+fn create_dir(dir: &std::path::Path) -> Result<(), Failure> {
     std::fs::create_dir_all(dir).map_err(|error| {
         Failure::new(
             Code::Failed,

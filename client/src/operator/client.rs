@@ -1,6 +1,6 @@
-//! The connection to the operator API: address, trust, credentials, and what happens when an answer fails.
+//! The gRPC connection to the operator API, with credentials and retries.
 //!
-//! Every change carries an idempotency key, so a call the server was unable to answer is made again with the same key.
+//! Retries are safe because a request that changes state carries an idempotency key.
 
 mod token;
 
@@ -34,21 +34,53 @@ use crate::operator::session::{Saved, until_refresh};
 use crate::operator::trouble::{oversized, refused, unreachable};
 use crate::output::talk;
 
-/// Waits before a call is made again; about the time in which a partition finds a new leader.
-const RETRIES: [Duration; 3] = [
+/// Backoff between attempts. The total is about the duration of a Raft leader election.
+const BACKOFF: [Duration; 3] = [
     Duration::from_millis(200),
     Duration::from_millis(800),
     Duration::from_secs(2),
 ];
 
-/// A person who waits longer is told that the call goes on.
-const SILENT: Duration = Duration::from_secs(4);
+/// After this long without a response, a notice on stderr says that the call is still running.
+const SLOW_CALL: Duration = Duration::from_secs(4);
 
-/// A page of 1,000 agents or a preview of large configs stays below.
-const ANSWER_BYTES_MAX: usize = 64 << 20;
-type Service = InterceptedService<Channel, Credentials>;
+/// Enough for a page of 1,000 agents, or a preview of large configs.
+const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
-/// One connection, used by all services.
+type Transport = InterceptedService<Channel, Credentials>;
+
+/// A generated gRPC client that can be created on the shared connection.
+pub trait Service {
+    fn on(transport: Transport) -> Self;
+}
+
+macro_rules! services {
+    ($($alias:ident = $client:ident,)*) => {$(
+        pub type $alias = $client<Transport>;
+
+        impl Service for $alias {
+            fn on(transport: Transport) -> Self {
+                $client::new(transport)
+                    .max_decoding_message_size(RESPONSE_BYTES_MAX)
+                    .accept_compressed(CompressionEncoding::Gzip)
+            }
+        }
+    )*};
+}
+
+services! {
+    Admin = AdminServiceClient,
+    Agents = AgentServiceClient,
+    Cluster = ClusterServiceClient,
+    Coverage = CoverageServiceClient,
+    Families = FamilyServiceClient,
+    Governance = GovernanceServiceClient,
+    Notifications = NotificationServiceClient,
+    Proof = ProofServiceClient,
+    Rollouts = RolloutServiceClient,
+    Usage = UsageServiceClient,
+}
+
 pub struct Client {
     server: String,
     channel: Channel,
@@ -56,17 +88,14 @@ pub struct Client {
     source: Source,
 }
 
-/// Who asks.
+/// Adds the local user name and the bearer token to every request.
 #[derive(Clone)]
 pub struct Credentials {
     user: Option<MetadataValue<Ascii>>,
     authorization: Arc<RwLock<Bearer>>,
 }
 
-// === impl Client ===
-
 impl Client {
-    /// Connects, or says why not.
     pub async fn connect(connection: &Connection) -> Result<Self, Failure> {
         let endpoint = endpoint(connection)?;
         let (source, credentials) = (Source::of(connection), Credentials::new());
@@ -74,7 +103,7 @@ impl Client {
             let session = saved.current().await?;
             credentials.sign_in(&session);
             let (credentials, saved) = (credentials.clone(), saved.clone());
-            // Not a task: the command's only thread blocks while it waits for a confirmation.
+            // A thread, because the single-threaded runtime is blocked during a confirmation prompt.
             std::thread::spawn(move || credentials.renew(&saved, session));
         } else {
             credentials.set(Box::pin(source.read()).await?);
@@ -97,7 +126,7 @@ impl Client {
         })
     }
 
-    /// Whether it uses the sign-in of `muster login`, whose ID token is replaced while it runs.
+    /// Whether the token comes from `muster login`.
     pub fn is_signed_in(&self) -> bool {
         matches!(self.source, Source::SignIn(_))
     }
@@ -107,7 +136,7 @@ impl Client {
         self.credentials.authorization()
     }
 
-    /// Reads the token's source again. Returns whether it now has another token than the `refused` one.
+    /// Reads the token from its source again. Returns whether it differs from the `refused` one.
     pub async fn renew(&self, refused: &Bearer) -> Result<bool, Failure> {
         if !self.source.is_renewable() {
             return Ok(false);
@@ -120,9 +149,9 @@ impl Client {
         Ok(is_new)
     }
 
-    /// As [`Client::renew`], but allows a few seconds for a file that is being rewritten or a command that fails once.
+    /// Like [`Client::renew`], but retries for a few seconds, in case the token file is being rewritten.
     pub async fn await_renewal(&self, refused: &Bearer) -> Result<bool, Failure> {
-        for pause in RETRIES.iter().filter(|_| self.source.is_renewable()) {
+        for pause in BACKOFF.iter().filter(|_| self.source.is_renewable()) {
             if matches!(self.renew(refused).await, Ok(true)) {
                 return Ok(true);
             }
@@ -131,23 +160,25 @@ impl Client {
         self.renew(refused).await
     }
 
-    /// Makes a call, again while the server is briefly unavailable, and once more with a renewed token. `doing`
-    /// completes "cannot …".
-    pub async fn call<T>(
+    /// Calls an RPC, such as `Agents::list_agents`. Retries while the server is unavailable, and once with a renewed
+    /// token. `action` completes the error message "cannot …".
+    pub async fn call<S: Service, R: Clone, T>(
         &self,
-        doing: &str,
-        mut call: impl AsyncFnMut() -> Result<Response<T>, Status>,
+        action: &str,
+        rpc: impl AsyncFn(&mut S, R) -> Result<Response<T>, Status>,
+        request: &R,
     ) -> Result<T, Failure> {
+        let mut call = async || rpc(&mut self.service(), request.clone()).await;
         let mut renewed = false;
         loop {
             let token = self.token();
-            let status = match self.attempt(doing, &mut call).await {
+            let status = match self.attempt(action, &mut call).await {
                 Ok(response) => return Ok(response.into_inner()),
                 Err(status) => status,
             };
             let may_renew = status.code() == tonic::Code::Unauthenticated && !renewed;
             if !(may_renew && self.renew(&token).await?) {
-                return Err(self.failure(doing, &status));
+                return Err(self.failure(action, &status));
             }
             renewed = true;
         }
@@ -155,15 +186,15 @@ impl Client {
 
     async fn attempt<T>(
         &self,
-        doing: &str,
+        action: &str,
         call: &mut impl AsyncFnMut() -> Result<Response<T>, Status>,
     ) -> Result<Response<T>, Status> {
-        let mut call = pin!(patiently(call));
-        match tokio::time::timeout(SILENT, &mut call).await {
-            Ok(answered) => answered,
+        let mut call = pin!(with_retries(call));
+        match tokio::time::timeout(SLOW_CALL, &mut call).await {
+            Ok(result) => result,
             Err(_) => {
                 talk(format!(
-                    "still trying to {doing}: {} has not answered yet",
+                    "still trying to {action}: {} has not responded yet",
                     self.server
                 ));
                 call.await
@@ -171,23 +202,23 @@ impl Client {
         }
     }
 
-    /// What the server answered while this client tried to `doing`.
-    pub fn failure(&self, doing: &str, status: &Status) -> Failure {
+    /// Turns an RPC error into a message, with a hint that fits the kind of token in use.
+    pub fn failure(&self, action: &str, status: &Status) -> Failure {
         let authorization = self.credentials.authorization();
         let bearer = authorization.as_ref().and_then(|value| value.to_str().ok());
-        if let Some(failure) = oversized(doing, status, bearer.map_or(0, str::len)) {
+        if let Some(failure) = oversized(action, status, bearer.map_or(0, str::len)) {
             return failure;
         }
         if status.code() == tonic::Code::Unauthenticated
             && authorization.is_none()
             && let Some(why) = self.source.why_empty()
         {
-            return Failure::new(Code::Permission, format!("cannot {doing}: {why}"))
+            return Failure::new(Code::Permission, format!("cannot {action}: {why}"))
                 .hint("the server requires a token: check the step that should have supplied it");
         }
         if bearer.is_some_and(|bearer| sso::is_jwt(bearer.trim_start_matches("Bearer "))) {
-            // The usual hints are about Muster's own tokens.
-            let failure = Failure::from_status(doing, status);
+            // The default hints suggest `muster tokens create`, which does not help with a single sign-on token.
+            let failure = Failure::from_status(action, status);
             match status.code() {
                 tonic::Code::Unauthenticated if self.is_signed_in() => {
                     return failure.hint("run `muster login`");
@@ -200,71 +231,19 @@ impl Client {
             }
         }
         let with_token = authorization.is_some();
-        refused(doing, status, &self.server, with_token)
+        refused(action, status, &self.server, with_token)
     }
 
-    pub fn agents(&self) -> AgentServiceClient<Service> {
-        AgentServiceClient::with_interceptor(self.channel.clone(), self.credentials.clone())
-            .max_decoding_message_size(ANSWER_BYTES_MAX)
-            .accept_compressed(CompressionEncoding::Gzip)
+    /// A client without retries, for streams and best-effort calls.
+    pub fn service<S: Service>(&self) -> S {
+        let credentials = self.credentials.clone();
+        S::on(InterceptedService::new(self.channel.clone(), credentials))
     }
 
-    pub fn families(&self) -> FamilyServiceClient<Service> {
-        FamilyServiceClient::with_interceptor(self.channel.clone(), self.credentials.clone())
-            .max_decoding_message_size(ANSWER_BYTES_MAX)
-            .accept_compressed(CompressionEncoding::Gzip)
-    }
-
-    pub fn rollouts(&self) -> RolloutServiceClient<Service> {
-        RolloutServiceClient::with_interceptor(self.channel.clone(), self.credentials.clone())
-            .max_decoding_message_size(ANSWER_BYTES_MAX)
-            .accept_compressed(CompressionEncoding::Gzip)
-    }
-
-    pub fn governance(&self) -> GovernanceServiceClient<Service> {
-        GovernanceServiceClient::with_interceptor(self.channel.clone(), self.credentials.clone())
-            .max_decoding_message_size(ANSWER_BYTES_MAX)
-            .accept_compressed(CompressionEncoding::Gzip)
-    }
-
-    pub fn cluster(&self) -> ClusterServiceClient<Service> {
-        ClusterServiceClient::with_interceptor(self.channel.clone(), self.credentials.clone())
-            .max_decoding_message_size(ANSWER_BYTES_MAX)
-            .accept_compressed(CompressionEncoding::Gzip)
-    }
-
-    pub fn usage(&self) -> UsageServiceClient<Service> {
-        UsageServiceClient::with_interceptor(self.channel.clone(), self.credentials.clone())
-            .max_decoding_message_size(ANSWER_BYTES_MAX)
-            .accept_compressed(CompressionEncoding::Gzip)
-    }
-
-    pub fn coverage(&self) -> CoverageServiceClient<Service> {
-        CoverageServiceClient::with_interceptor(self.channel.clone(), self.credentials.clone())
-            .max_decoding_message_size(ANSWER_BYTES_MAX)
-            .accept_compressed(CompressionEncoding::Gzip)
-    }
-
-    pub fn proof(&self) -> ProofServiceClient<Service> {
-        ProofServiceClient::with_interceptor(self.channel.clone(), self.credentials.clone())
-            .max_decoding_message_size(ANSWER_BYTES_MAX)
-            .accept_compressed(CompressionEncoding::Gzip)
-    }
-
-    pub fn notifications(&self) -> NotificationServiceClient<Service> {
-        NotificationServiceClient::with_interceptor(self.channel.clone(), self.credentials.clone())
-            .max_decoding_message_size(ANSWER_BYTES_MAX)
-            .accept_compressed(CompressionEncoding::Gzip)
-    }
-
-    pub fn admin(&self) -> AdminServiceClient<Service> {
-        AdminServiceClient::with_interceptor(self.channel.clone(), self.credentials.clone())
-            .max_decoding_message_size(ANSWER_BYTES_MAX)
-            .accept_compressed(CompressionEncoding::Gzip)
+    pub fn rollouts(&self) -> Rollouts {
+        self.service()
     }
 }
-
-// === impl Credentials ===
 
 impl Credentials {
     fn new() -> Self {
@@ -292,7 +271,7 @@ impl Credentials {
         self.set(bearer(&session.id_token).unwrap_or_default());
     }
 
-    /// Runs until the process ends. If the sign-in cannot be renewed, the server refuses the next call and says why.
+    /// Refreshes the sign-in until the process exits. Errors are ignored here; the next RPC then fails as unauthenticated.
     fn renew(&self, saved: &Saved, mut session: Session) {
         loop {
             std::thread::sleep(until_refresh(&session));
@@ -321,40 +300,32 @@ impl Interceptor for Credentials {
     }
 }
 
-/// Makes a call, again while the server is for a moment unable to answer.
-async fn patiently<T>(
+async fn with_retries<T>(
     call: &mut impl AsyncFnMut() -> Result<Response<T>, Status>,
 ) -> Result<Response<T>, Status> {
-    for pause in RETRIES {
+    for pause in BACKOFF {
         match call().await {
             Err(status) if status.code() == tonic::Code::Unavailable => {
                 tokio::time::sleep(pause).await
             }
-            ended => return ended,
+            result => return result,
         }
     }
     call().await
 }
 
-/// A key under which the server does a change once.
+/// The server applies a change only once for each key, however often the request is retried.
 pub fn idempotency_key() -> String {
     uuid::Uuid::now_v7().to_string()
 }
 
 #[cfg(test)]
 mod tests {
-    use clap::Parser;
-
     use super::*;
-    use crate::Cli;
-
-    fn connection(options: &str) -> Connection {
-        let line = format!("muster {options} agents list");
-        Cli::parse_from(line.split_whitespace()).connection
-    }
+    use crate::test_connection as connection;
 
     #[tokio::test]
-    async fn unable_server_is_asked_again_and_a_refusal_is_final() {
+    async fn only_unavailable_is_retried() {
         let mut calls = 0;
         let mut call = async || {
             calls += 1;
@@ -364,9 +335,9 @@ mod tests {
                 Ok(Response::new(7))
             }
         };
-        assert_eq!(patiently(&mut call).await.unwrap().into_inner(), 7);
+        assert_eq!(with_retries(&mut call).await.unwrap().into_inner(), 7);
         let mut calls = 0;
-        let refused: Result<Response<()>, _> = patiently(&mut async || {
+        let refused: Result<Response<()>, _> = with_retries(&mut async || {
             calls += 1;
             Err(Status::not_found("no x"))
         })
@@ -378,7 +349,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn server_that_is_not_there_is_unreachable() {
+    async fn refused_connection_is_unreachable() {
         let failure = Client::connect(&connection("--server http://127.0.0.1:1"))
             .await
             .err()

@@ -1,4 +1,4 @@
-//! `muster cluster`: is it healthy, and what is it waiting for.
+//! `muster cluster`: shows the cluster's health, rebalances it, and removes nodes and regions.
 
 use std::time::{Duration, Instant};
 
@@ -7,7 +7,7 @@ use proto::api;
 
 use crate::connection::Connection;
 use crate::exit::{Code, Failure};
-use crate::operator::client::{Client, idempotency_key};
+use crate::operator::client::{Client, Cluster, idempotency_key};
 use crate::output::{Output, confirm, talk};
 use crate::render::cluster as render;
 use crate::render::text::{clean, plural};
@@ -87,7 +87,6 @@ pub enum Command {
     },
 }
 
-/// Runs one of them.
 pub async fn run(command: Command, connection: &Connection, out: Output) -> Result<(), Failure> {
     let connect = || Client::connect(connection);
     match command {
@@ -112,12 +111,9 @@ pub async fn run(command: Command, connection: &Connection, out: Output) -> Resu
                 reason,
                 idempotency_key: idempotency_key(),
             };
-            let answer = client
-                .call(&format!("remove node {node}"), async || {
-                    client.cluster().remove_node(request.clone()).await
-                })
-                .await?;
-            out.show(&answer, |answer, _| render::removed(node, answer))
+            let action = format!("remove node {node}");
+            let call = client.call(&action, Cluster::remove_node, &request);
+            out.show(&call.await?, |response, _| render::removed(node, response))
         }
         Command::AbandonRegion {
             region,
@@ -132,12 +128,11 @@ pub async fn run(command: Command, connection: &Connection, out: Output) -> Resu
                 ),
             )?;
             let request = api::AbandonRegionRequest { region, reason };
-            let answer = client
-                .call(&format!("abandon region {name}"), async || {
-                    client.cluster().abandon_region(request.clone()).await
-                })
-                .await?;
-            out.show(&answer, |answer, _| render::abandoned(&name, answer))
+            let action = format!("abandon region {name}");
+            let call = client.call(&action, Cluster::abandon_region, &request);
+            out.show(&call.await?, |response, _| {
+                render::abandoned(&name, response)
+            })
         }
     }
 }
@@ -148,13 +143,9 @@ async fn status(connection: &Connection, wait: Duration) -> Result<api::Cluster,
     loop {
         let result = async {
             let client = Client::connect(connection).await?;
+            let request = api::GetClusterRequest {};
             client
-                .call("read the cluster status", async || {
-                    client
-                        .cluster()
-                        .get_cluster(api::GetClusterRequest {})
-                        .await
-                })
+                .call("read the cluster status", Cluster::get_cluster, &request)
                 .await
         }
         .await;
@@ -171,12 +162,11 @@ async fn status(connection: &Connection, wait: Duration) -> Result<api::Cluster,
 
 async fn plan(client: &Client) -> Result<api::ClusterPlan, Failure> {
     client
-        .call("plan the cluster", async || {
-            client
-                .cluster()
-                .plan_cluster(api::PlanClusterRequest {})
-                .await
-        })
+        .call(
+            "plan the cluster",
+            Cluster::plan_cluster,
+            &api::PlanClusterRequest {},
+        )
         .await
 }
 
@@ -197,7 +187,7 @@ async fn apply(id: Option<String>, yes: bool, client: &Client, out: Output) -> R
         plan: id.unwrap_or_else(|| shown.id.clone()),
     };
     let failed = |status: &tonic::Status| client.failure("apply the plan", status);
-    let stream = client.cluster().apply_plan(request).await;
+    let stream = client.service::<Cluster>().apply_plan(request).await;
     let mut stream = stream.map_err(|status| failed(&status))?.into_inner();
     loop {
         match stream.message().await {
@@ -208,7 +198,7 @@ async fn apply(id: Option<String>, yes: bool, client: &Client, out: Output) -> R
     }
 }
 
-/// An operator takes success as permission to wipe the removed nodes.
+/// Fails while a removed node still has replicas, because an operator may wipe its disk once the command succeeds.
 fn check_drained(plan: &api::ClusterPlan) -> Result<(), Failure> {
     match plan.undrained.as_slice() {
         [] => Ok(()),

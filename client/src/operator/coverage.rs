@@ -1,4 +1,4 @@
-//! `muster coverage`: declare what should report, and list what does not.
+//! `muster coverage`: declares which hosts should have a collector, and lists those that do not.
 
 use std::path::PathBuf;
 
@@ -8,14 +8,14 @@ use proto::api::{self, GapKind};
 use proto::operator::HOST_LIST_BYTES_MAX;
 
 use crate::exit::{Code, Failure};
-use crate::operator::client::{Client, idempotency_key};
+use crate::operator::client::{Client, Coverage, idempotency_key};
 use crate::operator::files;
 use crate::output::{Output, talk, warn_unreadable};
 use crate::render::coverage as render;
 
 const PAGE: u32 = 1000;
-/// Gaps in a table unless `--limit` says otherwise.
-const SHOWN: usize = 200;
+/// Default `--limit` for tables.
+const DEFAULT_LIMIT: usize = 200;
 
 pub const EXAMPLES: &str = "\
 Exits with 9 if there are gaps, and with 3 if nothing is expected.
@@ -129,12 +129,11 @@ pub async fn run(args: CoverageArgs, client: &Client, out: Output) -> Result<(),
     match command {
         Command::Set(args) => set(args, client, out).await,
         Command::List => {
-            let list = client.call("list expectations", async || {
-                client
-                    .coverage()
-                    .list_expectations(api::ListExpectationsRequest {})
-                    .await
-            });
+            let list = client.call(
+                "list expectations",
+                Coverage::list_expectations,
+                &api::ListExpectationsRequest {},
+            );
             out.show(&list.await?, render::expectations)
         }
         Command::Delete { name } => {
@@ -142,10 +141,8 @@ pub async fn run(args: CoverageArgs, client: &Client, out: Output) -> Result<(),
                 name: name.clone(),
                 idempotency_key: idempotency_key(),
             };
-            let doing = format!("delete expectation {name}");
-            let deleted = client.call(&doing, async || {
-                client.coverage().delete_expectation(request.clone()).await
-            });
+            let action = format!("delete expectation {name}");
+            let deleted = client.call(&action, Coverage::delete_expectation, &request);
             out.show(&deleted.await?, |_, _| {
                 format!("expectation {name} deleted")
             })
@@ -161,7 +158,7 @@ async fn set(args: SetArgs, client: &Client, out: Output) -> Result<(), Failure>
         environment: args.environment.unwrap_or_default(),
         count: args.count.unwrap_or(0),
         hosts: content.map(|mut content| {
-            // Enough for the server to refuse it with advice, and within the limit for a request.
+            // One byte over the limit makes the server refuse the file with advice, and still fits in a request.
             content.truncate(HOST_LIST_BYTES_MAX + 1);
             api::HostListFile {
                 content,
@@ -172,10 +169,8 @@ async fn set(args: SetArgs, client: &Client, out: Output) -> Result<(), Failure>
         dry_run: args.dry_run,
         idempotency_key: idempotency_key(),
     };
-    let doing = format!("set expectation {}", request.name);
-    let set = client.call(&doing, async || {
-        client.coverage().set_expectation(request.clone()).await
-    });
+    let action = format!("set expectation {}", request.name);
+    let set = client.call(&action, Coverage::set_expectation, &request);
     out.show(&set.await?, |set, _| render::set(set, request.dry_run))
 }
 
@@ -184,7 +179,7 @@ async fn report(args: ReportArgs, client: &Client, out: Output) -> Result<(), Fa
     let limit = args.limit.unwrap_or(if out.for_programs() {
         usize::MAX
     } else {
-        SHOWN
+        DEFAULT_LIMIT
     });
     let mut request = api::GetCoverageRequest {
         expectation: args.expectation.unwrap_or_default(),
@@ -196,9 +191,7 @@ async fn report(args: ReportArgs, client: &Client, out: Output) -> Result<(), Fa
     let mut gaps = Vec::new();
     let mut report = loop {
         let mut page = client
-            .call("read the coverage", async || {
-                client.coverage().get_coverage(request.clone()).await
-            })
+            .call("read the coverage", Coverage::get_coverage, &request)
             .await?;
         gaps.append(&mut page.gaps);
         request.page_token = std::mem::take(&mut page.next_page_token);
@@ -206,11 +199,10 @@ async fn report(args: ReportArgs, client: &Client, out: Output) -> Result<(), Fa
             break page;
         }
     };
-    let is_cut = gaps.len() > limit || !request.page_token.is_empty();
+    let is_truncated = gaps.len() > limit || !request.page_token.is_empty();
     gaps.truncate(limit);
     report.gaps = gaps;
-    let total = report.total.unwrap_or_default();
-    if total.expected == 0 {
+    if report.total.unwrap_or_default().expected == 0 {
         // Success would let a misspelt environment pass a CI check.
         return Err(match request.environment.as_str() {
             "" => Failure::new(Code::NotFound, "nothing is expected yet")
@@ -222,11 +214,17 @@ async fn report(args: ReportArgs, client: &Client, out: Output) -> Result<(), Fa
             .hint("list the environments with: muster coverage"),
         });
     }
-    // The exit code must not depend on whether the reader of stdout has left.
+    // A closed stdout counts as success, so its error must not hide the exit code for gaps.
     let shown = out.show(&report, render::report);
-    if is_cut {
+    if is_truncated {
         talk("there are more gaps; list them with --limit or -o json");
     }
+    check_covered(&report, &kinds).and(shown)
+}
+
+/// Fails if the report is incomplete or has a gap of one of `kinds`. Empty `kinds` means any.
+fn check_covered(report: &api::CoverageReport, kinds: &[GapKind]) -> Result<(), Failure> {
+    let total = report.total.unwrap_or_default();
     if report.unreadable_partitions > 0 {
         warn_unreadable(&report.unreadable);
         return Err(Failure::new(
@@ -248,7 +246,7 @@ async fn report(args: ReportArgs, client: &Client, out: Output) -> Result<(), Fa
         .map(|(kind, count)| format!("{} {}", thousands(*count), render::kind(*kind)))
         .collect();
     match failing.is_empty() {
-        true => shown,
+        true => Ok(()),
         false => Err(Failure::new(
             Code::NotCovered,
             format!(

@@ -6,7 +6,7 @@ use proto::api;
 
 use crate::connection::Connection;
 use crate::exit::{Code, Failure};
-use crate::operator::client::Client;
+use crate::operator::client::{Admin, Client};
 use crate::operator::files::Replacement;
 use crate::operator::supervisor::{self, SupervisorArgs};
 use crate::output::Output;
@@ -56,7 +56,7 @@ pub async fn run(args: EnrollArgs, connection: &Connection, out: Output) -> Resu
                 .hint("pass --force to replace it with a new credential"),
         );
     }
-    // The Supervisor runs in another directory.
+    // The Supervisor has another working directory, so it needs absolute paths.
     let files = [
         &mut config.ca_file,
         &mut config.client_cert,
@@ -66,7 +66,7 @@ pub async fn run(args: EnrollArgs, connection: &Connection, out: Output) -> Resu
         *file = std::path::absolute(&*file)
             .map_err(|error| Failure::usage(format!("{}: {error}", file.display())))?;
     }
-    // Before the call, so that a path that cannot be written costs no credential.
+    // Created before enrolling, so that an unwritable path does not waste a credential.
     let mut file = Replacement::new(&args.out)?;
     let client = Client::connect(connection).await?;
     let request = api::EnrollRequest {
@@ -74,8 +74,9 @@ pub async fn run(args: EnrollArgs, connection: &Connection, out: Output) -> Resu
             .map(|name| name.trim().to_owned())
             .unwrap_or_default(),
     };
-    let enroll = async || client.admin().enroll(request.clone()).await;
-    let issued = client.call("enrol this host", enroll).await;
+    let issued = client
+        .call("enrol this host", Admin::enroll, &request)
+        .await;
     let issued = issued.map_err(|failure| match failure.code() {
         Code::Permission => failure.hint("this needs a valid enrolment token; an admin can create one:\nmuster tokens create NAME --kind enrolment"),
         _ => failure,

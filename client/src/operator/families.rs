@@ -1,13 +1,13 @@
-//! `muster families`: what the fleet should run, and how revisions differ.
+//! `muster families`: inspects, validates and deletes families. A family is a set of configs with numbered revisions.
 
 use clap::Subcommand;
 use proto::api;
 
 use crate::exit::Failure;
-use crate::operator::client::{Client, idempotency_key};
+use crate::operator::client::{Client, Families, idempotency_key};
 use crate::operator::moment::revision;
-use crate::output::{Ending, Output, confirm, talk, warn_unreadable};
-use crate::render::text::{clean, plural};
+use crate::output::{DeleteOptions, Output, confirm, talk, warn_unreadable};
+use crate::render::text::clean;
 use crate::render::{applied, families as render, family};
 
 mod import;
@@ -104,7 +104,7 @@ pub enum Command {
         /// Name of the family
         family: String,
         #[command(flatten)]
-        how: Ending,
+        options: DeleteOptions,
     },
     /// Delete a family and its revisions; its agents keep their current config
     #[command(after_help = DELETE_EXAMPLES)]
@@ -112,170 +112,151 @@ pub enum Command {
         /// Name of the family
         family: String,
         #[command(flatten)]
-        how: Ending,
+        options: DeleteOptions,
     },
 }
 
-/// Runs one of them.
 pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), Failure> {
     match command {
         Command::Import(args) => import::run(args, client, out).await,
-        Command::Export { family, revision } => {
-            let doing = format!("export family {family}");
-            let request = api::GetManifestRequest {
-                object: Some(api::get_manifest_request::Object::Family(family)),
-                revision,
-            };
-            let answer = client
-                .call(&doing, async || {
-                    client.families().get_manifest(request.clone()).await
-                })
-                .await?;
-            if answer.redacted {
-                talk(
-                    "warning: your role may not read secrets, so they are redacted and the manifest cannot be applied",
-                );
-            }
-            out.show(&answer, |answer, _| answer.yaml.clone())
-        }
-        Command::List => {
-            let answer = client
-                .call("list families", async || {
-                    client
-                        .families()
-                        .list_families(api::ListFamiliesRequest::default())
-                        .await
-                })
-                .await?;
-            warn_unreadable(
-                answer
-                    .families
-                    .first()
-                    .map_or(&[], |family| &family.unreadable),
-            );
-            out.show(&answer, render::list)
-        }
+        Command::Export { family, revision } => export(family, revision, client, out).await,
+        Command::List => list(client, out).await,
         Command::Get {
             family,
             revision,
             config,
         } => {
-            let doing = format!("read family {family}");
-            let request = api::GetFamilyRequest {
-                name: family,
-                revision,
-            };
-            let answer = client
-                .call(&doing, async || {
-                    client.families().get_family(request.clone()).await
-                })
-                .await?;
-            warn_unreadable(
-                answer
-                    .family
-                    .as_ref()
-                    .map_or(&[], |family| &family.unreadable),
-            );
-            out.show(&answer, |answer, look| family::detail(answer, config, look))
-        }
-        Command::Diff { family, from, to } => {
-            let doing = format!("compare revisions of family {family}");
-            let request = api::DiffRevisionsRequest { family, from, to };
-            let answer = client
-                .call(&doing, async || {
-                    client.families().diff_revisions(request.clone()).await
-                })
-                .await?;
-            out.show(&answer, render::diff)
-        }
-        Command::Validate { family, revision } => {
-            let doing = format!("validate family {family}");
-            let request = api::ValidateRevisionRequest {
-                family,
-                revision,
-                idempotency_key: idempotency_key(),
-            };
-            let answer = client
-                .call(&doing, async || {
-                    client.families().validate_revision(request.clone()).await
-                })
-                .await?;
-            out.show(&answer, |answer, look| {
-                family::validated(&request.family, answer, look)
+            let response =
+                read(&format!("read family {family}"), &family, revision, client).await?;
+            warn_unreadable(response.family.iter().flat_map(|it| &it.unreadable));
+            out.show(&response, |response, look| {
+                family::detail(response, config, look)
             })
         }
-        Command::Deactivate {
-            family,
-            how: Ending { yes, reason },
-        } => {
-            let doing = format!("deactivate family {family}");
-            ask("Deactivate", &family, yes, &doing, client).await?;
-            let request = api::DeactivateFamilyRequest {
-                name: family,
-                reason,
-                idempotency_key: idempotency_key(),
-            };
-            let answer = client
-                .call(&doing, async || {
-                    client.families().deactivate_family(request.clone()).await
-                })
-                .await?;
-            out.show(&answer, applied::applied)
+        Command::Diff { family, from, to } => {
+            let action = format!("compare revisions of family {family}");
+            let request = api::DiffRevisionsRequest { family, from, to };
+            let call = client.call(&action, Families::diff_revisions, &request);
+            out.show(&call.await?, render::diff)
         }
-        Command::Delete {
-            family,
-            how: Ending { yes, reason },
-        } => {
-            let doing = format!("delete family {family}");
-            ask("Delete", &family, yes, &doing, client).await?;
-            let request = api::DeleteFamilyRequest {
-                name: family,
-                reason,
-                idempotency_key: idempotency_key(),
-            };
-            let answer = client
-                .call(&doing, async || {
-                    client.families().delete_family(request.clone()).await
-                })
-                .await?;
-            out.show(&answer, applied::applied)
-        }
+        Command::Validate { family, revision } => validate(family, revision, client, out).await,
+        Command::Deactivate { family, options } => deactivate(family, options, client, out).await,
+        Command::Delete { family, options } => delete(family, options, client, out).await,
     }
 }
 
-/// Asks on a terminal, with what becomes of the family's agents.
-async fn ask(
-    what: &str,
+async fn list(client: &Client, out: Output) -> Result<(), Failure> {
+    let request = api::ListFamiliesRequest::default();
+    let response = client
+        .call("list families", Families::list_families, &request)
+        .await?;
+    warn_unreadable(response.families.iter().flat_map(|it| &it.unreadable));
+    out.show(&response, render::list)
+}
+
+async fn export(
+    family: String,
+    revision: u64,
+    client: &Client,
+    out: Output,
+) -> Result<(), Failure> {
+    let action = format!("export family {family}");
+    let object = Some(api::get_manifest_request::Object::Family(family));
+    let request = api::GetManifestRequest { object, revision };
+    let response = client
+        .call(&action, Families::get_manifest, &request)
+        .await?;
+    if response.redacted {
+        talk(
+            "warning: your role may not read secrets, so they are redacted and the manifest cannot be applied",
+        );
+    }
+    out.show(&response, |response, _| response.yaml.clone())
+}
+
+async fn validate(
+    family: String,
+    revision: u64,
+    client: &Client,
+    out: Output,
+) -> Result<(), Failure> {
+    let action = format!("validate family {family}");
+    let request = api::ValidateRevisionRequest {
+        family,
+        revision,
+        idempotency_key: idempotency_key(),
+    };
+    let call = client.call(&action, Families::validate_revision, &request);
+    out.show(&call.await?, |response, look| {
+        family::validated(&request.family, response, look)
+    })
+}
+
+async fn deactivate(
+    name: String,
+    options: DeleteOptions,
+    client: &Client,
+    out: Output,
+) -> Result<(), Failure> {
+    let action = format!("deactivate family {name}");
+    confirm_removal("Deactivate", &name, options.yes, &action, client).await?;
+    let request = api::DeactivateFamilyRequest {
+        name,
+        reason: options.reason,
+        idempotency_key: idempotency_key(),
+    };
+    let call = client.call(&action, Families::deactivate_family, &request);
+    out.show(&call.await?, applied::applied)
+}
+
+async fn delete(
+    name: String,
+    options: DeleteOptions,
+    client: &Client,
+    out: Output,
+) -> Result<(), Failure> {
+    let action = format!("delete family {name}");
+    confirm_removal("Delete", &name, options.yes, &action, client).await?;
+    let request = api::DeleteFamilyRequest {
+        name,
+        reason: options.reason,
+        idempotency_key: idempotency_key(),
+    };
+    let call = client.call(&action, Families::delete_family, &request);
+    out.show(&call.await?, applied::applied)
+}
+
+async fn read(
+    action: &str,
+    name: &str,
+    revision: u64,
+    client: &Client,
+) -> Result<api::FamilyDetail, Failure> {
+    let name = name.to_owned();
+    let request = api::GetFamilyRequest { name, revision };
+    client.call(action, Families::get_family, &request).await
+}
+
+async fn confirm_removal(
+    verb: &str,
     name: &str,
     yes: bool,
-    doing: &str,
+    action: &str,
     client: &Client,
 ) -> Result<(), Failure> {
     if yes {
         return Ok(());
     }
-    let request = api::GetFamilyRequest {
-        name: name.to_owned(),
-        revision: 0,
-    };
-    let found = client
-        .call(doing, async || {
-            client.families().get_family(request.clone()).await
-        })
-        .await?;
-    let owned = found.family.map_or(0, |family| family.owned);
-    confirm(false, &question(what, name, owned))
+    let family = read(action, name, 0, client).await?.family;
+    let owned = family.map_or(0, |family| family.owned);
+    confirm(false, &question(verb, name, owned))
 }
 
-fn question(what: &str, name: &str, owned: u64) -> String {
+fn question(verb: &str, name: &str, owned: u64) -> String {
     let name = clean(name);
     match owned {
-        0 => format!("{what} family {name}, which owns no agents?"),
-        1 => format!("{what} family {name}? 1 agent keeps what it runs."),
-        owned => format!(
-            "{what} family {name}? {} keep what they run.",
-            plural(owned, "agent")
-        ),
+        0 => format!("{verb} family {name}, which owns no agents?"),
+        owned => format!("{verb} family {name}? {}.", applied::keep_config(owned)),
     }
 }
 
@@ -284,14 +265,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_deletes_or_deactivates_is_told_how_many_agents_run_on() {
+    fn removal_prompt_counts_the_agents_that_keep_their_config() {
         assert_eq!(
             question("Delete", "web", 1_200),
-            "Delete family web? 1,200 agents keep what they run."
+            "Delete family web? 1,200 agents keep their current config."
         );
         assert_eq!(
             question("Deactivate", "web", 1),
-            "Deactivate family web? 1 agent keeps what it runs."
+            "Deactivate family web? 1 agent keeps its current config."
         );
         assert!(question("Delete", "web", 0).contains("owns no agents"));
     }

@@ -1,4 +1,4 @@
-//! Files that commands read and write whole.
+//! Reads input files or stdin, and writes output files atomically.
 
 use std::io::{Read, Write};
 use std::path::Path;
@@ -16,7 +16,7 @@ pub fn read(path: &Path) -> Result<Vec<u8>, Failure> {
     Ok(bytes)
 }
 
-/// Reads UTF-8 or UTF-16, without a byte order mark.
+/// Decodes UTF-8 or UTF-16, and strips the byte order mark.
 pub fn read_text(path: &Path) -> Result<String, Failure> {
     let text = proto::text::decode(read(path)?).map_err(|error| failed("read", path, &error))?;
     Ok(text.trim_start_matches('\u{feff}').to_owned())

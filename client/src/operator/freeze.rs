@@ -1,10 +1,10 @@
-//! `muster freeze`: windows in which no wave starts.
+//! `muster freeze`: time windows in which no rollout wave may start.
 
 use clap::{Args, Subcommand};
 use proto::api;
 
 use crate::exit::Failure;
-use crate::operator::client::{Client, idempotency_key};
+use crate::operator::client::{Client, Governance, idempotency_key};
 use crate::operator::moment::{Ends, Point};
 use crate::output::{Output, now_ms};
 use crate::render::governance as render;
@@ -57,55 +57,46 @@ pub struct SetArgs {
     families: Vec<String>,
 }
 
-/// Runs one of them.
 pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), Failure> {
     match command {
         Command::Set(args) => {
             let request = request(args, now_ms());
-            let doing = format!("set freeze {}", request.name);
-            let answer = client
-                .call(&doing, async || {
-                    client.governance().set_freeze(request.clone()).await
-                })
-                .await?;
-            out.show(&answer, render::freeze)
+            let action = format!("set freeze {}", request.name);
+            let call = client.call(&action, Governance::set_freeze, &request);
+            out.show(&call.await?, render::freeze)
         }
         Command::End { name } => {
-            let doing = format!("end freeze {name}");
+            let action = format!("end freeze {name}");
             let request = api::EndFreezeRequest {
                 name,
                 idempotency_key: idempotency_key(),
             };
-            let answer = client
-                .call(&doing, async || {
-                    client.governance().end_freeze(request.clone()).await
-                })
+            let response = client
+                .call(&action, Governance::end_freeze, &request)
                 .await?;
-            out.show(&answer, render::freeze)
+            out.show(&response, render::freeze)
         }
         Command::List { past } => {
             let request = api::ListFreezesRequest {
                 past,
                 ..Default::default()
             };
-            let answer = client
-                .call("list freezes", async || {
-                    client.governance().list_freezes(request.clone()).await
-                })
-                .await?;
-            out.show(&answer, |answer, look| render::freezes(answer, past, look))
+            let call = client.call("list freezes", Governance::list_freezes, &request);
+            out.show(&call.await?, |response, look| {
+                render::freezes(response, past, look)
+            })
         }
     }
 }
 
 fn request(args: SetArgs, now_ms: u64) -> api::SetFreezeRequest {
     let from_ms = args.from.map_or(0, |from| from.at_ms(now_ms));
-    let begins = if from_ms == 0 { now_ms } else { from_ms };
+    let start_ms = if from_ms == 0 { now_ms } else { from_ms };
     api::SetFreezeRequest {
         name: args.name,
         reason: args.reason,
         from_ms,
-        until_ms: args.ends.at_ms(begins, now_ms),
+        until_ms: args.ends.at_ms(start_ms, now_ms),
         families: args.families,
         idempotency_key: idempotency_key(),
     }
@@ -125,15 +116,15 @@ mod tests {
 
     const NOON: u64 = 1_788_264_000_000; // 2026-09-01T12:00:00Z
 
-    fn asked(options: &str) -> Option<api::SetFreezeRequest> {
+    fn parse(options: &str) -> Option<api::SetFreezeRequest> {
         let line = format!("set sales --reason r {options}");
         let parsed = Line::try_parse_from(line.split_whitespace()).ok()?;
         Some(request(parsed.args, NOON))
     }
 
     #[test]
-    fn freeze_ends_at_a_time_or_so_long_after_it_begins() {
-        let window = |options| asked(options).map(|request| (request.from_ms, request.until_ms));
+    fn freeze_ends_at_a_time_or_after_a_duration() {
+        let window = |options| parse(options).map(|request| (request.from_ms, request.until_ms));
         assert_eq!(window("--for 2h"), Some((0, NOON + 7_200_000)));
         assert_eq!(
             window("--from 13:00 --for 2h"),
@@ -143,17 +134,17 @@ mod tests {
     }
 
     #[test]
-    fn freeze_has_one_end_and_no_duration_for_a_time() {
+    fn freeze_needs_exactly_one_valid_end() {
         for refused in ["", "--for 2h --until 14:02", "--until 2h", "--for 14:02"] {
-            assert!(asked(refused).is_none(), "{refused}");
+            assert!(parse(refused).is_none(), "{refused}");
         }
     }
 
     #[test]
     fn freeze_is_for_all_families_unless_some_are_named() {
-        assert!(asked("--for 2h").unwrap().families.is_empty());
+        assert!(parse("--for 2h").unwrap().families.is_empty());
         assert_eq!(
-            asked("--for 2h --family web --family db").unwrap().families,
+            parse("--for 2h --family web --family db").unwrap().families,
             ["web", "db"]
         );
     }

@@ -12,7 +12,7 @@ use tower::ServiceExt;
 use crate::connection::Connection;
 use crate::exit::{Code, Failure};
 use crate::operator::address;
-use crate::operator::client::Client;
+use crate::operator::client::{Admin, Client};
 use crate::operator::session::Saved;
 use crate::operator::trouble::unreachable;
 use crate::output::{Output, talk};
@@ -35,7 +35,7 @@ fn failed(error: &sso::Error) -> Failure {
     Failure::new(code, format!("cannot sign in: {error}"))
 }
 
-/// Connects as for an API call, so that proxies and load balancers that pass one also pass the other.
+/// Fetches the server's sign-in settings over the same kind of connection as an RPC, so that the same proxies work.
 async fn settings(connection: &Connection) -> Result<SignIn, Failure> {
     let server = connection.server.trim_end_matches('/');
     let endpoint = address::endpoint(connection)?;
@@ -135,8 +135,10 @@ pub async fn whoami(client: &Client, out: Output) -> Result<(), Failure> {
 }
 
 async fn caller(client: &Client) -> Result<api::Caller, Failure> {
-    let get = async || client.admin().get_caller(api::GetCallerRequest {}).await;
-    client.call("identify you", get).await
+    let request = api::GetCallerRequest {};
+    client
+        .call("identify you", Admin::get_caller, &request)
+        .await
 }
 
 fn describe(caller: &api::Caller) -> String {

@@ -1,6 +1,6 @@
-//! Manifests from files: which ones, and the config files they name.
+//! Reads the manifests for `muster apply`, with the config files that they reference.
 //!
-//! A manifest is sent as it was written. It may name files of its own directory and below only, links followed.
+//! A manifest is sent unchanged. It may reference only files in or below its own directory, after resolving symlinks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;
@@ -13,12 +13,12 @@ use crate::exit::Failure;
 use crate::output::talk;
 use crate::render::text::{clean, clean_lines};
 
-/// Largest file that is read; configs of collectors are a hundredth of it.
+/// About a hundred times the size of a typical collector config.
 const FILE_BYTES_MAX: u64 = 4 << 20;
-/// Keys under which a manifest names a file.
+/// The manifest keys whose values are file paths.
 const REFERENCES: [&str; 2] = ["configFile", "baselineFile"];
 
-/// Reads every manifest that the paths stand for, in order; `-` is stdin.
+/// Each path is a file, a directory of manifests, or `-` for stdin.
 pub fn read_all(paths: &[PathBuf]) -> Result<Vec<Manifest>, Failure> {
     let mut manifests = Vec::new();
     for path in paths {
@@ -65,7 +65,7 @@ fn files_of(directory: &Path) -> Result<Vec<PathBuf>, Failure> {
         }
     }
     files.sort();
-    // A config beside its manifest is no manifest.
+    // Collector configs that a manifest references are YAML files too, but must not be sent as manifests.
     let (mut named, mut skipped) = (BTreeSet::new(), BTreeMap::new());
     for file in &files {
         // An unreadable file is reported when it is read as a manifest or a config.
@@ -107,7 +107,7 @@ fn skip_reason(path: &Path, text: &str) -> Option<&'static str> {
     const FOREIGN: &str = "it is not a Muster manifest";
     let mentions_muster = text.to_ascii_lowercase().contains("muster/v");
     let Ok(documents) = parse(text) else {
-        // Editors and build tools keep JSON with comments, which is not YAML.
+        // Editors and build tools write JSON with comments, which does not parse as YAML.
         let is_json = path
             .extension()
             .is_some_and(|extension| extension.eq_ignore_ascii_case("json"));
@@ -138,7 +138,7 @@ fn parse(text: &str) -> Result<Vec<Value>, String> {
 fn manifest(path: &str, yaml: String, directory: &Path) -> Result<Manifest, Failure> {
     let mut files = BTreeMap::new();
     for name in references(path, &yaml)? {
-        let file = inside(path, directory, &name)?;
+        let file = resolve_inside(path, directory, &name)?;
         files.insert(name, read_file(&file)?);
     }
     Ok(Manifest {
@@ -148,8 +148,8 @@ fn manifest(path: &str, yaml: String, directory: &Path) -> Result<Manifest, Fail
     })
 }
 
-/// The file a manifest names, if it lies in the manifest's directory.
-fn inside(manifest: &str, directory: &Path, name: &str) -> Result<PathBuf, Failure> {
+/// Resolves a referenced file. Refuses a path or symlink that leaves the manifest's directory.
+fn resolve_inside(manifest: &str, directory: &Path, name: &str) -> Result<PathBuf, Failure> {
     let outside = || {
         Failure::usage(format!(
             "{manifest} references `{name}`, which is outside of the manifest's directory"
@@ -177,7 +177,7 @@ fn inside(manifest: &str, directory: &Path, name: &str) -> Result<PathBuf, Failu
 fn references(path: &str, yaml: &str) -> Result<Vec<String>, Failure> {
     let documents: Vec<Value> = parse(yaml).map_err(|error| not_yaml(path, yaml, &error))?;
     let mut names = Vec::new();
-    // A collector config may hold such a key with another meaning; only manifests name files.
+    // Only documents with a `kind` are manifests. In a collector config, these keys could mean something else.
     for document in documents
         .iter()
         .filter(|document| document.get("kind").is_some())
@@ -189,29 +189,29 @@ fn references(path: &str, yaml: &str) -> Result<Vec<String>, Failure> {
     Ok(names)
 }
 
-/// The parser's words: what and where in the first line, a picture of the place below.
+/// The parser's `error` has the message and position in its first line, followed by a source excerpt.
 fn not_yaml(path: &str, yaml: &str, error: &str) -> Failure {
     let error = clean_lines(error);
     let mut lines = error.lines().map(str::trim_end);
     let what = lines.next().unwrap_or_default();
     let what = what.strip_prefix("error: ").unwrap_or(what);
-    // The server's reader words the parser's limits for users.
+    // Prefer the server's parser, which has clearer messages for its size and depth limits.
     let what = proto::yaml::parse_all(yaml)
         .err()
         .map_or_else(|| what.to_owned(), |error| clean(&error.to_string()));
     let failure = Failure::usage(format!("{path} is not YAML: {what}"));
-    let picture: Vec<&str> = lines
+    let excerpt: Vec<&str> = lines
         .filter(|line| !line.contains("-->"))
         .map(without_caption)
         .collect();
-    if picture.is_empty() {
+    if excerpt.is_empty() {
         failure
     } else {
-        failure.hint(picture.join("\n"))
+        failure.hint(excerpt.join("\n"))
     }
 }
 
-/// The line that points at the error repeats the parser's own message after the caret.
+/// Removes the parser's message after the caret, because the error's first line already has it.
 fn without_caption(line: &str) -> &str {
     match line.find('^') {
         Some(at) if line[..at].trim() == "|" => &line[..=at],
@@ -227,7 +227,7 @@ fn collect(value: &Value, names: &mut Vec<String>) {
                     Value::String(name) if REFERENCES.contains(&key.as_str()) => {
                         names.push(name.clone())
                     }
-                    // An inline body is the collector's, whatever its keys, and labels are free text.
+                    // Inline collector configs and labels may use any key, so they are not searched for references.
                     _ if key == "config" || key == "baseline" || key == "metadata" => {}
                     _ => collect(value, names),
                 }
@@ -326,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn directory_stands_for_its_manifests_sorted_without_hidden_ones_and_configs() {
+    fn directory_yields_sorted_manifests_without_hidden_files_and_configs() {
         let directory = directory(&[
             ("b.yml", "kind: Plan"),
             ("a.yaml", &family("agent.yaml")),

@@ -1,6 +1,6 @@
-//! The commands of an operator: each asks the API, and hands the answer to `render`.
+//! The operator commands. Each calls the API and passes the response to `render`.
 //!
-//! Nothing here decides about the fleet; what the server refuses is shown with its reason.
+//! The server makes all decisions about the fleet. A command only shows the reason for a refusal.
 
 pub mod address;
 pub mod agents;
@@ -19,7 +19,6 @@ pub mod enroll;
 pub mod families;
 pub mod files;
 pub mod freeze;
-pub mod judge;
 pub mod login;
 pub mod manifests;
 pub mod moment;
@@ -29,6 +28,7 @@ pub mod pin;
 pub mod plans;
 pub mod preview;
 pub mod rollout;
+pub mod rollouts;
 pub mod session;
 pub mod sources;
 pub mod start;
@@ -44,7 +44,6 @@ use crate::connection::Connection;
 use crate::exit::Failure;
 use crate::output::{self, Output};
 
-/// Commands that speak to a server, and the few that need none.
 #[derive(Subcommand)]
 pub enum Operator {
     /// Inspect, label and control agents
@@ -97,7 +96,7 @@ pub enum Operator {
         visible_alias = "rollouts",
         after_help = "Examples:\n  muster rollout start pii-redaction --plan careful --wait\n  muster rollout watch pii-redaction\n  muster rollout halt pii-redaction --reason INC-4711"
     )]
-    Rollout(rollout::Command),
+    Rollout(rollouts::Command),
     /// Block new rollout waves during a time window
     #[command(
         subcommand,
@@ -162,84 +161,56 @@ pub enum Operator {
     SupervisorConfig(Box<supervisor::SupervisorArgs>),
 }
 
-/// Runs one command. `read_data_dir` is `None` in a build without the server.
+/// `read_data_dir` is `None` in a client-only build.
 pub async fn run(
     command: Operator,
     connection: &Connection,
     read_data_dir: Option<backup::ReadDataDir>,
 ) -> Result<(), Failure> {
+    use Operator::*;
     let out = Output::new(connection.output);
+    let connect = || Client::connect(connection);
     match command {
-        Operator::SupervisorConfig(args) => {
+        SupervisorConfig(args) => {
             if let Some(warning) = supervisor::warning(&args) {
                 output::talk(format_args!("warning: {warning}"));
             }
             out.text(&supervisor::config(&args))
         }
-        Operator::Login => login::login(connection, out).await,
-        Operator::Logout => login::logout(connection).await,
-        Operator::Whoami => login::whoami(&Client::connect(connection).await?, out).await,
-        Operator::Enroll(args) => enroll::run(*args, connection, out).await,
-        Operator::Certs(command) => certs::run(command, out),
-        Operator::Agents(command) => {
-            agents::run(command, &Client::connect(connection).await?, out).await
-        }
-        // Files are read first: a mistake in them shows without a server.
-        Operator::Apply(args) => {
+        Login => login::login(connection, out).await,
+        Logout => login::logout(connection).await,
+        Whoami => login::whoami(&connect().await?, out).await,
+        Enroll(args) => enroll::run(*args, connection, out).await,
+        Certs(command) => certs::run(command, out),
+        Agents(command) => agents::run(command, &connect().await?, out).await,
+        // Files are read before connecting, so that their errors show even without a server.
+        Apply(args) => {
             args.check()?;
             let manifests = manifests::read_all(&args.file)?;
-            apply::run(args, manifests, &Client::connect(connection).await?, out).await
+            apply::run(args, manifests, &connect().await?, out).await
         }
-        Operator::Families(command) => {
-            families::run(command, &Client::connect(connection).await?, out).await
-        }
-        Operator::Plans(command) => {
-            plans::run(command, &Client::connect(connection).await?, out).await
-        }
-        Operator::Budget(command) => {
-            budget::run(command, &Client::connect(connection).await?, out).await
-        }
-        Operator::Sources(command) => {
-            sources::run(command, &Client::connect(connection).await?, out).await
-        }
-        Operator::Adopt(args) => {
-            sources::adopt(args, &Client::connect(connection).await?, out).await
-        }
-        Operator::Preview(args) => {
-            preview::run(args, &Client::connect(connection).await?, out).await
-        }
-        Operator::Approve(args) => {
-            approve::approve(args, &Client::connect(connection).await?, out).await
-        }
-        Operator::Reject(args) => {
-            approve::reject(args, &Client::connect(connection).await?, out).await
-        }
-        Operator::Coverage(args) => {
-            coverage::run(args, &Client::connect(connection).await?, out).await
-        }
-        Operator::Notifications(command) => {
-            notifications::run(command, &Client::connect(connection).await?, out).await
-        }
-        Operator::Rollout(rollout::Command::Verify(args)) => certificate::verify(&args, out),
-        Operator::Rollout(command) => {
-            rollout::run(command, &Client::connect(connection).await?, out).await
-        }
-        Operator::Freeze(command) => {
-            freeze::run(command, &Client::connect(connection).await?, out).await
-        }
-        Operator::Pin(command) => pin::run(command, &Client::connect(connection).await?, out).await,
-        Operator::Tokens(command) => {
-            tokens::run(command, &Client::connect(connection).await?, out).await
-        }
-        Operator::Cluster(command) => cluster::run(command, connection, out).await,
-        Operator::Backup(backup::BackupArgs {
+        Families(command) => families::run(command, &connect().await?, out).await,
+        Plans(command) => plans::run(command, &connect().await?, out).await,
+        Budget(command) => budget::run(command, &connect().await?, out).await,
+        Sources(command) => sources::run(command, &connect().await?, out).await,
+        Adopt(args) => sources::adopt(args, &connect().await?, out).await,
+        Preview(args) => preview::run(args, &connect().await?, out).await,
+        Approve(args) => approve::approve(args, &connect().await?, out).await,
+        Reject(args) => approve::reject(args, &connect().await?, out).await,
+        Coverage(args) => coverage::run(args, &connect().await?, out).await,
+        Notifications(command) => notifications::run(command, &connect().await?, out).await,
+        Rollout(rollouts::Command::Verify(args)) => certificate::verify(&args, out),
+        Rollout(command) => rollouts::run(command, &connect().await?, out).await,
+        Freeze(command) => freeze::run(command, &connect().await?, out).await,
+        Pin(command) => pin::run(command, &connect().await?, out).await,
+        Tokens(command) => tokens::run(command, &connect().await?, out).await,
+        Cluster(command) => cluster::run(command, connection, out).await,
+        Backup(backup::BackupArgs {
             command: Some(backup::Command::Verify { file, key }),
             ..
         }) => backup::verify(&file, &key, out).await,
-        Operator::Backup(args) => backup::run(args, connection, read_data_dir, out).await,
-        Operator::Audit(audit::Command::Check { files }) => audit::check::run(&files, out),
-        Operator::Audit(command) => {
-            audit::run(command, &Client::connect(connection).await?, out).await
-        }
+        Backup(args) => backup::run(args, connection, read_data_dir, out).await,
+        Audit(audit::Command::Check { files }) => audit::check::run(&files, out),
+        Audit(command) => audit::run(command, &connect().await?, out).await,
     }
 }

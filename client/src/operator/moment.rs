@@ -1,31 +1,30 @@
-//! Points in time and revisions, as people name them on the command line. Times without an offset are UTC.
+//! Parses times and revision numbers on the command line. Times without an offset are UTC.
 
 use std::time::{Duration, UNIX_EPOCH};
 
 use clap::Args;
 
-/// What is said about text that is no time.
-const NO_TIME: &str =
+const EXPECTED_TIME: &str =
     "expected a time of day (14:02, UTC), a date or a timestamp (2026-09-01T14:02:00Z)";
 const DAY_MS: u64 = 24 * 3_600_000;
 
-/// A moment by the calendar or by the clock of today.
+/// A timestamp, or a time of day that refers to today.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Point {
-    /// In ms since 1970.
+    /// Unix time in milliseconds.
     At(u64),
-    /// So many ms after the midnight with which today began, in the zone that is `offset_ms` ahead of UTC.
+    /// Milliseconds since midnight, in the time zone that is `offset_ms` ahead of UTC.
     Today { ms: u64, offset_ms: i64 },
 }
 
-/// A moment that is over, which may also be named by how long ago it was.
+/// A time in the past, given as a [`Point`] or as a duration before now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Moment {
     Ago(Duration),
     Point(Point),
 }
 
-/// When something that is set for a time ends.
+// The end of a freeze or pin.
 #[derive(Args, Clone, Copy, Debug)]
 #[group(required = true, multiple = false)]
 pub struct Ends {
@@ -37,27 +36,23 @@ pub struct Ends {
     lasts: Option<Duration>,
 }
 
-// === impl Ends ===
-
 impl Ends {
-    /// In ms since 1970, for what begins then.
-    pub fn at_ms(self, begins_ms: u64, now_ms: u64) -> u64 {
+    /// Unix time in milliseconds. `--for` counts from `begins_ms`.
+    pub fn at_ms(self, start_ms: u64, now_ms: u64) -> u64 {
         let lasts = self.lasts.map_or(0, millis);
         self.until
-            .map_or(begins_ms.saturating_add(lasts), |until| until.at_ms(now_ms))
+            .map_or(start_ms.saturating_add(lasts), |until| until.at_ms(now_ms))
     }
 }
 
-// === impl Point ===
-
 impl Point {
-    /// Reads `14:02`, `2026-09-01`, `2026-09-01T14:02Z`.
+    /// Accepts forms such as `14:02`, `2026-09-01` and `2026-09-01T14:02Z`.
     pub fn parse(text: &str) -> Result<Point, String> {
         if proto::duration::parse(text).is_ok() {
             return Err("expected a point in time, not a duration".to_owned());
         }
         let text = text.trim().to_ascii_uppercase();
-        let (local, offset_ms) = split_offset(&text).ok_or(NO_TIME)?;
+        let (local, offset_ms) = split_offset(&text).ok_or(EXPECTED_TIME)?;
         let complete = |start: &str| {
             ["", ":00", "T00:00:00"]
                 .iter()
@@ -67,10 +62,9 @@ impl Point {
             return Ok(Point::Today { ms, offset_ms });
         }
         let at = complete("").and_then(|ms| ms.checked_add_signed(-offset_ms));
-        at.map(Point::At).ok_or_else(|| NO_TIME.to_owned())
+        at.map(Point::At).ok_or_else(|| EXPECTED_TIME.to_owned())
     }
 
-    /// In ms since 1970.
     pub fn at_ms(self, now_ms: u64) -> u64 {
         match self {
             Point::At(at_ms) => at_ms,
@@ -81,22 +75,19 @@ impl Point {
     }
 }
 
-// === impl Moment ===
-
 impl Moment {
-    /// Reads what [`Point::parse`] reads, and `2h` for two hours ago.
+    /// Accepts the forms of [`Point::parse`], and durations such as `2h` for two hours ago.
     pub fn parse(text: &str) -> Result<Moment, String> {
         match proto::duration::parse(text) {
             Ok(ago) => Ok(Moment::Ago(ago)),
             Err(error @ proto::duration::Error::AmbiguousUnit) => Err(error.to_string()),
             Err(_) => match Point::parse(text) {
                 Ok(point) => Ok(Moment::Point(point)),
-                Err(_) => Err(format!("{NO_TIME}, or a duration (2h)")),
+                Err(_) => Err(format!("{EXPECTED_TIME}, or a duration (2h)")),
             },
         }
     }
 
-    /// In ms since 1970.
     pub fn at_ms(self, now_ms: u64) -> u64 {
         match self {
             Moment::Ago(ago) => now_ms.saturating_sub(millis(ago)),
@@ -105,12 +96,11 @@ impl Moment {
     }
 }
 
-/// A length of time in ms.
 pub fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// The number of a revision, written as `4` or as lists show it, `r4`.
+/// Parses a revision number, with or without the `r` that tables show: `4` or `r4`.
 pub fn revision(text: &str) -> Result<u64, String> {
     let number = text.strip_prefix('r').unwrap_or(text).parse();
     number.map_err(|_| "expected a revision number, such as 4 or r4".to_owned())
@@ -179,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_time_is_refused_with_what_would_be() {
+    fn invalid_time_is_refused_with_the_accepted_formats() {
         for text in [
             "yesterday",
             "25:00",

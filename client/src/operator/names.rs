@@ -1,17 +1,30 @@
-//! Asks for the names behind uids, so that people read host names. A name that is not found out is no failure.
+//! Looks up agent names by UID for display. This is best effort: if a lookup fails, the UID is shown.
 
 use futures::StreamExt;
 use proto::api;
 
-use crate::operator::client::Client;
+use crate::operator::client::{Agents, Client};
+use crate::output::Output;
 use crate::render::names::Names;
 
-/// Agents that are asked for; further ones are shown by their uids.
+/// Limits the requests for one screen. Further agents are shown by UID.
 const NAMES_MAX: usize = 100;
-/// Questions at a time.
-const AT_ONCE: usize = 16;
+const CONCURRENCY: usize = 16;
 
-/// Adds the names of these agents, as far as they are not known yet.
+/// Sends no request for JSON and YAML output, which show only UIDs.
+pub async fn lookup<'a>(
+    uids: impl IntoIterator<Item = &'a str>,
+    client: &Client,
+    out: Output,
+) -> Names {
+    let mut names = Names::default();
+    if !out.for_programs() {
+        learn(&mut names, uids, client).await;
+    }
+    names
+}
+
+/// Looks up the UIDs that are not in `names` yet.
 pub async fn learn<'a>(
     names: &mut Names,
     uids: impl IntoIterator<Item = &'a str>,
@@ -21,11 +34,11 @@ pub async fn learn<'a>(
     unknown.sort_unstable();
     unknown.dedup();
     unknown.truncate(NAMES_MAX);
-    let mut answers = futures::stream::iter(unknown)
+    let mut results = futures::stream::iter(unknown)
         .map(async |uid| (uid, name(uid, client).await))
-        .buffer_unordered(AT_ONCE);
-    while let Some((uid, name)) = answers.next().await {
-        // Also where there is none, so that it is not asked for again.
+        .buffer_unordered(CONCURRENCY);
+    while let Some((uid, name)) = results.next().await {
+        // A failed lookup is cached as an empty name, so that a watch does not repeat it.
         names.learn(uid.to_owned(), name.unwrap_or_default());
     }
 }
@@ -35,6 +48,6 @@ async fn name(uid: &str, client: &Client) -> Option<String> {
         uid: uid.to_owned(),
         ..api::GetAgentRequest::default()
     };
-    let answer = client.agents().get_agent(request).await.ok()?;
-    Some(answer.into_inner().agent?.name)
+    let response = client.service::<Agents>().get_agent(request).await.ok()?;
+    Some(response.into_inner().agent?.name)
 }

@@ -6,7 +6,7 @@ use clap::{ArgGroup, Args, Subcommand, ValueEnum};
 use proto::api::{self, EventType, WebhookDeliveryState, WebhookFormat};
 
 use crate::exit::{Code, Failure};
-use crate::operator::client::{Client, idempotency_key};
+use crate::operator::client::{Client, Notifications, idempotency_key};
 use crate::operator::files;
 use crate::output::{Output, talk};
 use crate::render::notifications as render;
@@ -98,12 +98,11 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
     match command {
         Command::Add(args) => add(args, client, out).await,
         Command::List => {
-            let list = client.call("list webhooks", async || {
-                client
-                    .notifications()
-                    .list_webhooks(api::ListWebhooksRequest {})
-                    .await
-            });
+            let list = client.call(
+                "list webhooks",
+                Notifications::list_webhooks,
+                &api::ListWebhooksRequest {},
+            );
             out.show(&list.await?, render::webhooks)
         }
         Command::Remove { name } => {
@@ -111,51 +110,38 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
                 name: name.clone(),
                 idempotency_key: idempotency_key(),
             };
-            let doing = format!("remove webhook {name}");
-            let removed = client.call(&doing, async || {
-                client.notifications().remove_webhook(request.clone()).await
-            });
+            let action = format!("remove webhook {name}");
+            let removed = client.call(&action, Notifications::remove_webhook, &request);
             out.show(&removed.await?, |_, _| format!("webhook {name} removed"))
         }
-        Command::Test { name } => {
-            let request = api::TestWebhookRequest { name: name.clone() };
-            let doing = format!("test webhook {name}");
-            let delivery = client
-                .call(&doing, async || {
-                    client.notifications().test_webhook(request.clone()).await
-                })
-                .await?;
-            let delivered = delivery.state() == WebhookDeliveryState::Delivered;
-            out.show(&delivery, |delivery, _| match delivered {
-                true => format!("delivered to {name}: HTTP {}", delivery.http_status),
-                false => String::new(),
-            })?;
-            match delivered {
-                true => Ok(()),
-                false => Err(Failure::new(
-                    Code::Failed,
-                    format!(
-                        "the test of webhook {name} failed: {}",
-                        clean(&delivery.error)
-                    ),
-                )),
-            }
-        }
+        Command::Test { name } => test(name, client, out).await,
         Command::Deliveries { name, limit } => {
             let request = api::ListDeliveriesRequest {
                 webhook: name.unwrap_or_default(),
                 page_size: limit,
                 page_token: String::new(),
             };
-            let list = client.call("list deliveries", async || {
-                client
-                    .notifications()
-                    .list_deliveries(request.clone())
-                    .await
-            });
+            let list = client.call("list deliveries", Notifications::list_deliveries, &request);
             out.show(&list.await?, render::deliveries)
         }
     }
+}
+
+async fn test(name: String, client: &Client, out: Output) -> Result<(), Failure> {
+    let request = api::TestWebhookRequest { name: name.clone() };
+    let action = format!("test webhook {name}");
+    let delivery = client
+        .call(&action, Notifications::test_webhook, &request)
+        .await?;
+    if delivery.state() == WebhookDeliveryState::Delivered {
+        return out.show(&delivery, |delivery, _| {
+            format!("delivered to {name}: HTTP {}", delivery.http_status)
+        });
+    }
+    out.show(&delivery, |_, _| String::new())?;
+    let error = clean(&delivery.error);
+    let message = format!("the test of webhook {name} failed: {error}");
+    Err(Failure::new(Code::Failed, message))
 }
 
 async fn add(args: AddArgs, client: &Client, out: Output) -> Result<(), Failure> {
@@ -178,11 +164,9 @@ async fn add(args: AddArgs, client: &Client, out: Output) -> Result<(), Failure>
         events: events.map(i32::from).collect(),
         idempotency_key: idempotency_key(),
     };
-    let doing = format!("add webhook {}", request.name);
+    let action = format!("add webhook {}", request.name);
     let added = client
-        .call(&doing, async || {
-            client.notifications().add_webhook(request.clone()).await
-        })
+        .call(&action, Notifications::add_webhook, &request)
         .await?;
     talk(format!(
         "webhook {0} added; its signing secret is shown only once. Try it with `muster notifications test {0}`",

@@ -1,10 +1,10 @@
-//! `muster pin`: agents held at a revision, for a time.
+//! `muster pin`: holds agents at a revision until the pin expires.
 
 use clap::{ArgGroup, Args, Subcommand};
 use proto::api;
 
 use crate::exit::Failure;
-use crate::operator::client::{Client, idempotency_key};
+use crate::operator::client::{Client, Governance, idempotency_key};
 use crate::operator::moment::{Ends, revision};
 use crate::operator::names;
 use crate::output::{Output, now_ms, warn_unreadable};
@@ -71,64 +71,44 @@ pub struct SetArgs {
     ends: Ends,
 }
 
-/// Runs one of them.
 pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), Failure> {
     match command {
         Command::Set(args) => {
             let request = request(args, now_ms())?;
-            let doing = format!("set pin {}", request.name);
-            let answer = client
-                .call(&doing, async || {
-                    client.governance().set_pin(request.clone()).await
-                })
-                .await?;
-            let known = known(&[&answer], client, out).await;
-            out.show_named(&answer, known, render::pin)
+            let action = format!("set pin {}", request.name);
+            let response = client.call(&action, Governance::set_pin, &request).await?;
+            let names = agent_names(std::slice::from_ref(&response), client, out).await;
+            out.show_named(&response, names, render::pin)
         }
         Command::Remove { name } => {
-            let doing = format!("remove pin {name}");
+            let action = format!("remove pin {name}");
             let request = api::RemovePinRequest {
                 name,
                 idempotency_key: idempotency_key(),
             };
-            let answer = client
-                .call(&doing, async || {
-                    client.governance().remove_pin(request.clone()).await
-                })
+            let response = client
+                .call(&action, Governance::remove_pin, &request)
                 .await?;
-            out.show(&answer, render::unpinned)
+            out.show(&response, render::unpinned)
         }
         Command::List { family } => {
             let request = api::ListPinsRequest {
                 family,
                 ..Default::default()
             };
-            let answer = client
-                .call("list pins", async || {
-                    client.governance().list_pins(request.clone()).await
-                })
+            let response = client
+                .call("list pins", Governance::list_pins, &request)
                 .await?;
-            warn_unreadable(
-                &answer
-                    .pins
-                    .iter()
-                    .flat_map(|pin| pin.unreadable.clone())
-                    .collect::<Vec<_>>(),
-            );
-            let pins: Vec<&api::Pin> = answer.pins.iter().collect();
-            let known = known(&pins, client, out).await;
-            out.show_named(&answer, known, render::pins)
+            warn_unreadable(response.pins.iter().flat_map(|pin| &pin.unreadable));
+            let names = agent_names(&response.pins, client, out).await;
+            out.show_named(&response, names, render::pins)
         }
     }
 }
 
-async fn known(pins: &[&api::Pin], client: &Client, out: Output) -> Names {
-    let mut known = Names::default();
-    if !out.for_programs() {
-        let agents = pins.iter().map(|pin| pin.agent.as_str());
-        names::learn(&mut known, agents.filter(|uid| !uid.is_empty()), client).await;
-    }
-    known
+async fn agent_names(pins: &[api::Pin], client: &Client, out: Output) -> Names {
+    let agents = pins.iter().map(|pin| pin.agent.as_str());
+    names::lookup(agents.filter(|uid| !uid.is_empty()), client, out).await
 }
 
 fn request(args: SetArgs, now_ms: u64) -> Result<api::SetPinRequest, Failure> {
@@ -179,9 +159,9 @@ mod tests {
             assert!(parsed(refused).is_none(), "{refused:?}");
         }
         let args = parsed(&["--agent", "web-7", "--for", "30d", "--revision", "r3"]).unwrap();
-        let asked = request(args, 1_000).unwrap();
-        assert_eq!((asked.agent.as_str(), asked.revision), ("web-7", 3));
-        assert_eq!(asked.until_ms, 1_000 + 30 * 24 * 3_600_000);
+        let sent = request(args, 1_000).unwrap();
+        assert_eq!((sent.agent.as_str(), sent.revision), ("web-7", 3));
+        assert_eq!(sent.until_ms, 1_000 + 30 * 24 * 3_600_000);
     }
 
     #[test]

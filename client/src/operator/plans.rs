@@ -1,11 +1,11 @@
-//! `muster plans`: how rollouts may go.
+//! `muster plans`: lists and deletes rollout plans, which define a rollout's waves and gates.
 
 use clap::Subcommand;
 use proto::api;
 
 use crate::exit::{Code, Failure};
-use crate::operator::client::{Client, idempotency_key};
-use crate::output::{Ending, Output, confirm};
+use crate::operator::client::{Client, Families, idempotency_key};
+use crate::output::{DeleteOptions, Output, confirm};
 use crate::render::text::clean;
 use crate::render::{applied, plans as render};
 
@@ -29,11 +29,10 @@ pub enum Command {
         /// Name of the plan
         plan: String,
         #[command(flatten)]
-        how: Ending,
+        options: DeleteOptions,
     },
 }
 
-/// Runs one of them.
 pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), Failure> {
     match command {
         Command::List => out.show(&list(client).await?, render::plans),
@@ -48,29 +47,27 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
         }
         Command::Delete {
             plan,
-            how: Ending { yes, reason },
+            options: DeleteOptions { yes, reason },
         } => {
             confirm(yes, &format!("Delete plan {}?", clean(&plan)))?;
-            let doing = format!("delete plan {plan}");
+            let action = format!("delete plan {plan}");
             let request = api::DeletePlanRequest {
                 name: plan,
                 reason,
                 idempotency_key: idempotency_key(),
             };
-            let answer = client
-                .call(&doing, async || {
-                    client.families().delete_plan(request.clone()).await
-                })
-                .await?;
-            out.show(&answer, applied::applied)
+            let call = client.call(&action, Families::delete_plan, &request);
+            out.show(&call.await?, applied::applied)
         }
     }
 }
 
 async fn list(client: &Client) -> Result<api::ListPlansResponse, Failure> {
     client
-        .call("list plans", async || {
-            client.families().list_plans(api::ListPlansRequest {}).await
-        })
+        .call(
+            "list plans",
+            Families::list_plans,
+            &api::ListPlansRequest {},
+        )
         .await
 }

@@ -1,15 +1,14 @@
-//! `muster preview`: what activating a revision would do. Changes nothing.
+//! `muster preview`: shows what a rollout of a revision would do, without changing any agent.
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 use proto::api;
 
+use crate::compat::is_error;
 use crate::exit::Failure;
-use crate::operator::client::Client;
+use crate::operator::client::{Client, Families};
 use crate::operator::moment::revision;
 use crate::operator::names;
-use crate::operator::start::Supersede;
-use crate::output::{Output, talk};
-use crate::render::names::Names;
+use crate::output::{Output, spinner, talk};
 use crate::render::preview as render;
 
 const EXAMPLES: &str = "\
@@ -48,25 +47,36 @@ pub struct PreviewArgs {
     pub full: bool,
 }
 
-/// Makes one and prints it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Supersede {
+    Restart,
+    Continue,
+}
+
+impl Supersede {
+    pub fn name(self) -> &'static str {
+        match self {
+            Supersede::Restart => "restart",
+            Supersede::Continue => "continue",
+        }
+    }
+}
+
 pub async fn run(args: PreviewArgs, client: &Client, out: Output) -> Result<(), Failure> {
     let request = api::PreviewRequest {
         family: args.family,
         revision: args.revision,
         plan: args.plan,
         back: args.back,
-        supersede: args.supersede.map_or("", Supersede::word).to_owned(),
+        supersede: args.supersede.map_or("", Supersede::name).to_owned(),
     };
-    let preview = make(&request, client).await?;
-    let mut known = Names::default();
-    if !out.for_programs() {
-        names::learn(&mut known, render::examples(&preview), client).await;
-    }
-    out.show_named(&preview, known, |preview, look| {
+    let preview = create(&request, client).await?;
+    let names = names::lookup(render::examples(&preview), client, out).await;
+    out.show_named(&preview, names, |preview, look| {
         render::preview(preview, args.full, look)
     })?;
-    let is_refused = preview.members == 0 || preview.findings.iter().any(|f| f.severity == "error");
-    if !out.for_programs() && !is_refused {
+    let can_start = preview.members > 0 && !preview.findings.iter().any(is_error);
+    if !out.for_programs() && can_start {
         let start = api::StartRolloutRequest {
             plan: request.plan,
             back: request.back,
@@ -74,27 +84,21 @@ pub async fn run(args: PreviewArgs, client: &Client, out: Output) -> Result<(), 
             ..Default::default()
         };
         talk(format_args!(
-            "to activate exactly this:\n  {}",
+            "to start this rollout:\n  {}",
             render::start_command(&preview, &start)
         ));
     }
     Ok(())
 }
 
-/// Makes a preview. It reads every matching agent, so a terminal shows that something happens.
-pub async fn make(
+/// Shows a spinner, because the server reads every matching agent, which can take seconds.
+pub async fn create(
     request: &api::PreviewRequest,
     client: &Client,
 ) -> Result<api::PreviewResponse, Failure> {
-    let spinner = indicatif::ProgressBar::new_spinner()
-        .with_message(format!("previewing {}", request.family));
-    spinner.enable_steady_tick(std::time::Duration::from_millis(100));
-    let doing = format!("preview family {}", request.family);
-    let answer = client
-        .call(&doing, async || {
-            client.families().preview(request.clone()).await
-        })
-        .await;
+    let spinner = spinner(&format!("previewing {}", request.family));
+    let action = format!("preview family {}", request.family);
+    let response = client.call(&action, Families::preview, request).await;
     spinner.finish_and_clear();
-    answer
+    response
 }

@@ -1,115 +1,17 @@
-//! `muster rollout`: start, watch and stop a change on its way.
+//! Reads and prints one rollout, for the commands that start, watch and control it.
 
 use std::time::Duration;
 
-use clap::{Args, Subcommand};
+use clap::Args;
 use proto::api;
 
 use crate::exit::Failure;
-use crate::operator::client::{Client, idempotency_key};
-use crate::operator::judge::{self, CheckArgs, ReviewArgs};
-use crate::operator::{certificate, names, start, watch};
-use crate::output::{Output, warn_unreadable};
-use crate::render::names::Names;
+use crate::operator::client::{Client, Rollouts};
+use crate::operator::names;
+use crate::output::Output;
 use crate::render::rollout as render;
 
-const WATCH_EXAMPLES: &str = "\
-On a terminal, the display updates in place. Otherwise each change prints one line (one object with
--o json). The command exits when the rollout ends or halts: with 0 if it completed, otherwise with
-7. Use --follow to keep watching after a halt.
-
-Examples:
-  muster rollout watch pii-redaction
-  muster rollout watch pii-redaction -o json | jq -c '.total'";
-
-#[derive(Subcommand)]
-pub enum Command {
-    /// Preview a revision and start rolling it out
-    #[command(after_help = start::EXAMPLES)]
-    Start(start::StartArgs),
-    /// Start a rollout that returns a family to an earlier revision
-    #[command(after_help = start::BACK_EXAMPLES)]
-    Back(start::BackArgs),
-    /// List rollouts, newest first
-    #[command(
-        visible_alias = "ls",
-        after_help = "Examples:\n  muster rollout list\n  muster rollout list --family pii-redaction --open\n  muster rollout list --unreviewed"
-    )]
-    List {
-        /// Only rollouts of this family
-        #[arg(long, default_value = "", hide_default_value = true)]
-        family: String,
-        /// Only rollouts that have not ended
-        #[arg(long)]
-        open: bool,
-        /// Only break-glass rollouts with a pending review
-        #[arg(long)]
-        unreviewed: bool,
-    },
-    /// Show one rollout: waves, counts, errors
-    #[command(
-        visible_alias = "status",
-        after_help = "Examples:\n  muster rollout get pii-redaction\n  muster rollout get pii-redaction -o json | jq .total"
-    )]
-    Get {
-        /// Rollout ID, or a family name for its active rollout (otherwise its newest)
-        rollout: String,
-    },
-    /// Follow a rollout until it ends
-    #[command(after_help = WATCH_EXAMPLES)]
-    Watch {
-        /// Rollout ID, or a family name for its active rollout (otherwise its newest)
-        rollout: String,
-        #[command(flatten)]
-        until: Until,
-    },
-    /// Pause a rollout; no new offers are sent until it is resumed
-    #[command(
-        after_help = "Example:\n  muster rollout pause pii-redaction --reason 'deploy freeze until Monday'"
-    )]
-    Pause(VerbArgs),
-    /// Resume a paused or halted rollout
-    #[command(
-        after_help = "Example:\n  muster rollout resume pii-redaction --reason 'the full disk on web-7 was the cause'"
-    )]
-    Resume(ProceedArgs),
-    /// Halt a rollout; the revision is offered to no more agents
-    #[command(after_help = "Example:\n  muster rollout halt pii-redaction --reason INC-4711")]
-    Halt(VerbArgs),
-    /// Roll back an open rollout; its agents get the config they would have without it
-    #[command(
-        after_help = "After a rollout has completed, `muster rollout back FAMILY REVISION` takes the family back to an\nearlier revision instead.\n\nExamples:\n  muster rollout rollback pii-redaction --reason INC-4711\n  muster rollout watch pii-redaction             # follow the rollback"
-    )]
-    Rollback(ProceedArgs),
-    /// Pass a manual approval check so that the rollout can continue
-    #[command(
-        after_help = "Examples:\n  muster rollout pass pii-redaction\n  muster rollout pass pii-redaction --check platform --reason 'dashboards look good'"
-    )]
-    Pass(CheckArgs),
-    /// Fail a manual approval check, which stops the rollout
-    #[command(
-        after_help = "Example:\n  muster rollout fail pii-redaction --reason 'cards in the logs of web-7'"
-    )]
-    Fail(CheckArgs),
-    /// Record the review of a rollout started with --break-glass
-    #[command(
-        after_help = "You cannot review a rollout that you started. `muster rollout list --unreviewed` lists pending reviews.\n\nExample:\n  muster rollout review 01JD... --note 'looked at the diff and the dashboards, fine'"
-    )]
-    Review(ReviewArgs),
-    /// Export the signed convergence certificate of a completed rollout
-    #[command(after_help = certificate::EXAMPLES)]
-    Certificate(certificate::CertificateArgs),
-    /// Verify a convergence certificate against a public key (offline)
-    #[command(after_help = certificate::VERIFY_EXAMPLES)]
-    Verify(certificate::VerifyArgs),
-    /// Print the public key that verifies certificates
-    #[command(
-        after_help = "Examples:\n  muster rollout signing-key > signing-key.pem\n  muster rollout signing-key --rotate"
-    )]
-    SigningKey(certificate::KeyArgs),
-}
-
-/// How long a watch lasts.
+// When a watch ends.
 #[derive(Args, Clone, Copy)]
 pub struct Until {
     /// Stop waiting and exit with 7 after this long, e.g. 90s or 2h; the rollout continues
@@ -120,145 +22,14 @@ pub struct Until {
     pub follow: bool,
 }
 
-#[derive(Args)]
-pub struct VerbArgs {
-    /// Rollout ID, or a family name for its active rollout (otherwise its newest)
-    rollout: String,
-    /// Reason to record in the audit log
-    #[arg(long, default_value = "", hide_default_value = true)]
-    reason: String,
-    /// Accepted for scripts; this command does not ask for confirmation
-    #[arg(short = 'y', long = "yes")]
-    _yes: bool,
-}
-
-#[derive(Args)]
-pub struct ProceedArgs {
-    #[command(flatten)]
-    verb: VerbArgs,
-    /// Proceed without these unavailable regions (admins only)
-    #[arg(
-        long,
-        value_name = "REGION",
-        value_delimiter = ',',
-        requires = "reason"
-    )]
-    without_region: Vec<String>,
-}
-
-impl From<VerbArgs> for ProceedArgs {
-    fn from(verb: VerbArgs) -> Self {
-        ProceedArgs {
-            verb,
-            without_region: vec![],
-        }
-    }
-}
-
-#[derive(Clone, Copy)]
-enum Verb {
-    Pause,
-    Resume,
-    Halt,
-    Rollback,
-}
-
-/// Runs one of them.
-pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), Failure> {
-    match command {
-        Command::Start(args) => start::run(args, client, out).await,
-        Command::Back(args) => start::back(args, client, out).await,
-        Command::List {
-            family,
-            open,
-            unreviewed,
-        } => {
-            let request = api::ListRolloutsRequest {
-                family,
-                open_only: open,
-                unreviewed,
-                ..Default::default()
-            };
-            let answer = client
-                .call("list rollouts", async || {
-                    client.rollouts().list_rollouts(request.clone()).await
-                })
-                .await?;
-            warn_unreadable(
-                &answer
-                    .rollouts
-                    .iter()
-                    .flat_map(|rollout| rollout.unreadable.clone())
-                    .collect::<Vec<_>>(),
-            );
-            out.show(&answer, |answer, look| match answer.rollouts.is_empty() {
-                true if unreviewed => "no rollouts have a pending review\n".to_owned(),
-                true if open => "no open rollouts; `muster rollout list` shows all\n".to_owned(),
-                _ => render::list(answer, look),
-            })
-        }
-        Command::Get { rollout } => show(&read(client, &rollout).await?, client, out).await,
-        Command::Watch { rollout, until } => {
-            watch::run(read(client, &rollout).await?, until, client, out).await
-        }
-        Command::Pause(args) => verb(Verb::Pause, args.into(), client, out).await,
-        Command::Resume(args) => verb(Verb::Resume, args, client, out).await,
-        Command::Halt(args) => verb(Verb::Halt, args.into(), client, out).await,
-        Command::Rollback(args) => verb(Verb::Rollback, args, client, out).await,
-        Command::Pass(args) => judge::answer(args, true, client, out).await,
-        Command::Fail(args) => judge::answer(args, false, client, out).await,
-        Command::Certificate(args) => certificate::export(args, client, out).await,
-        Command::Verify(args) => certificate::verify(&args, out),
-        Command::SigningKey(args) => certificate::signing_key(args, client, out).await,
-        Command::Review(args) => judge::review(args, client, out).await,
-    }
-}
-
-async fn verb(verb: Verb, args: ProceedArgs, client: &Client, out: Output) -> Result<(), Failure> {
-    let (without_regions, args) = (args.without_region, args.verb);
-    let id = read(client, &args.rollout).await?.id;
-    let request = api::RolloutVerb {
-        id,
-        reason: args.reason,
-        idempotency_key: idempotency_key(),
-        without_regions,
-    };
-    let name = match verb {
-        Verb::Pause => "pause",
-        Verb::Resume => "resume",
-        Verb::Halt => "halt",
-        Verb::Rollback => "roll back",
-    };
-    let doing = format!("{name} rollout {}", args.rollout);
-    let answer = client.call(&doing, async || {
-        let request = request.clone();
-        match verb {
-            Verb::Pause => client.rollouts().pause_rollout(request).await,
-            Verb::Resume => client.rollouts().resume_rollout(request).await,
-            Verb::Halt => client.rollouts().halt_rollout(request).await,
-            Verb::Rollback => client.rollouts().rollback_rollout(request).await,
-        }
-    });
-    show(&answer.await?, client, out).await
-}
-
-/// Prints it, its agents by their names.
 pub async fn show(rollout: &api::Rollout, client: &Client, out: Output) -> Result<(), Failure> {
-    let mut known = Names::default();
-    if !out.for_programs() {
-        names::learn(&mut known, render::examples(rollout), client).await;
-    }
-    out.show_named(rollout, known, render::detail)
+    let names = names::lookup(render::examples(rollout), client, out).await;
+    out.show_named(rollout, names, render::detail)
 }
 
-/// The rollout of this id, or the newest of this family.
-pub async fn read(client: &Client, rollout: &str) -> Result<api::Rollout, Failure> {
-    let request = api::GetRolloutRequest {
-        id: rollout.to_owned(),
-    };
-    client
-        .call(&format!("read rollout {rollout}"), async || {
-            client.rollouts().get_rollout(request.clone()).await
-        })
-        .await
+/// `id` may also be a family name, which selects its active or else its newest rollout.
+pub async fn read(client: &Client, id: &str) -> Result<api::Rollout, Failure> {
+    let request = api::GetRolloutRequest { id: id.to_owned() };
+    let action = format!("read rollout {id}");
+    client.call(&action, Rollouts::get_rollout, &request).await
 }

@@ -13,10 +13,10 @@ use crate::output::now_ms;
 
 /// An ID token with less time left is refreshed before it is used.
 const MARGIN: Duration = Duration::from_secs(60);
-/// Between attempts to refresh during a long command.
+/// Minimum time between refresh attempts during a long command.
 const PAUSE_MIN: Duration = Duration::from_secs(5);
 
-/// The file of one server's session.
+/// The path of the file that stores the sign-in for one server.
 #[derive(Clone)]
 pub struct Saved(PathBuf);
 
@@ -24,13 +24,13 @@ fn remaining(session: &Session) -> Duration {
     Duration::from_secs(session.expires_s().saturating_sub(now_ms() / 1000))
 }
 
-/// When a long command should next call [`Saved::current`].
+/// How long a long-running command should sleep before it calls [`Saved::current`] again.
 pub fn until_refresh(session: &Session) -> Duration {
     remaining(session).saturating_sub(MARGIN).max(PAUSE_MIN)
 }
 
 impl Saved {
-    /// None without a home directory. The name comes from the URL, so a token goes only to the server that it is for.
+    /// The file name is a hash of the URL, so a token is sent only to its own server. `None` without a home directory.
     pub fn of(server: &str) -> Option<Self> {
         let variable = |name| {
             let value = std::env::var_os(name).filter(|value| !value.is_empty());
@@ -54,7 +54,7 @@ impl Saved {
             .map_err(|error| self.failed("read", &error).hint("run `muster login` again"))
     }
 
-    /// The file has mode 0600.
+    /// Only the user can read the file (mode 0600), because it holds tokens.
     pub fn write(&self, session: &Session) -> Result<(), Failure> {
         let mut directory = std::fs::DirBuilder::new();
         let created = directory.recursive(true).mode(0o700);

@@ -1,10 +1,11 @@
-//! `muster sources` and `muster adopt`: which repositories own families and plans, and what they may do.
+//! `muster sources` and `muster adopt`. A source, such as a Git repository, owns families and plans, which then can
+//! be changed only through that source.
 
 use clap::{Args, Subcommand};
 use proto::api;
 
 use crate::exit::Failure;
-use crate::operator::client::{Client, idempotency_key};
+use crate::operator::client::{Client, Families, idempotency_key};
 use crate::output::{Output, confirm};
 use crate::render::text::clean;
 use crate::render::{applied, sources as render};
@@ -91,19 +92,15 @@ pub struct AdoptArgs {
     to_api: bool,
 }
 
-/// Runs one of them.
 pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), Failure> {
     match command {
         Command::List => {
-            let answer = client
-                .call("list sources", async || {
-                    client
-                        .families()
-                        .list_sources(api::ListSourcesRequest {})
-                        .await
-                })
-                .await?;
-            out.show(&answer, render::sources)
+            let call = client.call(
+                "list sources",
+                Families::list_sources,
+                &api::ListSourcesRequest {},
+            );
+            out.show(&call.await?, render::sources)
         }
         Command::Set(SetArgs {
             name,
@@ -112,7 +109,7 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
             by,
             by_anybody,
         }) => {
-            let doing = format!("set source {name}");
+            let action = format!("set source {name}");
             let request = api::SetSourceRequest {
                 name,
                 keep_plan: plan.is_none() && !drafts_only,
@@ -121,12 +118,8 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
                 anybody: by_anybody,
                 idempotency_key: idempotency_key(),
             };
-            let answer = client
-                .call(&doing, async || {
-                    client.families().set_source(request.clone()).await
-                })
-                .await?;
-            out.show(&answer, |answer, _| render::set(answer))
+            let call = client.call(&action, Families::set_source, &request);
+            out.show(&call.await?, |response, _| render::set(response))
         }
         Command::Delete(DeleteArgs { name, orphan, yes }) => {
             let question = match orphan {
@@ -137,34 +130,38 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
                 false => format!("Delete source {}?", clean(&name)),
             };
             confirm(yes, &question)?;
-            let doing = format!("delete source {name}");
+            let action = format!("delete source {name}");
             let request = api::DeleteSourceRequest {
                 name,
                 orphan,
                 idempotency_key: idempotency_key(),
             };
-            let answer = client
-                .call(&doing, async || {
-                    client.families().delete_source(request.clone()).await
-                })
+            let response = client
+                .call(&action, Families::delete_source, &request)
                 .await?;
-            out.show(&answer, applied::applied)
+            out.show(&response, |response, look| {
+                let released = format!("is no longer managed by {}", clean(&request.name));
+                applied::transferred(response, &released, look)
+            })
         }
     }
 }
 
-/// Hands families and plans over.
 pub async fn adopt(args: AdoptArgs, client: &Client, out: Output) -> Result<(), Failure> {
     let request = request(args)?;
-    let answer = client
-        .call("hand over", async || {
-            client.families().adopt(request.clone()).await
-        })
+    let response = client
+        .call("transfer ownership", Families::adopt, &request)
         .await?;
-    out.show(&answer, applied::applied)
+    let outcome = match request.source.as_str() {
+        "" => "is no longer managed by a source".to_owned(),
+        source => format!("is now managed by {}", clean(source)),
+    };
+    out.show(&response, |response, look| {
+        applied::transferred(response, &outcome, look)
+    })
 }
 
-/// Objects are named as `apply` prints them; what has no kind is a family.
+/// Objects are written as `kind/name`, as `apply` prints them. A bare name is a family.
 fn request(args: AdoptArgs) -> Result<api::AdoptRequest, Failure> {
     let mut request = api::AdoptRequest {
         source: args.source.unwrap_or_default(),
@@ -214,10 +211,10 @@ mod tests {
 
     #[test]
     fn objects_are_named_as_apply_prints_them() {
-        let asked = request(adopt("web family/pii plan/careful --source git").unwrap()).unwrap();
-        assert_eq!(asked.families, ["web", "pii"]);
+        let sent = request(adopt("web family/pii plan/careful --source git").unwrap()).unwrap();
+        assert_eq!(sent.families, ["web", "pii"]);
         assert_eq!(
-            (asked.plans, asked.source),
+            (sent.plans, sent.source),
             (vec!["careful".to_owned()], "git".to_owned())
         );
         assert_eq!(request(adopt("web --to-api").unwrap()).unwrap().source, "");
@@ -228,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn handing_over_says_what_and_to_whom() {
+    fn adopt_needs_objects_and_exactly_one_new_owner() {
         for refused in ["web", "--source git", "web --source git --to-api"] {
             assert!(adopt(refused).is_none(), "{refused}");
         }

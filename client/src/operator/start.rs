@@ -1,26 +1,29 @@
-//! `muster rollout start` and `muster rollout back`: always bound to a preview, the one that was named, or one that is
-//! made, printed and agreed to here.
+//! `muster rollout start` and `muster rollout back`.
+//!
+//! Every start names a preview, so that the server refuses it if the fleet has changed since. Without `--preview`, the
+//! command creates one, prints it and asks for confirmation.
 
 use std::time::Duration;
 
-use clap::{Args, ValueEnum};
-use proto::api;
+use clap::Args;
+use proto::api::{self, RolloutState};
 use tokio::time::Instant;
 
+use crate::compat::{is_error, rollout_state};
 use crate::exit::{Code, Failure};
-use crate::operator::client::{Client, idempotency_key};
+use crate::operator::client::{Client, Rollouts, idempotency_key};
 use crate::operator::moment::revision;
+use crate::operator::preview::Supersede;
 use crate::operator::rollout::{self, Until};
 use crate::operator::{names, preview, watch};
 use crate::output::{Output, can_ask, confirm, talk};
 use crate::render::text::{clean, plural};
 use crate::render::{preview as render_preview, rollout as render};
 
-/// How long the first picture waits for the lists of members.
-const PREPARATION: Duration = Duration::from_secs(5);
-const LOOK_AGAIN: Duration = Duration::from_millis(200);
+/// How long to wait for the server to list a new rollout's agents before printing it without them.
+const MEMBERS_TIMEOUT: Duration = Duration::from_secs(5);
+const POLL: Duration = Duration::from_millis(200);
 
-/// For `--help`.
 pub const EXAMPLES: &str = "\
 Without --preview, the command prints a new preview and prompts for confirmation; pass --yes when
 there is no terminal. It exits with 4 if the preview is stale. A rollout that exceeds the reach
@@ -38,7 +41,6 @@ Examples:
   muster rollout start pii-redaction --plan urgent --break-glass 'INC-4711: card numbers leak'
   muster rollout start pii-redaction --yes --wait --timeout 2h     # in a pipeline";
 
-/// For `--help`.
 pub const BACK_EXAMPLES: &str = "\
 Returns the whole family to a previously active revision, in waves like any other rollout. To undo a
 rollout that is still open, use `muster rollout rollback ROLLOUT` instead.
@@ -63,7 +65,7 @@ pub struct StartArgs {
     #[arg(long, value_name = "REASON", value_parser = reason)]
     break_glass: Option<String>,
     #[command(flatten)]
-    how: How,
+    options: StartOptions,
 }
 
 #[derive(Args)]
@@ -77,12 +79,11 @@ pub struct BackArgs {
     #[arg(long, default_value = "", hide_default_value = true)]
     plan: String,
     #[command(flatten)]
-    how: How,
+    options: StartOptions,
 }
 
-/// What one agrees to, and how long one waits.
 #[derive(Args)]
-struct How {
+struct StartOptions {
     /// Start from this saved preview, without a confirmation prompt
     #[arg(long, value_name = "ID")]
     preview: Option<String>,
@@ -113,81 +114,58 @@ struct How {
     until: Until,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Supersede {
-    Restart,
-    Continue,
-}
-
-/// Starts a rollout of a revision.
 pub async fn run(args: StartArgs, client: &Client, out: Output) -> Result<(), Failure> {
-    let StartArgs {
-        family,
-        plan,
-        revision,
-        break_glass,
-        how,
-    } = args;
     let request = api::StartRolloutRequest {
-        family: family.unwrap_or_default(),
-        revision,
-        plan,
-        break_glass: break_glass.unwrap_or_default(),
+        family: args.family.unwrap_or_default(),
+        revision: args.revision,
+        plan: args.plan,
+        break_glass: args.break_glass.unwrap_or_default(),
         ..Default::default()
     };
-    go(request, how, client, out).await
+    start(request, args.options, client, out).await
 }
 
-/// Starts the way back to an earlier revision.
 pub async fn back(args: BackArgs, client: &Client, out: Output) -> Result<(), Failure> {
-    let BackArgs {
-        family,
-        revision,
-        plan,
-        how,
-    } = args;
     let request = api::StartRolloutRequest {
-        family,
-        revision,
-        plan,
+        family: args.family,
+        revision: args.revision,
+        plan: args.plan,
         back: true,
         ..Default::default()
     };
-    go(request, how, client, out).await
+    start(request, args.options, client, out).await
 }
 
-async fn go(
+async fn start(
     mut request: api::StartRolloutRequest,
-    how: How,
+    options: StartOptions,
     client: &Client,
     out: Output,
 ) -> Result<(), Failure> {
-    request.reach = how.reach;
-    request.without_regions = how.without_region;
-    request.reason = how.reason.unwrap_or_default();
-    request.supersede = how.supersede.map_or("", Supersede::word).to_owned();
-    match how.preview {
+    request.reach = options.reach;
+    request.without_regions = options.without_region;
+    request.reason = options.reason.unwrap_or_default();
+    request.supersede = options.supersede.map_or("", Supersede::name).to_owned();
+    match options.preview {
         Some(id) => request.preview = id,
-        None => agree(&mut request, how.yes, client, out).await?,
+        None => confirm_preview(&mut request, options.yes, client, out).await?,
     }
     request.idempotency_key = idempotency_key();
-    let doing = match request.family.as_str() {
+    let action = match request.family.as_str() {
         "" => format!("start a rollout from preview {}", request.preview),
         family => format!("start a rollout of family {family}"),
     };
     let rollout = client
-        .call(&doing, async || {
-            client.rollouts().start_rollout(request.clone()).await
-        })
+        .call(&action, Rollouts::start_rollout, &request)
         .await?;
-    if how.wait {
+    if options.wait {
         talk(format_args!("rollout {} started", clean(&rollout.id)));
-        return watch::run(rollout, how.until, client, out).await;
+        return watch::run(rollout, options.until, client, out).await;
     }
     if out.for_programs() {
         out.show(&rollout, render::detail)?;
     } else {
-        out.show(&under_way(rollout.clone(), client).await, render::detail)?;
+        out.show(&with_members(rollout.clone(), client).await, render::detail)?;
     }
     talk(format_args!(
         "follow it: muster rollout watch {}",
@@ -196,22 +174,22 @@ async fn go(
     Ok(())
 }
 
-/// The rollout with its lists of members, which are made right after it was opened; as it is where that takes long.
-async fn under_way(mut rollout: api::Rollout, client: &Client) -> api::Rollout {
-    let patience = Instant::now() + PREPARATION;
-    while rollout.state == "planned" && Instant::now() < patience {
-        tokio::time::sleep(LOOK_AGAIN).await;
+/// Polls until the server has listed the rollout's agents, so that the printed counts are not all zero.
+async fn with_members(mut rollout: api::Rollout, client: &Client) -> api::Rollout {
+    let deadline = Instant::now() + MEMBERS_TIMEOUT;
+    while rollout_state(&rollout) == RolloutState::Planned && Instant::now() < deadline {
+        tokio::time::sleep(POLL).await;
         match rollout::read(client, &rollout.id).await {
             Ok(next) => rollout = next,
-            // It was started; whoever follows it sees the server's trouble.
+            // The rollout has started, so a failed poll must not fail the command.
             Err(_) => break,
         }
     }
     rollout
 }
 
-/// Makes a preview of what is to be started, shows it, has it agreed to, and binds the start to it.
-async fn agree(
+/// Creates and prints a preview, asks for confirmation, and puts the preview's ID in `request`.
+async fn confirm_preview(
     request: &mut api::StartRolloutRequest,
     yes: bool,
     client: &Client,
@@ -223,18 +201,18 @@ async fn agree(
         )
         .hint("pass --yes, or --preview ID with a preview that you have reviewed"));
     }
-    let asked = api::PreviewRequest {
+    let preview = api::PreviewRequest {
         family: request.family.clone(),
         revision: request.revision,
         plan: request.plan.clone(),
         back: request.back,
         supersede: request.supersede.clone(),
     };
-    let preview = preview::make(&asked, client).await?;
-    let mut look = out.look_of_talk();
+    let preview = preview::create(&preview, client).await?;
+    let mut look = out.stderr_style();
     names::learn(&mut look.names, render_preview::examples(&preview), client).await;
     talk(render_preview::preview(&preview, false, &look));
-    within_reach(&preview, request)?;
+    check_reach(&preview, request)?;
     confirm(yes, &question(&preview, request.back))?;
     request.preview = preview.id;
     request.revision = preview.revision;
@@ -245,19 +223,19 @@ fn question(preview: &api::PreviewResponse, back: bool) -> String {
     let (family, revision) = (clean(&preview.family), preview.revision);
     let members = plural(preview.members, "agent");
     match back {
-        true => format!("Take {members} of {family} back to r{revision}?"),
+        true => format!("Return {members} of {family} to r{revision}?"),
         false => format!("Start the rollout of {family} r{revision} to {members}?"),
     }
 }
 
-/// What the server would refuse is said here with the command that would do.
-fn within_reach(
+/// A rollout to very many agents, or to another family's, needs `--reach`. Fails with the full command if it is missing.
+fn check_reach(
     preview: &api::PreviewResponse,
     request: &api::StartRolloutRequest,
 ) -> Result<(), Failure> {
-    // One that has mistakes cannot start, however far it reaches: the server names them.
-    let has_mistakes = preview.findings.iter().any(|f| f.severity == "error");
-    if !render_preview::needs_reach(preview) || request.reach != 0 || has_mistakes {
+    // A revision with errors cannot start at all. Let the server report those instead.
+    let has_errors = preview.findings.iter().any(is_error);
+    if !render_preview::needs_reach(preview) || request.reach != 0 || has_errors {
         return Ok(());
     }
     let why = if preview.takeovers.is_empty() {
@@ -267,33 +245,21 @@ fn within_reach(
         )
     } else {
         let taken: Vec<String> = preview.takeovers.iter().map(|line| clean(line)).collect();
-        format!("of them {}", taken.join(", "))
+        format!("and take over {}", taken.join(", "))
     };
     let what = format!(
         "the rollout of {} would reach {}, {why}",
         clean(&preview.family),
         plural(preview.members, "agent")
     );
-    let again = render_preview::start_command(preview, request);
-    Err(Failure::new(Code::Conflict, what).hint(format!("to confirm, run:\n{again}")))
+    let command = render_preview::start_command(preview, request);
+    Err(Failure::new(Code::Conflict, what).hint(format!("to confirm, run:\n{command}")))
 }
 
-/// A reason that says something.
 fn reason(text: &str) -> Result<String, String> {
     match text.trim() {
         "" => Err("a reason is required for the later review".to_owned()),
         text => Ok(text.to_owned()),
-    }
-}
-
-// === impl Supersede ===
-
-impl Supersede {
-    pub fn word(self) -> &'static str {
-        match self {
-            Supersede::Restart => "restart",
-            Supersede::Continue => "continue",
-        }
     }
 }
 
@@ -311,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn far_reach_is_a_conflict_that_names_the_command_to_give() {
+    fn exceeding_the_reach_limit_suggests_the_full_command() {
         let preview = api::PreviewResponse {
             id: "p1".into(),
             family: "f".into(),
@@ -320,12 +286,12 @@ mod tests {
             reach_limit: 100,
             ..Default::default()
         };
-        let failure = within_reach(&preview, &request("careful", 0)).unwrap_err();
+        let failure = check_reach(&preview, &request("careful", 0)).unwrap_err();
         assert_eq!(failure.code(), Code::Conflict);
         assert!(failure.to_string().contains(
             "muster rollout start f --revision 4 --plan careful --preview p1 --reach 9447"
         ));
-        assert!(within_reach(&preview, &request("careful", 9447)).is_ok());
+        assert!(check_reach(&preview, &request("careful", 9447)).is_ok());
     }
 
     #[test]
@@ -336,30 +302,30 @@ mod tests {
             takeovers: vec!["1 agent from family web".into()],
             ..Default::default()
         };
-        let failure = within_reach(&preview, &request("", 0)).unwrap_err();
+        let failure = check_reach(&preview, &request("", 0)).unwrap_err();
         assert!(
             failure
                 .to_string()
-                .contains("would reach 3 agents, of them 1 agent from family web"),
+                .contains("would reach 3 agents, and take over 1 agent from family web"),
             "{failure}"
         );
     }
 
     #[test]
-    fn glass_is_not_broken_without_a_reason() {
+    fn break_glass_needs_a_reason() {
         assert!(reason("  ").is_err());
         assert_eq!(reason(" INC-4711 ").as_deref(), Ok("INC-4711"));
     }
 
     #[test]
-    fn question_tells_a_way_back_from_a_way_forward() {
+    fn prompt_differs_for_a_return_to_an_earlier_revision() {
         let preview = api::PreviewResponse {
             family: "pii".into(),
             revision: 3,
             members: 2,
             ..Default::default()
         };
-        assert_eq!(question(&preview, true), "Take 2 agents of pii back to r3?");
+        assert_eq!(question(&preview, true), "Return 2 agents of pii to r3?");
         assert_eq!(
             question(&preview, false),
             "Start the rollout of pii r3 to 2 agents?"

@@ -1,8 +1,7 @@
-//! `muster supervisor-config`: a config of the OpAMP Supervisor that is right for its version. Needs no server.
+//! `muster supervisor-config`: generates a config for one version of the OpAMP Supervisor. It needs no server.
 //!
-//! The Supervisor refuses keys it does not know, and the key that makes it report config status changed its meaning:
-//! needed up to 0.160, without effect in 0.161 and 0.162, fatal from 0.163. So only keys that the version knows are
-//! written, and that one where it must be.
+//! The version matters because the Supervisor refuses unknown keys. For example, `reports_remote_config` is required up
+//! to 0.160, ignored in 0.161 and 0.162, and fatal from 0.163.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -18,7 +17,7 @@ use proto::telemetry::{
 /// Last version that needs `reports_remote_config`.
 const LAST_WITH_STATUS_KEY: (u64, u64) = (0, 160);
 
-/// First version that can go back by itself.
+/// First version that supports `automatic_config_rollback`.
 const FIRST_WITH_ROLLBACK: (u64, u64) = (0, 157);
 
 #[derive(Args)]
@@ -87,14 +86,12 @@ pub struct SupervisorArgs {
     pub no_automatic_rollback: bool,
 }
 
-/// A release of the Supervisor, as far as its config depends on it.
+/// A Supervisor version. The patch number never affects the config.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Release {
     major: u64,
     minor: u64,
 }
-
-// === impl Release ===
 
 impl FromStr for Release {
     type Err = String;
@@ -118,7 +115,7 @@ impl fmt::Display for Release {
     }
 }
 
-/// What a collector of the Supervisor's own release cannot do.
+/// Warns if a collector of the same version as the Supervisor is too old to send Muster its own metrics.
 pub fn warning(args: &SupervisorArgs) -> Option<String> {
     let (major, minor) = FIRST_RELEASE;
     (args.release < Release { major, minor }).then(|| {
@@ -126,10 +123,10 @@ pub fn warning(args: &SupervisorArgs) -> Option<String> {
     })
 }
 
-/// The config, with the reasons beside the keys.
+/// Builds the YAML as text, so that it can have comments.
 pub fn config(args: &SupervisorArgs) -> String {
     let mut text = format!(
-        "# OpAMP Supervisor {}, managed by Muster. Other versions may want another file:\n\
+        "# OpAMP Supervisor {}, managed by Muster. For another version, generate a new file:\n\
          # muster supervisor-config --version V\n\
          server:\n  \
            # http(s) polls every 30 s, ws(s) keeps a connection.\n  \
@@ -166,7 +163,7 @@ pub fn config(args: &SupervisorArgs) -> String {
     text += &capabilities(args.release);
     text += &format!(
         "\nstorage:\n  \
-           # Holds the agent's uid. A copied disk makes two agents of one uid: leave this out of images.\n  \
+           # Holds the agent's UID. Leave it out of machine images, or their agents will share one UID.\n  \
            directory: {}\n",
         quoted(&args.storage)
     );
@@ -220,7 +217,7 @@ fn agent(args: &SupervisorArgs) -> String {
     text
 }
 
-/// The OTLP URL beside an OpAMP URL. None if that has no scheme, as when it is a reference to a variable.
+/// Derives the OTLP metrics URL from the OpAMP URL. `None` if that has no scheme, such as `${env:OPAMP_URL}`.
 fn metrics_endpoint(opamp: &str) -> Option<String> {
     let (scheme, rest) = opamp.split_once("://")?;
     let scheme = match scheme.to_ascii_lowercase().as_str() {
@@ -278,12 +275,12 @@ fn capabilities(release: Release) -> String {
            reports_available_components: true\n  \
            # muster agents restart\n  \
            accepts_restart_command: true\n  \
-           # Settings offered by a server replace headers and TLS of the connection: off.\n  \
+           # Off, because the server's settings would replace this connection's headers and TLS.\n  \
            accepts_opamp_connection_settings: false\n"
     )
 }
 
-/// A JSON string is a YAML string.
+/// Quotes a YAML scalar. Every JSON string is valid YAML.
 fn quoted(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }
@@ -344,22 +341,22 @@ mod tests {
     }
 
     #[test]
-    fn a_supervisor_that_can_goes_back_by_itself() {
-        for (release, there) in [("0.149", false), ("0.157", true), ("0.165.1", true)] {
+    fn automatic_rollback_is_enabled_where_supported() {
+        for (release, expected) in [("0.149", false), ("0.157", true), ("0.165.1", true)] {
             let agent = &parsed(release)["agent"];
-            let goes_back = agent.get("automatic_config_rollback") == Some(&Value::from(true));
-            assert_eq!(goes_back, there, "{release}");
+            let rolls_back = agent.get("automatic_config_rollback") == Some(&Value::from(true));
+            assert_eq!(rolls_back, expected, "{release}");
             assert_eq!(
                 agent.get("collector_crash_log_snippet_kib").is_some(),
-                there,
+                expected,
                 "{release}"
             );
         }
     }
 
     #[test]
-    fn status_key_is_there_as_long_as_it_is_needed_and_not_when_it_is_fatal() {
-        for (release, there) in [
+    fn status_key_is_set_only_for_versions_that_need_it() {
+        for (release, expected) in [
             ("0.158", true),
             ("0.160", true),
             ("0.161", false),
@@ -370,7 +367,7 @@ mod tests {
             let capabilities = &parsed(release)["capabilities"];
             assert_eq!(
                 capabilities.get("reports_remote_config").is_some(),
-                there,
+                expected,
                 "{release}"
             );
             assert_eq!(capabilities["accepts_remote_config"], true, "{release}");
@@ -387,7 +384,7 @@ mod tests {
     }
 
     #[test]
-    fn options_stand_where_the_supervisor_reads_them() {
+    fn options_map_to_the_supervisors_keys() {
         let config = parsed("0.165");
         assert_eq!(config["server"]["endpoint"], "wss://muster:4320/v1/opamp");
         assert_eq!(

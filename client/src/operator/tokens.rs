@@ -1,15 +1,16 @@
-//! `muster tokens`: what agents enrol with and operators speak with.
+//! `muster tokens`: manages the tokens that authenticate agents and operators.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use clap::{Subcommand, ValueEnum};
+use clap::{Args, Subcommand, ValueEnum};
 use proto::api;
 
 use crate::exit::{Code, Failure};
-use crate::operator::client::{Client, idempotency_key};
+use crate::operator::client::{Admin, Client, idempotency_key};
 use crate::output::{Output, talk};
 use crate::render::admin as render;
+use crate::render::text::timestamp;
 
 const CREATE_EXAMPLES: &str = "\
 Only the secret is printed to stdout. The server stores its hash and cannot show it again.
@@ -24,25 +25,7 @@ Examples:
 pub enum Command {
     /// Create a token and print its secret, which is shown only once
     #[command(after_help = CREATE_EXAMPLES)]
-    Create {
-        /// Name of the token
-        name: String,
-        /// Whether the token authenticates agents or an operator, or is traded for agent credentials by `muster enroll`
-        #[arg(long, value_enum, default_value_t = Kind::Agent)]
-        kind: Kind,
-        /// Label to set on every agent that enrols with this token (repeatable)
-        #[arg(long = "label", value_name = "KEY=VALUE", value_parser = key_value)]
-        labels: Vec<(String, String)>,
-        /// Validity period, e.g. 12h or 90d [default: no expiry]
-        #[arg(long, value_name = "DURATION", value_parser = proto::duration::parse)]
-        expires_in: Option<Duration>,
-        /// Role of an operator token (required with --kind operator)
-        #[arg(long, value_enum, required_if_eq("kind", "operator"))]
-        role: Option<Role>,
-        /// Limit the role to this team's families and agents
-        #[arg(long, requires = "role", value_name = "TEAM")]
-        team: Option<String>,
-    },
+    Create(CreateArgs),
     /// List tokens, without their secrets
     #[command(visible_alias = "ls", after_help = "Example:\n  muster tokens list")]
     List,
@@ -80,6 +63,27 @@ pub enum Command {
     },
 }
 
+#[derive(Args)]
+pub struct CreateArgs {
+    /// Name of the token
+    name: String,
+    /// Whether the token authenticates agents or an operator, or is traded for agent credentials by `muster enroll`
+    #[arg(long, value_enum, default_value_t = Kind::Agent)]
+    kind: Kind,
+    /// Label to set on every agent that enrols with this token (repeatable)
+    #[arg(long = "label", value_name = "KEY=VALUE", value_parser = key_value)]
+    labels: Vec<(String, String)>,
+    /// Validity period, e.g. 12h or 90d [default: no expiry]
+    #[arg(long, value_name = "DURATION", value_parser = proto::duration::parse)]
+    expires_in: Option<Duration>,
+    /// Role of an operator token (required with --kind operator)
+    #[arg(long, value_enum, required_if_eq("kind", "operator"))]
+    role: Option<Role>,
+    /// Limit the role to this team's families and agents
+    #[arg(long, requires = "role", value_name = "TEAM")]
+    team: Option<String>,
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Kind {
     Agent,
@@ -96,112 +100,92 @@ pub enum Role {
     Admin,
 }
 
-/// Runs one of them.
 pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), Failure> {
     match command {
-        Command::Create {
-            name,
-            kind,
-            labels,
-            expires_in,
-            role,
-            team,
-        } => {
-            let mut request = request(name, kind, labels, expires_in, role)?;
-            if let Some(team) = &team {
-                request.team_role = format!("{}@{team}", std::mem::take(&mut request.role));
-            }
-            let doing = format!("create token {}", request.name);
-            let answer = client
-                .call(&doing, async || {
-                    client.admin().create_token(request.clone()).await
-                })
-                .await?;
-            if team.is_some() && answer.token.as_ref().is_none_or(|it| it.team.is_empty()) {
-                let name = &request.name;
-                let what = format!(
-                    "the server is too old for teams, and created {name} as a viewer of the fleet"
-                );
-                let hint = format!(
-                    "its secret is not shown; run `muster tokens revoke {name}` and finish the upgrade"
-                );
-                return Err(Failure::new(Code::Failed, what).hint(hint));
-            }
-            talk(format_args!(
-                "token {} created; its secret is not shown again",
-                request.name
-            ));
-            if let Some(token) = answer.token.as_ref().filter(|token| token.expires_ms > 0) {
-                talk(format_args!(
-                    "it expires at {}",
-                    crate::render::text::timestamp(token.expires_ms)
-                ));
-            }
-            out.show(&answer, |answer, _| answer.secret.clone())
-        }
+        Command::Create(args) => create(args, client, out).await,
         Command::List => {
-            let answer = client
-                .call("list tokens", async || {
-                    client
-                        .admin()
-                        .list_tokens(api::ListTokensRequest::default())
-                        .await
-                })
-                .await?;
-            out.show(&answer, render::tokens)
+            let request = api::ListTokensRequest::default();
+            let call = client.call("list tokens", Admin::list_tokens, &request);
+            out.show(&call.await?, render::tokens)
         }
         Command::Rotate {
             name,
             overlap,
             expires_in,
         } => {
-            let doing = format!("rotate token {name}");
+            let action = format!("rotate token {name}");
             let request = api::RotateTokenRequest {
                 name,
                 overlap_s: Some(overlap.as_secs()),
                 expires_in_s: expires_in.map_or(0, |expires| expires.as_secs().max(1)),
                 idempotency_key: idempotency_key(),
             };
-            let answer = client
-                .call(&doing, async || {
-                    client.admin().rotate_token(request.clone()).await
-                })
-                .await?;
-            if let Some(token) = &answer.token {
+            let response = client.call(&action, Admin::rotate_token, &request).await?;
+            if let Some(token) = &response.token {
                 talk(render::rotated(token));
             }
-            out.show(&answer, |answer, _| answer.secret.clone())
+            out.show(&response, |response, _| response.secret.clone())
         }
         Command::RevokeCredential { credential, agent } => {
             let request = api::RevokeCredentialRequest {
                 agent: agent.unwrap_or_default(),
                 credential: credential.unwrap_or_default(),
             };
-            let revoke = async || client.admin().revoke_credential(request.clone()).await;
-            let answer = client.call("revoke the credential", revoke).await?;
-            out.show(&answer, |answer, _| {
-                format!("credential {} revoked", answer.credential)
+            let call = client.call("revoke the credential", Admin::revoke_credential, &request);
+            out.show(&call.await?, |response, _| {
+                format!("credential {} revoked", response.credential)
             })
         }
-        Command::Revoke { name } => {
-            let doing = format!("revoke token {name}");
-            let request = api::RevokeTokenRequest {
-                name,
-                idempotency_key: idempotency_key(),
-            };
-            let answer = client
-                .call(&doing, async || {
-                    client.admin().revoke_token(request.clone()).await
-                })
-                .await?;
-            if answer.last_admin {
-                talk(
-                    "warning: no valid admin token remains; restart the server, or every node, with --require-tokens to write a new one to admin.token in the data directory",
-                );
-            }
-            out.show(&answer, |token, _| format!("token {} revoked", token.name))
-        }
+        Command::Revoke { name } => revoke(name, client, out).await,
     }
+}
+
+async fn create(args: CreateArgs, client: &Client, out: Output) -> Result<(), Failure> {
+    let mut request = request(
+        args.name,
+        args.kind,
+        args.labels,
+        args.expires_in,
+        args.role,
+    )?;
+    if let Some(team) = &args.team {
+        request.team_role = format!("{}@{team}", std::mem::take(&mut request.role));
+    }
+    let name = &request.name;
+    let action = format!("create token {name}");
+    let response = client.call(&action, Admin::create_token, &request).await?;
+    if args.team.is_some() && response.token.as_ref().is_none_or(|it| it.team.is_empty()) {
+        let message =
+            format!("the server is too old for teams, and created {name} as a viewer of the fleet");
+        let hint = format!(
+            "its secret is not shown; run `muster tokens revoke {name}` and finish the upgrade"
+        );
+        return Err(Failure::new(Code::Failed, message).hint(hint));
+    }
+    talk(format_args!(
+        "token {name} created; its secret is not shown again"
+    ));
+    if let Some(token) = response.token.as_ref().filter(|token| token.expires_ms > 0) {
+        talk(format!("it expires at {}", timestamp(token.expires_ms)));
+    }
+    out.show(&response, |response, _| response.secret.clone())
+}
+
+async fn revoke(name: String, client: &Client, out: Output) -> Result<(), Failure> {
+    let action = format!("revoke token {name}");
+    let request = api::RevokeTokenRequest {
+        name,
+        idempotency_key: idempotency_key(),
+    };
+    let response = client.call(&action, Admin::revoke_token, &request).await?;
+    if response.last_admin {
+        talk(
+            "warning: no valid admin token remains; restart the server, or every node, with --require-tokens to write a new one to admin.token in the data directory",
+        );
+    }
+    out.show(&response, |token, _| {
+        format!("token {} revoked", token.name)
+    })
 }
 
 fn request(
@@ -221,17 +205,17 @@ fn request(
     }
     Ok(api::CreateTokenRequest {
         name,
-        kind: word(kind),
+        kind: value_name(kind),
         labels: BTreeMap::from_iter(labels),
-        // Zero means for ever, so the shortest life is a second.
+        // Zero means no expiry, so shorter durations are rounded up to one second.
         expires_in_s: expires_in.map_or(0, |expires| expires.as_secs().max(1)),
         idempotency_key: idempotency_key(),
-        role: role.map(word).unwrap_or_default(),
+        role: role.map(value_name).unwrap_or_default(),
         team_role: String::new(),
     })
 }
 
-fn word(value: impl ValueEnum) -> String {
+fn value_name(value: impl ValueEnum) -> String {
     value
         .to_possible_value()
         .map(|value| value.get_name().to_owned())
@@ -250,7 +234,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn agent_token_carries_its_labels_and_life() {
+    fn agent_token_carries_its_labels_and_expiry() {
         let labels = vec![key_value("env=prod").unwrap()];
         let request = request(
             "t".into(),

@@ -1,4 +1,4 @@
-//! Why there is no answer, or not the one that was hoped for, and the way out of it.
+//! Turns connection and RPC errors into messages that name the likely cause and the fix.
 
 use tonic::Status;
 
@@ -6,8 +6,8 @@ use crate::exit::{Code, Failure};
 use crate::operator::address::causes;
 use crate::render::text::{clean, clean_patch, plural};
 
-/// What the causes of a failed connection say, what that means, and what to do about it.
-const EXPLAINED: [(&str, &str, &str); 9] = [
+/// Known connection errors: a substring of the error, its explanation, and the fix.
+const KNOWN_ERRORS: [(&str, &str, &str); 9] = [
     (
         "Connection refused",
         "no server is listening",
@@ -58,15 +58,14 @@ const EXPLAINED: [(&str, &str, &str); 9] = [
 /// The smallest header limit that is common in proxies. A shorter token is not the cause of a failure.
 const LARGE_TOKEN_BYTES: usize = 8 << 10;
 
-/// How a patch begins.
+/// Line prefixes that start a patch in an error message.
 const PATCH: [&str; 2] = ["--- ", "diff --git "];
 
-/// No connection.
 pub fn unreachable(server: &str, error: &dyn std::error::Error) -> Failure {
     let causes = clean(&causes(error));
-    let explained = EXPLAINED.iter().find(|(mark, ..)| causes.contains(mark));
-    let (why, way_out) = match explained {
-        Some((_, why, way_out)) => (format!("{why} ({causes})"), *way_out),
+    let explained = KNOWN_ERRORS.iter().find(|(mark, ..)| causes.contains(mark));
+    let (why, fix) = match explained {
+        Some((_, why, fix)) => (format!("{why} ({causes})"), *fix),
         None => (
             causes,
             "check that `muster serve` is running there, or set another address with --server or MUSTER_SERVER",
@@ -76,35 +75,34 @@ pub fn unreachable(server: &str, error: &dyn std::error::Error) -> Failure {
         Code::Unreachable,
         format!("cannot reach the server at {server}: {why}"),
     )
-    .hint(way_out)
+    .hint(fix)
 }
 
-/// What `server` answered, or that the connection broke, while this client tried to `doing`. `with_token`: a token was
-/// sent with the call.
-pub fn refused(doing: &str, status: &Status, server: &str, with_token: bool) -> Failure {
+/// Explains a failed RPC. `with_token` says whether the request carried a token.
+pub fn refused(action: &str, status: &Status, server: &str, with_token: bool) -> Failure {
     if let Some(source) = std::error::Error::source(status) {
-        return broken(doing, source, server);
+        return connection_lost(action, source, server);
     }
     if let Some(http @ 502..=504) = http_status(status) {
         return Failure::new(
             Code::Unreachable,
-            format!("cannot {doing}: the server at {server} is unavailable (HTTP {http})"),
+            format!("cannot {action}: the server at {server} is unavailable (HTTP {http})"),
         )
         .hint("check that Muster is running and that the proxy or load balancer can reach it");
     }
-    if is_foreign(status) {
+    if is_not_grpc(status) {
         return Failure::new(
             Code::Unreachable,
-            format!("cannot {doing}: the service at {server} is not Muster's operator API"),
+            format!("cannot {action}: the service at {server} is not Muster's operator API"),
         )
         .hint(
             "use the server's --api-listen address, by default port 4321: --server URL or MUSTER_SERVER",
         );
     }
     if status.message().lines().count() > 1 {
-        return at_length(doing, status);
+        return multiline(action, status);
     }
-    let failure = Failure::from_status(doing, status);
+    let failure = Failure::from_status(action, status);
     match status.code() {
         tonic::Code::Unauthenticated if with_token => failure.hint(
             "the token is unknown, expired, revoked, or an agent token; an admin can create a new one:\nmuster \
@@ -122,10 +120,10 @@ pub fn refused(doing: &str, status: &Status, server: &str, with_token: bool) -> 
     }
 }
 
-/// The failure of a request whose headers were too large, if it was one. `token_bytes` is the size of its token.
-pub fn oversized(doing: &str, status: &Status, token_bytes: usize) -> Option<Failure> {
+/// Returns `None` unless the request seems to have failed because its token made the headers too large.
+pub fn oversized(action: &str, status: &Status, token_bytes: usize) -> Option<Failure> {
     let http = http_status(status);
-    // Far beyond its limit, an HTTP/2 server closes the connection instead of responding. Proxies also send 400.
+    // If headers far exceed its limit, an HTTP/2 server resets the connection instead of sending 431. Some proxies send 400.
     let is_reset = std::error::Error::source(status).is_some()
         && matches!(
             status.code(),
@@ -138,16 +136,15 @@ pub fn oversized(doing: &str, status: &Status, token_bytes: usize) -> Option<Fai
     } else {
         return None;
     };
-    let what = format!("cannot {doing}: {why}; its token has {token_bytes} bytes");
+    let what = format!("cannot {action}: {why}; its token has {token_bytes} bytes");
     Some(Failure::new(Code::Unreachable, what).hint(
         "have the provider put fewer groups in the token, or raise the server's limit, such as with\n\
          --limit header_bytes=64KiB, and that of any proxy in front of it",
     ))
 }
 
-/// An answer of several lines: reasons, one a line, and behind them perhaps a patch, which is given as it is, so that
-/// it can be applied.
-fn at_length(doing: &str, status: &Status) -> Failure {
+/// Formats a status with one reason per line. A trailing patch is kept unindented, so that `git apply` accepts it.
+fn multiline(action: &str, status: &Status) -> Failure {
     let message = status.message();
     let starts = |line: &&str| PATCH.iter().any(|mark| line.starts_with(mark));
     let reasons: Vec<&str> = message.lines().take_while(|line| !starts(line)).collect();
@@ -158,28 +155,28 @@ fn at_length(doing: &str, status: &Status) -> Failure {
         .filter(|line| !line.is_empty())
         .collect();
     let failure = match reasons.as_slice() {
-        [one] => Failure::new(status.code().into(), format!("cannot {doing}: {one}")),
+        [one] => Failure::new(status.code().into(), format!("cannot {action}: {one}")),
         several => {
             let noun = match status.code() {
-                tonic::Code::InvalidArgument => "mistake",
+                tonic::Code::InvalidArgument => "error",
                 _ => "reason",
             };
             let number = plural(several.len() as u64, noun);
-            Failure::new(status.code().into(), format!("cannot {doing}: {number}"))
+            Failure::new(status.code().into(), format!("cannot {action}: {number}"))
                 .hint(several.join("\n"))
         }
     };
     match patch.is_empty() {
         true => failure,
-        false => failure.below(clean_patch(&patch.join("\n"))),
+        false => failure.attach(clean_patch(&patch.join("\n"))),
     }
 }
 
-fn broken(doing: &str, source: &dyn std::error::Error, server: &str) -> Failure {
+fn connection_lost(action: &str, source: &dyn std::error::Error, server: &str) -> Failure {
     let why = clean(&causes(source));
     let failure = Failure::new(
         Code::Unreachable,
-        format!("cannot {doing}: the connection to {server} was lost: {why}"),
+        format!("cannot {action}: the connection to {server} was lost: {why}"),
     );
     match server.strip_prefix("http://") {
         Some(address) => failure.hint(format!(
@@ -201,8 +198,8 @@ pub fn http_status(status: &Status) -> Option<u16> {
     rest.get(..3)?.parse().ok()
 }
 
-/// Whether something else than a gRPC server answered, e.g. a web server or the OpAMP port.
-fn is_foreign(status: &Status) -> bool {
+/// Whether the response was not gRPC, as when `--server` points at a web server or the OpAMP port.
+fn is_not_grpc(status: &Status) -> bool {
     let guessed = matches!(
         status.code(),
         tonic::Code::Unimplemented | tonic::Code::Internal | tonic::Code::Unknown
@@ -229,8 +226,8 @@ mod tests {
     impl std::error::Error for Error {}
 
     #[test]
-    fn each_way_not_to_connect_has_its_way_out() {
-        for (cause, words) in [
+    fn each_connection_error_has_a_hint() {
+        for (cause, expected) in [
             ("Connection refused (os error 111)", "`muster serve`"),
             (
                 "received corrupt message of type InvalidContentType",
@@ -247,21 +244,21 @@ mod tests {
             let failure = unreachable("https://a:1", &Error(cause));
             assert_eq!(failure.code(), Code::Unreachable);
             let text = failure.to_string();
-            assert!(text.contains(words) && text.contains(cause), "{text}");
+            assert!(text.contains(expected) && text.contains(cause), "{text}");
         }
     }
 
     #[test]
-    fn several_mistakes_stand_on_a_line_each() {
+    fn each_validation_error_gets_a_line() {
         let status = Status::invalid_argument("a.yaml: one\nb.yaml: two");
         assert_eq!(
             refused("apply the manifests", &status, "http://a", false).to_string(),
-            "error: cannot apply the manifests: 2 mistakes\n  a.yaml: one\n  b.yaml: two"
+            "error: cannot apply the manifests: 2 errors\n  a.yaml: one\n  b.yaml: two"
         );
     }
 
     #[test]
-    fn refused_edit_ends_with_its_patch_as_it_is() {
+    fn refused_edit_ends_with_its_unmodified_patch() {
         let status = Status::failed_precondition(
             "family a is owned by source git: commit the change there\n\n--- a/a.yaml\n+++ b/a.yaml\n@@ -1 +1 @@\n-x: 1 \n+x:\t2\n",
         );
@@ -274,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn several_reasons_of_a_refusal_stand_on_a_line_each_and_are_no_mistakes() {
+    fn each_reason_for_a_refusal_gets_a_line() {
         let status = Status::failed_precondition("family a is git's\nfamily b is git's");
         assert_eq!(
             refused("apply the manifests", &status, "http://a", false).to_string(),
@@ -283,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn missing_token_and_wrong_token_are_told_apart() {
+    fn missing_and_wrong_tokens_get_different_hints() {
         let status = Status::unauthenticated("a token is needed");
         let missing = refused("list agents", &status, "http://a", false).to_string();
         let wrong = refused("list agents", &status, "http://a", true).to_string();

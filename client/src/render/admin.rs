@@ -1,26 +1,20 @@
-//! Tokens.
+//! The output of `muster tokens`.
 
 use proto::api;
 
 use crate::render::table::table;
-use crate::render::text::{clean, or_dash, timestamp};
+use crate::render::text::{clean, key_values, or_dash, timestamp};
 use crate::render::{Look, Tone};
 
-/// The table of `tokens list`.
-pub fn tokens(answer: &api::ListTokensResponse, look: &Look) -> String {
-    if answer.tokens.is_empty() {
+pub fn tokens(response: &api::ListTokensResponse, look: &Look) -> String {
+    if response.tokens.is_empty() {
         return "no tokens; `muster tokens create NAME` creates one\n".to_owned();
     }
     table(
         &[
             "NAME", "KIND", "ROLE", "LABELS", "STATE", "EXPIRES", "AGE", "BY",
         ],
-        answer.tokens.iter().map(|token| {
-            let labels: Vec<String> = token
-                .labels
-                .iter()
-                .map(|(key, value)| format!("{key}={value}"))
-                .collect();
+        response.tokens.iter().map(|token| {
             let (tone, state) = token_state(token, look);
             vec![
                 clean(&token.name).into(),
@@ -29,7 +23,7 @@ pub fn tokens(answer: &api::ListTokensResponse, look: &Look) -> String {
                     "" => or_dash(&token.role).into(),
                     team => clean(&format!("{}@{team}", token.role)).into(),
                 },
-                or_dash(&labels.join(",")).into(),
+                key_values(&token.labels).into(),
                 look.cell(tone, &state),
                 timestamp(token.expires_ms).into(),
                 look.age(token.created_ms).into(),
@@ -39,7 +33,7 @@ pub fn tokens(answer: &api::ListTokensResponse, look: &Look) -> String {
     )
 }
 
-/// What `tokens rotate` says beside the new secret.
+/// The notice that `tokens rotate` prints along with the new secret.
 pub fn rotated(token: &api::Token) -> String {
     let new = match token.expires_ms {
         0 => "does not expire".to_owned(),
@@ -82,10 +76,7 @@ mod tests {
 
     #[test]
     fn token_is_valid_expired_or_revoked() {
-        let look = Look {
-            now_ms: 100_000,
-            ..Default::default()
-        };
+        let look = Look::at(100_000);
         let token = |expires_ms, revoked_ms| api::Token {
             expires_ms,
             revoked_ms,

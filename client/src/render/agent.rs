@@ -1,43 +1,39 @@
-//! One agent in full.
+//! The output of `muster agents get` and `agents history`.
 
 use proto::api;
 
-use crate::render::agents::{assignment, health, last_seen};
+use crate::render::agents::{health, last_seen};
 use crate::render::health::tree;
 use crate::render::table::{facts, table};
 use crate::render::text::{
-    clean, clean_lines, indent, or_dash, plural, revision, short, timestamp,
+    assignment, clean, clean_lines, lines, or_dash, plural, prefixed, revision, short, timestamp,
 };
 use crate::render::{Look, Tone};
 
-/// Which part is asked for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Part {
     All,
-    /// The effective config only.
     Effective,
-    /// What was sent last only.
+    /// The config that the server last sent to the agent.
     Delivered,
 }
 
-/// `agents get`.
-pub fn detail(answer: &api::AgentDetail, part: Part, look: &Look) -> String {
+pub fn detail(response: &api::AgentDetail, part: Part, look: &Look) -> String {
     match part {
-        Part::Effective => files(&formats::import::in_effect(&answer.effective)),
-        Part::Delivered => files(&answer.delivered),
-        Part::All => whole(answer, "", look),
+        Part::Effective => files(&formats::import::in_effect(&response.effective)),
+        Part::Delivered => files(&response.delivered),
+        Part::All => full(response, "", look),
     }
 }
 
-/// `agents get --why`: what became of each term, role by role.
-pub fn why(answer: &api::AgentDetail) -> String {
-    let roles = answer.why.iter();
+/// Explains why each role's selector does or does not match the agent.
+pub fn why(response: &api::AgentDetail) -> String {
+    let roles = response.why.iter();
     roles
         .map(|role| format!("{}: {}\n", clean(&role.role), clean(&role.why)))
         .collect()
 }
 
-/// `agents history`: one line for each transition.
 pub fn history(transitions: &[api::Transition], look: &Look) -> String {
     if transitions.is_empty() {
         return "nothing recorded\n".to_owned();
@@ -58,64 +54,36 @@ pub fn history(transitions: &[api::Transition], look: &Look) -> String {
     )
 }
 
-/// Every section. `usage` is rendered already, and follows the summary.
-pub fn whole(answer: &api::AgentDetail, usage: &str, look: &Look) -> String {
+/// All sections of `agents get`. `usage` is the rendered usage section, or empty.
+pub fn full(response: &api::AgentDetail, usage: &str, look: &Look) -> String {
     let empty = api::Agent::default();
-    let agent = answer.agent.as_ref().unwrap_or(&empty);
-    let mut text = head(agent, answer, look) + usage;
-    let mut section = |title: &str, body: String| {
-        if !body.is_empty() {
-            text += &format!("\n{}\n{}", look.paint(Tone::Title, title), indent(&body, 2));
-        }
+    let agent = response.agent.as_ref().unwrap_or(&empty);
+    let refusal = |it: &api::Refusal| {
+        let (age, hash) = (look.age(it.at_ms), short(&it.hash));
+        format!("{age}  {hash}: {}\n", clean(&it.why))
     };
-    section(
-        "Claims",
-        answer
-            .claims
-            .iter()
-            .map(|claim| format!("{}\n", clean(claim)))
-            .collect(),
-    );
-    section("Collectors", super::bridge::collectors(&answer.collectors));
-    section("Config", config(answer, look));
-    section("Drift", answer.drift.iter().map(drift).collect());
-    section(
-        "Refused",
-        answer
-            .refused
-            .iter()
-            .map(|r| {
-                format!(
-                    "{}  {}: {}\n",
-                    look.age(r.at_ms),
-                    short(&r.hash),
-                    clean(&r.why)
-                )
-            })
-            .collect(),
-    );
-    section(
-        "Health",
-        answer
-            .health
-            .as_ref()
-            .map(|health| tree(health, look))
-            .unwrap_or_default(),
-    );
-    section("Labels", labels(answer));
-    section("Attributes", attributes(answer));
-    section("Components", components(answer));
-    section("Effective config", files(&answer.effective));
-    let recent = if answer.history.is_empty() {
-        String::new()
-    } else {
-        history(&answer.history, look)
-    };
-    section("Last transitions", recent);
-    text
+    let health = response.health.as_ref().map(|health| tree(health, look));
+    let recent = (!response.history.is_empty()).then(|| history(&response.history, look));
+    let sections = [
+        ("Claims", lines(&response.claims)),
+        (
+            "Collectors",
+            super::bridge::collectors(&response.collectors),
+        ),
+        ("Config", config(response, look)),
+        ("Drift", response.drift.iter().map(drift).collect()),
+        ("Refused", response.refused.iter().map(refusal).collect()),
+        ("Health", health.unwrap_or_default()),
+        ("Labels", labels(response)),
+        ("Attributes", attributes(response)),
+        ("Components", components(response)),
+        ("Effective config", files(&response.effective)),
+        ("Last transitions", recent.unwrap_or_default()),
+    ];
+    head(agent, response, look) + usage + &look.sections(sections)
 }
 
-fn head(agent: &api::Agent, answer: &api::AgentDetail, look: &Look) -> String {
+fn head(agent: &api::Agent, response: &api::AgentDetail, look: &Look) -> String {
     let version = format!(
         "{} {} on {}/{}",
         clean(&agent.service),
@@ -123,48 +91,31 @@ fn head(agent: &api::Agent, answer: &api::AgentDetail, look: &Look) -> String {
         or_dash(&agent.os),
         or_dash(&agent.arch)
     );
-    let (tone, word) = health(agent);
+    let (tone, health) = health(agent);
+    let connection = format!("{} {}", agent.transport, response.peer);
     facts([
         ("Agent", look.paint(Tone::Title, &clean(&agent.name))),
         ("Uid", clean(&agent.uid)),
         ("Runs", version.trim().to_owned()),
-        ("Role", assignment(agent)),
+        (
+            "Role",
+            assignment(&agent.family, &agent.role, agent.revision),
+        ),
         ("State", look.state(&agent.state)),
-        ("Health", look.paint(tone, &word)),
+        ("Health", look.paint(tone, &health)),
         ("Error", look.paint(Tone::Bad, &clean(&agent.error))),
-        (
-            "Conditions",
-            agent
-                .conditions
-                .iter()
-                .map(|c| clean(c))
-                .collect::<Vec<_>>()
-                .join(", "),
-        ),
+        ("Conditions", clean(&agent.conditions.join(", "))),
         ("Last seen", last_seen(agent)),
-        ("First seen", timestamp(answer.first_seen_ms)),
-        (
-            "Connection",
-            format!("{} {}", clean(&agent.transport), clean(&answer.peer))
-                .trim()
-                .to_owned(),
-        ),
-        ("Token", clean(&answer.token)),
-        (
-            "Capabilities",
-            answer
-                .capabilities
-                .iter()
-                .map(|c| clean(c))
-                .collect::<Vec<_>>()
-                .join(", "),
-        ),
+        ("First seen", timestamp(response.first_seen_ms)),
+        ("Connection", clean(connection.trim_start())),
+        ("Token", clean(&response.token)),
+        ("Capabilities", clean(&response.capabilities.join(", "))),
     ])
 }
 
-fn config(answer: &api::AgentDetail, look: &Look) -> String {
+fn config(response: &api::AgentDetail, look: &Look) -> String {
     let mut lines = Vec::new();
-    if let Some(d) = &answer.delivery {
+    if let Some(d) = &response.delivery {
         let offers = if d.offers > 1 {
             format!(", {} offers", d.offers)
         } else {
@@ -194,12 +145,8 @@ fn config(answer: &api::AgentDetail, look: &Look) -> String {
         lines.push(("Effective", clean(&d.effective)));
         lines.push(("Error", look.paint(Tone::Bad, &clean(&d.error))));
     }
-    if let Some(s) = answer.status.as_ref().filter(|s| s.state != "unset") {
-        let error = if s.error.is_empty() {
-            String::new()
-        } else {
-            format!(": {}", clean(&s.error))
-        };
+    if let Some(s) = response.status.as_ref().filter(|s| s.state != "unset") {
+        let error = prefixed(": ", &s.error);
         lines.push((
             "Reported",
             format!(
@@ -213,7 +160,6 @@ fn config(answer: &api::AgentDetail, look: &Look) -> String {
     facts(lines)
 }
 
-/// One drift: what it is, the keys it is about, and what follows.
 fn drift(drift: &api::Drift) -> String {
     let mut text = format!("{}: {}\n", clean(&drift.kind), clean(&drift.text));
     for difference in &drift.differences {
@@ -225,19 +171,19 @@ fn drift(drift: &api::Drift) -> String {
     text
 }
 
-fn labels(answer: &api::AgentDetail) -> String {
-    let by_operator = answer
+fn labels(response: &api::AgentDetail) -> String {
+    let by_operator = response
         .operator_labels
         .iter()
         .map(|(k, v)| format!("{}={}\n", clean(k), clean(v)));
-    let by_token = answer
+    let by_token = response
         .token_labels
         .iter()
         .map(|(k, v)| format!("{}={} (by token)\n", clean(k), clean(v)));
     by_operator.chain(by_token).collect()
 }
 
-fn attributes(answer: &api::AgentDetail) -> String {
+fn attributes(response: &api::AgentDetail) -> String {
     let line = |a: &api::KeyValue| {
         format!(
             "{}={}{}\n",
@@ -246,11 +192,11 @@ fn attributes(answer: &api::AgentDetail) -> String {
             if a.identifying { " (identifying)" } else { "" }
         )
     };
-    answer.attributes.iter().map(line).collect()
+    response.attributes.iter().map(line).collect()
 }
 
-fn components(answer: &api::AgentDetail) -> String {
-    facts(answer.components.iter().map(|kind| {
+fn components(response: &api::AgentDetail) -> String {
+    facts(response.components.iter().map(|kind| {
         let names: Vec<String> = kind.components.iter().map(|name| clean(name)).collect();
         (
             kind.kind.as_str(),
@@ -263,7 +209,7 @@ fn components(answer: &api::AgentDetail) -> String {
     }))
 }
 
-/// Bodies of configs. The name is told where there are several, and as a comment, so that the text stays YAML.
+/// Prints config files. Names and notes are written as YAML comments, so that the output stays valid YAML.
 fn files(files: &[api::ConfigFile]) -> String {
     let mut text = String::new();
     for file in files {
@@ -273,12 +219,7 @@ fn files(files: &[api::ConfigFile]) -> String {
             } else {
                 clean(&file.name)
             };
-            let note = if file.note.is_empty() {
-                String::new()
-            } else {
-                format!(": {}", clean(&file.note))
-            };
-            text += &format!("# {name}{note}\n");
+            text += &format!("# {name}{}\n", prefixed(": ", &file.note));
         }
         text += clean_lines(&file.body).trim_end();
         text.push('\n');
@@ -292,7 +233,7 @@ mod tests {
 
     #[test]
     fn detail_names_delivery_refusals_and_labels() {
-        let answer = api::AgentDetail {
+        let response = api::AgentDetail {
             agent: Some(crate::render::agents::tests::agent()),
             operator_labels: [("env".to_owned(), "prod".to_owned())].into(),
             delivery: Some(api::Delivery {
@@ -312,14 +253,7 @@ mod tests {
             }],
             ..Default::default()
         };
-        let text = detail(
-            &answer,
-            Part::All,
-            &Look {
-                now_ms: 100_000,
-                ..Default::default()
-            },
-        );
+        let text = detail(&response, Part::All, &Look::at(100_000));
         for line in [
             "Role        pii/agent r7\n",
             "  Delivered  pii/agent r7 abcdef012345, offered 1m ago, 2 offers, no answer yet\n",
@@ -332,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn drift_is_told_with_its_keys_and_what_follows() {
+    fn drift_shows_its_keys_and_the_servers_reaction() {
         let content = api::Drift {
             kind: "content".into(),
             text: "1 key differs".into(),
@@ -340,11 +274,11 @@ mod tests {
             answer: "reported".into(),
             ..Default::default()
         };
-        let answer = api::AgentDetail {
+        let response = api::AgentDetail {
             drift: vec![content],
             ..Default::default()
         };
-        let text = detail(&answer, Part::All, &Look::default());
+        let text = detail(&response, Part::All, &Look::default());
         assert!(
             text.contains("\nDrift\n  content: 1 key differs\n    exporters.otlp.endpoint: a → b (edited by hand)\n    → reported\n"),
             "{text}"
@@ -382,13 +316,7 @@ mod tests {
             to: "failed".into(),
             detail: "bad key".into(),
         };
-        let text = history(
-            &[t],
-            &Look {
-                now_ms: 1_788_271_380_000,
-                ..Default::default()
-            },
-        );
+        let text = history(&[t], &Look::at(1_788_271_380_000));
         assert!(
             text.ends_with("2026-09-01T14:02:00Z   1m    config   applying   failed   bad key\n"),
             "{text}"

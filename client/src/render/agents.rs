@@ -1,21 +1,25 @@
-//! Lists of agents.
+//! The output of `muster agents list`.
 
 pub mod usage;
 
 use comfy_table::Cell;
-use proto::api;
+use proto::api::{self, AgentState, Connection};
 
+use crate::compat::{agent_state, connection};
 use crate::render::table::table;
-use crate::render::text::{age, clean, cut, or_dash, plural, revision, thousands};
+use crate::render::text::{age, assignment, clean, key_values, or_dash, plural, thousands};
 use crate::render::{Look, Tone};
 
-/// Characters of an error in a column, and of labels; -o wide cuts neither.
+/// Column widths in characters. `-o wide` does not truncate.
 const ERROR_WIDTH: usize = 80;
 const LABELS_WIDTH: usize = 40;
 
-/// The table of `agents list`. Labels and errors have a column where an agent has some.
-pub fn list(answer: &api::ListAgentsResponse, look: &Look) -> String {
-    let agents = &answer.agents;
+/// The LABELS and ERROR columns appear only if some agent has a value. `filtered` selects the hint for an empty list.
+pub fn list(response: &api::ListAgentsResponse, filtered: bool, look: &Look) -> String {
+    let agents = &response.agents;
+    if agents.is_empty() {
+        return no_agents(filtered).to_owned();
+    }
     let extra = Extra {
         labels: look.wide || agents.iter().any(|agent| !agent.labels.is_empty()),
         error: look.wide || agents.iter().any(|agent| !agent.error.is_empty()),
@@ -37,30 +41,29 @@ pub fn list(answer: &api::ListAgentsResponse, look: &Look) -> String {
     table(&headers, agents.iter().map(|agent| row(agent, extra, look)))
 }
 
-/// What is said where the list is empty.
-pub fn none(narrowed: bool) -> &'static str {
-    if narrowed {
+fn no_agents(filtered: bool) -> &'static str {
+    if filtered {
         "no agents match; `muster agents list` shows all, `muster agents count --by state` their states\n"
     } else {
         "no agents yet; `muster supervisor-config --version V` prints a config that connects one\n"
     }
 }
 
-/// What the table does not show; goes to stderr.
-pub fn list_note(answer: &api::ListAgentsResponse) -> Option<String> {
-    let shown = answer.agents.len() as u64;
+/// A notice for stderr if the list is truncated or some partitions could not be read.
+pub fn list_note(response: &api::ListAgentsResponse) -> Option<String> {
+    let shown = response.agents.len() as u64;
     let mut notes = Vec::new();
-    if shown < answer.total {
+    if shown < response.total {
         notes.push(format!(
             "{} of {}; --limit 0 prints all",
             thousands(shown),
-            plural(answer.total, "agent")
+            plural(response.total, "agent")
         ));
     }
-    notes.extend(super::unreadable::warnings(&answer.unreadable));
-    // An older server only counts them.
-    if answer.unreadable_partitions > 0 && answer.unreadable.is_empty() {
-        let partitions = plural(answer.unreadable_partitions, "partition");
+    notes.extend(super::unreadable::warnings(&response.unreadable));
+    // An older server counts the unreadable partitions but does not name them.
+    if response.unreadable_partitions > 0 && response.unreadable.is_empty() {
+        let partitions = plural(response.unreadable_partitions, "partition");
         notes.push(format!(
             "warning: {partitions} could not be queried; their agent data may be stale"
         ));
@@ -68,10 +71,10 @@ pub fn list_note(answer: &api::ListAgentsResponse) -> Option<String> {
     (!notes.is_empty()).then(|| notes.join("\n"))
 }
 
-/// The health of an agent in a word, and its tone.
+/// A disconnected agent's last health report is outdated, so its health is shown as unknown.
 pub fn health(agent: &api::Agent) -> (Tone, String) {
     match (agent.healthy, agent.health_status.is_empty()) {
-        _ if matches!(agent.link.as_str(), "lost" | "left") => (Tone::Quiet, "unknown".to_owned()),
+        _ if is_disconnected(agent) => (Tone::Quiet, "unknown".to_owned()),
         (true, _) => (Tone::Good, "healthy".to_owned()),
         (false, true) => (Tone::Bad, "unhealthy".to_owned()),
         (false, false) => (
@@ -81,43 +84,33 @@ pub fn health(agent: &api::Agent) -> (Tone, String) {
     }
 }
 
-/// `family/role r7`; `-` for an unassigned agent.
-pub fn assignment(agent: &api::Agent) -> String {
-    if agent.family.is_empty() {
-        return "-".to_owned();
-    }
-    let place = format!("{}/{}", clean(&agent.family), clean(&agent.role));
-    if agent.revision == 0 {
-        place
-    } else {
-        format!("{place} {}", revision(agent.revision))
-    }
+fn is_disconnected(agent: &api::Agent) -> bool {
+    matches!(connection(agent), Connection::Lost | Connection::Left)
 }
 
-/// `12s`, or `3m (lost)` for an agent without a connection.
+/// The time since the agent's last report, such as `12s`, or `3m (lost)` if it is disconnected.
 pub fn last_seen(agent: &api::Agent) -> String {
     let seen = age(agent.last_seen_ms_ago);
-    if agent.link.is_empty() || agent.link == "connected" {
-        seen
-    } else {
-        format!("{seen} ({})", clean(&agent.link))
+    match is_disconnected(agent) {
+        true => format!("{seen} ({})", clean(&agent.link)),
+        false => seen,
     }
 }
 
-/// ` (drift: content, version)`; nothing for an agent without drift.
+/// A suffix for the STATE column, such as ` (drift: content, version)`. Empty without drift.
 fn drift(agent: &api::Agent) -> String {
     if agent.drift.is_empty() {
         return String::new();
     }
     let kinds = clean(&agent.drift.join(", "));
-    if agent.state == "drifted" {
+    if agent_state(agent) == AgentState::Drifted {
         format!(" ({kinds})")
     } else {
         format!(" (drift: {kinds})")
     }
 }
 
-/// Columns that are not always there.
+/// Which optional columns the table has.
 #[derive(Clone, Copy)]
 struct Extra {
     labels: bool,
@@ -134,7 +127,7 @@ fn row(agent: &api::Agent, extra: Extra, look: &Look) -> Vec<Cell> {
         clean(&agent.name).into(),
         or_dash(&agent.version).into(),
         platform.into(),
-        assignment(agent).into(),
+        assignment(&agent.family, &agent.role, agent.revision).into(),
         look.state_cell_with(&agent.state, &drift(agent)),
         look.cell(tone, &health),
         last_seen(agent).into(),
@@ -147,17 +140,11 @@ fn row(agent: &api::Agent, extra: Extra, look: &Look) -> Vec<Cell> {
             or_dash(&agent.conditions.join(", ")).into(),
         ]);
     }
-    let fit = |text: String, width| if look.wide { text } else { cut(&text, width) };
     if extra.labels {
-        let labels: Vec<String> = agent
-            .labels
-            .iter()
-            .map(|(k, v)| format!("{k}={v}"))
-            .collect();
-        row.push(fit(or_dash(&labels.join(",")), LABELS_WIDTH).into());
+        row.push(look.fit(key_values(&agent.labels), LABELS_WIDTH).into());
     }
     if extra.error {
-        row.push(fit(or_dash(&agent.error), ERROR_WIDTH).into());
+        row.push(look.fit(or_dash(&agent.error), ERROR_WIDTH).into());
     }
     row
 }
@@ -185,7 +172,7 @@ pub mod tests {
     }
 
     #[test]
-    fn row_says_what_runs_where_and_how_it_is() {
+    fn row_shows_assignment_state_and_health() {
         let lost = api::Agent {
             name: "db-1".into(),
             link: "lost".into(),
@@ -201,13 +188,13 @@ pub mod tests {
             link: "connected".into(),
             ..lost.clone()
         };
-        let answer = api::ListAgentsResponse {
+        let response = api::ListAgentsResponse {
             agents: vec![agent(), lost, unhealthy],
             total: 3,
             ..Default::default()
         };
         assert_eq!(
-            list(&answer, &Look::default()),
+            list(&response, false, &Look::default()),
             "\
 NAME    VERSION   OS/ARCH       ROLE           STATE        HEALTH                         LAST SEEN
 web-1   0.160.0   linux/amd64   pii/agent r7   converged    healthy                        12s
@@ -215,45 +202,41 @@ db-1    0.160.0   linux/amd64   -              unassigned   unknown             
 db-2    0.160.0   linux/amd64   -              unassigned   unhealthy (StatusFatalError)   3m
 "
         );
-        assert_eq!(list_note(&answer), None);
+        assert_eq!(list_note(&response), None);
     }
 
     #[test]
-    fn labels_and_errors_have_a_column_where_an_agent_has_some() {
+    fn label_and_error_columns_appear_when_needed() {
         let labelled = api::Agent {
             labels: [("env".to_owned(), "prod".to_owned())].into(),
             error: "e".repeat(200),
             ..agent()
         };
-        let answer = api::ListAgentsResponse {
+        let response = api::ListAgentsResponse {
             agents: vec![agent(), labelled],
             ..Default::default()
         };
-        let text = list(&answer, &Look::default());
+        let text = list(&response, false, &Look::default());
         let lines: Vec<&str> = text.lines().collect();
         assert!(lines[0].ends_with("LAST SEEN   LABELS     ERROR"), "{text}");
         assert!(lines[1].ends_with("12s         -          -"), "{text}");
         assert!(lines[2].contains("12s         env=prod   eee"), "{text}");
         assert!(lines[2].ends_with("e…"), "{text}");
-        let wide = Look {
-            wide: true,
-            ..Default::default()
-        };
-        assert!(list(&answer, &wide).contains(&"e".repeat(200)));
+        assert!(list(&response, false, &Look::wide()).contains(&"e".repeat(200)));
     }
 
     #[test]
-    fn kinds_of_drift_stand_behind_the_state() {
+    fn drift_kinds_follow_the_state() {
         let drifted = |state: &str| api::Agent {
             state: state.into(),
             drift: vec!["content".into(), "version".into()],
             ..agent()
         };
-        let answer = api::ListAgentsResponse {
+        let response = api::ListAgentsResponse {
             agents: vec![drifted("drifted"), drifted("converged")],
             ..Default::default()
         };
-        let text = list(&answer, &Look::default());
+        let text = list(&response, false, &Look::default());
         let lines: Vec<&str> = text.lines().collect();
         assert!(lines[1].contains("drifted (content, version)   "), "{text}");
         assert!(
@@ -264,17 +247,11 @@ db-2    0.160.0   linux/amd64   -              unassigned   unhealthy (StatusFat
 
     #[test]
     fn wide_adds_uid_and_error() {
-        let answer = api::ListAgentsResponse {
+        let response = api::ListAgentsResponse {
             agents: vec![agent()],
             ..Default::default()
         };
-        let text = list(
-            &answer,
-            &Look {
-                wide: true,
-                ..Default::default()
-            },
-        );
+        let text = list(&response, false, &Look::wide());
         assert!(
             text.contains("UID") && text.contains("0192f3a0-0000-7000-8000-000000000001"),
             "{text}"
@@ -282,14 +259,14 @@ db-2    0.160.0   linux/amd64   -              unassigned   unhealthy (StatusFat
     }
 
     #[test]
-    fn missing_agents_are_said_to_be_missing() {
-        let answer = api::ListAgentsResponse {
+    fn an_incomplete_list_gets_a_notice() {
+        let response = api::ListAgentsResponse {
             agents: vec![agent()],
             total: 9_412,
             unreadable_partitions: 1,
             ..Default::default()
         };
-        let note = list_note(&answer).unwrap();
+        let note = list_note(&response).unwrap();
         assert!(
             note.contains("1 of 9,412 agents; --limit 0 prints all"),
             "{note}"

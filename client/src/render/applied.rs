@@ -1,44 +1,45 @@
-//! What `apply` stored, and what was found in manifests.
+//! The results of commands that change stored objects, such as `muster apply`, and validation findings.
 
 use proto::api;
 
-use crate::render::text::{clean, indent, plural, revision};
+use crate::compat::is_error;
+use crate::render::text::{clean, indent, plural, prefixed};
 use crate::render::{Look, Tone};
 
-/// What `apply` did.
-pub fn applied(answer: &api::ApplyResponse, look: &Look) -> String {
+pub fn applied(response: &api::ApplyResponse, look: &Look) -> String {
+    transferred(response, ADOPTED, look)
+}
+
+/// The server reports every change of owner as this value, whether a source gains or releases the object.
+const ADOPTED: &str = "adopted";
+
+/// Like [`applied`], but prints `outcome` for the objects whose owner changed.
+pub fn transferred(response: &api::ApplyResponse, outcome: &str, look: &Look) -> String {
+    if response.results.is_empty() {
+        return "no manifests\n".to_owned();
+    }
     let mut text = String::new();
-    for result in &answer.results {
-        let number = if result.revision == 0 {
-            String::new()
-        } else {
-            format!(" {}", revision(result.revision))
+    for result in &response.results {
+        let mut object = clean(&format!("{}/{}", result.kind.to_lowercase(), result.name));
+        if result.revision != 0 {
+            object += &format!(" r{}", result.revision);
+        }
+        let (tone, change) = match result.change.as_str() {
+            ADOPTED => (Tone::Good, outcome),
+            change @ "unchanged" => (Tone::Quiet, change),
+            change @ ("pruned" | "deleted" | "deactivated") => (Tone::Bad, change),
+            change => (Tone::Good, change),
         };
-        let tone = match result.change.as_str() {
-            "unchanged" => Tone::Quiet,
-            "pruned" | "deleted" | "deactivated" => Tone::Bad,
-            _ => Tone::Good,
-        };
-        let change = look.paint(tone, &clean(&result.change));
-        let rollout = match result.rollout.as_str() {
-            "" => String::new(),
-            id => format!(", rollout {} started", clean(id)),
-        };
-        let draft = match result.draft {
-            true => look.paint(Tone::Moving, ", a draft"),
-            false => String::new(),
-        };
-        text += &format!(
-            "{}/{}{number} {change}{draft}{rollout}\n",
-            clean(&result.kind).to_lowercase(),
-            clean(&result.name)
-        );
+        text += &format!("{object} {}", look.paint(tone, &clean(change)));
+        if result.draft {
+            text += &look.paint(Tone::Moving, ", a draft");
+        }
+        if !result.rollout.is_empty() {
+            text += &format!(", rollout {} started", clean(&result.rollout));
+        }
+        text.push('\n');
         if result.keep > 0 {
-            let keep = match result.keep {
-                1 => "keeps what it runs",
-                _ => "keep what they run",
-            };
-            text += &format!("  {} {keep}\n", plural(result.keep, "agent"));
+            text += &format!("  {}\n", keep_config(result.keep));
         }
         for why in [&result.not_started, &result.held] {
             if !why.is_empty() {
@@ -47,31 +48,27 @@ pub fn applied(answer: &api::ApplyResponse, look: &Look) -> String {
         }
         text += &indent(&findings(&result.findings, look), 2);
     }
-    if text.is_empty() {
-        "no manifests\n".to_owned()
-    } else {
-        text
+    text
+}
+
+/// Says what happens to the agents of a family that is deleted or deactivated.
+pub fn keep_config(agents: u64) -> String {
+    match agents {
+        1 => "1 agent keeps its current config".to_owned(),
+        _ => format!("{} keep their current config", plural(agents, "agent")),
     }
 }
 
-/// One line for each finding: how bad, where, what.
+/// One line for each validation error or warning.
 pub fn findings(findings: &[api::Finding], look: &Look) -> String {
     let line = |finding: &api::Finding| {
-        let tone = if finding.severity == "error" {
+        let tone = if is_error(finding) {
             Tone::Bad
         } else {
             Tone::Moving
         };
-        let role = if finding.role.is_empty() {
-            String::new()
-        } else {
-            format!(" role {}", clean(&finding.role))
-        };
-        let path = if finding.path.is_empty() {
-            String::new()
-        } else {
-            format!(" {}", clean(&finding.path))
-        };
+        let role = prefixed(" role ", &finding.role);
+        let path = prefixed(" ", &finding.path);
         format!(
             "{}{role}{path}: {}\n",
             look.paint(tone, &clean(&finding.severity)),
@@ -86,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn apply_tells_what_went_and_what_was_started() {
+    fn apply_shows_pruned_objects_and_started_rollouts() {
         let result = |name: &str, change: &str, rollout: &str, not_started: &str| {
             api::apply_response::Result {
                 kind: "Family".into(),
@@ -97,7 +94,7 @@ mod tests {
                 ..Default::default()
             }
         };
-        let answer = api::ApplyResponse {
+        let response = api::ApplyResponse {
             results: vec![
                 result("pii", "new revision", "r9", ""),
                 result("web", "created", "", "it needs 1 approval"),
@@ -105,7 +102,7 @@ mod tests {
             ],
         };
         assert_eq!(
-            applied(&answer, &Look::default()),
+            applied(&response, &Look::default()),
             "\
 family/pii new revision, rollout r9 started
 family/web created
@@ -116,7 +113,23 @@ family/old pruned
     }
 
     #[test]
-    fn apply_tells_what_keeps_a_draft_from_being_more() {
+    fn a_released_object_names_its_former_source() {
+        let result = api::apply_response::Result {
+            kind: "Family".into(),
+            name: "logs".into(),
+            change: "adopted".into(),
+            ..Default::default()
+        };
+        let results = vec![result];
+        let outcome = "is no longer managed by git";
+        assert_eq!(
+            transferred(&api::ApplyResponse { results }, outcome, &Look::default()),
+            "family/logs is no longer managed by git\n"
+        );
+    }
+
+    #[test]
+    fn apply_shows_the_errors_of_a_draft() {
         let result = api::apply_response::Result {
             kind: "Family".into(),
             name: "pii".into(),
@@ -139,7 +152,7 @@ family/old pruned
     }
 
     #[test]
-    fn apply_tells_each_change_with_its_warnings() {
+    fn apply_shows_each_change_with_its_warnings() {
         let finding = api::Finding {
             severity: "warning".into(),
             path: "processors.foo".into(),

@@ -1,25 +1,24 @@
-//! What ran where at a given time.
+//! The output of `muster agents at`: what each agent was running at a past time.
 
 use comfy_table::Cell;
 use proto::api;
 
 use crate::render::Look;
 use crate::render::table::table;
-use crate::render::text::{clean, or_dash, revision, short, timestamp};
+use crate::render::text::{assignment, clean, or_dash, short, timestamp};
 
-/// `agents at`: the time, and the agents as they were then.
-pub fn at(answer: &api::AgentsAtResponse, look: &Look) -> String {
-    let title = format!("at {}\n", timestamp(answer.at_ms));
-    if answer.agents.is_empty() {
+pub fn at(response: &api::AgentsAtResponse, look: &Look) -> String {
+    let title = format!("at {}\n", timestamp(response.at_ms));
+    if response.agents.is_empty() {
         return title + "no agents match\n";
     }
-    let notes = look.wide || answer.agents.iter().any(|agent| !agent.note.is_empty());
+    let notes = look.wide || response.agents.iter().any(|agent| !agent.note.is_empty());
     let mut headers = vec!["NAME", "ROLE", "CONFIG", "STATE", "SINCE", "HEALTH", "LINK"];
-    let ran = answer.agents.iter().any(|agent| !agent.ran.is_empty());
+    let ran = response.agents.iter().any(|agent| !agent.ran.is_empty());
     headers.extend(ran.then_some("RAN"));
     headers.extend(look.wide.then_some("UID"));
     headers.extend(notes.then_some("NOTE"));
-    let rows = answer
+    let rows = response
         .agents
         .iter()
         .map(|agent| row(agent, (ran, notes), look));
@@ -27,16 +26,7 @@ pub fn at(answer: &api::AgentsAtResponse, look: &Look) -> String {
 }
 
 fn row(agent: &api::AgentAt, (ran, notes): (bool, bool), look: &Look) -> Vec<Cell> {
-    let role = match (agent.family.as_str(), agent.revision) {
-        ("", _) => "-".to_owned(),
-        (family, 0) => format!("{}/{}", clean(family), clean(&agent.role)),
-        (family, number) => format!(
-            "{}/{} {}",
-            clean(family),
-            clean(&agent.role),
-            revision(number)
-        ),
-    };
+    let role = assignment(&agent.family, &agent.role, agent.revision);
     let name = match agent.name.as_str() {
         "" => clean(&agent.uid),
         name => clean(name),
@@ -65,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn agents_stand_as_they_were_and_what_is_not_known_says_why() {
+    fn past_states_are_listed_and_unknown_ones_have_a_note() {
         let known = api::AgentAt {
             uid: "u1".into(),
             name: "web-1".into(),
@@ -84,12 +74,12 @@ mod tests {
             note: "not registered yet".into(),
             ..Default::default()
         };
-        let mut answer = api::AgentsAtResponse {
+        let mut response = api::AgentsAtResponse {
             at_ms: 1_788_271_320_000,
             agents: vec![known, unknown],
         };
         assert_eq!(
-            at(&answer, &Look::default()),
+            at(&response, &Look::default()),
             "\
 at 2026-09-01T14:02:00Z
 NAME    ROLE           CONFIG         STATE       SINCE                  HEALTH    LINK        NOTE
@@ -97,10 +87,10 @@ web-1   pii/agent r3   0123456789ab   converged   2026-09-01T12:00:00Z   healthy
 u2      -              -              -           -                      -         -           not registered yet
 "
         );
-        answer.agents.truncate(1);
-        answer.agents[0].state = "rolled back by the agent".into();
-        answer.agents[0].ran = "pii/agent r2".into();
-        let shown = at(&answer, &Look::default());
+        response.agents.truncate(1);
+        response.agents[0].state = "rolled back by the agent".into();
+        response.agents[0].ran = "pii/agent r2".into();
+        let shown = at(&response, &Look::default());
         assert!(
             shown.lines().nth(1).unwrap().ends_with("LINK        RAN"),
             "{shown}"
@@ -109,9 +99,9 @@ u2      -              -              -           -                      -      
             shown.lines().nth(2).unwrap().ends_with("pii/agent r2"),
             "{shown}"
         );
-        answer.agents.clear();
+        response.agents.clear();
         assert_eq!(
-            at(&answer, &Look::default()),
+            at(&response, &Look::default()),
             "at 2026-09-01T14:02:00Z\nno agents match\n"
         );
     }

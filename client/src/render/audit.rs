@@ -1,52 +1,49 @@
-//! The audit log, and what a check of it found.
+//! The output of `muster audit`.
 
 use proto::api;
 use serde::Serialize;
 
 use crate::render::table::table;
-use crate::render::text::{clean, cut, or_dash, short, thousands, timestamp};
+use crate::render::text::{clean, or_dash, short, thousands, timestamp};
 use crate::render::{Look, Tone};
 
-/// Characters of a detail of an audit entry; -o wide cuts none.
+/// Width of the DETAIL column in characters. `-o wide` does not truncate.
 const DETAIL_WIDTH: usize = 100;
 
-/// A chain that was recomputed off line.
+/// The result of verifying one Raft group's hash chain in exported files.
 #[derive(Debug, Serialize)]
 pub struct Chain {
-    /// Name of the chain.
     pub group: String,
-    /// Number of the first entry that was read; 1: the chain's first.
+    /// Sequence number of the first entry read. It is 1 if the export starts at the beginning of the chain.
     pub first: u64,
-    /// Number of the last entry that holds.
+    /// Sequence number of the last valid entry.
     pub last: u64,
-    /// Entries that were read.
     pub entries: u64,
-    /// Hash of the last entry that holds.
+    /// Hash of the last valid entry.
     pub head: String,
-    /// Where it breaks; empty: it holds.
+    /// Describes the first break in the chain. Empty if the chain is intact.
     pub problem: String,
 }
 
-/// The uid of the agent that an audit entry is about, if it is about one.
+/// The UID of the agent that the entry is about, if its object is an agent.
 pub fn agent_of(entry: &api::AuditEntry) -> Option<&str> {
     entry.object.strip_prefix("agent/")
 }
 
-/// What is said where there are no entries.
-pub fn no_entries(narrowed: bool) -> &'static str {
-    if narrowed {
+pub fn no_entries(filtered: bool) -> &'static str {
+    if filtered {
         "no entries match; `muster audit list` shows the newest of all\n"
     } else {
         "no entries yet\n"
     }
 }
 
-/// The table of `audit list`. Agents stand by their names; wide shows uids and details whole.
-pub fn audit(answer: &api::ListAuditResponse, look: &Look) -> String {
+/// Shows agents by name. `-o wide` shows their UIDs instead.
+pub fn audit(response: &api::ListAuditResponse, look: &Look) -> String {
     table(
         &["TIME", "ACTOR", "ACTION", "OBJECT", "DETAIL", "ENTRY"],
-        answer.entries.iter().map(|entry| {
-            let place = format!(
+        response.entries.iter().map(|entry| {
+            let position = format!(
                 "{}/{} {}",
                 clean(&entry.group),
                 entry.seq,
@@ -56,24 +53,19 @@ pub fn audit(answer: &api::ListAuditResponse, look: &Look) -> String {
                 Some(uid) if !look.wide => format!("agent/{}", look.names.of(uid)),
                 _ => or_dash(&entry.object),
             };
-            let detail = clean(&entry.detail);
             vec![
                 timestamp(entry.at_ms),
                 or_dash(&entry.actor),
                 clean(&entry.action),
                 object,
-                if look.wide {
-                    detail
-                } else {
-                    cut(&detail, DETAIL_WIDTH)
-                },
-                place,
+                look.fit(clean(&entry.detail), DETAIL_WIDTH),
+                position,
             ]
         }),
     )
 }
 
-/// What `audit verify` found. The heads are printed whole: they are what one compares with a copy kept elsewhere.
+/// The result of `audit verify`. Head hashes are printed in full, so that they can be compared with saved copies.
 pub fn verified(groups: &[api::VerifyAuditResponse], look: &Look) -> String {
     table(
         &["GROUP", ">ENTRIES", "CHAIN", "HEAD"],
@@ -93,7 +85,7 @@ pub fn verified(groups: &[api::VerifyAuditResponse], look: &Look) -> String {
     )
 }
 
-/// What `audit check` found; nothing in a file without entries.
+/// The result of `audit check`.
 pub fn chains(chains: &[Chain], look: &Look) -> String {
     if chains.is_empty() {
         return String::new();
@@ -101,7 +93,7 @@ pub fn chains(chains: &[Chain], look: &Look) -> String {
     table(
         &["GROUP", ">ENTRIES", ">FROM", ">TO", "CHAIN", "HEAD"],
         chains.iter().map(|chain| {
-            let holds = match chain.problem.as_str() {
+            let status = match chain.problem.as_str() {
                 "" => look.cell(Tone::Good, "intact"),
                 problem => look.cell(Tone::Bad, &format!("BROKEN: {}", clean(problem))),
             };
@@ -110,7 +102,7 @@ pub fn chains(chains: &[Chain], look: &Look) -> String {
                 thousands(chain.entries).into(),
                 thousands(chain.first).into(),
                 thousands(chain.last).into(),
-                holds,
+                status,
                 or_dash(&chain.head).into(),
             ]
         }),
@@ -122,7 +114,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn checked_chain_says_from_where_to_where_it_holds() {
+    fn checked_chain_shows_its_verified_range() {
         let chain = Chain {
             group: "control".into(),
             first: 3,
@@ -157,24 +149,24 @@ control     1,198      3   1,200   intact   ab12
     }
 
     #[test]
-    fn agent_stands_by_its_name_in_the_audit_log_and_wide_by_its_uid() {
+    fn agents_are_shown_by_name_and_in_wide_output_by_uid() {
         let uid = "019a0000-0000-72bb-bd85-b5b5176c3ee3";
         let entry = api::AuditEntry {
             object: format!("agent/{uid}"),
             detail: "d".repeat(200),
             ..Default::default()
         };
-        let answer = api::ListAuditResponse {
+        let response = api::ListAuditResponse {
             entries: vec![entry],
             ..Default::default()
         };
         let mut look = Look::default();
         look.names.learn(uid.into(), "web-1".into());
-        let text = audit(&answer, &look);
+        let text = audit(&response, &look);
         assert!(text.contains("agent/web-1 (…176c3ee3)   ddd"), "{text}");
         assert!(text.contains("d…"), "{text}");
         look.wide = true;
-        let text = audit(&answer, &look);
+        let text = audit(&response, &look);
         assert!(
             text.contains(uid) && text.contains(&"d".repeat(200)),
             "{text}"

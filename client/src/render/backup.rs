@@ -1,4 +1,4 @@
-//! Backups.
+//! The output of `muster backup` and `backup verify`.
 
 use proto::api::UnreadablePartition;
 use serde::Serialize;
@@ -7,62 +7,57 @@ use crate::render::Look;
 use crate::render::table::table;
 use crate::render::text::{clean, plural, short, thousands, timestamp};
 
-/// What a backup is of, for people and programs.
+/// The summary of a backup. Its fields are the JSON output.
 #[derive(Serialize)]
-pub struct Made {
-    /// Id of the cluster, in hex.
+pub struct Report {
+    /// The cluster ID in hex.
     pub cluster: String,
-    /// Its name; empty: one process.
+    /// The cluster's name. Empty for `muster serve`.
     pub name: String,
-    /// How often it had been restored.
+    /// How many times the cluster had been restored from a backup before this one was made.
     pub incarnation: u32,
-    /// When it was made, unix milliseconds.
     pub at_ms: u64,
-    /// Version of the software that made it.
+    /// The version of Muster that made the backup.
     pub version: String,
-    /// Length of the file.
     pub bytes: u64,
-    /// Can it be read with a key only?
     pub encrypted: bool,
-    /// Where it was uploaded.
+    /// The S3 URL, if the backup was uploaded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub url: Option<String>,
-    /// Every group in it.
     pub groups: Vec<Group>,
-    /// The partitions that it lacks.
+    /// Partitions that were left out because they had no quorum.
     pub missing: Vec<UnreadablePartition>,
 }
 
-/// A group in a backup.
+/// One Raft group in a backup.
 #[derive(Serialize)]
 pub struct Group {
-    /// control, inventory-0, …
+    /// For example `control` or `inventory-0`.
     pub name: String,
-    /// Index of the last entry in it.
+    /// Index of the last Raft log entry that the backup includes.
     pub applied: u64,
-    /// Keys in it.
+    /// Number of stored keys.
     pub rows: u64,
 }
 
-/// One line that says what it is of, then its groups.
-pub fn made(made: &Made, _: &Look) -> String {
-    let of = match made.name.as_str() {
-        "" => short(&made.cluster).to_owned(),
-        name => format!("{} ({})", clean(name), short(&made.cluster)),
+pub fn report(report: &Report, _: &Look) -> String {
+    let of = match report.name.as_str() {
+        "" => short(&report.cluster).to_owned(),
+        name => format!("{} ({})", clean(name), short(&report.cluster)),
     };
-    let restored = match made.incarnation {
+    let restored = match report.incarnation {
         0 => String::new(),
         times => format!(", restored {} before", plural(times.into(), "time")),
     };
-    let groups = made.groups.iter().map(|group| {
+    let groups = report.groups.iter().map(|group| {
         vec![
             clean(&group.name),
             thousands(group.applied),
             thousands(group.rows),
         ]
     });
-    let stored = (made.url.as_ref()).map_or(String::new(), |url| format!("\nstored as {url}"));
-    let (kind, lacks) = match made.missing.as_slice() {
+    let stored = (report.url.as_ref()).map_or(String::new(), |url| format!("\nstored as {url}"));
+    let (kind, lacks) = match report.missing.as_slice() {
         [] => ("backup", String::new()),
         missing => (
             "partial backup",
@@ -71,11 +66,11 @@ pub fn made(made: &Made, _: &Look) -> String {
     };
     format!(
         "{kind} of cluster {of}, made {} by version {}{restored}\n{}, {} bytes, {}{lacks}{stored}\n\n{}",
-        timestamp(made.at_ms),
-        clean(&made.version),
-        plural(made.groups.len() as u64, "group"),
-        thousands(made.bytes),
-        match made.encrypted {
+        timestamp(report.at_ms),
+        clean(&report.version),
+        plural(report.groups.len() as u64, "group"),
+        thousands(report.bytes),
+        match report.encrypted {
             true => "encrypted",
             false => "not encrypted",
         },
@@ -83,7 +78,7 @@ pub fn made(made: &Made, _: &Look) -> String {
     )
 }
 
-/// `inventory-4 (ap), inventory-5 (ap)`.
+/// Lists partitions with their regions, such as `inventory-4 (ap), inventory-5 (ap)`.
 pub fn partitions(partitions: &[UnreadablePartition]) -> String {
     let name = |it: &UnreadablePartition| clean(&format!("{} ({})", it.name, it.region));
     partitions.iter().map(name).collect::<Vec<_>>().join(", ")
@@ -94,9 +89,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_backup_says_of_what_and_when_it_was_made() {
-        let made = made(
-            &Made {
+    fn report_shows_the_cluster_history_and_size() {
+        let report = report(
+            &Report {
                 cluster: "0f3a91c2d4e500112233445566778899".into(),
                 name: "prod".into(),
                 incarnation: 1,
@@ -115,10 +110,13 @@ mod tests {
             &Look::default(),
         );
         assert!(
-            made.starts_with("backup of cluster prod (0f3a91c2"),
-            "{made}"
+            report.starts_with("backup of cluster prod (0f3a91c2"),
+            "{report}"
         );
-        assert!(made.contains("restored 1 time before"), "{made}");
-        assert!(made.contains("1 group, 12,345 bytes, encrypted"), "{made}");
+        assert!(report.contains("restored 1 time before"), "{report}");
+        assert!(
+            report.contains("1 group, 12,345 bytes, encrypted"),
+            "{report}"
+        );
     }
 }

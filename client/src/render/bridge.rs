@@ -1,11 +1,11 @@
-//! The collectors behind an opamp-bridge.
+//! The Kubernetes collectors that an OpenTelemetry Operator's opamp-bridge reports.
 
 use proto::api;
 
 use crate::render::table::table;
 use crate::render::text::{clean, or_dash};
 
-/// One row for each, or nothing for an agent that is not a bridge.
+/// Empty for an agent that is not a bridge.
 pub fn collectors(collectors: &[api::BridgedCollector]) -> String {
     if collectors.is_empty() {
         return String::new();

@@ -1,11 +1,10 @@
-//! The budget.
+//! The output of `muster budget get`.
 
 use proto::api;
 
 use crate::render::table::table;
 use crate::render::text::{clean, or_dash, thousands};
 
-/// `budget get`.
 pub fn budget(budget: &api::Budget) -> String {
     if budget.label.is_empty() {
         return "no budget: only each wave's `maxInFlight` limits concurrent agent updates\n"
@@ -31,7 +30,7 @@ pub fn budget(budget: &api::Budget) -> String {
         ">AGENTS",
         ">ALLOWED",
         ">UNHEALTHY",
-        ">IN WORK",
+        ">UPDATING",
         "IN ROLLOUTS",
         ">WAITING",
     ];
@@ -57,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_budget_says_of_whom_it_is_a_share_and_none_says_so() {
+    fn a_budget_shows_its_limits_or_its_absence() {
         let fleet = api::Budget {
             label: "zone".into(),
             size: "25%".into(),
@@ -76,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn a_budget_that_is_used_up_says_by_whom() {
+    fn an_exhausted_budget_names_the_rollouts_that_use_it() {
         let load = api::DomainLoad {
             domain: "eu-1".into(),
             agents: 100,

@@ -1,4 +1,4 @@
-//! How agents differ between two times.
+//! The output of `muster agents diff`.
 
 use fleet::wording::plural;
 use proto::api::{self, CatalogChangeKind, CatalogEntry};
@@ -7,7 +7,6 @@ use crate::render::Look;
 use crate::render::table::table;
 use crate::render::text::{clean, or_dash, timestamp};
 
-/// One row for each difference.
 pub fn changes(diff: &api::DiffCatalogResponse, look: &Look) -> String {
     let title = format!(
         "{} changed from {} to {}\n",

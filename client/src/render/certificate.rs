@@ -1,4 +1,4 @@
-//! Convergence certificates.
+//! The output of `muster rollout certificate` and `rollout verify`.
 
 use fleet::wording::{plural, thousands};
 use formats::certificate::document::{Line, Statement};
@@ -6,16 +6,16 @@ use proto::api;
 use serde::Serialize;
 
 use crate::render::table::facts;
-use crate::render::text::{clean, revision, timestamp};
+use crate::render::text::{clean, prefixed, revision, timestamp};
 use crate::render::{Look, Tone};
 
-/// What a verified file proves.
+/// The result of `rollout verify`. Its fields are the JSON output.
 #[derive(Serialize)]
 pub struct Verified<'a> {
     pub statement: &'a Statement,
     pub merkle_root: &'a str,
     pub key_fingerprint: &'a str,
-    /// The only line of an excerpt.
+    /// Set if the file was exported with `--agent` and so covers only that agent.
     pub excerpt: Option<&'a Line>,
 }
 
@@ -96,11 +96,7 @@ pub fn verified(verified: &Verified<'_>, look: &Look) -> String {
 
 fn caveats(caveats: impl Iterator<Item = api::Caveat>) -> String {
     let line = |caveat: api::Caveat| {
-        let part = |before, text: &str| match text {
-            "" => String::new(),
-            text => format!("{before}{text}"),
-        };
-        let (by, detail) = (part(" by ", &caveat.by), part(": ", &caveat.detail));
+        let (by, detail) = (prefixed(" by ", &caveat.by), prefixed(": ", &caveat.detail));
         let text = format!("{} ({}{by}{detail})", caveat.subject, caveat.kind);
         format!("  {}\n", clean(&text))
     };

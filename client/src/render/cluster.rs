@@ -1,4 +1,4 @@
-//! The cluster.
+//! The output of `muster cluster`.
 
 use std::time::Duration;
 
@@ -6,93 +6,88 @@ use proto::api;
 
 use crate::render::Look;
 use crate::render::table::table;
-use crate::render::text::{clean, or_dash, plural};
+use crate::render::text::{clean, indent, lines, or_dash, plural};
 
-/// `cluster status`: one line that says how it is, then nodes, gateways and groups.
 pub fn status(cluster: &api::Cluster, look: &Look) -> String {
-    let mut text = String::new();
-    let name = match cluster.name.as_str() {
-        "" => "this process".to_owned(),
-        name => format!("cluster {}", clean(name)),
+    let nodes = node_table(&cluster.nodes) + "\n";
+    let summary = health(cluster) + &notes(&cluster.remarks) + "\n";
+    summary + &nodes + &regions(cluster) + &gateways(&cluster.gateways) + &groups(cluster, look)
+}
+
+fn health(cluster: &api::Cluster) -> String {
+    let (name, source) = match cluster.name.as_str() {
+        "" => ("this process".to_owned(), String::new()),
+        name => (
+            format!("cluster {}", clean(name)),
+            format!(", according to node {}", cluster.answered_by),
+        ),
     };
-    match cluster.waits_for.as_slice() {
-        [] => text.push_str(&format!("{name} is healthy\n")),
-        waits => {
-            let seen = match cluster.name.as_str() {
-                "" => String::new(),
-                _ => format!(", as node {} sees it,", cluster.answered_by),
-            };
-            text.push_str(&format!("{name}{seen} waits for\n"));
-            for wait in waits {
-                text.push_str(&format!("  {}\n", clean(wait)));
-            }
-        }
+    match indent(&lines(&cluster.waits_for), 2).as_str() {
+        "" => format!("{name} is healthy\n"),
+        problems => format!("{name} is not healthy{source}. It is waiting for:\n{problems}"),
     }
-    text.push_str(&notes(&cluster.remarks));
-    text.push('\n');
-    text.push_str(&table(
-        &[
-            "NODE",
-            "ADDRESS",
-            "STATE",
-            ">LEADS",
-            ">REPLICAS",
-            "UP",
-            "VERSION",
-        ],
-        cluster.nodes.iter().map(|node| {
-            vec![
-                node.id.to_string(),
-                or_dash(&node.address),
-                match (node.answers, node.leaves) {
-                    (true, false) if node.slow => "slow disk",
-                    (true, false) => "answers",
-                    (true, true) => "leaves",
-                    (false, false) => "silent",
-                    (false, true) => "gone",
-                }
-                .to_owned(),
-                node.leads.to_string(),
-                node.replicas.to_string(),
-                up(node),
-                match node.commit.as_str() {
-                    "" => or_dash(&node.version),
-                    commit => clean(&format!("{} ({commit})", node.version)),
-                },
-            ]
-        }),
-    ));
-    text.push('\n');
-    text.push_str(&regions(cluster));
-    text.push_str(&gateways(&cluster.gateways));
+}
+
+fn node_table(nodes: &[api::ClusterNode]) -> String {
+    let row = |node: &api::ClusterNode| {
+        let state = match (node.answers, node.leaves) {
+            (true, false) if node.slow => "slow disk",
+            (true, false) => "answers",
+            (true, true) => "leaves",
+            (false, false) => "silent",
+            (false, true) => "gone",
+        };
+        vec![
+            node.id.to_string(),
+            or_dash(&node.address),
+            state.to_owned(),
+            node.leads.to_string(),
+            node.replicas.to_string(),
+            up(node),
+            match node.commit.as_str() {
+                "" => or_dash(&node.version),
+                commit => clean(&format!("{} ({commit})", node.version)),
+            },
+        ]
+    };
+    let headers = [
+        "NODE",
+        "ADDRESS",
+        "STATE",
+        ">LEADS",
+        ">REPLICAS",
+        "UP",
+        "VERSION",
+    ];
+    table(&headers, nodes.iter().map(row))
+}
+
+fn groups(cluster: &api::Cluster, look: &Look) -> String {
     let mut headers = vec!["GROUP", "LEADER", ">TERM", ">ENTRIES", "REPLICAS"];
     if look.wide {
         headers.extend(["APPLIED", "COMPARED"]);
     }
-    text.push_str(&table(
-        &headers,
-        cluster.groups.iter().map(|group| {
-            let leader = match group.leader {
-                0 => "none".to_owned(),
-                node => format!("node {node}"),
-            };
-            let mut row = vec![
-                clean(&group.name),
-                leader,
-                group.term.to_string(),
-                group.last_log.to_string(),
-                replicas(group),
-            ];
-            if look.wide {
-                row.extend([applied(group), compared(group)]);
-            }
-            row
-        }),
-    ));
-    text
+    let row = |group: &api::ClusterGroup| {
+        let leader = match group.leader {
+            0 => "none".to_owned(),
+            node => format!("node {node}"),
+        };
+        let mut row = vec![
+            clean(&group.name),
+            leader,
+            group.term.to_string(),
+            group.last_log.to_string(),
+            replicas(group),
+        ];
+        if look.wide {
+            row.extend([applied(group), compared(group)]);
+        }
+        row
+    };
+    table(&headers, cluster.groups.iter().map(row))
 }
 
-/// Nothing unless regions or zones are in use.
+/// Empty unless the cluster uses regions or zones.
 fn regions(cluster: &api::Cluster) -> String {
     let is_plain = |node: &api::ClusterNode| {
         ["", state::layout::DEFAULT_REGION].contains(&node.region.as_str())
@@ -147,7 +142,7 @@ fn regions(cluster: &api::Cluster) -> String {
     table(&headers, cluster.regions.iter().map(row)) + "\n"
 }
 
-/// Nothing for one process, which is its own gateway.
+/// Empty for `muster serve`, which has no separate gateways.
 fn gateways(gateways: &[api::ClusterGateway]) -> String {
     if gateways.is_empty() {
         return String::new();
@@ -166,7 +161,6 @@ fn gateways(gateways: &[api::ClusterGateway]) -> String {
     ) + "\n"
 }
 
-/// `cluster plan`.
 pub fn plan(plan: &api::ClusterPlan, _: &Look) -> String {
     let mut text = steps(plan);
     match plan.steps.as_slice() {
@@ -180,7 +174,7 @@ pub fn plan(plan: &api::ClusterPlan, _: &Look) -> String {
     text
 }
 
-/// What a plan does, and what is to be said of it.
+/// The numbered steps of a rebalancing plan, followed by the server's notes.
 pub fn steps(plan: &api::ClusterPlan) -> String {
     let steps = (1..).zip(&plan.steps);
     let steps = steps.map(|(number, step)| format!("{number:>3}. {}\n", clean(step)));
@@ -192,7 +186,6 @@ fn notes(remarks: &[String]) -> String {
     remarks.iter().map(note).collect()
 }
 
-/// One line of `cluster apply`.
 pub fn progress(progress: &api::ClusterProgress) -> String {
     let state = if progress.done { "done" } else { "…" };
     format!(
@@ -203,31 +196,29 @@ pub fn progress(progress: &api::ClusterProgress) -> String {
     )
 }
 
-/// `cluster remove`.
-pub fn removed(node: u64, answer: &api::RemoveNodeResponse) -> String {
-    let then = match answer.answers {
+pub fn removed(node: u64, response: &api::RemoveNodeResponse) -> String {
+    let then = match response.answers {
         true => "; stop its process after that",
         false => "",
     };
-    let notes = notes(&answer.remarks);
+    let notes = notes(&response.remarks);
     format!(
         "node {node} is being removed\n{notes}next: muster cluster apply moves its replicas{then}\n"
     )
 }
 
-/// `cluster abandon-region`.
-pub fn abandoned(region: &str, answer: &api::AbandonRegionResponse) -> String {
-    let mut text = match answer.partitions.len() as u64 {
+pub fn abandoned(region: &str, response: &api::AbandonRegionResponse) -> String {
+    let mut text = match response.partitions.len() as u64 {
         0 => format!("region {region} was abandoned already\n"),
         count => format!(
             "region {region} is abandoned: {} discarded\n",
             plural(count, "partition")
         ),
     };
-    if !answer.removed_nodes.is_empty() {
-        text.push_str(&format!("removed {}\n", nodes(&answer.removed_nodes)));
+    if !response.removed_nodes.is_empty() {
+        text.push_str(&format!("removed {}\n", nodes(&response.removed_nodes)));
     }
-    for id in answer.halted_rollouts.iter().map(|id| clean(id)) {
+    for id in response.halted_rollouts.iter().map(|id| clean(id)) {
         text.push_str(&format!(
             "rollout {id} is halted because it has no canary left: start a new one\n"
         ));
@@ -235,7 +226,7 @@ pub fn abandoned(region: &str, answer: &api::AbandonRegionResponse) -> String {
     text + "next: muster cluster apply; point the region's agents at other gateways, or give it new nodes\n"
 }
 
-/// `node 3`, or `nodes 3, 4`.
+/// For example `node 3` or `nodes 3, 4`.
 pub fn nodes(ids: &[u64]) -> String {
     let noun = if ids.len() == 1 { "node" } else { "nodes" };
     let ids: Vec<String> = ids.iter().map(u64::to_string).collect();
@@ -249,23 +240,23 @@ fn up(node: &api::ClusterNode) -> String {
     }
 }
 
-/// `3 of 3 voters`, and what is not as it should be.
+/// Counts the reachable voters and the learners, such as `2 of 3 voters, 1 learner`.
 fn replicas(group: &api::ClusterGroup) -> String {
     let voters = group.replicas.iter().filter(|replica| replica.votes);
-    let there = voters.clone().filter(|replica| replica.answers).count();
-    let mut text = format!("{there} of {} voters", voters.count());
+    let reachable = voters.clone().filter(|replica| replica.answers).count();
+    let mut text = format!("{reachable} of {} voters", voters.count());
     let learners = group
         .replicas
         .iter()
         .filter(|replica| !replica.votes)
         .count();
     if learners > 0 {
-        text.push_str(&format!(", {learners} learning"));
+        text += &format!(", {}", plural(learners as u64, "learner"));
     }
     text
 }
 
-/// What the last comparison of its replicas has shown.
+/// The result of the last consistency check between the group's replicas.
 fn compared(group: &api::ClusterGroup) -> String {
     let nodes: Vec<String> = group.differs.iter().map(u64::to_string).collect();
     match (nodes.as_slice(), group.same_at) {
@@ -347,7 +338,7 @@ mod tests {
         assert_eq!(
             status(&cluster, &Look::default()),
             "\
-cluster prod, as node 1 sees it, waits for
+cluster prod is not healthy, according to node 1. It is waiting for:
   node 2 at 10.0.0.2:4322, which does not answer
 note: 2 nodes left
 
@@ -362,10 +353,7 @@ GROUP     LEADER   TERM   ENTRIES   REPLICAS
 control   node 1      4        12   1 of 2 voters
 "
         );
-        let wide = Look {
-            wide: true,
-            ..Look::default()
-        };
+        let wide = Look::wide();
         assert!(status(&cluster, &wide).contains("1: all, 2: silent"));
         assert!(status(&cluster, &wide).contains("not yet"));
     }

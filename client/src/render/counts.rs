@@ -1,27 +1,26 @@
-//! The figures of a rollout by name and kind. Every figure has a name here, so none can go missing from a screen.
+//! Renders how many of a rollout's agents are in each state, as text and as a progress bar.
 
 use proto::api::Counts;
 
 use crate::render::text::thousands;
 use crate::render::{Look, Tone};
 
-/// What a figure means for the rollout.
+/// Groups the agent states for colouring and summing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// Where it should be.
+    /// The agent runs the config that it should.
     Good,
-    /// On its way.
+    /// The agent is being updated.
     Moving,
-    /// Failed, by one of its kinds.
     Failed,
-    /// Counted apart: a named exception.
-    Apart,
-    /// Its wave has not begun.
+    /// The agent counts as neither a success nor a failure, for example because it is pinned or was deleted.
+    Excepted,
+    /// The agent's wave has not started.
     Waiting,
 }
 
-/// All figures, in the order in which they are shown.
-pub fn figures(counts: &Counts) -> [(u64, &'static str, Kind); 23] {
+/// Every count in display order. `Counts` is destructured so that a new field cannot be forgotten here.
+pub fn entries(counts: &Counts) -> [(u64, &'static str, Kind); 23] {
     let &Counts {
         members: _,
         waiting,
@@ -66,31 +65,30 @@ pub fn figures(counts: &Counts) -> [(u64, &'static str, Kind); 23] {
         (no_answer, "no answer", Kind::Failed),
         (vanished, "vanished", Kind::Failed),
         (flow_lost, "flow lost", Kind::Failed),
-        (was_unhealthy, "was unhealthy", Kind::Apart),
-        (not_reached, "not reached", Kind::Apart),
-        (unverifiable, "unverifiable", Kind::Apart),
-        (drifted, "drifted", Kind::Apart),
-        (refused, "refused", Kind::Apart),
-        (excluded, "excluded", Kind::Apart),
-        (pinned, "pinned", Kind::Apart),
-        (left, "left", Kind::Apart),
-        (deleted, "deleted", Kind::Apart),
+        (was_unhealthy, "was unhealthy", Kind::Excepted),
+        (not_reached, "not reached", Kind::Excepted),
+        (unverifiable, "unverifiable", Kind::Excepted),
+        (drifted, "drifted", Kind::Excepted),
+        (refused, "refused", Kind::Excepted),
+        (excluded, "excluded", Kind::Excepted),
+        (pinned, "pinned", Kind::Excepted),
+        (left, "left", Kind::Excepted),
+        (deleted, "deleted", Kind::Excepted),
         (waiting, "waiting", Kind::Waiting),
     ]
 }
 
-/// The sum of the figures of one kind.
 pub fn sum(counts: &Counts, kind: Kind) -> u64 {
-    figures(counts)
+    entries(counts)
         .iter()
         .filter(|(_, _, of)| *of == kind)
         .map(|(number, _, _)| number)
         .sum()
 }
 
-/// `47 converged, 12 applying, 1 rejected`; what is zero is left out.
+/// Lists the non-zero counts, such as `47 converged, 12 applying, 1 rejected`.
 pub fn words(counts: &Counts, look: &Look) -> String {
-    let named: Vec<String> = figures(counts)
+    let named: Vec<String> = entries(counts)
         .into_iter()
         .filter(|(number, _, _)| *number > 0)
         .map(|(number, name, kind)| {
@@ -104,12 +102,12 @@ pub fn words(counts: &Counts, look: &Look) -> String {
     }
 }
 
-/// A bar of `width` characters. A kind with at least one agent has at least one character, failures first of all.
+/// A progress bar of `width` characters. Each non-empty kind gets at least one, so that a single failure is visible.
 pub fn bar(counts: &Counts, width: usize, look: &Look) -> String {
     let kinds = [
         (Kind::Failed, '!'),
         (Kind::Good, '█'),
-        (Kind::Apart, '·'),
+        (Kind::Excepted, '·'),
         (Kind::Moving, '▒'),
         (Kind::Waiting, '░'),
     ];
@@ -121,7 +119,7 @@ pub fn bar(counts: &Counts, width: usize, look: &Look) -> String {
         .iter()
         .map(|(kind, _)| share(sum(counts, *kind), total, width))
         .collect();
-    // Rounding up has made it too long, or down too short: the largest part gives or takes.
+    // Correct the rounding error by resizing the largest segment.
     while cells.iter().sum::<usize>() != width {
         let too_long = cells.iter().sum::<usize>() > width;
         let Some(largest) = cells.iter_mut().max() else {
@@ -151,7 +149,7 @@ fn tone(kind: Kind) -> Tone {
         Kind::Good => Tone::Good,
         Kind::Moving => Tone::Moving,
         Kind::Failed => Tone::Bad,
-        Kind::Apart | Kind::Waiting => Tone::Quiet,
+        Kind::Excepted | Kind::Waiting => Tone::Quiet,
     }
 }
 
@@ -160,7 +158,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn figures_add_up_to_the_members() {
+    fn counts_add_up_to_the_members() {
         let counts = Counts {
             members: 9,
             converged: 4,
@@ -170,13 +168,13 @@ mod tests {
             ..Default::default()
         };
         assert_eq!(
-            figures(&counts).iter().map(|(n, _, _)| n).sum::<u64>(),
+            entries(&counts).iter().map(|(n, _, _)| n).sum::<u64>(),
             counts.members
         );
     }
 
     #[test]
-    fn words_name_what_is_there_and_only_that() {
+    fn zero_counts_are_omitted() {
         let counts = Counts {
             converged: 9_400,
             applying: 12,
@@ -203,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn bar_has_its_width_whatever_the_figures() {
+    fn bar_always_has_the_requested_width() {
         for counts in [
             Counts::default(),
             Counts {

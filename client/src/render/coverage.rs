@@ -1,4 +1,4 @@
-//! Expectations and coverage reports.
+//! The output of `muster coverage`.
 
 use std::fmt::Write;
 

@@ -1,4 +1,4 @@
-//! Families in a list, and how revisions differ.
+//! The output of `muster families list` and `families diff`.
 
 use comfy_table::Cell;
 use proto::api;
@@ -9,18 +9,21 @@ use crate::render::table::table;
 use crate::render::text::{clean, clean_lines, cut, indent, or_dash, revision, thousands};
 use crate::render::{Look, Tone};
 
-/// Characters of one change; the text below has it whole.
+/// Summary lines of a diff are truncated to this many characters. The unified diff below them is complete.
 const CHANGE_WIDTH: usize = 160;
 
-/// The table of `families list`. What few families have stands in a column where one has it; wide shows settings, too.
-pub fn list(answer: &api::ListFamiliesResponse, look: &Look) -> String {
-    if answer.families.is_empty() {
+/// The DRIFT, OUTSIDE and SOURCE columns appear only if some family has a value, or with `-o wide`.
+pub fn list(response: &api::ListFamiliesResponse, look: &Look) -> String {
+    if response.families.is_empty() {
         return "no families; `muster apply -f FILE` creates one\n".to_owned();
     }
-    let has = |of: fn(&api::Family) -> bool| look.wide || answer.families.iter().any(of);
-    let drifts = has(|family| !family.drift.is_empty());
-    let outside = has(|family| family.outside_versions > 0);
-    let sources = has(|family| !family.source.is_empty());
+    let has = |of: fn(&api::Family) -> bool| look.wide || response.families.iter().any(of);
+    let optional = [
+        has(|family| !family.drift.is_empty()),
+        has(|family| family.outside_versions > 0),
+        has(|family| !family.source.is_empty()),
+    ];
+    let [drifts, outside, sources] = optional;
     let mut headers = vec![
         "NAME",
         "OWNER",
@@ -46,61 +49,57 @@ pub fn list(answer: &api::ListFamiliesResponse, look: &Look) -> String {
             ">APPROVALS",
         ]);
     }
-    table(
-        &headers,
-        answer.families.iter().map(|family| {
-            let tone = if family.failed > 0 {
-                Tone::Bad
-            } else {
-                Tone::Quiet
-            };
-            let failed = look.cell(tone, &thousands(family.failed));
-            let mut row: Vec<Cell> = vec![
-                clean(&family.name).into(),
-                or_dash(&family.owner).into(),
-                family.precedence.to_string().into(),
-                revision(family.stable).into(),
-                revision(family.target).into(),
-                revision(family.latest).into(),
-                or_dash(&family.roles.join(",")).into(),
-                thousands(family.owned).into(),
-                thousands(family.converged).into(),
-                failed,
-                or_dash(&family.rollout).into(),
-            ];
-            row.extend(drifts.then(|| Cell::new(or_dash(&drift(family)))));
-            row.extend(outside.then(|| Cell::new(thousands(family.outside_versions))));
-            row.extend(sources.then(|| Cell::new(or_dash(&family.source))));
-            if look.wide {
-                row.extend([
-                    or_dash(&family.versions).into(),
-                    or_dash(&family.version_policy).into(),
-                    or_dash(&family.owner_change).into(),
-                    or_dash(&family.drift_policy).into(),
-                    family.approvals.to_string().into(),
-                ]);
-            }
-            row
-        }),
-    )
+    let rows = response.families.iter();
+    table(&headers, rows.map(|family| row(family, optional, look)))
 }
 
-/// `families diff`.
-pub fn diff(answer: &api::DiffRevisionsResponse, look: &Look) -> String {
-    let from = match answer.from {
+fn row(family: &api::Family, [drifts, outside, sources]: [bool; 3], look: &Look) -> Vec<Cell> {
+    let tone = match family.failed {
+        0 => Tone::Quiet,
+        _ => Tone::Bad,
+    };
+    let mut row: Vec<Cell> = vec![
+        clean(&family.name).into(),
+        or_dash(&family.owner).into(),
+        family.precedence.to_string().into(),
+        revision(family.stable).into(),
+        revision(family.target).into(),
+        revision(family.latest).into(),
+        or_dash(&family.roles.join(",")).into(),
+        thousands(family.owned).into(),
+        thousands(family.converged).into(),
+        look.cell(tone, &thousands(family.failed)),
+        or_dash(&family.rollout).into(),
+    ];
+    row.extend(drifts.then(|| Cell::new(or_dash(&drift(family)))));
+    row.extend(outside.then(|| Cell::new(thousands(family.outside_versions))));
+    row.extend(sources.then(|| Cell::new(or_dash(&family.source))));
+    if look.wide {
+        row.extend([
+            or_dash(&family.versions).into(),
+            or_dash(&family.version_policy).into(),
+            or_dash(&family.owner_change).into(),
+            or_dash(&family.drift_policy).into(),
+            family.approvals.to_string().into(),
+        ]);
+    }
+    row
+}
+
+pub fn diff(response: &api::DiffRevisionsResponse, look: &Look) -> String {
+    let from = match response.from {
         0 => "nothing".to_owned(),
         from => revision(from),
     };
-    let mut text = format!("{from} → {}\n", revision(answer.to));
-    let roles: Vec<_> = answer
+    let mut text = format!("{from} → {}\n", revision(response.to));
+    let roles: Vec<_> = response
         .roles
         .iter()
         .filter(|role| !role.text.is_empty() || !role.changes.is_empty())
         .collect();
-    text += &findings(&answer.findings, look);
-    if !answer.setting_changes.is_empty() {
-        text += &format!("\n{}\n", look.paint(Tone::Title, "settings"));
-        text += &indent(&settings(&answer.setting_changes, look), 2);
+    text += &findings(&response.findings, look);
+    if !response.setting_changes.is_empty() {
+        text += &look.sections([("settings", settings(&response.setting_changes, look))]);
     } else if roles.is_empty() {
         text += "no difference\n";
     }
@@ -109,20 +108,14 @@ pub fn diff(answer: &api::DiffRevisionsResponse, look: &Look) -> String {
             "\n{}\n",
             look.paint(Tone::Title, &format!("role {}", clean(&role.role)))
         );
-        text += &indent(
-            &role
-                .changes
-                .iter()
-                .map(|change| format!("{}\n", cut(&clean(change), CHANGE_WIDTH)))
-                .collect::<String>(),
-            2,
-        );
+        for change in &role.changes {
+            text += &indent(&cut(&clean(change), CHANGE_WIDTH), 2);
+        }
         text += &unified(&role.text, look);
     }
     text
 }
 
-/// One line for each changed setting.
 pub fn settings(changes: &[api::ConfigChange], look: &Look) -> String {
     let line = |change: &api::ConfigChange| {
         let [path, before, after] = [&change.path, &change.before, &change.after].map(|t| clean(t));
@@ -135,7 +128,7 @@ pub fn settings(changes: &[api::ConfigChange], look: &Look) -> String {
     unified(&changes.iter().map(line).collect::<String>(), look)
 }
 
-/// A unified diff with its lines in colours.
+/// Colours the lines of a unified diff.
 pub fn unified(diff: &str, look: &Look) -> String {
     let paint = |line: &str| match line.as_bytes() {
         [b'+', b'+', b'+', ..] | [b'-', b'-', b'-', ..] => look.paint(Tone::Title, line),
@@ -155,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_pointers_are_always_shown() {
+    fn stable_and_target_revisions_are_always_shown() {
         let family = api::Family {
             name: "pii".into(),
             precedence: 100,
@@ -182,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn what_few_families_have_stands_in_a_column_where_one_has_it() {
+    fn optional_columns_appear_when_needed() {
         let plain = api::Family {
             name: "web".into(),
             ..Default::default()
@@ -219,10 +212,7 @@ mod tests {
             lines[2].ends_with("-         3 content         2   git"),
             "{with}"
         );
-        let wide = Look {
-            wide: true,
-            ..Default::default()
-        };
+        let wide = Look::wide();
         assert!(list(&families(vec![plain]), &wide).contains("VERSION POLICY"));
     }
 
@@ -234,18 +224,18 @@ mod tests {
             changes: vec!["selector: `a` → `b`".into()],
             ..Default::default()
         };
-        let answer = api::DiffRevisionsResponse {
+        let response = api::DiffRevisionsResponse {
             from: 3,
             to: 4,
             roles: vec![role],
             ..Default::default()
         };
         assert_eq!(
-            diff(&answer, &Look::default()),
+            diff(&response, &Look::default()),
             "r3 → r4\n\nrole agent\n  selector: `a` → `b`\n@@ -1 +1 @@\n-a: 1\n+a: 2\n"
         );
         let coloured = diff(
-            &answer,
+            &response,
             &Look {
                 colour: true,
                 ..Default::default()
@@ -259,11 +249,14 @@ mod tests {
 
     #[test]
     fn equal_revisions_say_so() {
-        let answer = api::DiffRevisionsResponse {
+        let response = api::DiffRevisionsResponse {
             from: 3,
             to: 3,
             ..Default::default()
         };
-        assert_eq!(diff(&answer, &Look::default()), "r3 → r3\nno difference\n");
+        assert_eq!(
+            diff(&response, &Look::default()),
+            "r3 → r3\nno difference\n"
+        );
     }
 }

@@ -1,42 +1,40 @@
-//! One family: its settings, a revision of it, and all of them.
+//! The output of `muster families get` and `families validate`.
 
 use proto::api;
 
+use crate::compat::is_error;
 use crate::render::applied::findings;
 use crate::render::governance::{given, tally};
 use crate::render::table::{facts, table};
 use crate::render::text::{
-    clean, clean_lines, indent, or_dash, plural, revision, short, thousands,
+    agents_match, clean, clean_lines, indent, or_dash, plural, prefixed, revision, short, thousands,
 };
 use crate::render::{Look, Tone};
 
-/// `families get`.
-pub fn detail(answer: &api::FamilyDetail, with_config: bool, look: &Look) -> String {
+pub fn detail(response: &api::FamilyDetail, with_config: bool, look: &Look) -> String {
     let none = api::Family::default();
-    let family = answer.family.as_ref().unwrap_or(&none);
+    let family = response.family.as_ref().unwrap_or(&none);
     let mut text = head(family, look);
-    if let Some(revision) = &answer.revision {
-        text += &one_revision(revision, with_config, look);
+    if let Some(revision) = &response.revision {
+        text += &revision_section(revision, with_config, look);
     }
-    if !answer.revisions.is_empty() {
-        text += &format!("\n{}\n", look.paint(Tone::Title, "Revisions"));
-        text += &indent(&revisions(&answer.revisions, family, look), 2);
+    if !response.revisions.is_empty() {
+        text += &look.sections([("Revisions", revisions(&response.revisions, family, look))]);
     }
     text
 }
 
-/// `families validate`.
-pub fn validated(family: &str, answer: &api::RevisionSummary, look: &Look) -> String {
+pub fn validated(family: &str, response: &api::RevisionSummary, look: &Look) -> String {
     format!(
         "{} {} is {}\n{}",
         clean(family),
-        revision(answer.number),
-        look.state(&answer.state),
-        indent(&findings(&answer.findings, look), 2)
+        revision(response.number),
+        look.state(&response.state),
+        indent(&findings(&response.findings, look), 2)
     )
 }
 
-/// `3 content, 1 version`; nothing without drift.
+/// Counts the drifted agents by kind, such as `3 content, 1 version`. Empty without drift.
 pub fn drift(family: &api::Family) -> String {
     let counts = family.drift.iter();
     let counts = counts.map(|d| format!("{} {}", thousands(d.agents), clean(&d.kind)));
@@ -46,7 +44,7 @@ pub fn drift(family: &api::Family) -> String {
 fn head(family: &api::Family, look: &Look) -> String {
     let source = match family.source.as_str() {
         "" => String::new(),
-        source => format!("{}: changes are committed there", clean(source)),
+        source => format!("{} (change the family there)", clean(source)),
     };
     let approvals = match family.approvals {
         0 => String::new(),
@@ -88,24 +86,16 @@ fn head(family: &api::Family, look: &Look) -> String {
         ("Owner change", clean(&family.owner_change)),
         (
             "Components",
-            match clean(&family.missing_components) {
-                none if none.is_empty() => none,
-                some => format!("agents that lack some: {some}"),
-            },
+            prefixed("if an agent lacks one: ", &family.missing_components),
         ),
         ("Approvals", approvals),
         ("Rollout", clean(&family.rollout)),
     ])
 }
 
-fn one_revision(revision: &api::Revision, with_config: bool, look: &Look) -> String {
+fn revision_section(revision: &api::Revision, with_config: bool, look: &Look) -> String {
     let title = format!("Revision r{}, {}", revision.number, clean(&revision.state));
     let mut text = format!("\n{}\n", look.paint(Tone::Title, &title));
-    let policies: Vec<String> = revision
-        .policies
-        .iter()
-        .map(|policy| clean(policy))
-        .collect();
     text += &indent(
         &facts([
             ("Hash", clean(&revision.hash)),
@@ -119,7 +109,7 @@ fn one_revision(revision: &api::Revision, with_config: bool, look: &Look) -> Str
             ),
             ("Commit", clean(&revision.commit)),
             ("Note", clean(&revision.note)),
-            ("Policies", policies.join("; ")),
+            ("Policies", clean(&revision.policies.join("; "))),
             ("Settings", clean(&revision.settings)),
             ("Approvals", approvals(revision, look)),
             (
@@ -131,12 +121,12 @@ fn one_revision(revision: &api::Revision, with_config: bool, look: &Look) -> Str
     );
     text += &indent(&findings(&revision.findings, look), 2);
     for role in &revision.roles {
-        text += &one_role(role, with_config);
+        text += &role_section(role, with_config);
     }
     text
 }
 
-/// `1/2: alice with plan careful, 3m ago`; nothing where none are needed or given.
+/// For example `1/2: alice with plan careful, 3m ago`. Empty if no approvals are needed or given.
 fn approvals(revision: &api::Revision, look: &Look) -> String {
     match (revision.approvals, revision.given.as_slice()) {
         (0, []) => String::new(),
@@ -145,21 +135,12 @@ fn approvals(revision: &api::Revision, look: &Look) -> String {
     }
 }
 
-fn one_role(role: &api::Role, with_config: bool) -> String {
-    let after = if role.after.is_empty() {
-        String::new()
-    } else {
-        format!(", after {}", clean(&role.after.join(", ")))
-    };
-    let matches = if role.matched == 1 {
-        "matches"
-    } else {
-        "match"
-    };
+fn role_section(role: &api::Role, with_config: bool) -> String {
     let mut text = format!(
-        "\n  role {}{after}: {} {matches}\n    {}\n",
+        "\n  role {}{}: {}\n    {}\n",
         clean(&role.name),
-        plural(role.matched, "agent"),
+        prefixed(", after ", &role.after.join(", ")),
+        agents_match(role.matched),
         clean(&role.selector)
     );
     for file in role.config.iter().filter(|_| with_config) {
@@ -172,7 +153,7 @@ fn one_role(role: &api::Role, with_config: bool) -> String {
     text
 }
 
-/// Approvals and commits have a column where a revision has some.
+/// The APPROVALS and COMMIT columns appear only if some revision has a value.
 fn revisions(revisions: &[api::RevisionSummary], family: &api::Family, look: &Look) -> String {
     let approvals = revisions
         .iter()
@@ -206,22 +187,18 @@ fn revisions(revisions: &[api::RevisionSummary], family: &api::Family, look: &Lo
     )
 }
 
-/// Why it was rejected, what keeps it a draft, or what its author says.
+/// The NOTE column: the reason for a rejection, or else the number of validation errors and the author's note.
 fn note(revision: &api::RevisionSummary) -> String {
     let rejected = clean(&revision.rejected);
     if !rejected.is_empty() {
         return format!("rejected {rejected}");
     }
-    let errors = revision.findings.iter().filter(|f| f.severity == "error");
+    let errors = revision.findings.iter().filter(|finding| is_error(finding));
     let (errors, note) = (errors.count(), clean(&revision.note));
     if errors == 0 {
         return note;
     }
-    let errors = plural(errors as u64, "error");
-    match note.as_str() {
-        "" => errors,
-        note => format!("{errors}; {note}"),
-    }
+    plural(errors as u64, "error") + &prefixed("; ", &note)
 }
 
 #[cfg(test)]
@@ -242,7 +219,7 @@ mod tests {
             }],
             ..Default::default()
         };
-        let answer = api::FamilyDetail {
+        let response = api::FamilyDetail {
             family: Some(api::Family {
                 name: "pii".into(),
                 ..Default::default()
@@ -255,17 +232,17 @@ mod tests {
             }),
             ..Default::default()
         };
-        let text = detail(&answer, false, &Look::default());
+        let text = detail(&response, false, &Look::default());
         assert!(
             text.contains("  role agent, after gateway: 9,412 agents match\n    role = agent\n"),
             "{text}"
         );
         assert!(!text.contains("a: 1"));
-        assert!(detail(&answer, true, &Look::default()).contains("    # agent.yaml\n    a: 1\n"));
+        assert!(detail(&response, true, &Look::default()).contains("    # agent.yaml\n    a: 1\n"));
     }
 
     #[test]
-    fn draft_tells_what_keeps_it_one() {
+    fn draft_shows_its_errors() {
         let findings = vec![api::Finding {
             severity: "error".into(),
             path: "exporters.debug".into(),
@@ -280,7 +257,7 @@ mod tests {
             findings: findings.clone(),
             ..Default::default()
         };
-        let answer = api::FamilyDetail {
+        let response = api::FamilyDetail {
             revision: Some(api::Revision {
                 number: 4,
                 state: "draft".into(),
@@ -290,7 +267,7 @@ mod tests {
             revisions: vec![summary.clone()],
             ..Default::default()
         };
-        let text = detail(&answer, false, &Look::default());
+        let text = detail(&response, false, &Look::default());
         let finding = "  error role agent exporters.debug: policy says no\n";
         assert!(text.contains(finding), "{text}");
         assert!(text.contains("1 error; try\n"), "{text}");
@@ -301,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn family_tells_its_settings_and_what_is_outside_of_them() {
+    fn family_shows_its_settings_and_violations() {
         let family = api::Family {
             name: "pii".into(),
             source: "git".into(),
@@ -326,19 +303,19 @@ mod tests {
             ],
             ..Default::default()
         };
-        let answer = api::FamilyDetail {
+        let response = api::FamilyDetail {
             family: Some(family),
             ..Default::default()
         };
-        let text = detail(&answer, false, &Look::default());
+        let text = detail(&response, false, &Look::default());
         for line in [
-            "Source          git: changes are committed there\n",
+            "Source          git (change the family there)\n",
             "Versions        12 × 0.151.0, 2 × 0.149.0\n",
             "Version policy  from 0.150; 2 agents outside\n",
             "Drift           3 content, 2 version\n",
             "Drift policy    report\n",
             "Owner change    ask\n",
-            "Components      agents that lack some: block\n",
+            "Components      if an agent lacks one: block\n",
             "Approvals       2 needed for a rollout of the latest revision\n",
         ] {
             assert!(text.contains(line), "{line} in\n{text}");
@@ -346,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn revision_tells_who_approved_it_and_why_it_was_rejected() {
+    fn revision_shows_approvals_and_the_rejection() {
         let approval = api::Approval {
             by: "alice".into(),
             plan: "careful".into(),
@@ -354,7 +331,7 @@ mod tests {
             reason: "tried it".into(),
             ..Default::default()
         };
-        let answer = api::FamilyDetail {
+        let response = api::FamilyDetail {
             revision: Some(api::Revision {
                 number: 4,
                 approvals: 2,
@@ -380,12 +357,9 @@ mod tests {
             ],
             ..Default::default()
         };
-        let look = Look {
-            now_ms: 60_001,
-            ..Default::default()
-        };
-        let text = detail(&answer, false, &look);
-        for words in [
+        let look = Look::at(60_001);
+        let text = detail(&response, false, &look);
+        for expected in [
             "  Approvals  1/2: alice with plan careful, 1m ago: tried it\n",
             "  Rejected   by bob: too late\n",
             "  Commit     0123456789abcdef\n",
@@ -393,7 +367,7 @@ mod tests {
             "1/2         0123456789ab   rejected by bob: too late\n",
             "-           -              first\n",
         ] {
-            assert!(text.contains(words), "{words} in\n{text}");
+            assert!(text.contains(expected), "{expected} in\n{text}");
         }
     }
 }

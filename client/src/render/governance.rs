@@ -1,23 +1,25 @@
-//! Who has agreed, and what stands in the way: approvals, freezes, pins.
+//! The output of the commands for approvals, freezes and pins.
 
 use std::collections::BTreeSet;
 
-use proto::api;
+use proto::api::{self, WindowState};
 
+use crate::compat::{freeze_state, pin_state};
 use crate::render::table::table;
 use crate::render::text::{
-    clean, cut, or_dash, plural, revision, shell_word, short, thousands, timestamp,
+    clean, or_dash, plural, prefixed, revision, shell_word, short, thousands, timestamp,
 };
 use crate::render::{Look, Tone};
 
-/// Characters of a reason in a column; -o wide cuts none.
+/// Width of the REASON column in characters. `-o wide` does not truncate.
 const REASON_WIDTH: usize = 60;
 
-/// What a person is asked before `muster approve` stores anything.
-pub fn asks(
+/// `waiting` is the rollout that needs this approval, and `replaced` the open rollout that it would supersede.
+pub fn approval_prompt(
     request: &api::ApproveRequest,
     revision: &api::Revision,
-    (waits, replaced): (Option<&api::Rollout>, Option<&api::Rollout>),
+    waiting: Option<&api::Rollout>,
+    replaced: Option<&api::Rollout>,
 ) -> String {
     let hash: String = revision.hash.chars().take(12).collect();
     let note = match revision.note.as_str() {
@@ -36,20 +38,20 @@ pub fn asks(
         ),
         None => String::new(),
     };
-    let follows = match waits {
-        Some(waits) if waits.plan != plan => format!(
-            " Rollout {} waits for an approval of plan {}.",
-            clean(&waits.id),
-            clean(&waits.plan)
+    let effect = match waiting {
+        Some(waiting) if waiting.plan != plan => format!(
+            " Rollout {} needs an approval of plan {} instead.",
+            clean(&waiting.id),
+            clean(&waiting.plan)
         ),
-        Some(waits) => format!(
+        Some(waiting) => format!(
             " Rollout {} waits for it and may begin at once{instead}.",
-            clean(&waits.id)
+            clean(&waiting.id)
         ),
         None => String::new(),
     };
     format!(
-        "Approve {} r{} by {}, {hash}{note}, with plan {}?{follows}",
+        "Approve {} r{} by {}, {hash}{note}, with plan {}?{effect}",
         clean(&request.family),
         revision.number,
         clean(&revision.author),
@@ -57,29 +59,29 @@ pub fn asks(
     )
 }
 
-/// What `muster approve` stored, and what is still missing for a start with that plan.
-pub fn approved(family: &str, answer: &api::RevisionSummary, look: &Look) -> String {
-    let what = what(family, answer);
-    // The answer lists every approval; the one that was just given is the newest.
-    let given = answer.given.iter().max_by_key(|given| given.at_ms);
-    // Servers that know refuse it; older ones store an approval that nobody asks for.
-    let Some(given) = given.filter(|_| answer.approvals > 0) else {
+/// Confirms an approval, and says how many more a rollout with the same plan needs.
+pub fn approved(family: &str, response: &api::RevisionSummary, look: &Look) -> String {
+    let what = what(family, response);
+    // The response lists all approvals, and the newest is the one just given.
+    let given = response.given.iter().max_by_key(|given| given.at_ms);
+    // Current servers refuse an approval that is not needed, but older ones store it.
+    let Some(given) = given.filter(|_| response.approvals > 0) else {
         return format!(
             "{what} needs no approvals: muster rollout start {family} --revision {}\n",
-            answer.number
+            response.number
         );
     };
-    let with: BTreeSet<&str> = answer
+    let approvers: BTreeSet<&str> = response
         .given
         .iter()
         .filter(|other| (&other.plan, &other.plan_hash) == (&given.plan, &given.plan_hash))
         .map(|other| other.by.as_str())
         .collect();
-    let found = u64::try_from(with.len()).unwrap_or(u64::MAX);
-    let people: Vec<String> = with.into_iter().map(clean).collect();
-    let missing = u64::from(answer.approvals).saturating_sub(found);
-    let warnings = |path: &'static str| answer.findings.iter().filter(move |it| it.path == path);
-    let follows = match missing {
+    let found = approvers.len() as u64;
+    let people: Vec<String> = approvers.into_iter().map(clean).collect();
+    let missing = u64::from(response.approvals).saturating_sub(found);
+    let warnings = |path: &'static str| response.findings.iter().filter(move |it| it.path == path);
+    let effect = match missing {
         0 if warnings("plan").next().is_some() => {
             look.paint(Tone::Moving, "the waiting rollout does not start")
         }
@@ -87,7 +89,7 @@ pub fn approved(family: &str, answer: &api::RevisionSummary, look: &Look) -> Str
             let plan = with_plan(&given.plan);
             let start = format!(
                 "muster rollout start {family} --revision {}{plan}",
-                answer.number
+                response.number
             );
             look.paint(
                 Tone::Good,
@@ -101,25 +103,23 @@ pub fn approved(family: &str, answer: &api::RevisionSummary, look: &Look) -> Str
         .map(|it| look.paint(Tone::Bad, &format!("warning: {}", clean(&it.message))) + "\n")
         .collect();
     format!(
-        "{what} approved with {}\n{found} of {} ({}); {follows}\n{warnings}",
-        plan_words(&given.plan),
-        plural(answer.approvals.into(), "approval"),
+        "{what} approved with {}\n{found} of {} ({}); {effect}\n{warnings}",
+        plan_name(&given.plan),
+        plural(response.approvals.into(), "approval"),
         people.join(", ")
     )
 }
 
-/// What `muster reject` stored.
-pub fn rejected(family: &str, answer: &api::RevisionSummary, look: &Look) -> String {
-    let what = what(family, answer);
-    let why = clean(&answer.rejected);
-    let colon = if why.is_empty() { "" } else { ": " };
+pub fn rejected(family: &str, response: &api::RevisionSummary, look: &Look) -> String {
+    let what = what(family, response);
+    let reason = prefixed(": ", &response.rejected);
     format!(
-        "{what} {}{colon}{why}\nthis revision can no longer be rolled out\n",
+        "{what} {}{reason}\nthis revision can no longer be rolled out\n",
         look.paint(Tone::Bad, "rejected")
     )
 }
 
-/// The approvals of a revision, `1/2`; who gave them with which plan is told by [`given`].
+/// Distinct approvers out of the number needed, such as `1/2`.
 pub fn tally(approvals: u32, given: &[api::Approval]) -> String {
     let people: BTreeSet<&str> = given.iter().map(|given| given.by.as_str()).collect();
     match (approvals, people.len()) {
@@ -128,24 +128,21 @@ pub fn tally(approvals: u32, given: &[api::Approval]) -> String {
     }
 }
 
-/// One line for each approval: who, with which plan, when, why.
+/// Describes each approval, such as `alice with plan careful, 3m ago`.
 pub fn given(given: &[api::Approval], look: &Look) -> Vec<String> {
     let line = |given: &api::Approval| {
-        let reason = match clean(&given.reason) {
-            reason if reason.is_empty() => reason,
-            reason => format!(": {reason}"),
-        };
+        let reason = prefixed(": ", &given.reason);
         format!(
             "{} with {}, {} ago{reason}",
             or_dash(&given.by),
-            plan_words(&given.plan),
+            plan_name(&given.plan),
             look.age(given.at_ms)
         )
     };
     given.iter().map(line).collect()
 }
 
-/// `--plan careful`, with a space before it; nothing for the default plan.
+/// The `--plan` option for a suggested command, with a leading space. Empty for the default plan.
 pub fn with_plan(plan: &str) -> String {
     match plan {
         "" | "default" => String::new(),
@@ -153,9 +150,8 @@ pub fn with_plan(plan: &str) -> String {
     }
 }
 
-/// The table of `freeze list`.
-pub fn freezes(answer: &api::ListFreezesResponse, past: bool, look: &Look) -> String {
-    if answer.freezes.is_empty() {
+pub fn freezes(response: &api::ListFreezesResponse, past: bool, look: &Look) -> String {
+    if response.freezes.is_empty() {
         return if past {
             "no freezes\n".to_owned()
         } else {
@@ -165,8 +161,8 @@ pub fn freezes(answer: &api::ListFreezesResponse, past: bool, look: &Look) -> St
     }
     table(
         &["NAME", "STATE", "FROM", "UNTIL", "FAMILIES", "BY", "REASON"],
-        answer.freezes.iter().map(|freeze| {
-            let tone = window_tone(&freeze.state);
+        response.freezes.iter().map(|freeze| {
+            let tone = window_tone(freeze_state(freeze));
             vec![
                 clean(&freeze.name).into(),
                 look.cell(tone, &clean(&freeze.state)),
@@ -174,56 +170,51 @@ pub fn freezes(answer: &api::ListFreezesResponse, past: bool, look: &Look) -> St
                 timestamp(freeze.until_ms).into(),
                 families(&freeze.families).into(),
                 or_dash(&freeze.created_by).into(),
-                reason(&freeze.reason, look).into(),
+                look.fit(or_dash(&freeze.reason), REASON_WIDTH).into(),
             ]
         }),
     )
 }
 
-/// One freeze in a line, after it was set or ended.
-pub fn freeze(freeze: &api::Freeze, look: &Look) -> String {
+/// Confirms `freeze set` or `freeze end`.
+pub fn freeze(freeze: &api::Freeze, _: &Look) -> String {
     let name = clean(&freeze.name);
-    if freeze.state == "over" {
-        return format!("freeze {name} is over\n");
+    if freeze_state(freeze) == WindowState::Ended {
+        return format!("freeze {name} has ended\n");
     }
-    let stands = match freeze.families.as_slice() {
-        [] => "no wave starts in any family".to_owned(),
-        some => format!("no wave of {} starts", families(some)),
+    let blocked = match freeze.families.as_slice() {
+        [] => "all families".to_owned(),
+        some => families(some),
     };
-    format!(
-        "freeze {name} {} from {} until {}: {stands}\n",
-        look.paint(window_tone(&freeze.state), &clean(&freeze.state)),
-        timestamp(freeze.from_ms),
-        timestamp(freeze.until_ms)
-    )
+    let (from, until) = (timestamp(freeze.from_ms), timestamp(freeze.until_ms));
+    format!("freeze {name} blocks new waves of {blocked} from {from} until {until}\n")
 }
 
-/// The table of `pin list`.
-pub fn pins(answer: &api::ListPinsResponse, look: &Look) -> String {
-    if answer.pins.is_empty() {
+pub fn pins(response: &api::ListPinsResponse, look: &Look) -> String {
+    if response.pins.is_empty() {
         return "no pins\n".to_owned();
     }
     table(
         &[
             "NAME", "FAMILY", "HELD", "AT", ">AGENTS", "STATE", "UNTIL", "OWNER", "REASON",
         ],
-        answer.pins.iter().map(|pin| {
+        response.pins.iter().map(|pin| {
             vec![
                 clean(&pin.name).into(),
                 clean(&pin.family).into(),
                 held(pin, look).into(),
                 revision(pin.revision).into(),
                 thousands(pin.agents).into(),
-                look.cell(window_tone(&pin.state), &clean(&pin.state)),
+                look.cell(window_tone(pin_state(pin)), &clean(&pin.state)),
                 timestamp(pin.until_ms).into(),
                 or_dash(&pin.owner).into(),
-                reason(&pin.reason, look).into(),
+                look.fit(or_dash(&pin.reason), REASON_WIDTH).into(),
             ]
         }),
     )
 }
 
-/// One pin in a line, after it was set.
+/// Confirms `pin set`.
 pub fn pin(pin: &api::Pin, look: &Look) -> String {
     let elsewhere = match pin.elsewhere {
         some if some > 0 && !pin.selector.is_empty() => {
@@ -245,7 +236,6 @@ pub fn pin(pin: &api::Pin, look: &Look) -> String {
     )
 }
 
-/// A pin that was removed.
 pub fn unpinned(pin: &api::Pin, _: &Look) -> String {
     let (name, family) = (clean(&pin.name), clean(&pin.family));
     match pin.selector.as_str() {
@@ -256,12 +246,12 @@ pub fn unpinned(pin: &api::Pin, _: &Look) -> String {
     }
 }
 
-fn what(family: &str, answer: &api::RevisionSummary) -> String {
-    let (family, hash) = (clean(family), short(&answer.hash));
-    format!("{family} {} ({hash})", revision(answer.number))
+fn what(family: &str, response: &api::RevisionSummary) -> String {
+    let (family, hash) = (clean(family), short(&response.hash));
+    format!("{family} {} ({hash})", revision(response.number))
 }
 
-fn plan_words(plan: &str) -> String {
+fn plan_name(plan: &str) -> String {
     match plan {
         "" | "default" => "the default plan".to_owned(),
         plan => format!("plan {}", clean(plan)),
@@ -285,20 +275,11 @@ fn families(families: &[String]) -> String {
     }
 }
 
-fn reason(reason: &str, look: &Look) -> String {
-    let reason = or_dash(reason);
-    if look.wide {
-        reason
-    } else {
-        cut(&reason, REASON_WIDTH)
-    }
-}
-
-fn window_tone(state: &str) -> Tone {
+fn window_tone(state: WindowState) -> Tone {
     match state {
-        "holds" => Tone::Moving,
-        "over" => Tone::Quiet,
-        _ => Tone::Good,
+        WindowState::Active => Tone::Moving,
+        WindowState::Ended => Tone::Quiet,
+        WindowState::Scheduled | WindowState::Unspecified => Tone::Good,
     }
 }
 
@@ -335,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn where_no_approval_is_needed_that_is_said() {
+    fn an_unneeded_approval_is_reported_as_such() {
         for given in [vec![], vec![approval("alice", "careful", 5)]] {
             assert_eq!(
                 approved("pii", &summary(0, given), &Look::default()),
@@ -359,13 +340,13 @@ mod tests {
     }
 
     #[test]
-    fn rejection_says_by_whom_and_what_follows() {
-        let answer = api::RevisionSummary {
+    fn rejection_shows_the_operator_and_the_effect() {
+        let response = api::RevisionSummary {
             rejected: "bob: drops the audit pipeline".into(),
             ..summary(0, vec![])
         };
         assert_eq!(
-            rejected("pii", &answer, &Look::default()),
+            rejected("pii", &response, &Look::default()),
             "pii r4 (0123456789ab) rejected: bob: drops the audit pipeline\nthis revision can no longer be rolled out\n"
         );
     }
@@ -375,10 +356,7 @@ mod tests {
         let twice = [approval("alice", "", 1), approval("alice", "careful", 2)];
         assert_eq!(tally(2, &twice), "1/2");
         assert_eq!(tally(0, &[]), "-");
-        let look = Look {
-            now_ms: 60_002,
-            ..Default::default()
-        };
+        let look = Look::at(60_002);
         assert_eq!(
             given(&twice, &look),
             [
@@ -408,22 +386,22 @@ mod tests {
         };
         assert_eq!(
             freeze(&some, &Look::default()),
-            "freeze sales holds from 2026-09-01T12:00:00Z until 2026-09-01T14:02:00Z: no wave of web, db starts\n"
+            "freeze sales blocks new waves of web, db from 2026-09-01T12:00:00Z until 2026-09-01T14:02:00Z\n"
         );
         let over = api::Freeze {
             state: "over".into(),
             ..window()
         };
-        assert_eq!(freeze(&over, &Look::default()), "freeze sales is over\n");
+        assert_eq!(freeze(&over, &Look::default()), "freeze sales has ended\n");
     }
 
     #[test]
-    fn freezes_stand_in_a_table_and_none_is_said() {
-        let answer = api::ListFreezesResponse {
+    fn freezes_are_listed_or_reported_absent() {
+        let response = api::ListFreezesResponse {
             freezes: vec![window()],
             ..Default::default()
         };
-        let text = freezes(&answer, false, &Look::default());
+        let text = freezes(&response, false, &Look::default());
         assert!(
             text.lines().nth(1).unwrap().starts_with(
                 "sales   holds   2026-09-01T12:00:00Z   2026-09-01T14:02:00Z   all        alice   rrr"

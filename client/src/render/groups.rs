@@ -1,4 +1,4 @@
-//! Agents in groups: how many have each value of a key, and how many report each error.
+//! The output of `muster agents count` and `agents errors`, which group agents by an attribute or by their error.
 
 use proto::api;
 
@@ -6,13 +6,12 @@ use crate::render::table::table;
 use crate::render::text::{clean, clean_lines, head, indent, plural, thousands};
 use crate::render::{Look, Tone};
 
-/// Lines of an example of an error.
+/// An example error is truncated to this many lines.
 const EXAMPLE_LINES: usize = 6;
 
-/// The table of `agents count`.
-pub fn counts(answer: &api::GroupAgentsResponse, by: &str) -> String {
+pub fn counts(response: &api::GroupAgentsResponse, by: &str) -> String {
     let header = clean(by).to_uppercase();
-    let rows = answer.groups.iter().map(|group| {
+    let rows = response.groups.iter().map(|group| {
         let value = if group.value.is_empty() {
             "(none)".to_owned()
         } else {
@@ -26,11 +25,11 @@ pub fn counts(answer: &api::GroupAgentsResponse, by: &str) -> String {
         ]
     });
     let sum = |of: fn(&api::group_agents_response::Group) -> u64| {
-        thousands(answer.groups.iter().map(of).sum())
+        thousands(response.groups.iter().map(of).sum())
     };
     let total = vec![
         "total".to_owned(),
-        thousands(answer.total),
+        thousands(response.total),
         sum(|group| group.connected),
         sum(|group| group.healthy),
     ];
@@ -40,40 +39,40 @@ pub fn counts(answer: &api::GroupAgentsResponse, by: &str) -> String {
     )
 }
 
-/// `agents errors`: each error once, with how many have it and one example in full.
-pub fn errors(answer: &api::ListErrorsResponse, look: &Look) -> String {
-    if answer.groups.is_empty() {
+/// Shows each distinct error once, with the number of affected agents and one example of its original text.
+pub fn errors(response: &api::ListErrorsResponse, look: &Look) -> String {
+    if response.groups.is_empty() {
         return "no agent reports an error\n".to_owned();
     }
     let mut text = String::new();
-    for group in &answer.groups {
+    for group in &response.groups {
         let count = look.paint(Tone::Bad, &plural(group.agents, "agent"));
         text += &format!(
             "{count}: {}{}\n",
             clean(&group.error),
             look.names.such_as(&group.examples)
         );
-        if !same_words(&group.example_text, &group.error) {
+        if !same_text(&group.example_text, &group.error) {
             text += &indent(&head(&clean_lines(&group.example_text), EXAMPLE_LINES), 4);
         }
     }
     text
 }
 
-/// The agents that errors are shown with.
-pub fn examples(answer: &api::ListErrorsResponse) -> impl Iterator<Item = &str> {
-    let groups = answer.groups.iter();
+/// The UIDs of the example agents, whose names the caller looks up.
+pub fn examples(response: &api::ListErrorsResponse) -> impl Iterator<Item = &str> {
+    let groups = response.groups.iter();
     groups.flat_map(|group| group.examples.iter().map(String::as_str))
 }
 
-/// Whether there are agents, and none has a value.
-pub fn without_values(answer: &api::GroupAgentsResponse) -> bool {
-    let mut groups = answer.groups.iter();
-    answer.total > 0 && groups.all(|group| group.value.is_empty())
+/// Whether agents matched but none has the key, which suggests a typo in `--by`.
+pub fn without_values(response: &api::GroupAgentsResponse) -> bool {
+    let mut groups = response.groups.iter();
+    response.total > 0 && groups.all(|group| group.value.is_empty())
 }
 
-/// Whether an example says nothing that the error did not. Line ends and spaces say nothing.
-fn same_words(example: &str, error: &str) -> bool {
+/// Compares the texts ignoring whitespace. An empty example counts as equal.
+fn same_text(example: &str, error: &str) -> bool {
     example.is_empty() || example.split_whitespace().eq(error.split_whitespace())
 }
 
@@ -90,13 +89,13 @@ mod tests {
             healthy: 1,
             ..Default::default()
         };
-        let answer = api::GroupAgentsResponse {
+        let response = api::GroupAgentsResponse {
             groups: vec![group("prod", 1_200), group("", 3)],
             total: 1_203,
             ..Default::default()
         };
         assert_eq!(
-            counts(&answer, "env"),
+            counts(&response, "env"),
             "\
 ENV      AGENTS   CONNECTED   HEALTHY
 prod      1,200       1,200         1
@@ -135,10 +134,10 @@ total     1,203       1,203         2
             examples: vec![],
             example_text: "bad\n\nkey\n".into(),
         };
-        let answer = api::ListErrorsResponse {
+        let response = api::ListErrorsResponse {
             groups: vec![group],
             unreadable: vec![],
         };
-        assert_eq!(errors(&answer, &Look::default()), "1 agent: bad  key\n");
+        assert_eq!(errors(&response, &Look::default()), "1 agent: bad  key\n");
     }
 }

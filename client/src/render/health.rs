@@ -1,22 +1,16 @@
-//! The health of a collector as a tree.
+//! Draws the health of a collector's pipelines and components as a tree.
 
 use proto::api;
 
-use crate::render::text::clean;
+use crate::render::text::{clean, prefixed};
 use crate::render::{Look, Tone};
 
-/// The tree of health, a line for each component, errors behind it.
 pub fn tree(root: &api::Health, look: &Look) -> String {
-    let mut text = node(
-        "",
-        if root.name.is_empty() {
-            "collector"
-        } else {
-            &root.name
-        },
-        root,
-        look,
-    );
+    let name = match root.name.as_str() {
+        "" => "collector",
+        name => name,
+    };
+    let mut text = node("", name, root, look);
     branches(root, "", look, &mut text);
     text
 }
@@ -35,25 +29,20 @@ fn branches(parent: &api::Health, prefix: &str, look: &Look, text: &mut String) 
 }
 
 fn node(prefix: &str, name: &str, health: &api::Health, look: &Look) -> String {
-    let (tone, word) = if health.healthy {
+    let (tone, label) = if health.healthy {
         (Tone::Good, "ok")
     } else {
         (Tone::Bad, "unhealthy")
     };
-    let status = if health.status.is_empty() || health.status == "StatusOK" {
-        String::new()
-    } else {
-        format!(" {}", clean(&health.status))
+    let status = match health.status.as_str() {
+        "StatusOK" => String::new(),
+        status => prefixed(" ", status),
     };
-    let error = if health.last_error.is_empty() {
-        String::new()
-    } else {
-        format!(": {}", clean(&health.last_error))
-    };
+    let error = prefixed(": ", &health.last_error);
     format!(
         "{prefix}{}  {}{status}{error}\n",
         clean(name),
-        look.paint(tone, word)
+        look.paint(tone, label)
     )
 }
 

@@ -1,4 +1,4 @@
-//! From an answer of the API to text for people. Pure: no terminal, clock or network is asked here.
+//! Turns API responses into text for people. These functions are pure: they use no terminal, clock or network.
 
 pub mod admin;
 pub mod agent;
@@ -32,25 +32,24 @@ pub mod table;
 pub mod text;
 pub mod unreadable;
 
-use clap::builder::styling::{AnsiColor, Style};
+use clap::builder::styling::{self, AnsiColor};
 use comfy_table::{Attribute, Cell, Color};
 
 use names::Names;
 
-/// What the text is made for.
+/// The options and context for rendering.
 #[derive(Clone, Debug, Default)]
 pub struct Look {
-    /// Colours may be used.
     pub colour: bool,
-    /// More columns were asked for.
+    /// Set by `-o wide`, which adds columns and turns off truncation.
     pub wide: bool,
-    /// Now, in ms since 1970: ages are counted from it.
+    /// The current Unix time in milliseconds, from which ages are computed.
     pub now_ms: u64,
-    /// Names of the agents that the answer speaks of by uid.
+    /// Names to show in place of the agent UIDs in a response.
     pub names: Names,
 }
 
-/// What a colour says.
+/// The meaning of a piece of text, which determines its colour.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tone {
     Good,
@@ -60,25 +59,23 @@ pub enum Tone {
     Title,
 }
 
-// === impl Look ===
-
 impl Look {
-    /// `text` in the colour of `tone`, where colours may be used.
+    /// Adds ANSI colour codes if colours are enabled.
     pub fn paint(&self, tone: Tone, text: &str) -> String {
         if !self.colour || text.is_empty() {
             return text.to_owned();
         }
-        let style = match tone {
+        let ansi = match tone {
             Tone::Good => AnsiColor::Green.on_default(),
             Tone::Moving => AnsiColor::Yellow.on_default(),
             Tone::Bad => AnsiColor::Red.on_default(),
-            Tone::Quiet => Style::new().dimmed(),
-            Tone::Title => Style::new().bold(),
+            Tone::Quiet => styling::Style::new().dimmed(),
+            Tone::Title => styling::Style::new().bold(),
         };
-        format!("{style}{text}{style:#}")
+        format!("{ansi}{text}{ansi:#}")
     }
 
-    /// A cell of a table in the colour of `tone`, where colours may be used.
+    /// Like `paint`, for a table. ANSI codes in a cell's text would distort the column widths.
     pub fn cell(&self, tone: Tone, text: &str) -> Cell {
         let cell = Cell::new(text);
         match tone {
@@ -91,24 +88,41 @@ impl Look {
         }
     }
 
-    /// A state's word in its colour.
+    /// Colours the name of an agent's, revision's, rollout's or wave's state.
     pub fn state(&self, state: &str) -> String {
-        let word = text::clean(state);
-        tone_of(state).map_or(word.clone(), |tone| self.paint(tone, &word))
+        let name = text::clean(state);
+        tone_of(state).map_or(name.clone(), |tone| self.paint(tone, &name))
     }
 
-    /// A state's word in its colour, in a table.
     pub fn state_cell(&self, state: &str) -> Cell {
         self.state_cell_with(state, "")
     }
 
-    /// The same with words behind it.
-    pub fn state_cell_with(&self, state: &str, more: &str) -> Cell {
-        let words = format!("{}{more}", text::clean(state));
-        tone_of(state).map_or(Cell::new(&words), |tone| self.cell(tone, &words))
+    pub fn state_cell_with(&self, state: &str, suffix: &str) -> Cell {
+        let text = format!("{}{suffix}", text::clean(state));
+        tone_of(state).map_or(Cell::new(&text), |tone| self.cell(tone, &text))
     }
 
-    /// How long ago a moment was: `3m`; `-` for never.
+    /// Truncates `text` to `width` characters, except with `-o wide`.
+    pub fn fit(&self, text: String, width: usize) -> String {
+        if self.wide {
+            text
+        } else {
+            text::cut(&text, width)
+        }
+    }
+
+    /// Prints each body indented under its title. Sections with an empty body are omitted.
+    pub fn sections<'a>(&self, sections: impl IntoIterator<Item = (&'a str, String)>) -> String {
+        let mut out = String::new();
+        for (title, body) in sections.into_iter().filter(|(_, body)| !body.is_empty()) {
+            let title = self.paint(Tone::Title, title);
+            out += &format!("\n{title}\n{}", text::indent(&body, 2));
+        }
+        out
+    }
+
+    /// The time since `at_ms`, such as `3m`. The API uses 0 for "never", which is shown as `-`.
     pub fn age(&self, at_ms: u64) -> String {
         if at_ms == 0 {
             "-".to_owned()
@@ -125,5 +139,22 @@ fn tone_of(state: &str) -> Option<Tone> {
         "running" | "applying" | "soaking" | "in flight" | "pending pickup" | "paused"
         | "rolling back" | "awaiting approval" => Some(Tone::Moving),
         _ => None,
+    }
+}
+
+#[cfg(test)]
+impl Look {
+    fn at(now_ms: u64) -> Self {
+        Look {
+            now_ms,
+            ..Look::default()
+        }
+    }
+
+    fn wide() -> Self {
+        Look {
+            wide: true,
+            ..Look::default()
+        }
     }
 }

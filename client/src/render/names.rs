@@ -1,30 +1,26 @@
-//! Agents by the names people know them by. The API names examples and objects by uid.
+//! Displays agents by name, although the API refers to them by UID.
 
 use std::collections::BTreeMap;
 
 use crate::render::text::clean;
 
-/// Characters of a uid's end that are shown beside a name. Uids of one minute begin alike; their ends are random.
+/// How many trailing characters of a UID follow the name. UUIDv7s start with a timestamp, so only their ends differ.
 const UID_END: usize = 8;
 
-/// What is known of the names behind uids.
+/// Maps agent UIDs to names. An empty name marks a failed lookup.
 #[derive(Clone, Debug, Default)]
 pub struct Names(BTreeMap<String, String>);
 
-// === impl Names ===
-
 impl Names {
-    /// Remembers the name of an agent.
     pub fn learn(&mut self, uid: String, name: String) {
         self.0.insert(uid, name);
     }
 
-    /// Whether the name is known.
     pub fn know(&self, uid: &str) -> bool {
         self.0.contains_key(uid)
     }
 
-    /// `web-1 (…1d3b5f70)`; the uid alone where there is no name to it.
+    /// For example `web-1 (…1d3b5f70)`, or the full UID if the name is unknown.
     pub fn of(&self, uid: &str) -> String {
         match self.0.get(uid) {
             Some(name) if !name.is_empty() && name != uid => {
@@ -36,7 +32,7 @@ impl Names {
         }
     }
 
-    /// `, e.g. a, b`; nothing without examples.
+    /// A suffix that lists example agents, such as `, e.g. web-1, web-2`. Empty without examples.
     pub fn such_as(&self, examples: &[String]) -> String {
         if examples.is_empty() {
             return String::new();
@@ -51,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn name_stands_before_the_end_of_the_uid_and_an_unknown_uid_stands_whole() {
+    fn name_precedes_the_uid_suffix_and_an_unknown_uid_is_shown_in_full() {
         let mut names = Names::default();
         let uid = "019a0000-0000-72bb-bd85-b5b5176c3ee3";
         assert_eq!(names.of(uid), uid);

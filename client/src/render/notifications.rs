@@ -1,4 +1,4 @@
-//! Webhooks and their deliveries.
+//! The output of `muster notifications`.
 
 use proto::api::{self, WebhookDeliveryState, WebhookFormat};
 use proto::operator::{SUBSCRIBABLE, type_name};

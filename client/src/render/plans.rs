@@ -1,4 +1,4 @@
-//! Plans.
+//! The output of `muster plans`.
 
 use proto::api;
 
@@ -6,18 +6,18 @@ use crate::render::table::table;
 use crate::render::text::{clean, or_dash, short};
 use crate::render::{Look, Tone};
 
-/// The table of `plans list`. Hash and source have a column where they were asked for, or say something.
-pub fn plans(answer: &api::ListPlansResponse, look: &Look) -> String {
-    if answer.plans.is_empty() {
+/// The SOURCE column appears only if some plan has a source, or with `-o wide`.
+pub fn plans(response: &api::ListPlansResponse, look: &Look) -> String {
+    if response.plans.is_empty() {
         return "no plans; the default waves are 1, 1 %, 10 %, 50 %, rest\n".to_owned();
     }
-    let sources = look.wide || answer.plans.iter().any(|plan| !plan.source.is_empty());
+    let sources = look.wide || response.plans.iter().any(|plan| !plan.source.is_empty());
     let mut headers = vec!["NAME", "WAVES", "ROLES", "ON STOP", "URGENT"];
     headers.extend(sources.then_some("SOURCE"));
     headers.extend(look.wide.then_some("HASH"));
     table(
         &headers,
-        answer.plans.iter().map(|plan| {
+        response.plans.iter().map(|plan| {
             let mut waves = waves(plan);
             waves.extend(plan.implicit_last_wave.then(|| "rest".to_owned()));
             let mut row = vec![
@@ -34,13 +34,12 @@ pub fn plans(answer: &api::ListPlansResponse, look: &Look) -> String {
     )
 }
 
-/// One plan in full: `plans get`.
 pub fn plan(plan: &api::Plan, look: &Look) -> String {
     let mut text = look.paint(Tone::Title, &clean(&plan.name));
     if plan.urgent {
         text += ", urgent";
     }
-    text += &format!("\nroles go {}\n", roles(plan.interleave));
+    text += &format!("\nroles are updated {}\n", roles(plan.interleave));
     for (index, wave) in waves(plan).iter().enumerate() {
         let gate = plan.gates.get(index).map(|gate| clean(gate));
         let gate = gate.unwrap_or_default();
@@ -63,7 +62,7 @@ fn waves(plan: &api::Plan) -> Vec<String> {
         .collect()
 }
 
-/// The selector and zone that a wave is limited to, each with a leading space.
+/// The selector and zone that limit a wave, such as " in zone eu-1". Empty if it has neither.
 pub fn scope(wave: Option<&api::WaveSpec>) -> String {
     let mut text = String::new();
     if let Some(wave) = wave.filter(|wave| !wave.selector.is_empty()) {
@@ -88,8 +87,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_plan_in_full_tells_its_gates() {
-        let asks = api::Plan {
+    fn plan_detail_shows_its_gates() {
+        let manual = api::Plan {
             name: "asks".into(),
             waves: vec!["1 soak 1s".into(), "100% soak 0s".into()],
             gates: vec![
@@ -100,8 +99,8 @@ mod tests {
             ..Default::default()
         };
         assert_eq!(
-            plan(&asks, &Look::default()),
-            "asks\nroles go one after the other\n  wave 1: 1 soak 1s; 99% converged, person `ben` passes\n  \
+            plan(&manual, &Look::default()),
+            "asks\nroles are updated one after the other\n  wave 1: 1 soak 1s; 99% converged, person `ben` passes\n  \
              wave 2: 100% soak 0s; 99% converged\nwhen a gate fails: hold\n"
         );
     }
@@ -123,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn plan_tells_its_waves_and_what_follows_a_stop() {
+    fn plan_list_shows_waves_and_the_stop_action() {
         let careful = api::Plan {
             name: "careful".into(),
             waves: vec!["1 soak 2m".into(), "100 % soak 0s".into()],
@@ -138,22 +137,19 @@ mod tests {
             source: "git".into(),
             ..careful.clone()
         };
-        let answer = api::ListPlansResponse {
+        let response = api::ListPlansResponse {
             plans: vec![careful, urgent],
         };
         assert_eq!(
-            plans(&answer, &Look::default()),
+            plans(&response, &Look::default()),
             "\
 NAME      WAVES                       ROLES                 ON STOP   URGENT   SOURCE
 careful   1 soak 2m → 100 % soak 0s   one after the other   hold      -        -
 quick     1 soak 2m → 100 % soak 0s   wave by wave          hold      yes      git
 "
         );
-        let wide = Look {
-            wide: true,
-            ..Default::default()
-        };
-        assert!(plans(&answer, &wide).contains("0123456789ab"));
+        let wide = Look::wide();
+        assert!(plans(&response, &wide).contains("0123456789ab"));
         let none = plans(&api::ListPlansResponse::default(), &wide);
         assert!(none.starts_with("no plans"), "{none}");
     }

@@ -1,80 +1,46 @@
-//! A preview: who would get what, in which order, and who would not.
+//! The output of `muster preview`: which agents would get which change, in which waves, and which are left out.
 
 use proto::api;
 
 use crate::render::applied::findings;
 use crate::render::families::{settings, unified};
-use crate::render::text::{clean, head, indent, plural, shell_word, short, thousands};
+use crate::render::text::{
+    agents_match, clean, head, indent, lines, plural, prefixed, shell_word, short, thousands,
+};
 use crate::render::{Look, Tone};
 
-/// Lines of one diff, unless all are asked for.
+/// Diffs and agent lists are truncated to these numbers of lines, except with `--full`.
 const DIFF_LINES: usize = 40;
-/// Lines of a list of agents, unless all are asked for.
 const LIST_LINES: usize = 10;
 
-/// `muster preview`, and what `rollout start` shows before it asks. `full` cuts nothing.
+/// `rollout start` also prints this before it asks for confirmation.
 pub fn preview(preview: &api::PreviewResponse, full: bool, look: &Look) -> String {
-    let mut text = title(preview, look);
-    let mut section = |title: &str, body: String| {
-        if !body.is_empty() {
-            text += &format!("\n{}\n{}", look.paint(Tone::Title, title), indent(&body, 2));
-        }
-    };
-    let lines = |lines: usize| if full { usize::MAX } else { lines };
-    let several = |items: &[String]| {
-        head(
-            &items
-                .iter()
-                .map(|i| format!("{}\n", clean(i)))
-                .collect::<String>(),
-            lines(LIST_LINES),
-        )
-    };
-    let each = |items: &[String]| items.iter().map(|i| format!("{}\n", clean(i))).collect();
-    section("Needs", each(&preview.needs));
-    section("Findings", findings(&preview.findings, look));
-    section(
-        &format!("Settings, compared with r{}", preview.compared_revision),
-        settings(&preview.setting_changes, look),
-    );
-    section("Agents that match two roles", several(&preview.conflicts));
-    section("Taken from other families", several(&preview.takeovers));
-    section(
-        "Order",
-        preview
-            .roles
-            .iter()
-            .enumerate()
-            .map(|(index, r)| role(index + 1, r, look))
-            .collect(),
-    );
-    section("Schedule", each(&preview.schedule));
-    section(
-        "Changes",
-        preview
-            .groups
-            .iter()
-            .map(|group| diff_group(group, lines(DIFF_LINES), look))
-            .collect(),
-    );
-    let left_out = preview.left_out.iter();
-    section(
-        "Left out",
-        left_out
-            .map(|l| {
-                format!(
-                    "{}: {}{}\n",
-                    plural(l.agents, "agent"),
-                    clean(&l.why),
-                    look.names.such_as(&l.examples)
-                )
-            })
-            .collect(),
-    );
-    text
+    let limit = |lines: usize| if full { usize::MAX } else { lines };
+    let list = |items: &[String]| head(&lines(items), limit(LIST_LINES));
+    let compared = format!("Settings, compared with r{}", preview.compared_revision);
+    let roles = (1..).zip(&preview.roles);
+    let roles = roles.map(|(number, it)| role(number, it, look));
+    let changes = preview.groups.iter();
+    let changes = changes.map(|group| diff_group(group, limit(DIFF_LINES), look));
+    let left_out = preview.left_out.iter().map(|it| {
+        let (agents, examples) = (plural(it.agents, "agent"), look.names.such_as(&it.examples));
+        format!("{agents}: {}{examples}\n", clean(&it.why))
+    });
+    let sections = [
+        ("Needs", lines(&preview.needs)),
+        ("Findings", findings(&preview.findings, look)),
+        (compared.as_str(), settings(&preview.setting_changes, look)),
+        ("Agents that match two roles", list(&preview.conflicts)),
+        ("Taken from other families", list(&preview.takeovers)),
+        ("Order", roles.collect()),
+        ("Schedule", lines(&preview.schedule)),
+        ("Changes", changes.collect()),
+        ("Left out", left_out.collect()),
+    ];
+    title(preview, look) + &look.sections(sections)
 }
 
-/// The agents that a preview names as examples.
+/// The UIDs of the example agents, whose names the caller looks up.
 pub fn examples(preview: &api::PreviewResponse) -> impl Iterator<Item = &str> {
     let waves = preview.roles.iter().flat_map(|role| &role.waves);
     let waves = waves.flat_map(|wave| &wave.examples);
@@ -83,12 +49,12 @@ pub fn examples(preview: &api::PreviewResponse) -> impl Iterator<Item = &str> {
     waves.chain(groups).chain(left_out).map(String::as_str)
 }
 
-/// Whether starting needs `--reach`.
+/// Whether the operator must confirm the number of agents with `--reach` to start this rollout.
 pub fn needs_reach(preview: &api::PreviewResponse) -> bool {
     preview.members > preview.reach_limit || !preview.takeovers.is_empty()
 }
 
-/// The command that activates exactly what the preview shows, as `start` asks for it otherwise.
+/// The command line that starts exactly this preview, with the options in `start`.
 pub fn start_command(preview: &api::PreviewResponse, start: &api::StartRolloutRequest) -> String {
     let (family, revision, id) = (clean(&preview.family), preview.revision, clean(&preview.id));
     let mut command = match start.back {
@@ -121,7 +87,7 @@ fn title(preview: &api::PreviewResponse, look: &Look) -> String {
     };
     let versions = match preview.versions.as_str() {
         "" => String::new(),
-        versions => format!("They run {}\n", clean(versions)),
+        versions => format!("Collector versions: {}\n", clean(versions)),
     };
     format!(
         "Preview {} of {} ({})\n{}, {} changed; the family owns {} now; reach limit {}: {reach}\n{versions}",
@@ -135,35 +101,20 @@ fn title(preview: &api::PreviewResponse, look: &Look) -> String {
     )
 }
 
-fn role(place: usize, role: &api::RolePreview, look: &Look) -> String {
-    let matches = if role.matched == 1 {
-        "matches"
-    } else {
-        "match"
-    };
-    let mut text = format!(
-        "{place}. {}: {} {matches} `{}`\n",
-        clean(&role.role),
-        plural(role.matched, "agent"),
-        clean(&role.selector)
-    );
+fn role(number: usize, role: &api::RolePreview, look: &Look) -> String {
+    let (name, selector) = (clean(&role.role), clean(&role.selector));
+    let matched = agents_match(role.matched);
+    let mut text = format!("{number}. {name}: {matched} `{selector}`\n");
     if !role.why.is_empty() {
         text += &format!("   {}\n", clean(&role.why));
     }
     for (index, wave) in role.waves.iter().enumerate() {
-        let gate = if wave.gate.is_empty() {
-            String::new()
-        } else {
-            format!("; {}", clean(&wave.gate))
-        };
-        let size = if wave.size.is_empty() {
-            String::new()
-        } else {
-            format!(
-                " ({}{})",
-                clean(&wave.size),
-                super::plans::scope(wave.spec.as_ref())
-            )
+        let gate = prefixed("; ", &wave.gate);
+        let size = clean(&wave.size) + &super::plans::scope(wave.spec.as_ref());
+        // Avoids "1 agent (1)".
+        let size = match size.is_empty() || size == wave.agents.to_string() {
+            true => String::new(),
+            false => format!(" ({size})"),
         };
         let examples = look.names.such_as(&wave.examples);
         text += &format!(
@@ -176,40 +127,19 @@ fn role(place: usize, role: &api::RolePreview, look: &Look) -> String {
 }
 
 fn diff_group(group: &api::DiffGroup, lines: usize, look: &Look) -> String {
-    let who = format!(
-        "{} of role {}",
-        plural(group.agents, "agent"),
-        clean(&group.role)
-    );
-    let (be, get) = if group.agents == 1 {
-        ("is", "gets")
-    } else {
-        ("are", "get")
+    let agents = plural(group.agents, "agent");
+    let agents = format!("{agents} of role {}", clean(&group.role));
+    let examples = look.names.such_as(&group.examples);
+    let (be, get) = match group.agents {
+        1 => ("is", "gets"),
+        _ => ("are", "get"),
     };
     if group.unchanged {
-        return format!(
-            "{who} {be} unchanged{}\n",
-            look.names.such_as(&group.examples)
-        );
+        return format!("{agents} {be} unchanged{examples}\n");
     }
-    let diff = unified(&head(&group.diff, lines), look);
-    format!(
-        "{who} {get} {}{}\n{}",
-        difference(&group.against),
-        look.names.such_as(&group.examples),
-        indent(&diff, 4)
-    )
-}
-
-/// What the lines below differ from: a revision (`pii/agent r3`), or words that say why there is none.
-fn difference(against: &str) -> String {
-    match against {
-        "" => "this diff".to_owned(),
-        words if words.starts_with("nothing") || words.starts_with("what it runs is not") => {
-            format!("this config (against {})", clean(words))
-        }
-        base => format!("this diff against {}", clean(base)),
-    }
+    let against = prefixed(" against ", &group.against);
+    let diff = indent(&unified(&head(&group.diff, lines), look), 4);
+    format!("{agents} {get} this diff{against}{examples}\n{diff}")
 }
 
 #[cfg(test)]
@@ -266,18 +196,18 @@ mod tests {
     }
 
     #[test]
-    fn preview_says_who_gets_what_in_which_order_and_who_does_not() {
+    fn preview_shows_waves_changes_and_excluded_agents() {
         assert_eq!(
             preview(&example(), false, &Look::default()),
             "\
 Preview p1 of pii r4 (0123456789ab)
 9,447 members, 9,443 changed; the family owns 9,400 now; reach limit 18,800: within the limit
-They run 9,440 × 0.151.0, 7 × 0.149.0
+Collector versions: 9,440 × 0.151.0, 7 × 0.149.0
 
 Order
   1. agent: 9,447 agents match `role = agent`
      web-1 matches because role is agent
-     wave 1: 1 agent (1)
+     wave 1: 1 agent
      wave 2: 94 agents (1 %)
      wave 3: 9,352 agents (rest)
 
@@ -310,7 +240,7 @@ Left out
     }
 
     #[test]
-    fn schedule_ends_with_the_way_back() {
+    fn schedule_ends_with_the_rollback_order() {
         let scheduled = api::PreviewResponse {
             schedule: vec![
                 "1. agent wave 1/1: 1 agent".into(),
@@ -325,7 +255,7 @@ Left out
     }
 
     #[test]
-    fn command_keeps_how_the_start_was_asked_for() {
+    fn suggested_command_keeps_the_start_options() {
         let start = api::StartRolloutRequest {
             plan: "urgent".into(),
             supersede: "restart".into(),
@@ -347,16 +277,7 @@ Left out
     }
 
     #[test]
-    fn first_config_is_no_diff_against_something() {
-        assert_eq!(
-            difference("nothing: it does not say what it runs"),
-            "this config (against nothing: it does not say what it runs)"
-        );
-        assert_eq!(difference("pii/agent r3"), "this diff against pii/agent r3");
-    }
-
-    #[test]
-    fn long_diff_is_cut_unless_all_is_asked_for() {
+    fn long_diff_is_truncated_without_full() {
         let mut long = example();
         long.groups[0].diff = "+x\n".repeat(100);
         assert!(preview(&long, false, &Look::default()).contains("… 60 more lines"));

@@ -1,23 +1,19 @@
-//! Sources: what each owns, and whether it may activate.
+//! The output of `muster sources`.
 
 use proto::api;
 
 use crate::render::Look;
 use crate::render::table::table;
-use crate::render::text::{clean, cut, or_dash, short};
+use crate::render::text::{clean, or_dash, short};
 
-/// Characters of a list of names in a column; -o wide cuts none.
+/// Width of the FAMILIES and PLANS columns in characters. `-o wide` does not truncate.
 const NAMES_WIDTH: usize = 50;
 
-/// The table of `sources list`.
-pub fn sources(answer: &api::ListSourcesResponse, look: &Look) -> String {
-    if answer.sources.is_empty() {
+pub fn sources(response: &api::ListSourcesResponse, look: &Look) -> String {
+    if response.sources.is_empty() {
         return "no sources; `muster apply -f DIR --source NAME` creates one\n".to_owned();
     }
-    let names = |names: &[String]| match or_dash(&names.join(", ")) {
-        all if look.wide => all,
-        all => cut(&all, NAMES_WIDTH),
-    };
+    let names = |names: &[String]| look.fit(or_dash(&names.join(", ")), NAMES_WIDTH);
     table(
         &[
             "NAME",
@@ -28,7 +24,7 @@ pub fn sources(answer: &api::ListSourcesResponse, look: &Look) -> String {
             "APPLIED",
             "BY",
         ],
-        answer.sources.iter().map(|source| {
+        response.sources.iter().map(|source| {
             vec![
                 clean(&source.name),
                 activates(source),
@@ -42,13 +38,13 @@ pub fn sources(answer: &api::ListSourcesResponse, look: &Look) -> String {
     )
 }
 
-/// What a source may do, after it was set.
+/// Confirms `sources set`.
 pub fn set(source: &api::Source) -> String {
     let name = clean(&source.name);
     let does = match source.plan.as_str() {
-        "" => format!("source {name} writes drafts; operators start their rollouts\n"),
+        "" => format!("source {name} only stores revisions; operators start the rollouts\n"),
         plan => format!(
-            "source {name} may activate what it writes, with plan {}\n",
+            "source {name} may start rollouts with plan {}\n",
             clean(plan)
         ),
     };
@@ -78,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn source_tells_what_it_owns_and_may_do() {
+    fn source_shows_its_objects_and_permissions() {
         let git = api::Source {
             name: "git".into(),
             plan: "careful".into(),
@@ -94,16 +90,13 @@ mod tests {
         };
         assert_eq!(
             set(&git),
-            "source git may activate what it writes, with plan careful\n"
+            "source git may start rollouts with plan careful\n"
         );
         assert_eq!(
             set(&drafts),
-            "source lab writes drafts; operators start their rollouts\n"
+            "source lab only stores revisions; operators start the rollouts\n"
         );
-        let look = Look {
-            now_ms: 100_000,
-            ..Default::default()
-        };
+        let look = Look::at(100_000);
         let text = sources(
             &api::ListSourcesResponse {
                 sources: vec![git, drafts],

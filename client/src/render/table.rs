@@ -5,7 +5,7 @@ use comfy_table::{Cell, CellAlignment, ContentArrangement, Table, presets};
 /// Spaces between columns.
 const GAP: u16 = 3;
 
-/// Rows under a header. A header that begins with `>` has its column aligned to the right.
+/// A header that starts with `>` right-aligns its column.
 pub fn table<C: Into<Cell>>(headers: &[&str], rows: impl IntoIterator<Item = Vec<C>>) -> String {
     let mut table = Table::new();
     table
@@ -20,7 +20,7 @@ pub fn table<C: Into<Cell>>(headers: &[&str], rows: impl IntoIterator<Item = Vec
     for row in rows {
         table.add_row(row.into_iter().map(Into::into).collect::<Vec<Cell>>());
     }
-    // Cells have a colour only where colours may be used; nothing else decides about them.
+    // `cell` has already decided whether to use colours, so skip comfy-table's own terminal detection.
     table.enforce_styling().style_text_only();
     for (index, header) in headers.iter().enumerate() {
         if let Some(column) = table.column_mut(index) {
@@ -36,7 +36,7 @@ pub fn table<C: Into<Cell>>(headers: &[&str], rows: impl IntoIterator<Item = Vec
         .collect()
 }
 
-/// `name  value` lines, the values under each other. Lines without a value are left out.
+/// Aligned `name  value` lines. Lines with an empty value are omitted.
 pub fn facts<'a>(facts: impl IntoIterator<Item = (&'a str, String)>) -> String {
     let facts: Vec<(&str, String)> = facts
         .into_iter()
@@ -59,7 +59,7 @@ mod tests {
     use crate::render::{Look, Tone};
 
     #[test]
-    fn columns_stand_under_their_headers_without_borders() {
+    fn columns_align_with_their_headers_without_borders() {
         let rows = [
             vec!["web-1".to_owned(), "9,412".to_owned()],
             vec!["a".to_owned(), "3".to_owned()],
@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn characters_of_two_columns_do_not_shift_the_others() {
+    fn wide_characters_do_not_shift_columns() {
         let rows = [
             vec!["東京".to_owned(), "x".to_owned()],
             vec!["ab".to_owned(), "y".to_owned()],

@@ -1,10 +1,11 @@
-//! The small words of every screen: numbers, ages, times, and the cleaning of text that agents wrote.
+//! Formats numbers, times and lists, and sanitises untrusted text for the terminal.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, UNIX_EPOCH};
 
 pub use fleet::wording::{plural, thousands};
 
-/// A length of time in its largest unit: `45s`, `3m`, `5h`, `12d`.
+/// A duration rounded down to one unit, such as `45s`, `3m`, `5h` or `12d`.
 pub fn age(ms: u64) -> String {
     match ms / 1000 {
         s @ 0..60 => format!("{s}s"),
@@ -14,41 +15,35 @@ pub fn age(ms: u64) -> String {
     }
 }
 
-/// A moment as `2026-09-01T14:02:00Z`; `-` for never.
+/// Formats Unix milliseconds as `2026-09-01T14:02:00Z`. The API uses 0 for "never", which is shown as `-`.
 pub fn timestamp(at_ms: u64) -> String {
     match UNIX_EPOCH.checked_add(Duration::from_millis(at_ms)) {
-        Some(at) if at_ms != 0 && at_ms < MOMENT_MAX_MS => {
+        Some(at) if at_ms != 0 && at_ms < TIMESTAMP_MAX_MS => {
             humantime::format_rfc3339_seconds(at).to_string()
         }
         _ => "-".to_owned(),
     }
 }
 
-/// End of the year 9999, after which there is no four-digit year.
-const MOMENT_MAX_MS: u64 = 253_402_300_799_000;
+/// The end of the year 9999. RFC 3339 cannot express later times.
+const TIMESTAMP_MAX_MS: u64 = 253_402_300_799_000;
 
-/// One line without control characters: what an agent reports must not steer the reader's terminal.
+/// Replaces control characters, including newlines, with spaces, so that text from an agent cannot inject terminal
+/// escape sequences.
 pub fn clean(text: &str) -> String {
     text.chars()
-        .map(|c| if steers(c) { ' ' } else { c })
+        .map(|c| if is_terminal_control(c) { ' ' } else { c })
         .collect::<String>()
         .trim_end()
         .to_owned()
 }
 
-/// Several lines without control characters.
+/// Like [`clean`], but keeps newlines and expands tabs.
 pub fn clean_lines(text: &str) -> String {
     let tabs = text.replace("\r\n", "\n").replace('\t', "    ");
     tabs.chars()
-        .map(|c| if c != '\n' && steers(c) { ' ' } else { c })
-        .collect()
-}
-
-/// A patch without control characters, its tabs and spaces as they are.
-pub fn clean_patch(text: &str) -> String {
-    text.chars()
         .map(|c| {
-            if c != '\n' && c != '\t' && steers(c) {
+            if c != '\n' && is_terminal_control(c) {
                 ' '
             } else {
                 c
@@ -57,7 +52,20 @@ pub fn clean_patch(text: &str) -> String {
         .collect()
 }
 
-/// `text` as one word of a shell's command line.
+/// Like [`clean`], but keeps newlines and tabs, so that the patch still applies.
+pub fn clean_patch(text: &str) -> String {
+    text.chars()
+        .map(|c| {
+            if c != '\n' && c != '\t' && is_terminal_control(c) {
+                ' '
+            } else {
+                c
+            }
+        })
+        .collect()
+}
+
+/// Quotes `text` for a shell, if it needs quoting.
 pub fn shell_word(text: &str) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_./:".contains(c);
     if !text.is_empty() && text.chars().all(plain) {
@@ -71,7 +79,7 @@ pub fn shell_word(text: &str) -> String {
 pub fn escape_controls(json: &str) -> String {
     let mut escaped = String::with_capacity(json.len());
     for c in json.chars() {
-        match c > '~' && steers(c) {
+        match c > '~' && is_terminal_control(c) {
             true => escaped += &format!("\\u{:04x}", u32::from(c)),
             false => escaped.push(c),
         }
@@ -79,13 +87,46 @@ pub fn escape_controls(json: &str) -> String {
     escaped
 }
 
-/// Control characters, and those that turn the direction of text.
-fn steers(c: char) -> bool {
+/// Control characters, and Unicode characters that break lines or reverse the text direction.
+fn is_terminal_control(c: char) -> bool {
     c.is_control()
         || matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-/// `text`, or `-` where there is none.
+/// One sanitised line for each item.
+pub fn lines(items: &[String]) -> String {
+    items.iter().map(|item| clean(item) + "\n").collect()
+}
+
+/// An optional part of a sentence: `prefix` and the sanitised text, or nothing if the text is empty.
+pub fn prefixed(prefix: &str, text: &str) -> String {
+    match clean(text).as_str() {
+        "" => String::new(),
+        text => format!("{prefix}{text}"),
+    }
+}
+
+/// For example `env=prod,team=edge`, or `-` for an empty map.
+pub fn key_values(map: &BTreeMap<String, String>) -> String {
+    let pairs: Vec<String> = map.iter().map(|(k, v)| format!("{k}={v}")).collect();
+    or_dash(&pairs.join(","))
+}
+
+/// An agent's family, role and revision, such as `logs/gateway r7`. It is `-` for an agent without a family.
+pub fn assignment(family: &str, role: &str, revision: u64) -> String {
+    match (family, revision) {
+        ("", _) => "-".to_owned(),
+        (_, 0) => clean(&format!("{family}/{role}")),
+        _ => clean(&format!("{family}/{role} r{revision}")),
+    }
+}
+
+pub fn agents_match(agents: u64) -> String {
+    let verb = if agents == 1 { "matches" } else { "match" };
+    format!("{} {verb}", plural(agents, "agent"))
+}
+
+/// Sanitises `text`, and shows empty text as `-`.
 pub fn or_dash(text: &str) -> String {
     if text.is_empty() {
         "-".to_owned()
@@ -99,7 +140,7 @@ pub fn short(hash: &str) -> String {
     or_dash(&hash.chars().take(12).collect::<String>())
 }
 
-/// `r4`, or `-` for none.
+/// For example `r4`. The API uses 0 for "no revision", which is shown as `-`.
 pub fn revision(number: u64) -> String {
     if number == 0 {
         "-".to_owned()
@@ -108,7 +149,7 @@ pub fn revision(number: u64) -> String {
     }
 }
 
-/// Cuts a line after `width` characters.
+/// Truncates to `width` characters, including the final ellipsis.
 pub fn cut(text: &str, width: usize) -> String {
     if text.chars().count() <= width {
         return text.to_owned();
@@ -119,7 +160,7 @@ pub fn cut(text: &str, width: usize) -> String {
         .collect()
 }
 
-/// The first `lines` lines, and how many more there are.
+/// Keeps the first `lines` lines, and adds a line that counts the omitted ones.
 pub fn head(text: &str, lines: usize) -> String {
     let all = text.lines().count();
     let mut head: String = text
@@ -133,7 +174,6 @@ pub fn head(text: &str, lines: usize) -> String {
     head
 }
 
-/// Every line moved to the right.
 pub fn indent(text: &str, by: usize) -> String {
     let space = " ".repeat(by);
     text.lines()
@@ -162,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn age_is_told_in_its_largest_unit() {
+    fn age_uses_its_largest_unit() {
         assert_eq!(
             [0, 59_999, 180_000, 7_200_000, 86_400_000 * 12].map(age),
             ["0s", "59s", "3m", "2h", "12d"]
@@ -177,14 +217,14 @@ mod tests {
     }
 
     #[test]
-    fn text_of_agents_cannot_steer_the_terminal() {
+    fn control_characters_are_replaced() {
         assert_eq!(clean("a\u{1b}[2Jb\nc"), "a [2Jb c");
         assert_eq!(clean("a\u{202e}b"), "a b");
         assert_eq!(clean_lines("a\tb\r\nc\u{7}d"), "a    b\nc d");
     }
 
     #[test]
-    fn word_of_a_command_is_quoted_where_a_shell_would_split_it() {
+    fn arguments_are_quoted_where_a_shell_would_split_them() {
         assert_eq!(shell_word("careful"), "careful");
         assert_eq!(shell_word("cards leak"), "'cards leak'");
         assert_eq!(shell_word("it's"), r"'it'\''s'");

@@ -1,10 +1,10 @@
-//! Warnings about partitions that a read missed.
+//! Warnings about partitions (shards of the agent inventory) that the server could not read.
 
 use proto::api::UnreadablePartition;
 
 use crate::render::text::clean;
 
-/// One line for the missing partitions and one for the stale ones, where there are any.
+/// At most two lines: one for partitions whose agents are missing, and one for those with stale data.
 pub fn warnings(partitions: &[UnreadablePartition]) -> Vec<String> {
     let line = |(missing, effect): (bool, &str)| {
         let mut names: Vec<String> = Vec::new();
@@ -33,7 +33,7 @@ pub fn warnings(partitions: &[UnreadablePartition]) -> Vec<String> {
 
 fn name(partition: &UnreadablePartition) -> String {
     match partition.region.as_str() {
-        "" | "default" => clean(&partition.name).to_string(),
+        "" | "default" => clean(&partition.name),
         region => format!("{} ({})", clean(&partition.name), clean(region)),
     }
 }
@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn missing_and_stale_partitions_are_named_apart_and_once() {
+    fn missing_and_stale_partitions_are_listed_separately_and_once() {
         let partition = |name: &str, region: &str, missing| UnreadablePartition {
             name: name.to_owned(),
             region: region.to_owned(),

@@ -330,7 +330,7 @@ impl<'a> Comparer<'a> {
                 let (family, role, revision, _) = key;
                 let before = self.config(key);
                 let against = match (&before, revision) {
-                    (None, _) => "what it runs is not known any more".to_owned(),
+                    (None, _) => "an empty config (the old one is unknown)".to_owned(),
                     (Some(_), 0) => format!("{family}/{role} baseline"),
                     (Some(_), revision) => format!("{family}/{role} r{revision}"),
                 };
@@ -341,7 +341,7 @@ impl<'a> Comparer<'a> {
                 let running = self.running(bodies)?;
                 let what = match &running {
                     Some(_) => "what it runs now",
-                    None => "nothing: it does not say what it runs",
+                    None => "an empty config (none is reported)",
                 };
                 let against = match why {
                     Some(why) => format!("{what}; {why}"),

@@ -1,7 +1,8 @@
-//! How a backup stands in a file.
+//! The byte format of a backup.
 //!
-//! `MUSTBACK`, format `u32 le`, encrypted `u8`, salt, check of the key; then frames of `kind u8, length u32 le, payload`:
-//! the header, groups with their data, the end; then BLAKE3 of all bytes before it.
+//! The file starts with `MUSTBACK`, the format (`u32`, little-endian), an `encrypted` flag (`u8`), a salt and a key check.
+//! Frames follow, each `kind: u8, length: u32, payload`: the header, each group with its data, and an end marker. The
+//! last 32 bytes are the BLAKE3 hash of everything before them.
 //!
 //! An encrypted backup is an age file around those bytes. Earlier releases set `encrypted` instead and encrypted every
 //! frame after the header; such files are still read.
@@ -16,7 +17,6 @@ use proto::api::{BackupEnd, BackupGroup, BackupHeader};
 use super::Error;
 use super::key::{CHECK, Key, SALT, Seal};
 
-/// What this version writes and reads.
 pub(super) const FORMAT: u32 = 1;
 
 const MAGIC: &[u8; 8] = b"MUSTBACK";
@@ -27,15 +27,14 @@ const GROUP: u8 = 2;
 const DATA: u8 = 3;
 const END: u8 = 4;
 
-/// Most bytes of state in one frame.
+/// The largest amount of snapshot data in one frame, in bytes.
 pub const DATA_MAX: usize = 1 << 20;
 
-/// Longest payload accepted: of data, with what encryption adds.
+/// Leaves room for the authentication tag of the earlier per-frame encryption.
 const PAYLOAD_MAX: usize = DATA_MAX + 64;
 
 const HASH: usize = 32;
 
-/// Writes a backup part by part.
 pub struct Writer<W> {
     sink: Sink<W>,
     hash: blake3::Hasher,
@@ -47,7 +46,7 @@ enum Sink<W> {
     Age(Box<StreamWriter<W>>),
 }
 
-/// A file whose first bytes were read and put back.
+/// A reader whose first bytes were read to detect encryption, and then put back.
 type Peeked<R> = Chain<Cursor<[u8; MAGIC.len()]>, R>;
 
 enum Source<R> {
@@ -64,7 +63,7 @@ impl<R: Read> Read for Source<R> {
     }
 }
 
-/// Reads a backup part by part. Nothing of it is to be trusted before [`Reader::finish`].
+/// The parts that it returns are unverified until [`Reader::finish`] succeeds.
 pub struct Reader<R> {
     source: Source<R>,
     hash: blake3::Hasher,
@@ -72,13 +71,8 @@ pub struct Reader<R> {
     header: BackupHeader,
 }
 
-// === impl Writer ===
-
 impl<W: Write> Writer<W> {
-    /// Begins a backup, encrypted if there is a key.
-    ///
-    /// # Errors
-    /// Those of the sink.
+    /// Writes the preamble and the header. With a key, the whole file is encrypted.
     pub fn new(sink: W, header: &BackupHeader, key: Option<&Key>) -> Result<Self, Error> {
         let mut writer = Writer {
             sink: match key {
@@ -88,20 +82,17 @@ impl<W: Write> Writer<W> {
             hash: blake3::Hasher::new(),
             bytes: 0,
         };
-        let mut beginning = MAGIC.to_vec();
-        beginning.extend(FORMAT.to_le_bytes());
-        beginning.extend([0; 1 + SALT + CHECK]);
+        let mut preamble = MAGIC.to_vec();
+        preamble.extend(FORMAT.to_le_bytes());
+        preamble.extend([0; 1 + SALT + CHECK]);
         let header = header.encode_to_vec();
-        beginning.extend(head(HEADER, header.len())?);
-        beginning.extend(header);
-        writer.write(&beginning)?;
+        preamble.extend(head(HEADER, header.len())?);
+        preamble.extend(header);
+        writer.write(&preamble)?;
         Ok(writer)
     }
 
-    /// What follows: a group, its data, another group.
-    ///
-    /// # Errors
-    /// Those of the sink, and a part that has no place there.
+    /// Appends a group or its data. The header and the end marker are refused here.
     pub fn part(&mut self, part: &Part) -> Result<(), Error> {
         match part {
             Part::Header(_) | Part::End(_) => {
@@ -114,10 +105,7 @@ impl<W: Write> Writer<W> {
         }
     }
 
-    /// Ends it. Answers where it was written to, which is not synced yet, and its length before encryption.
-    ///
-    /// # Errors
-    /// Those of the sink.
+    /// Writes the end marker and the hash. Returns the sink, flushed but not synced, and the length before encryption.
     pub fn end(mut self, end: &BackupEnd) -> Result<(W, u64), Error> {
         self.frame(END, &end.encode_to_vec())?;
         let hash = *self.hash.finalize().as_bytes();
@@ -130,7 +118,7 @@ impl<W: Write> Writer<W> {
         Ok((sink, self.bytes))
     }
 
-    /// So many bytes were written.
+    /// Bytes written so far, before encryption.
     pub fn bytes(&self) -> u64 {
         self.bytes
     }
@@ -151,13 +139,8 @@ impl<W: Write> Writer<W> {
     }
 }
 
-// === impl Reader ===
-
 impl<R: Read> Reader<R> {
-    /// Reads the beginning of a backup.
-    ///
-    /// # Errors
-    /// It is not one, of another format, or the key does not fit.
+    /// Reads the preamble and the header. Fails if the file is not a backup of this format, or the key is wrong.
     pub fn open(mut file: R, key: Option<&Key>) -> Result<Self, Error> {
         let first = magic(&mut file)?;
         let file = Cursor::new(first).chain(file);
@@ -169,10 +152,10 @@ impl<R: Read> Reader<R> {
             false => (Source::Plain(file), key),
         };
         if magic(&mut source)? != *MAGIC {
-            return Err(Error::NotOne);
+            return Err(Error::NotABackup);
         }
-        let mut beginning = [0; MAGIC.len() + 4 + 1 + SALT + CHECK];
-        let (start, rest) = beginning.split_at_mut(MAGIC.len());
+        let mut preamble = [0; MAGIC.len() + 4 + 1 + SALT + CHECK];
+        let (start, rest) = preamble.split_at_mut(MAGIC.len());
         start.copy_from_slice(MAGIC);
         fill(&mut source, rest)?;
         let (format, rest) = take::<4>(rest)?;
@@ -193,31 +176,27 @@ impl<R: Read> Reader<R> {
             }
         };
         let mut hash = blake3::Hasher::new();
-        hash.update(&beginning);
+        hash.update(&preamble);
         let (kind, head, payload) = frame(&mut source)?;
         hash.update(&head);
         hash.update(&payload);
         if kind != HEADER {
             return Err(Error::Damaged("it has no header".into()));
         }
-        let beginning = [&beginning[..], &head, &payload].concat();
+        let preamble = [&preamble[..], &head, &payload].concat();
         Ok(Reader {
             source,
             hash,
-            seal: secret.map(|secret| secret.seal(&beginning)).transpose()?,
+            seal: secret.map(|secret| secret.seal(&preamble)).transpose()?,
             header: decode(&payload)?,
         })
     }
 
-    /// What it is of.
     pub fn header(&self) -> &BackupHeader {
         &self.header
     }
 
-    /// The next part; after the end comes [`Reader::finish`].
-    ///
-    /// # Errors
-    /// It is cut short or damaged.
+    /// After it returns `Part::End`, call [`Reader::finish`].
     pub fn read_part(&mut self) -> Result<Part, Error> {
         let (kind, head, mut payload) = frame(&mut self.source)?;
         self.hash.update(&head);
@@ -233,10 +212,7 @@ impl<R: Read> Reader<R> {
         }
     }
 
-    /// Compares all of it with the hash at its end.
-    ///
-    /// # Errors
-    /// It is cut short or damaged.
+    /// Checks the hash at the end of the file, and that nothing follows it.
     pub fn finish(&mut self) -> Result<(), Error> {
         let mut written = [0; HASH];
         fill(&mut self.source, &mut written)?;
@@ -251,7 +227,7 @@ impl<R: Read> Reader<R> {
     }
 }
 
-/// In front of a payload.
+/// Encodes a frame's kind and payload length.
 fn head(kind: u8, length: usize) -> Result<[u8; 5], Error> {
     let length = u32::try_from(length)
         .ok()
@@ -261,7 +237,7 @@ fn head(kind: u8, length: usize) -> Result<[u8; 5], Error> {
     Ok([kind, a, b, c, d])
 }
 
-/// Kind, what stands in front of the payload, and the payload.
+/// Reads one frame. Returns its kind, its raw five-byte prefix for hashing, and its payload.
 fn frame(source: &mut impl Read) -> Result<(u8, [u8; 5], Vec<u8>), Error> {
     let mut head = [0; 5];
     fill(source, &mut head)?;
@@ -278,7 +254,7 @@ fn frame(source: &mut impl Read) -> Result<(u8, [u8; 5], Vec<u8>), Error> {
 fn magic(source: &mut impl Read) -> Result<[u8; MAGIC.len()], Error> {
     let mut magic = [0; MAGIC.len()];
     match fill(source, &mut magic) {
-        Err(Error::Cut) => Err(Error::NotOne),
+        Err(Error::Truncated) => Err(Error::NotABackup),
         read => read.map(|()| magic),
     }
 }
@@ -289,15 +265,15 @@ fn fill(source: &mut impl Read, buffer: &mut [u8]) -> Result<(), Error> {
 
 fn unreadable(error: std::io::Error) -> Error {
     match error.kind() {
-        ErrorKind::UnexpectedEof => Error::Cut,
-        // age cannot tell a chunk that was cut short from one that was changed.
+        ErrorKind::UnexpectedEof => Error::Truncated,
+        // age reports a truncated chunk and a modified chunk as the same error.
         ErrorKind::InvalidData => Error::Damaged("it was truncated or altered".into()),
         _ => Error::Read(error),
     }
 }
 
 fn take<const N: usize>(bytes: &[u8]) -> Result<([u8; N], &[u8]), Error> {
-    let (taken, rest) = bytes.split_first_chunk::<N>().ok_or(Error::Cut)?;
+    let (taken, rest) = bytes.split_first_chunk::<N>().ok_or(Error::Truncated)?;
     Ok((*taken, rest))
 }
 
@@ -360,7 +336,7 @@ mod tests {
         Key::for_recipients(&[identity.to_public().to_string()]).unwrap()
     }
 
-    /// The two forms whose frames are in the clear or encrypted one by one.
+    /// A plain backup and one with the earlier per-frame encryption, each with its key.
     fn framed() -> [(Vec<u8>, Option<Key>); 2] {
         let earlier = hex::decode(ENCRYPTED).unwrap();
         [(written(None), None), (earlier, Some(Key::new([9; 32])))]
@@ -374,15 +350,15 @@ mod tests {
     }
 
     #[test]
-    fn a_backup_that_is_cut_anywhere_is_refused_as_cut() {
+    fn a_backup_that_is_truncated_anywhere_is_refused() {
         for (bytes, key) in framed() {
             for cut in MAGIC.len()..bytes.len() {
                 let error = read(&bytes[..cut], key.as_ref()).unwrap_err();
-                assert!(matches!(error, Error::Cut), "cut at {cut}: {error}");
+                assert!(matches!(error, Error::Truncated), "cut at {cut}: {error}");
             }
             assert!(matches!(
                 read(&bytes[..5], key.as_ref()),
-                Err(Error::NotOne)
+                Err(Error::NotABackup)
             ));
         }
     }
@@ -390,7 +366,7 @@ mod tests {
     #[test]
     fn a_flipped_bit_anywhere_is_found() {
         for (bytes, key) in framed() {
-            // The header is compared by the test itself.
+            // Skip the header: a change there would trip the assertion in `read`.
             let header = header().encode_to_vec().len() + 5;
             let begins = MAGIC.len() + 4 + 1 + SALT + CHECK;
             let outside = |at: &usize| *at < begins || *at >= begins + header;
@@ -431,7 +407,7 @@ mod tests {
     }
 
     #[test]
-    fn the_wrong_key_no_key_and_a_key_too_many_are_told_apart() {
+    fn wrong_missing_and_unneeded_keys_get_different_errors() {
         let (key, other) = (Key::new([9; 32]), Key::new([8; 32]));
         for encrypted in [written(Some(&key)), hex::decode(ENCRYPTED).unwrap()] {
             for other in [&other, &recipient()] {
@@ -465,19 +441,19 @@ mod tests {
         );
         assert!(matches!(
             read(b"PK\x03\x04 an archive", None),
-            Err(Error::NotOne)
+            Err(Error::NotABackup)
         ));
-        assert!(matches!(read(b"", None), Err(Error::NotOne)));
+        assert!(matches!(read(b"", None), Err(Error::NotABackup)));
     }
 
-    /// What was written once with a salt of fives, in the clear. These bytes are never edited.
+    /// A released unencrypted backup, with every salt byte 5. Never edit these bytes.
     const CLEAR: &str = "\
         4d5553544241434b01000000000505050505050505050505050505050505050505050505050505050505050505000000\
         00000000000000000000000000012a0000000a1007070707070707070707070707070707120470726f6418022080d095\
         ffbc312a05302e312e303001020b0000001207636f6e74726f6c18280305000000737461746503050000006f66206974\
         04020000000801d094f9291125b1ba26431c93662fe77f9f1579d1be310b999638ef3e15638b83";
 
-    /// The same with the key of nines.
+    /// The same backup with per-frame encryption, under the key `[9; 32]`.
     const ENCRYPTED: &str = "\
         4d5553544241434b0100000001050505050505050505050505050505050505050505050505050505050505050569e160\
         8819fca0428008f9b1350d621b012a0000000a1007070707070707070707070707070707120470726f6418022080d095\
@@ -486,15 +462,15 @@ mod tests {
         041200000020966f980b9f3a5351ba3dfd266e3003151947fbf553985731647b5938e5b632d211d4e16c9bdcb78617bf\
         c21a6f26fcaf1a";
 
-    /// Where the salt stands.
-    const SALTED: std::ops::Range<usize> = 13..13 + SALT;
+    /// The byte range of the salt.
+    const SALT_RANGE: std::ops::Range<usize> = 13..13 + SALT;
 
     #[test]
     fn the_bytes_of_format_1_are_frozen() {
         let frozen = hex::decode(CLEAR).unwrap();
         assert_eq!(read(&frozen, None).unwrap(), parts());
         let mut bytes = written(None);
-        bytes[SALTED].fill(5);
+        bytes[SALT_RANGE].fill(5);
         let end = bytes.len() - HASH;
         let hash = *blake3::hash(&bytes[..end]).as_bytes();
         bytes[end..].copy_from_slice(&hash);

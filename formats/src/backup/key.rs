@@ -14,10 +14,10 @@ use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundK
 
 use super::Error;
 
-/// Bytes of a salt.
+/// Length of the salt in bytes.
 pub(super) const SALT: usize = 32;
 
-/// Bytes by which a wrong key is told from a damaged file.
+/// Length in bytes of the key check, which distinguishes a wrong key from a damaged file.
 pub(super) const CHECK: usize = 16;
 
 /// scrypt's cost as a power of two: 32 MiB. A random 256-bit passphrase needs no stretching.
@@ -28,7 +28,7 @@ const WORK_FACTOR_MAX: u8 = 20;
 type Recipient = Box<dyn age::Recipient + Send + Sync>;
 type Identity = Box<dyn age::Identity + Send + Sync>;
 
-/// What encrypts or decrypts a backup. It is never printed.
+/// Encrypts or decrypts a backup. Its `Debug` output hides the secret.
 #[derive(Clone)]
 pub struct Key(Arc<Kind>);
 
@@ -46,25 +46,19 @@ pub(super) struct Secret([u8; 32]);
 /// Decrypts the frames of one file in the earlier format, in order.
 pub(super) struct Seal {
     key: LessSafeKey,
-    /// Frames so far.
+    /// Number of frames decrypted so far, which is the next nonce.
     frames: u64,
 }
 
-// === impl Key ===
-
 impl Key {
-    /// These bytes.
     pub fn new(bytes: [u8; 32]) -> Self {
         Key(Arc::new(Kind::Secret(Secret(bytes))))
     }
 
-    /// From a file: 32 bytes, or 64 hex digits with or without a line end.
-    ///
-    /// # Errors
-    /// It cannot be read, or holds something else.
+    /// Reads a key file: 32 raw bytes, or 64 hex digits with an optional newline.
     pub fn read(path: &Path) -> Result<Self, Error> {
         let bytes = read_file(path)?;
-        Self::parse(&bytes).ok_or_else(|| Error::NoKey {
+        Self::parse(&bytes).ok_or_else(|| Error::InvalidKey {
             path: path.to_owned(),
         })
     }
@@ -79,9 +73,7 @@ impl Key {
     }
 
     /// Encrypts to these age public keys, and to a throwaway key with which the writer verifies its own file.
-    ///
-    /// # Errors
-    /// One of them is no public key, or they are of both kinds.
+    /// Post-quantum and classic keys cannot be mixed.
     #[expect(deprecated, reason = "X25519 is what `age-keygen` makes by default")]
     pub fn for_recipients(texts: &[String]) -> Result<Self, Error> {
         let mut recipients: Vec<Recipient> = Vec::new();
@@ -93,7 +85,7 @@ impl Key {
                 recipients.push(Box::new(recipient));
                 post_quantum += 1;
             } else {
-                // By number, since the text may be a secret key that was pasted by mistake.
+                // The error gives the position, because the text may be a secret key that was pasted by mistake.
                 return Err(Error::AgeKey(format!(
                     "recipient {number} is not an age public key: use the `age1…` line that `age-keygen -y` prints"
                 )));
@@ -117,10 +109,7 @@ impl Key {
         })))
     }
 
-    /// Decrypts with the secret keys in an age identity file.
-    ///
-    /// # Errors
-    /// It cannot be read, or holds something else.
+    /// Reads the secret keys in an age identity file. The result can only decrypt.
     pub fn read_identities(path: &Path) -> Result<Self, Error> {
         let file = IdentityFile::from_buffer(read_file(path)?.as_slice()).ok();
         let identities = file.and_then(|file| file.into_identities().ok());
@@ -158,7 +147,7 @@ impl Key {
         let decrypted = self.decrypt_buffered(BufReader::new(source));
         decrypted.map_err(|error| match error {
             DecryptError::NoMatchingKeys | DecryptError::DecryptionFailed => Error::WrongKey,
-            DecryptError::Io(error) if error.kind() == ErrorKind::UnexpectedEof => Error::Cut,
+            DecryptError::Io(error) if error.kind() == ErrorKind::UnexpectedEof => Error::Truncated,
             DecryptError::Io(error) => Error::Read(error),
             DecryptError::ExcessiveWork { .. } => Error::AgeKey(
                 "the backup's passphrase needs over 1 GiB to check: decrypt it with `age -d` first"
@@ -182,7 +171,7 @@ impl Key {
         }
     }
 
-    /// The earlier format knows only this kind of key.
+    /// The earlier per-frame encryption supports only this kind of key.
     pub(super) fn secret(&self) -> Option<&Secret> {
         match &*self.0 {
             Kind::Secret(secret) => Some(secret),
@@ -198,10 +187,8 @@ fn read_file(path: &Path) -> Result<Vec<u8>, Error> {
     })
 }
 
-// === impl Secret ===
-
 impl Secret {
-    /// What stands in the file so that another key is noticed. It says nothing of this one.
+    /// A value stored in the file to detect a wrong key. It does not reveal the secret.
     pub(super) fn check(&self, salt: &[u8; SALT]) -> [u8; CHECK] {
         let mut check = [0; CHECK];
         let derived = self.derive("muster.backup.v1 check", salt);
@@ -209,9 +196,9 @@ impl Secret {
         check
     }
 
-    /// For the file that begins with these bytes, its salt among them.
-    pub(super) fn seal(&self, beginning: &[u8]) -> Result<Seal, Error> {
-        let derived = self.derive("muster.backup.v1 frames", beginning);
+    /// Derives the frame key from the file's preamble and header, so that changing either makes decryption fail.
+    pub(super) fn seal(&self, preamble: &[u8]) -> Result<Seal, Error> {
+        let derived = self.derive("muster.backup.v1 frames", preamble);
         let key = UnboundKey::new(&CHACHA20_POLY1305, &derived);
         let key = key.map_err(|_| Error::Damaged("no key can be made for it".into()))?;
         Ok(Seal {
@@ -235,10 +222,8 @@ impl std::fmt::Debug for Key {
     }
 }
 
-// === impl Seal ===
-
 impl Seal {
-    /// Decrypts a frame. The order counts: a frame that was moved, repeated or left out does not open.
+    /// Decrypts the next frame. The nonce is a counter, so a moved, repeated or missing frame fails.
     pub(super) fn open(&mut self, kind: u8, mut payload: Vec<u8>) -> Result<Vec<u8>, Error> {
         let nonce = self.next_nonce();
         let opened = self

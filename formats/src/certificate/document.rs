@@ -1,7 +1,7 @@
 //! The signed JSON document and its verification.
 //!
-//! Leaves are canonical JSON: sorted keys and no whitespace. The fields of every hashed struct are therefore declared in
-//! alphabetical order. Unknown fields are refused, because a reader would take them for signed.
+//! The Merkle tree's leaves are canonical JSON, with sorted keys and no whitespace, so the fields of every hashed struct
+//! are declared in alphabetical order. Unknown fields are refused, because a reader could mistake them for signed data.
 
 use fleet::certificate::{Hash, Merkle};
 use serde::{Deserialize, Serialize};
@@ -20,10 +20,10 @@ pub struct Document {
     pub merkle_root: String,
     pub key_fingerprint: String,
     pub signature: String,
-    /// Present in an excerpt.
+    /// The Merkle proof for the single agent of an excerpt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub inclusion: Option<Inclusion>,
-    /// Last, so that it can be streamed.
+    /// Serialised last, so that the server can stream the agents.
     pub agents: Vec<Line>,
 }
 
@@ -32,14 +32,14 @@ pub struct Document {
 #[serde(deny_unknown_fields)]
 pub struct Statement {
     pub absent: u64,
-    /// The number of agent lines.
+    /// The number of entries in [`Document::agents`] of the full certificate.
     pub agents: u64,
     pub approvals: Vec<Approval>,
     pub break_glass: bool,
     /// Left out when empty, so that certificates from before this field still verify.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub caveats: Vec<Caveat>,
-    /// Empty for a single process that has never made a backup.
+    /// The cluster ID. Empty for `muster serve` before its first backup.
     pub cluster: String,
     pub exceptions: u64,
     pub family: String,
@@ -78,7 +78,7 @@ pub struct Caveat {
     pub subject: String,
 }
 
-/// The position of one Raft group and of its audit chain.
+/// A Raft group's log index and the head of its audit hash chain.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Group {
@@ -104,11 +104,11 @@ pub struct StatusCount {
     pub status: String,
 }
 
-/// The section of the certificate that an agent is in, in the order of the document.
+/// The section of the certificate that lists an agent. The variants are in document order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Kind {
-    /// A member that was neither converged nor unchanged.
+    /// An agent in the rollout that was not shown to run the revision.
     Exception,
     LateJoiner,
     Absent,
@@ -117,25 +117,25 @@ pub enum Kind {
     Member,
 }
 
-/// One agent when the rollout completed. Unknown values are empty.
+/// One agent's status when the rollout completed. Unknown values are empty.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Line {
     pub connection: String,
-    /// When it converged on the config of its role.
+    /// When the agent had applied the config and was healthy.
     pub converged_at: String,
     pub healthy: bool,
     pub kind: Kind,
     pub name: String,
     pub reported_hash: String,
     pub role: String,
-    /// The last report that changed its record. Heartbeats are not stored.
+    /// Time of the last report that changed the agent's record. Heartbeats are not stored.
     pub seen_at: String,
     pub status: String,
     pub uid: String,
 }
 
-/// Where the line of an excerpt is among all lines.
+/// A Merkle inclusion proof: the agent's leaf index and the sibling hashes up to the root.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Inclusion {
@@ -143,7 +143,6 @@ pub struct Inclusion {
     pub path: Vec<String>,
 }
 
-/// Why a file does not verify.
 #[derive(Debug, thiserror::Error)]
 pub enum Invalid {
     #[error("it is not a certificate in JSON: {0}")]
@@ -161,7 +160,7 @@ pub enum Invalid {
 }
 
 impl Document {
-    /// Signs a statement and the root of its lines. The result has no lines yet.
+    /// Signs the statement and the Merkle root of the agents. The caller appends the agents to the result.
     pub fn sign(
         statement: Statement,
         agents_root: &Hash,

@@ -17,7 +17,7 @@ pub struct PrivateKey(Ed25519KeyPair);
 pub struct PublicKey(Vec<u8>);
 
 impl PrivateKey {
-    /// None: the seed does not have 32 bytes.
+    /// Returns `None` unless the seed has 32 bytes.
     pub fn from_seed(seed: &[u8]) -> Option<Self> {
         Ed25519KeyPair::from_seed_unchecked(seed)
             .ok()
@@ -34,7 +34,7 @@ impl PrivateKey {
 }
 
 impl PublicKey {
-    /// None: the text has no Ed25519 public key.
+    /// Returns `None` if the text has no Ed25519 public key.
     pub fn from_pem(text: &str) -> Option<Self> {
         let (body, _) = text.split_once(BEGIN)?.1.split_once(END)?;
         let der = STANDARD

@@ -1,4 +1,4 @@
-//! A certificate as a self-contained HTML page, written piece by piece.
+//! Renders a certificate as a self-contained HTML page, incrementally so that large ones can be streamed.
 
 use std::fmt::{self, Write};
 
@@ -27,7 +27,7 @@ code { font: 12px ui-monospace, monospace; overflow-wrap: anywhere }
 /// Hex digits of a reported hash on the page. The JSON has all of them.
 const HASH_DIGITS: usize = 12;
 
-/// The section that is being written.
+/// Tracks which section's table is open while agents are appended.
 #[derive(Default)]
 pub struct Page {
     section: Option<Kind>,
@@ -50,7 +50,7 @@ impl fmt::Display for Text<'_> {
 }
 
 impl Page {
-    /// The page of a document that is in memory.
+    /// Renders the whole page at once.
     pub fn render(document: &Document) -> String {
         let (mut page, mut out) = (Page::default(), Page::begin(document));
         document
@@ -60,7 +60,7 @@ impl Page {
         out + page.end()
     }
 
-    /// Everything before the first agent.
+    /// Renders everything before the first agent.
     pub fn begin(document: &Document) -> String {
         let mut out = HEAD.to_owned();
         // Writing to a string cannot fail.
@@ -68,7 +68,7 @@ impl Page {
         out
     }
 
-    /// Lines must come in the order of the document.
+    /// Appends one agent. Call it in document order, so that each section gets one heading.
     pub fn line(&mut self, out: &mut String, line: &Line) {
         if self.section != Some(line.kind) {
             if self.section.replace(line.kind).is_some() {
@@ -183,6 +183,10 @@ fn summary(out: &mut String, document: &Document) -> fmt::Result {
             plural(statement.agents, "agent")
         )?;
     }
+    facts(out, statement)
+}
+
+fn facts(out: &mut String, statement: &Statement) -> fmt::Result {
     let statuses = statement
         .statuses
         .iter()

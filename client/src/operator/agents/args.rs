@@ -1,4 +1,4 @@
-//! What `muster agents` understands.
+//! The arguments and help texts of `muster agents`.
 
 use clap::{Args, Subcommand};
 
@@ -108,13 +108,13 @@ pub enum Command {
     #[command(
         after_help = "Examples:\n  muster agents restart web-1 web-2\n  muster agents restart -l 'role = gateway, region = eu-1'"
     )]
-    Restart(Chosen),
+    Restart(Selection),
     /// Delete agent records; an agent that is still running registers again as new
     #[command(
         after_help = "Examples:\n  muster agents forget old-web-1\n  muster agents forget --state absent\n  muster agents forget --state lost -l 'env = dev' --yes"
     )]
     Forget {
-        /// Uid, uid prefix or name; a shared name means the connected agent
+        /// Agent UIDs, UID prefixes or names; a shared name means the connected agent
         #[arg(required_unless_present_any = ["selector", "state"], conflicts_with_all = ["selector", "state"])]
         agents: Vec<String>,
         /// Forget the agents that match this selector
@@ -123,13 +123,13 @@ pub enum Command {
         /// Forget the agents in this state: lost, left, absent (both), or any state of `agents list`
         #[arg(long)]
         state: Option<String>,
-        /// Do not ask for confirmation
+        /// Skip the confirmation prompt
         #[arg(short, long)]
         yes: bool,
     },
     /// Offer a refused or unanswered config again, or resolve conflicts after a restore
     #[command(after_help = RETRY_EXAMPLES)]
-    Retry(Chosen),
+    Retry(Selection),
     /// Accept or block the transfer of agents to another family or role
     #[command(after_help = OWNER_EXAMPLES)]
     Owner(OwnerArgs),
@@ -232,7 +232,7 @@ pub struct GetArgs {
 }
 
 #[derive(Args)]
-pub struct Chosen {
+pub struct Selection {
     /// Agent UIDs, UID prefixes or unique names
     #[arg(required_unless_present = "selector", conflicts_with = "selector")]
     pub agents: Vec<String>,
@@ -247,7 +247,7 @@ pub struct Chosen {
 #[derive(Args)]
 pub struct OwnerArgs {
     #[command(flatten)]
-    pub chosen: Chosen,
+    pub selection: Selection,
     #[command(flatten)]
     pub to: Owner,
     /// Reason to record in the audit log
@@ -255,7 +255,6 @@ pub struct OwnerArgs {
     pub reason: String,
 }
 
-/// One of both.
 #[derive(Args)]
 #[group(required = true, multiple = false)]
 pub struct Owner {
@@ -270,7 +269,7 @@ pub struct Owner {
 #[derive(Args)]
 pub struct StopArgs {
     #[command(flatten)]
-    pub chosen: Chosen,
+    pub selection: Selection,
     /// Reason to record in the audit log
     #[arg(long)]
     pub reason: String,
@@ -279,7 +278,7 @@ pub struct StopArgs {
 #[derive(Args)]
 pub struct StartArgs {
     #[command(flatten)]
-    pub chosen: Chosen,
+    pub selection: Selection,
     /// Reason to record in the audit log
     #[arg(long, default_value = "", hide_default_value = true)]
     pub reason: String,

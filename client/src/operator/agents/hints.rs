@@ -4,7 +4,7 @@ use fleet::selector::{Selector, Test};
 
 use crate::output::talk;
 
-/// Points out terms that name a table column, or quote a glob.
+/// Explains two common mistakes: using a table column as a key, and quoting a wildcard.
 pub fn no_match(selector: &str) {
     let Ok(selector) = Selector::parse(selector) else {
         return;

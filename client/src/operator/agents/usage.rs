@@ -1,11 +1,11 @@
-//! `muster agents top`, `outliers` and `usage`: what the collectors' own metrics show.
+//! `muster agents top`, `outliers` and `usage`, which show the collectors' own metrics.
 
 use clap::{Args, ValueEnum};
 use proto::api::{self, UsageMetric};
 
 use super::{PAGE, hints};
 use crate::exit::Failure;
-use crate::operator::client::Client;
+use crate::operator::client::{Client, Usage};
 use crate::output::{Output, talk, warn_unreadable};
 use crate::render::agents::usage as render;
 use crate::render::text::plural;
@@ -72,8 +72,9 @@ pub async fn top(args: TopArgs, client: &Client, out: Output) -> Result<(), Fail
     let mut all = api::ListTopAgentsResponse::default();
     loop {
         request.page_size = left.min(PAGE);
-        let call = async || client.usage().list_top_agents(request.clone()).await;
-        let page = client.call("list the top agents", call).await?;
+        let page = client
+            .call("list the top agents", Usage::list_top_agents, &request)
+            .await?;
         (all.total, all.without_usage) = (page.total, page.without_usage);
         all.agents.extend(page.agents);
         if page.unreadable != all.unreadable && !page.unreadable.is_empty() {
@@ -98,9 +99,9 @@ pub async fn top(args: TopArgs, client: &Client, out: Output) -> Result<(), Fail
         ));
     }
     if all.without_usage > 0 {
-        let silent = plural(all.without_usage, "agent");
+        let agents = plural(all.without_usage, "agent");
         talk(format!(
-            "no metrics from {silent}; `muster agents usage AGENT` says why"
+            "no metrics from {agents}; `muster agents usage AGENT` says why"
         ));
     } else if all.total == 0 {
         hints::no_match(&request.selector);
@@ -117,8 +118,9 @@ pub async fn outliers(scope: Scope, client: &Client, out: Output) -> Result<(), 
     };
     let mut all = api::ListOutliersResponse::default();
     loop {
-        let call = async || client.usage().list_outliers(request.clone()).await;
-        let page = client.call("list outliers", call).await?;
+        let page = client
+            .call("list outliers", Usage::list_outliers, &request)
+            .await?;
         (all.total, all.compared, all.not_compared) =
             (page.total, page.compared, page.not_compared);
         all.outliers.extend(page.outliers);
@@ -144,14 +146,18 @@ pub async fn outliers(scope: Scope, client: &Client, out: Output) -> Result<(), 
 }
 
 pub async fn show(agent: &str, client: &Client, out: Output) -> Result<(), Failure> {
-    let doing = format!("read the usage of agent {agent}");
-    let call = async || client.usage().get_agent_usage(request(agent)).await;
-    out.show(&client.call(&doing, call).await?, render::detail)
+    let action = format!("read the usage of agent {agent}");
+    let request = request(agent);
+    let call = client.call(&action, Usage::get_agent_usage, &request);
+    out.show(&call.await?, render::detail)
 }
 
-/// For `agents get`, which must work without it: an older server has no usage service.
+/// Ignores errors, so that `agents get` still works against an older server without the usage service.
 pub async fn read_if_available(uid: &str, client: &Client) -> Option<api::AgentUsageDetail> {
-    let response = client.usage().get_agent_usage(request(uid)).await;
+    let response = client
+        .service::<Usage>()
+        .get_agent_usage(request(uid))
+        .await;
     response.ok().map(tonic::Response::into_inner)
 }
 

@@ -1,4 +1,4 @@
-//! `muster audit check`: recomputes the chains of an exported log from its lines alone.
+//! `muster audit check`: verifies the hash chains of an exported audit log without a server. Each Raft group has one chain.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -15,30 +15,29 @@ use crate::render::audit as render;
 use crate::render::audit::Chain;
 use crate::render::text::clean;
 
-/// Longest line that is read; an entry's texts are far below.
+/// Bounds memory use on a file that is not an export. Real entries are far smaller.
 const LINE_BYTES_MAX: u64 = 4 << 20;
 
-/// Reads the files, oldest first, and shows whether each chain holds across them.
+/// `files` are consecutive exports, oldest first.
 pub fn run(files: &[PathBuf], out: Output) -> Result<(), Failure> {
     let log = Log::of(files)?;
     let (partial, chains) = (log.partial(), log.end());
     out.show(&chains, |chains, look| render::chains(chains, look))?;
-    verdict(&names(files), &chains).and(super::complete(partial))
+    check_intact(&names(files), &chains).and(super::check_complete(partial))
 }
 
-/// The files, for messages.
 pub fn names(files: &[PathBuf]) -> String {
     let names: Vec<_> = files.iter().map(|f| f.display().to_string()).collect();
     names.join(", ")
 }
 
-/// The chains of consecutive exports, which may overlap.
+/// The hash chains found in consecutive exports, which may overlap.
 #[derive(Default)]
 pub struct Log {
-    readings: BTreeMap<String, Reading>,
-    /// Exports that have been read to their end.
+    chains: BTreeMap<String, ChainState>,
+    /// Number of exports read so far, which is also the index of the current one.
     exports: usize,
-    /// The first file that says that it is partial.
+    /// The reason given by the first export that is marked as partial.
     partial: Option<String>,
 }
 
@@ -49,7 +48,6 @@ struct Partial {
     partial: String,
 }
 
-/// One line of the export.
 #[derive(Deserialize)]
 struct Line {
     group: String,
@@ -64,14 +62,14 @@ struct Line {
     at_ms: u64,
 }
 
-/// A chain as far as it was read.
-struct Reading {
+/// Verification progress of one group's hash chain.
+struct ChainState {
     first: u64,
     entries: u64,
-    /// The export that `verifier` reads.
+    /// Index of the export that `verifier` is reading.
     export: usize,
     verifier: Verifier,
-    /// Where the earlier exports ended, until this one has reached the same hash.
+    /// The last entry of the earlier exports. Cleared when the current export reaches that sequence number.
     join: Option<Head>,
     problem: String,
 }
@@ -97,23 +95,23 @@ impl Log {
         let mut line = String::new();
         for number in 1.. {
             line.clear();
-            let not_read = |why: &str| Failure::usage(format!("{name} line {number}: {why}"));
+            let invalid = |why: &str| Failure::usage(format!("{name} line {number}: {why}"));
             let bytes = (&mut from)
                 .take(LINE_BYTES_MAX)
                 .read_line(&mut line)
-                .map_err(|error| not_read(&error.to_string()))?;
+                .map_err(|error| invalid(&error.to_string()))?;
             if bytes == 0 {
                 break;
             }
             if bytes as u64 == LINE_BYTES_MAX {
-                return Err(not_read("line is too long to be an audit log entry"));
+                return Err(invalid("line is too long to be an audit log entry"));
             }
             if let Ok(Partial { partial }) = serde_json::from_str(&line) {
                 self.partial
                     .get_or_insert_with(|| clean(&format!("{name} lacks entries: {partial}")));
             } else if !line.trim().is_empty() {
                 self.take(&line).map_err(|why| {
-                    not_read(&why).hint("use a file created by `muster audit export`")
+                    invalid(&why).hint("use a file created by `muster audit export`")
                 })?;
             }
         }
@@ -121,42 +119,38 @@ impl Log {
         Ok(())
     }
 
-    /// Takes the next line of the current export, or says why it is no entry.
+    /// Verifies the next line of the current export. Fails only if the line is not an audit entry.
     pub fn take(&mut self, line: &str) -> Result<(), String> {
         let (group, entry) = parse(line)?;
         let export = self.exports;
-        let reading = self.readings.entry(group.clone());
-        let reading = reading.or_insert_with(|| Reading::begin(&group, &entry, export));
-        if reading.export != export {
-            reading.resume(&group, &entry, export);
+        let chain = self.chains.entry(group.clone());
+        let chain = chain.or_insert_with(|| ChainState::begin(&group, &entry, export));
+        if chain.export != export {
+            chain.resume(&group, &entry, export);
         }
-        reading.take(&entry);
+        chain.take(&entry);
         Ok(())
     }
 
-    /// Why the files are partial, if one is.
     pub fn partial(&self) -> Option<String> {
         self.partial.clone()
     }
 
-    /// Marks the chains that the current export lacks. The server's log has an entry of every chain that ever had one,
-    /// except for the `abandoned` groups.
+    /// Call after reading the server's log. A chain that is missing from it is broken, unless its group was `abandoned`
+    /// with a lost region.
     pub fn expect_every_chain(&mut self, abandoned: &[String]) {
-        let lacking = self
-            .readings
+        let missing = self
+            .chains
             .iter_mut()
             .filter(|(group, _)| !abandoned.contains(group));
-        for (_, reading) in lacking.filter(|(_, reading)| reading.export != self.exports) {
-            reading.fail("the server has no entries of this group".to_owned());
+        for (_, chain) in missing.filter(|(_, chain)| chain.export != self.exports) {
+            chain.fail("the server has no entries of this group".to_owned());
         }
     }
 
-    /// What was found in each chain.
     pub fn end(self) -> Vec<Chain> {
-        let readings = self.readings.into_iter();
-        readings
-            .map(|(group, reading)| reading.end(group))
-            .collect()
+        let chains = self.chains.into_iter();
+        chains.map(|(group, chain)| chain.end(group)).collect()
     }
 }
 
@@ -182,8 +176,8 @@ fn parse(line: &str) -> Result<(String, Entry), String> {
     Ok((line.group, entry))
 }
 
-/// Fails unless there are chains and all of them hold.
-pub fn verdict(name: &str, chains: &[Chain]) -> Result<(), Failure> {
+/// Fails if a chain is broken, or if there is nothing to verify.
+pub fn check_intact(name: &str, chains: &[Chain]) -> Result<(), Failure> {
     if chains.is_empty() {
         return Err(Failure::new(
             Code::NotIntact,
@@ -205,8 +199,8 @@ pub fn verdict(name: &str, chains: &[Chain]) -> Result<(), Failure> {
     .hint("export it again; if `muster audit verify` reports that the server's log is intact, a file was changed or is missing, or predates a restore"))
 }
 
-/// A chain begins with its genesis; an export from later on begins with the entry before its first.
-fn before(group: &str, first: &Entry) -> Head {
+/// The chain head that `first` must follow. An export made with `--since` starts mid-chain, so its `prev` is trusted.
+fn head_before(group: &str, first: &Entry) -> Head {
     match first.seq {
         0 | 1 => Head::genesis(group),
         seq => Head {
@@ -216,21 +210,19 @@ fn before(group: &str, first: &Entry) -> Head {
     }
 }
 
-// === impl Reading ===
-
-impl Reading {
+impl ChainState {
     fn begin(group: &str, first: &Entry, export: usize) -> Self {
-        let mut reading = Reading {
+        let mut chain = ChainState {
             first: first.seq,
             entries: 0,
             export,
-            verifier: Verifier::after(before(group, first)),
-            // The earlier exports had nothing of this chain, so all of it must be in this one.
+            verifier: Verifier::after(head_before(group, first)),
+            // A chain that no earlier export had must start at its first entry here.
             join: (export > 0).then(|| Head::genesis(group)),
             problem: String::new(),
         };
-        reading.compare();
-        reading
+        chain.compare();
+        chain
     }
 
     /// Continues the chain with the first entry of the next export.
@@ -238,7 +230,7 @@ impl Reading {
         self.expect_joined();
         self.export = export;
         self.join = Some(self.verifier.head());
-        self.verifier = Verifier::after(before(group, first));
+        self.verifier = Verifier::after(head_before(group, first));
         self.compare();
     }
 
@@ -250,7 +242,7 @@ impl Reading {
         }
     }
 
-    /// Compares this export with the earlier ones, once it has reached their end.
+    /// When this export reaches the last entry of the earlier ones, checks that there is no gap and the hashes agree.
     fn compare(&mut self) {
         let head = self.verifier.head();
         let Some(join) = self.join.take_if(|join| join.seq <= head.seq) else {
@@ -303,7 +295,6 @@ mod tests {
 
     use super::*;
 
-    /// An exported chain of so many entries.
     fn exported(group: &str, entries: u64) -> Vec<String> {
         let mut head = Head::genesis(group);
         let mut lines = Vec::new();
@@ -363,7 +354,7 @@ mod tests {
             .iter()
             .map(|line| line.replace("other", "control"))
             .collect();
-        for (earlier, later, words) in [
+        for (earlier, later, expected) in [
             (&all[..3], &all[4..], "entries 4 to 4 are in no export"),
             (&[][..], &all[2..], "entries 1 to 2 are in no export"),
             (&all[..3], &other[1..], "entry 3 differs"),
@@ -371,7 +362,7 @@ mod tests {
             (&all[..], &all[..3], "ends at entry 3"),
         ] {
             let problem = joined(&[earlier, later]).problem;
-            assert!(problem.contains(words), "{words}: {problem}");
+            assert!(problem.contains(expected), "{expected}: {problem}");
         }
     }
 
@@ -380,7 +371,7 @@ mod tests {
     }
 
     #[test]
-    fn exported_chains_hold_each_by_itself() {
+    fn each_exported_chain_is_verified_separately() {
         let mut lines = exported("control", 3);
         lines.extend(exported("inventory-0", 2));
         let chains = checked(&lines);
@@ -389,11 +380,11 @@ mod tests {
             .map(|c| (c.group.as_str(), c.first, c.last, c.problem.as_str()))
             .collect();
         assert_eq!(found, [("control", 1, 3, ""), ("inventory-0", 1, 2, "")]);
-        assert!(verdict("f", &chains).is_ok());
+        assert!(check_intact("f", &chains).is_ok());
     }
 
     #[test]
-    fn export_from_later_on_is_checked_from_there() {
+    fn export_that_starts_mid_chain_is_checked_from_its_first_entry() {
         let chains = checked(&exported("control", 5)[2..]);
         assert_eq!((chains[0].first, chains[0].last), (3, 5));
         assert_eq!((chains[0].entries, chains[0].problem.as_str()), (3, ""));
@@ -409,14 +400,18 @@ mod tests {
             .iter()
             .map(|line| line.replace("inventory-0", "control"))
             .collect();
-        for (lines, words) in [
+        for (lines, expected) in [
             (&changed[..], "entry 2 was changed"),
             (&missing[..], "entry 2 is missing"),
             (&foreign[..], "entry 1 does not continue"),
         ] {
             let chains = checked(lines);
-            assert!(chains[0].problem.contains(words), "{}", chains[0].problem);
-            let failure = verdict("f", &chains).unwrap_err();
+            assert!(
+                chains[0].problem.contains(expected),
+                "{}",
+                chains[0].problem
+            );
+            let failure = check_intact("f", &chains).unwrap_err();
             assert_eq!(failure.code(), Code::NotIntact);
         }
     }
@@ -424,15 +419,15 @@ mod tests {
     #[test]
     fn empty_file_proves_nothing() {
         assert_eq!(
-            verdict("f", &checked(&[])).unwrap_err().code(),
+            check_intact("f", &checked(&[])).unwrap_err().code(),
             Code::NotIntact
         );
     }
 
     #[test]
-    fn line_that_is_no_entry_is_named() {
+    fn invalid_line_is_reported_with_its_number() {
         let listed = exported("control", 1)[0].replace("\"prev\"", "\"was\"");
-        for (text, words) in [
+        for (text, expected) in [
             ("{}\n", "f line 1: not a valid audit log entry"),
             ("\n\nnot json\n", "f line 3: not a valid audit log entry"),
             (
@@ -442,7 +437,7 @@ mod tests {
         ] {
             let failure = read("f", text.as_bytes()).err().unwrap();
             assert_eq!(failure.code(), Code::Usage);
-            assert!(failure.to_string().contains(words), "{failure}");
+            assert!(failure.to_string().contains(expected), "{failure}");
         }
     }
 }

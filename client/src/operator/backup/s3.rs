@@ -13,12 +13,12 @@ use tempfile::TempDir;
 use crate::exit::{Code, Failure};
 use crate::render::text::clean;
 
-/// Of each request. S3 allows 10,000 parts, so a backup can have 78 GiB.
+/// Size of each upload or download request. S3 allows 10,000 parts, which limits a backup to 78 GiB.
 const PART_BYTES: u64 = 8 << 20;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
 const RETRIES: usize = 5;
 
-/// Without one of these sets, the library would ask the instance metadata service, and wait for it where there is none.
+/// One of these sets must be complete. Otherwise `object_store` queries the EC2 metadata service, and hangs outside EC2.
 const CREDENTIAL_SOURCES: [&[&str]; 5] = [
     &["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"],
     &["AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_ROLE_ARN"],
@@ -52,7 +52,7 @@ pub struct Staged {
 }
 
 impl Location {
-    /// None for a local path.
+    /// Returns `None` for a local path.
     pub fn parse(path: &std::path::Path) -> Result<Option<Self>, Failure> {
         let Some(rest) = path.to_str().and_then(|text| text.strip_prefix("s3://")) else {
             return Ok(None);
@@ -85,7 +85,6 @@ impl Location {
         })
     }
 
-    /// Copies the object to a temporary file.
     pub async fn download(self) -> Result<Staged, Failure> {
         if self.is_directory {
             return Err(Failure::usage("the S3 URL is a directory")
@@ -109,7 +108,7 @@ impl Object {
         }
     }
 
-    /// The object appears whole or not at all.
+    /// Atomic: a failed upload leaves no object.
     pub async fn upload(&self, staged: &Staged) -> Result<(), Failure> {
         let failed = |error| self.failure("write", &error);
         let mut file = std::fs::File::open(&staged.path).map_err(staging_failure)?;
@@ -126,13 +125,13 @@ impl Object {
                 upload.put_part(part.into()).await.map_err(failed)?;
                 part = next_part(&mut file)?;
             }
-            // Completing an upload is not conditional.
+            // A multipart upload would overwrite an existing object, so check again just before it completes.
             self.check_absent().await?;
             upload.complete().await.map(drop).map_err(failed)
         }
         .await;
         if sent.is_err() {
-            // The first error is the one to report. A lifecycle rule removes what this leaves behind.
+            // Report the upload's error, not the abort's. A bucket lifecycle rule can remove leftover parts.
             let _best_effort = upload.abort().await;
         }
         sent
@@ -145,7 +144,7 @@ impl Object {
         let directory = Path::parse(directory).map_err(|error| failed(error.into()))?;
         let listing = self.store.list_with_delimiter(Some(&directory)).await;
         let objects = listing.map_err(failed)?.objects.into_iter();
-        // This one stays, even if a wrong clock has dated others later.
+        // The new backup is always kept, even if a wrong clock gave older ones later names.
         let mut others: Vec<Path> = objects
             .map(|object| object.location)
             .filter(|key| *key != self.key && key.filename().is_some_and(is_dated_name))
@@ -190,7 +189,7 @@ impl Object {
             ),
             _ => (Code::Failed, "check AWS_ENDPOINT_URL and AWS_REGION"),
         };
-        // Each layer repeats the text of the next, except for the innermost.
+        // `object_store` errors include the text of their sources, except for the innermost one.
         let mut why = error.to_string();
         let causes = std::iter::successors(std::error::Error::source(error), |e| e.source());
         if let Some(cause) = causes.last().map(ToString::to_string)
@@ -228,7 +227,7 @@ fn next_part(file: &mut std::fs::File) -> Result<Vec<u8>, Failure> {
     read.map(|_| part).map_err(staging_failure)
 }
 
-/// Sorts by time, such as `muster-20300131T021700Z.bak`.
+/// A name that sorts by time, such as `muster-20300131T021700Z.bak`.
 fn dated_name(time: SystemTime) -> String {
     let time = humantime::format_rfc3339_seconds(time).to_string();
     format!("muster-{}.bak", time.replace(['-', ':'], ""))
@@ -247,7 +246,7 @@ fn aws_variables() -> Vec<(String, String)> {
     variables.collect()
 }
 
-/// Sends no request.
+/// Builds the client without sending a request.
 fn connect(bucket: &str, variables: &[(String, String)]) -> Result<AmazonS3, Failure> {
     let get = |name: &str| variables.iter().find(|v| v.0 == name).map(|v| v.1.as_str());
     let is_set = |names: &&[&str]| names.iter().all(|name| get(name).is_some());
@@ -287,7 +286,7 @@ fn connect(bucket: &str, variables: &[(String, String)]) -> Result<AmazonS3, Fai
     store.map_err(|error| Failure::usage(format!("the AWS_* variables are not valid: {error}")))
 }
 
-/// The library panics on some values, and on others reports an error that does not name them.
+/// `object_store` panics on some bad values, and rejects others without naming the variable.
 fn check_variable(name: &str, value: &str, allows_http: bool) -> Result<(), Failure> {
     let is_region = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
     let why = match name {
@@ -359,8 +358,8 @@ mod tests {
             ("AWS_SESSION_TOKEN", "a\nb"),
             ("AWS_CA_BUNDLE", "/nonexistent"),
         ] {
-            let said = refusal(&[keys[0], keys[1], variable]);
-            assert!(said.contains(variable.0), "{said}");
+            let message = refusal(&[keys[0], keys[1], variable]);
+            assert!(message.contains(variable.0), "{message}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Where a command gets its bearer token. The source is read again when the server refuses the token.
+//! The sources of a command's bearer token. The source is read again when the server refuses the token.
 
 use std::path::PathBuf;
 use std::process::Stdio;
@@ -18,7 +18,7 @@ const COMMAND_BYTES_MAX: u64 = 256 << 10;
 /// The value of the `authorization` header, if there is a token.
 pub type Bearer = Option<MetadataValue<Ascii>>;
 
-/// In order of precedence.
+/// The variants are in order of precedence.
 pub enum Source {
     Command(String),
     File(PathBuf),
@@ -28,7 +28,7 @@ pub enum Source {
 }
 
 impl Source {
-    /// An option counts even if its token is empty, so that a script never falls back to a person's sign-in.
+    /// An option wins even if its token is empty, so that a script never falls back to a saved `muster login`.
     pub fn of(connection: &Connection) -> Self {
         let command = connection.token_command.clone().map(Source::Command);
         let saved = || Saved::of(&connection.server).filter(Saved::exists);
@@ -58,7 +58,7 @@ impl Source {
         }
     }
 
-    /// Why an option gave no token. That is an error only once the server asks for one.
+    /// Explains an empty token. It is reported only if the server turns out to require one.
     pub fn why_empty(&self) -> Option<String> {
         match self {
             Source::Command(_) => Some("the token command printed nothing".to_owned()),
@@ -92,7 +92,7 @@ async fn output(command: &str) -> Result<String, String> {
     let failed = |error: std::io::Error| error.to_string();
     let mut child = tokio::process::Command::new("/bin/sh")
         .args(["-c", command])
-        // A command that calls `muster` would otherwise run itself without end.
+        // Prevents endless recursion when the token command itself calls `muster`.
         .env_remove("MUSTER_TOKEN_COMMAND")
         .stdin(Stdio::null())
         .stdout(Stdio::piped())

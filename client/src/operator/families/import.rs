@@ -8,7 +8,7 @@ use proto::api;
 use serde_json::json;
 
 use crate::exit::{Code, Failure};
-use crate::operator::client::Client;
+use crate::operator::client::{Agents, Client, Families};
 use crate::output::{Output, talk};
 use crate::render::text::clean;
 
@@ -25,7 +25,7 @@ Examples:
 #[derive(clap::Args)]
 #[command(after_help = HELP)]
 pub struct ImportArgs {
-    /// Agent name, uid or uid prefix
+    /// Agent UID, UID prefix or unique name
     agent: String,
     /// Name of the family
     #[arg(long, default_value = DEFAULT_NAME, value_parser = family_name)]
@@ -39,17 +39,13 @@ pub struct ImportArgs {
 }
 
 pub async fn run(args: ImportArgs, client: &Client, out: Output) -> Result<(), Failure> {
-    let doing = format!("import agent {}", args.agent);
+    let action = format!("import agent {}", args.agent);
     let request = api::GetAgentRequest {
         uid: args.agent.clone(),
         ..Default::default()
     };
-    let detail = client
-        .call(&doing, async || {
-            client.agents().get_agent(request.clone()).await
-        })
-        .await?;
-    let failure = |why: &str| Failure::new(Code::Conflict, format!("cannot {doing}: {why}"));
+    let detail = client.call(&action, Agents::get_agent, &request).await?;
+    let failure = |why: &str| Failure::new(Code::Conflict, format!("cannot {action}: {why}"));
     let import = imported(&detail).map_err(failure)?;
     let selector = args
         .selector
@@ -61,17 +57,13 @@ pub async fn run(args: ImportArgs, client: &Client, out: Output) -> Result<(), F
     let precedence = match args.precedence {
         Some(precedence) => precedence,
         None => {
-            let list = async || {
-                client
-                    .families()
-                    .list_families(api::ListFamiliesRequest::default())
-                    .await
-            };
-            let families = client.call(&doing, list).await?.families;
+            let request = api::ListFamiliesRequest::default();
+            let list = client.call(&action, Families::list_families, &request);
+            let families = list.await?.families;
             next_precedence(families.iter().map(|family| family.precedence))
         }
     };
-    let notes = notes(&import, |text| clean(text).to_string());
+    let notes = notes(&import, clean);
     let manifest = manifest(&args.name, precedence, &selector, &import, &notes);
     if out.for_programs() {
         let variables: Vec<_> = import

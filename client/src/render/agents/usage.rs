@@ -3,13 +3,13 @@
 use proto::api::{self, UsageComponentKind, UsageInterval, UsageMetric};
 
 use crate::render::table::{facts, table};
-use crate::render::text::{age, clean, indent, plural, thousands};
+use crate::render::text::{age, assignment, clean, plural, thousands};
 use crate::render::{Look, Tone};
 
 const BARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 
-/// The table of `agents top`. The trend is that of the metric it is sorted by.
-pub fn top(answer: &api::ListTopAgentsResponse, by: UsageMetric, look: &Look) -> String {
+/// The TREND column plots the metric that the table is sorted `by`.
+pub fn top(response: &api::ListTopAgentsResponse, by: UsageMetric, look: &Look) -> String {
     let mut headers = vec![
         "NAME",
         "ROLE",
@@ -26,7 +26,7 @@ pub fn top(answer: &api::ListTopAgentsResponse, by: UsageMetric, look: &Look) ->
         let now = agent.current.unwrap_or_default();
         let mut row = vec![
             clean(&agent.name),
-            role(agent),
+            assignment(&agent.family, &agent.role, 0),
             cores(now.cpu_cores),
             bytes(now.rss_bytes as f64),
             rate(now.accepted),
@@ -38,15 +38,14 @@ pub fn top(answer: &api::ListTopAgentsResponse, by: UsageMetric, look: &Look) ->
         row.extend(look.wide.then(|| clean(&agent.uid)));
         row
     };
-    table(&headers, answer.agents.iter().map(row))
+    table(&headers, response.agents.iter().map(row))
 }
 
-/// The table of `agents outliers`.
-pub fn outliers(answer: &api::ListOutliersResponse, look: &Look) -> String {
-    if answer.outliers.is_empty() {
+pub fn outliers(response: &api::ListOutliersResponse, look: &Look) -> String {
+    if response.outliers.is_empty() {
         return format!(
             "no outliers among {}\n",
-            plural(answer.compared, "compared agent")
+            plural(response.compared, "compared agent")
         );
     }
     let mut headers = vec!["NAME", "PEERS", ">USES", ">EXPECTED", ">IN/S", "FINDING"];
@@ -69,12 +68,12 @@ pub fn outliers(answer: &api::ListOutliersResponse, look: &Look) -> String {
         row.extend(look.wide.then(|| clean(&agent.uid)));
         row
     };
-    table(&headers, answer.outliers.iter().map(row))
+    table(&headers, response.outliers.iter().map(row))
 }
 
-/// `agents usage`, and a section of `agents get`.
-pub fn detail(answer: &api::AgentUsageDetail, look: &Look) -> String {
-    let Some(usage) = &answer.usage else {
+/// The output of `agents usage`, which is also a section of `agents get`.
+pub fn detail(response: &api::AgentUsageDetail, look: &Look) -> String {
+    let Some(usage) = &response.usage else {
         return String::new();
     };
     let Some(now) = &usage.current else {
@@ -102,11 +101,11 @@ pub fn detail(answer: &api::AgentUsageDetail, look: &Look) -> String {
             format!("{span}; last export {} ago", look.age(now.to_ms)),
         ),
     ]);
-    for outlier in &answer.outliers {
+    for outlier in &response.outliers {
         let finding = format!("Outlier: {}", clean(&outlier.explanation));
         text += &format!("{}\n", look.paint(Tone::Bad, &finding));
     }
-    if !answer.components.is_empty() {
+    if !response.components.is_empty() {
         let headers = [
             "KIND",
             "COMPONENT",
@@ -118,20 +117,18 @@ pub fn detail(answer: &api::AgentUsageDetail, look: &Look) -> String {
         ];
         text += &format!(
             "\n{}",
-            table(&headers, answer.components.iter().map(component))
+            table(&headers, response.components.iter().map(component))
         );
     }
-    if answer.omitted_components > 0 {
-        let omitted = plural(answer.omitted_components.into(), "more component");
+    if response.omitted_components > 0 {
+        let omitted = plural(response.omitted_components.into(), "more component");
         text += &format!("and {omitted}\n");
     }
     text
 }
 
-/// [`detail`] under a title.
-pub fn section(answer: &api::AgentUsageDetail, look: &Look) -> String {
-    let title = look.paint(Tone::Title, "Usage");
-    format!("\n{title}\n{}", indent(&detail(answer, look), 2))
+pub fn section(response: &api::AgentUsageDetail, look: &Look) -> String {
+    look.sections([("Usage", detail(response, look))])
 }
 
 fn component(component: &api::ComponentUsage) -> Vec<String> {
@@ -152,13 +149,6 @@ fn component(component: &api::ComponentUsage) -> Vec<String> {
     ]
 }
 
-fn role(agent: &api::AgentUsage) -> String {
-    match agent.family.is_empty() {
-        true => "-".to_owned(),
-        false => clean(&format!("{}/{}", agent.family, agent.role)),
-    }
-}
-
 fn value(interval: &UsageInterval, metric: UsageMetric) -> f64 {
     match metric {
         UsageMetric::Unspecified | UsageMetric::Cpu => interval.cpu_cores,
@@ -169,14 +159,14 @@ fn value(interval: &UsageInterval, metric: UsageMetric) -> f64 {
     }
 }
 
-/// One bar for each interval, on a scale from zero to the highest.
+/// One bar for each interval, scaled from zero to the highest value.
 fn sparkline(history: &[UsageInterval], of: impl Fn(&UsageInterval) -> f64) -> String {
     let highest = history.iter().map(&of).fold(f64::MIN_POSITIVE, f64::max);
     let bar = |interval| BARS[(of(interval) / highest * 7.0).round().clamp(0.0, 7.0) as usize];
     history.iter().map(bar).collect()
 }
 
-/// In millicores, as Kubernetes writes them.
+/// Formats CPU use in millicores, as Kubernetes does.
 fn cores(cores: f64) -> String {
     format!("{:.0}m", cores * 1000.0)
 }
@@ -188,7 +178,7 @@ fn bytes(bytes: f64) -> String {
     )
 }
 
-/// A small loss must not be rounded to none.
+/// Shows tiny rates as `<0.1`, so that a small loss of data does not look like none.
 fn rate(per_second: f64) -> String {
     match per_second {
         ..=0.0 => "0".to_owned(),

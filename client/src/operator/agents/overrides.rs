@@ -1,20 +1,20 @@
-//! What one orders over the head of a family: who owns agents, and that collectors stop.
+//! Commands that override a family's choice for some agents: `agents owner`, `stop` and `start`.
 
 use proto::api;
 
-use super::acts::{changed, choose, how_many, resolve};
+use super::actions::{changed, describe_selection, resolve, select};
 use super::args::{OwnerArgs, StartArgs, StopArgs};
 use crate::exit::Failure;
-use crate::operator::client::{Client, idempotency_key};
+use crate::operator::client::{Agents, Client, idempotency_key};
 use crate::output::{Output, confirm, talk};
 
 pub async fn owner(args: OwnerArgs, client: &Client, out: Output) -> Result<(), Failure> {
     let keep = args.to.keep;
-    let (act, done) = match keep {
+    let (verb, done) = match keep {
         true => ("Keep the current family for", "to be kept:"),
         false => ("Accept the ownership change for", "to be transferred:"),
     };
-    let (uids, selector) = choose(args.chosen, act, client).await?;
+    let (uids, selector) = select(args.selection, verb, client).await?;
     let request = api::ResolveOwnerRequest {
         uids,
         selector,
@@ -22,23 +22,25 @@ pub async fn owner(args: OwnerArgs, client: &Client, out: Output) -> Result<(), 
         reason: args.reason,
         idempotency_key: idempotency_key(),
     };
-    let answer = client
-        .call("resolve the owner of agents", async || {
-            client.agents().resolve_owner(request.clone()).await
-        })
+    let response = client
+        .call(
+            "resolve the owner of agents",
+            Agents::resolve_owner,
+            &request,
+        )
         .await?;
-    changed(&answer, done, out)?;
-    if answer.changed == 0 && !out.for_programs() {
+    changed(&response, done, out)?;
+    if response.changed == 0 && !out.for_programs() {
         talk("nothing was changed: these agents already have that ownership override");
     }
     Ok(())
 }
 
-/// Always asks, also for one agent: nothing else in Muster stops a collector.
+/// Asks for confirmation even for one agent, because a stopped collector loses telemetry.
 pub async fn stop(args: StopArgs, client: &Client, out: Output) -> Result<(), Failure> {
-    let (uids, selector) = resolve(&args.chosen, client).await?;
-    if !args.chosen.yes {
-        let agents = how_many(&uids, &selector, client).await?;
+    let (uids, selector) = resolve(&args.selection, client).await?;
+    if !args.selection.yes {
+        let agents = describe_selection(&uids, &selector, client).await?;
         confirm(false, &question(&agents))?;
     }
     let request = api::StopCollectorsRequest {
@@ -48,18 +50,14 @@ pub async fn stop(args: StopArgs, client: &Client, out: Output) -> Result<(), Fa
         reason: args.reason,
         idempotency_key: idempotency_key(),
     };
-    let answer = client
-        .call("stop collectors", async || {
-            client.agents().stop_collectors(request.clone()).await
-        })
-        .await?;
-    changed(&answer, "stop requested:", out)?;
+    let call = client.call("stop collectors", Agents::stop_collectors, &request);
+    changed(&call.await?, "stop requested:", out)?;
     talk("to start them again: muster agents start");
     Ok(())
 }
 
 pub async fn start(args: StartArgs, client: &Client, out: Output) -> Result<(), Failure> {
-    let (uids, selector) = choose(args.chosen, "Start the collectors of", client).await?;
+    let (uids, selector) = select(args.selection, "Start the collectors of", client).await?;
     let request = api::StopCollectorsRequest {
         uids,
         selector,
@@ -67,12 +65,8 @@ pub async fn start(args: StartArgs, client: &Client, out: Output) -> Result<(), 
         reason: args.reason,
         idempotency_key: idempotency_key(),
     };
-    let answer = client
-        .call("start collectors", async || {
-            client.agents().stop_collectors(request.clone()).await
-        })
-        .await?;
-    changed(&answer, "start requested:", out)
+    let call = client.call("start collectors", Agents::stop_collectors, &request);
+    changed(&call.await?, "start requested:", out)
 }
 
 fn question(agents: &str) -> String {
@@ -97,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn orders_say_for_whom_which_and_why() {
+    fn overrides_require_their_arguments() {
         for (line, good) in [
             ("owner web-1", false),
             ("owner --accept", false),

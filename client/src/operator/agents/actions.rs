@@ -1,16 +1,15 @@
-//! What one does to agents: label, restart, forget, retry.
+//! Commands that change agents: label, restart, retry and forget.
 //!
-//! The API wants uids where it changes something, so names are resolved first. A selector that moves collectors is
-//! asked about, with the number of agents it matches.
+//! These RPCs take UIDs, so names are resolved first. A selector needs confirmation, and the prompt shows its count.
 
 use std::collections::BTreeMap;
 
 use proto::api;
 
-use super::args::Chosen;
+use super::args::Selection;
 use super::uid;
 use crate::exit::{Code, Failure};
-use crate::operator::client::{Client, idempotency_key};
+use crate::operator::client::{Agents, Client, idempotency_key};
 use crate::output::{Output, confirm, talk};
 use crate::render::text::{clean, plural};
 
@@ -32,7 +31,7 @@ pub async fn label(
     }
     let selector = selector.unwrap_or_default();
     if !selector.is_empty() && !yes {
-        let agents = how_many(&[], &selector, client).await?;
+        let agents = describe_selection(&[], &selector, client).await?;
         confirm(false, &format!("Label {agents}?"))?;
     }
     let request = api::LabelAgentsRequest {
@@ -42,32 +41,24 @@ pub async fn label(
         remove,
         idempotency_key: idempotency_key(),
     };
-    let answer = client
-        .call("label agents", async || {
-            client.agents().label_agents(request.clone()).await
-        })
-        .await?;
-    changed(&answer, "labelled", out)
+    let call = client.call("label agents", Agents::label_agents, &request);
+    changed(&call.await?, "labelled", out)
 }
 
-pub async fn restart(chosen: Chosen, client: &Client, out: Output) -> Result<(), Failure> {
-    let (uids, selector) = choose(chosen, "Restart the collectors of", client).await?;
+pub async fn restart(selection: Selection, client: &Client, out: Output) -> Result<(), Failure> {
+    let (uids, selector) = select(selection, "Restart the collectors of", client).await?;
     let request = api::RestartAgentsRequest {
         uids,
         selector,
         idempotency_key: idempotency_key(),
     };
-    let answer = client
-        .call("restart agents", async || {
-            client.agents().restart_agents(request.clone()).await
-        })
-        .await?;
-    changed(&answer, "restart requested:", out)
+    let call = client.call("restart agents", Agents::restart_agents, &request);
+    changed(&call.await?, "restart requested:", out)
 }
 
-pub async fn retry(chosen: Chosen, client: &Client, out: Output) -> Result<(), Failure> {
-    let (uids, selector) = choose(
-        chosen,
+pub async fn retry(selection: Selection, client: &Client, out: Output) -> Result<(), Failure> {
+    let (uids, selector) = select(
+        selection,
         "Retry refused or unanswered configs and resolve conflicts for",
         client,
     )
@@ -77,13 +68,11 @@ pub async fn retry(chosen: Chosen, client: &Client, out: Output) -> Result<(), F
         selector,
         idempotency_key: idempotency_key(),
     };
-    let answer = client
-        .call("retry agents", async || {
-            client.agents().retry_agents(request.clone()).await
-        })
+    let response = client
+        .call("retry agents", Agents::retry_agents, &request)
         .await?;
-    changed(&answer, "retry requested:", out)?;
-    if answer.changed == 0 && !out.for_programs() {
+    changed(&response, "retry requested:", out)?;
+    if response.changed == 0 && !out.for_programs() {
         talk(
             "none of these agents has a refused or unanswered config, a duplicate UID or a conflict",
         );
@@ -98,14 +87,10 @@ pub async fn forget(agents: &[String], client: &Client, out: Output) -> Result<(
             uid,
             idempotency_key: idempotency_key(),
         };
-        let doing = format!("forget agent {}", request.uid);
-        let answer = client
-            .call(&doing, async || {
-                client.agents().forget_agent(request.clone()).await
-            })
-            .await?;
-        sum.changed += answer.changed;
-        sum.refused.extend(answer.refused);
+        let action = format!("forget agent {}", request.uid);
+        let response = client.call(&action, Agents::forget_agent, &request).await?;
+        sum.changed += response.changed;
+        sum.refused.extend(response.refused);
     }
     changed(&sum, "forgotten:", out)
 }
@@ -125,9 +110,7 @@ pub async fn forget_matching(
             ..Default::default()
         };
         let counted = client
-            .call("count agents", async || {
-                client.agents().group_agents(request.clone()).await
-            })
+            .call("count agents", Agents::group_agents, &request)
             .await?;
         let connected: u64 = counted.groups.iter().map(|group| group.connected).sum();
         confirm(
@@ -143,33 +126,32 @@ pub async fn forget_matching(
         state,
         idempotency_key: idempotency_key(),
     };
-    let answer = client
-        .call("forget agents", async || {
-            client.agents().forget_agents(request.clone()).await
-        })
-        .await?;
-    changed(&answer, "forgotten:", out)
+    let call = client.call("forget agents", Agents::forget_agents, &request);
+    changed(&call.await?, "forgotten:", out)
 }
 
-/// The agents that were chosen: by uid, or by a selector that was agreed to.
-pub async fn choose(
-    chosen: Chosen,
-    act: &str,
+/// Resolves the selection like [`resolve`], and asks for confirmation if it is a selector.
+pub async fn select(
+    selection: Selection,
+    verb: &str,
     client: &Client,
 ) -> Result<(Vec<String>, String), Failure> {
-    let asks = chosen.selector.is_some() && !chosen.yes;
-    let (uids, selector) = resolve(&chosen, client).await?;
-    if asks {
-        let agents = how_many(&uids, &selector, client).await?;
-        confirm(false, &format!("{act} {agents}?"))?;
+    let needs_confirmation = selection.selector.is_some() && !selection.yes;
+    let (uids, selector) = resolve(&selection, client).await?;
+    if needs_confirmation {
+        let agents = describe_selection(&uids, &selector, client).await?;
+        confirm(false, &format!("{verb} {agents}?"))?;
     }
     Ok((uids, selector))
 }
 
-/// The same, where nothing is asked here.
-pub async fn resolve(chosen: &Chosen, client: &Client) -> Result<(Vec<String>, String), Failure> {
-    let Some(selector) = &chosen.selector else {
-        return Ok((uids(client, &chosen.agents).await?, String::new()));
+/// Returns the request's UIDs and selector, of which one is empty.
+pub async fn resolve(
+    selection: &Selection,
+    client: &Client,
+) -> Result<(Vec<String>, String), Failure> {
+    let Some(selector) = &selection.selector else {
+        return Ok((uids(client, &selection.agents).await?, String::new()));
     };
     if selector.trim().is_empty() {
         return Err(Failure::usage("an empty selector matches every agent")
@@ -178,8 +160,12 @@ pub async fn resolve(chosen: &Chosen, client: &Client) -> Result<(Vec<String>, S
     Ok((Vec::new(), selector.clone()))
 }
 
-/// `12 agents in `env = lab``, for a question.
-pub async fn how_many(uids: &[String], selector: &str, client: &Client) -> Result<String, Failure> {
+/// The number of selected agents for a prompt, such as "12 agents in `env = lab`".
+pub async fn describe_selection(
+    uids: &[String],
+    selector: &str,
+    client: &Client,
+) -> Result<String, Failure> {
     if selector.is_empty() {
         return Ok(plural(uids.len() as u64, "agent"));
     }
@@ -188,22 +174,20 @@ pub async fn how_many(uids: &[String], selector: &str, client: &Client) -> Resul
         page_size: 1,
         ..Default::default()
     };
-    let answer = client
-        .call("count agents", async || {
-            client.agents().list_agents(request.clone()).await
-        })
+    let response = client
+        .call("count agents", Agents::list_agents, &request)
         .await?;
-    let agents = plural(answer.total, "agent");
+    let agents = plural(response.total, "agent");
     Ok(format!("{agents} in `{}`", clean(selector)))
 }
 
-/// Prints how many were changed; those that were left as they are fail the command.
-pub fn changed(answer: &api::ChangedAgents, done: &str, out: Output) -> Result<(), Failure> {
-    out.show(answer, |answer, _| told(answer, done))?;
-    if answer.refused.is_empty() {
+/// Prints how many agents were changed. Fails if the server refused any.
+pub fn changed(response: &api::ChangedAgents, done: &str, out: Output) -> Result<(), Failure> {
+    out.show(response, |response, _| summary(response, done))?;
+    if response.refused.is_empty() {
         return Ok(());
     }
-    let why: Vec<String> = answer.refused.iter().map(|line| clean(line)).collect();
+    let why: Vec<String> = response.refused.iter().map(|line| clean(line)).collect();
     Err(Failure::new(
         Code::Failed,
         format!("unchanged: {}", plural(why.len() as u64, "agent")),
@@ -211,15 +195,14 @@ pub fn changed(answer: &api::ChangedAgents, done: &str, out: Output) -> Result<(
     .hint(why.join("\n")))
 }
 
-/// How many were changed, and what was decided of them.
-fn told(answer: &api::ChangedAgents, done: &str) -> String {
-    let mut lines = vec![format!("{done} {}", plural(answer.changed, "agent"))];
-    let decided = answer.decided.iter();
+fn summary(response: &api::ChangedAgents, done: &str) -> String {
+    let mut lines = vec![format!("{done} {}", plural(response.changed, "agent"))];
+    let decided = response.decided.iter();
     lines.extend(decided.map(|d| format!("  {}: {}", plural(d.agents, "agent"), clean(&d.what))));
     lines.join("\n")
 }
 
-/// The uids of agents that are named by a prefix or a name.
+/// Resolves agent names and UID prefixes to full UIDs.
 pub async fn uids(client: &Client, agents: &[String]) -> Result<Vec<String>, Failure> {
     let mut uids = Vec::with_capacity(agents.len());
     for agent in agents {
@@ -234,14 +217,15 @@ pub async fn uids(client: &Client, agents: &[String]) -> Result<Vec<String>, Fai
     Ok(uids)
 }
 
-/// Reading resolves a name among the partitions that respond. That is too little for a change.
+/// A name is looked up only in reachable partitions, so during an outage it could resolve to the wrong agent.
 async fn require_all_partitions(client: &Client, name: &str) -> Result<(), Failure> {
     let request = api::ListAgentsRequest {
         page_size: 1,
         ..Default::default()
     };
-    let list = async || client.agents().list_agents(request.clone()).await;
-    let page = client.call("list agents", list).await?;
+    let page = client
+        .call("list agents", Agents::list_agents, &request)
+        .await?;
     if page.unreadable.iter().any(|partition| partition.missing) {
         let what = format!("a partition cannot be read, and may have another agent `{name}`");
         return Err(Failure::new(Code::Unreachable, what).hint("use the agent's UID"));
@@ -283,12 +267,12 @@ mod tests {
     }
 
     #[test]
-    fn what_was_decided_of_them_is_told_with_how_many() {
+    fn summary_counts_the_agents_of_each_decision() {
         let decided = |what: &str, agents| api::Decided {
             what: what.into(),
             agents,
         };
-        let answer = api::ChangedAgents {
+        let response = api::ChangedAgents {
             changed: 3,
             decided: vec![
                 decided("goes to edge/agent", 1),
@@ -300,25 +284,25 @@ mod tests {
             ..Default::default()
         };
         assert_eq!(
-            told(&answer, "to be transferred:"),
+            summary(&response, "to be transferred:"),
             "to be transferred: 3 agents\n  1 agent: goes to edge/agent\n  2 agents: ownership override for base/agent is removed; rollout ro-2 takes it over to edge/agent with its wave"
         );
         let none = api::ChangedAgents {
             changed: 1,
             ..Default::default()
         };
-        assert_eq!(told(&none, "labelled"), "labelled 1 agent");
+        assert_eq!(summary(&none, "labelled"), "labelled 1 agent");
     }
 
     #[test]
-    fn agents_left_as_they_are_fail_the_command_with_their_reasons() {
-        let answer = api::ChangedAgents {
+    fn refused_agents_fail_the_command_with_their_reasons() {
+        let response = api::ChangedAgents {
             changed: 1,
             refused: vec!["u2: not connected".into()],
             ..Default::default()
         };
         let failure = changed(
-            &answer,
+            &response,
             "restarted",
             Output::new(crate::output::Format::Json),
         )
