@@ -69,26 +69,24 @@ pub fn check(
     if open.is_final() {
         return Ok(None);
     }
-    if how.is_none() {
-        return Err(Refused::Open {
+    if has_begun && !open.can_move_to(State::Superseded) {
+        return Err(Refused::NotNow {
             family,
             rollout,
             state,
+            way_out: "wait until it is rolled back",
         });
     }
-    // Nothing of it has been offered: it ends, and the new one begins from the start either way.
-    if !has_begun {
-        return Ok(Some(State::Aborted));
+    match how {
+        None => Err(Refused::Open {
+            family,
+            rollout,
+            state,
+        }),
+        Some(_) if has_begun => Ok(Some(State::Superseded)),
+        // No agent was offered its revision, so there is nothing to continue from.
+        Some(_) => Ok(Some(State::Aborted)),
     }
-    if open.can_move_to(State::Superseded) {
-        return Ok(Some(State::Superseded));
-    }
-    Err(Refused::NotNow {
-        family,
-        rollout,
-        state,
-        way_out: "wait until it is rolled back",
-    })
 }
 
 /// From which program on a failure counts in a rollout that this one has opened: see [`crate::bucket::Sighting::since`].
@@ -157,17 +155,13 @@ mod tests {
                 .to_string(),
             "rollout ro-1 of family web is running: finish it, roll it back with `muster rollout rollback ro-1`, or replace it with --supersede restart or --supersede continue"
         );
-        assert_eq!(
-            check(
-                "web",
-                "ro-1",
-                (State::RollingBack, true),
-                Some(How::Restart)
-            )
-            .unwrap_err()
-            .to_string(),
-            "rollout ro-1 of family web is rolling back and cannot be replaced: wait until it is rolled back"
-        );
+        for how in [None, Some(How::Restart)] {
+            let refusal = check("web", "ro-1", (State::RollingBack, true), how).unwrap_err();
+            assert_eq!(
+                refusal.to_string(),
+                "rollout ro-1 of family web is rolling back and cannot be replaced: wait until it is rolled back"
+            );
+        }
         let replaced = check("web", "ro-1", (State::Halted, true), Some(How::Continue));
         assert_eq!(replaced, Ok(Some(State::Superseded)));
         // Also one that a restore halted before it had begun.
