@@ -13,7 +13,7 @@ use prost::Message;
 use proto::{api, yaml};
 use tonic::Status;
 
-use super::{Api, heavy};
+use crate::{Api, heavy};
 
 /// Keys and values in one YAML text.
 const NODES_MAX: usize = 100_000;
@@ -29,6 +29,9 @@ const PATTERN_BYTES_MAX: usize = 16 << 20;
 const PROBLEM_BYTES_MAX: usize = 2 << 20;
 /// The configs of changed families. The handler copies them several times before it finds that they exceed a log entry.
 const CHANGED_BYTES_MAX: usize = raft::ENTRY_BYTES_MAX * 3 / 2;
+
+// `control` cannot depend on `raft`, so it has its own copy of the limit.
+const _: () = assert!(control::ops::ENTRY_BYTES_MAX == raft::ENTRY_BYTES_MAX);
 
 impl Api {
     /// Checks an encoded request. Those of other methods, and those that do not decode, pass.

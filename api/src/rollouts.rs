@@ -1,58 +1,54 @@
-//! Change on its way.
+//! Handlers for rollouts, and rollouts as the API shows them.
+
+mod waves;
 
 use std::time::Duration;
 
-use control::controller::verbs::{Verb, VerbError, order};
-use control::controller::{evidence, observe, window};
+use control::controller::{Verb, evidence, observe, window};
 use control::folding::error_groups;
-use control::typed;
+use control::ops::{self, NotFound, approval, lookup, schedule_lines};
+use control::{regions, typed};
 use fleet::bucket::{ALL, Counts};
 use fleet::governance::actor::Act;
 use fleet::governance::grants::Teams;
-use fleet::governance::urgent::Debt;
 use fleet::rollout::{Observed, Signs, State};
 use partition::MemberView;
 use partition::client::rollouts::{CountChunks, Failed};
 use partition::control::rollout_state;
-use partition::ledger::{act, entry, now_ms, once, put, table};
 use proto::api::rollout_service_server::RolloutService;
 use proto::uid::Uid;
 use proto::{api, store};
+use tokio::sync::mpsc::Sender;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 use waves::{counts_view, role_view};
 
-use super::cursor::Cursor;
-use super::families::on_stop_word;
-use super::second_operator::{check_independent, with_caveat};
-use super::start::schedule_lines;
-use super::watch::Watch;
-use super::{Api, broken, heavy, not_stored, short, teams};
+use crate::cursor::Cursor;
+use crate::families::on_stop_word;
+use crate::start::status;
+use crate::watch::Watch;
+use crate::{Api, heavy, teams};
 
-pub(super) mod regions;
-mod waves;
+type Reply<T> = Result<Response<T>, Status>;
 
-/// How often a watched rollout is looked at.
-const WATCH: Duration = Duration::from_millis(500);
+const WATCH_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Selects the agents that were absent when a rollout opened. They are not members, so it is no [`fleet::bucket::Bucket`].
 pub(super) const ABSENT: &str = "absent";
 
 pub(super) fn unknown(id: &str) -> Status {
-    Status::not_found(format!(
-        "there is no rollout `{id}`: list them with `muster rollout list`"
-    ))
+    status(NotFound::Rollout(id.to_owned()))
 }
 
 impl Api {
-    /// The rollout whose members in this bucket are to be listed; an empty bucket is all of them.
+    /// Finds a rollout and checks that its members in this bucket can be listed. An empty bucket means all members.
     pub(super) fn listable(&self, id: &str, bucket: &str) -> Result<store::Rollout, Status> {
         let stored = self.stored_rollout(id)?;
         if !bucket.is_empty() && bucket != ABSENT && !ALL.iter().any(|b| b.name() == bucket) {
-            let words: Vec<&str> = ALL.iter().map(|b| b.name()).chain([ABSENT]).collect();
+            let names: Vec<&str> = ALL.iter().map(|b| b.name()).chain([ABSENT]).collect();
             return Err(Status::invalid_argument(format!(
                 "there is no bucket `{bucket}`: use one of {}",
-                words.join(", ")
+                names.join(", ")
             )));
         }
         // A partition that does not respond may have a part of it.
@@ -70,35 +66,90 @@ impl Api {
 
     pub(super) fn stored_rollout(&self, id: &str) -> Result<store::Rollout, Status> {
         let documents = self.node.control.read();
-        documents
-            .find_rollout(id)
-            .map(|r| store::Rollout::clone(&r.value))
-            .ok_or_else(|| unknown(id))
+        lookup::rollout(&documents, id).cloned().map_err(status)
     }
 
     pub(super) fn rollout_view(&self, stored: &store::Rollout) -> api::Rollout {
-        self.as_far_as_readable(stored, || self.describe_rollout(stored))
+        self.with_unreadable(stored, || self.describe_rollout(stored))
     }
 
-    fn as_far_as_readable(
+    /// Adds the partitions that `describe` could not read, and the regions among them that the rollout waits for.
+    fn with_unreadable(
         &self,
         stored: &store::Rollout,
         describe: impl FnOnce() -> api::Rollout,
     ) -> api::Rollout {
         let (mut shown, unreadable) = self.node.partial(describe);
+        let names: Vec<String> = unreadable.iter().map(|it| it.name.clone()).collect();
+        let mut awaited = regions::of_partitions(&self.node, &names);
+        awaited
+            .retain(|region| lookup::is_open(stored) && regions::needs(&self.node, stored, region));
+        shown.awaited_regions = awaited.into_iter().map(|region| region.name).collect();
         shown.unreadable = unreadable;
-        shown.awaited_regions = self.awaited_regions(stored, &shown);
         shown
     }
 
+    /// Without `convergence` and `left_behind`, which scan every agent and are only added by `GetRollout`.
     fn describe_rollout(&self, stored: &store::Rollout) -> api::Rollout {
         let domain = self.node.control.read().domain(stored);
+        let plan = stored.plan.as_ref().map(|plan| plan.name.clone());
+        let going_back = stored
+            .roll_back
+            .as_ref()
+            .filter(|_| domain.state == State::RollingBack);
+        let waiting = self.node.waiting.of(&stored.id);
+        let waiting = waiting.iter().filter(|_| !domain.state.is_final());
+        let waiting_reasons: Vec<_> = waiting.map(typed::waiting).collect();
+        api::Rollout {
+            id: stored.id.clone(),
+            family: stored.family.clone(),
+            from: stored.from,
+            to: stored.to,
+            plan: plan.unwrap_or_default(),
+            state: domain.state.name().to_owned(),
+            cause: stored.cause.clone(),
+            actor: stored.actor.clone(),
+            waiting: waiting_reasons
+                .iter()
+                .map(|why| why.message.clone())
+                .collect(),
+            waiting_reasons,
+            rollout_state: typed::rollout_state(domain.state).into(),
+            stop_action: typed::on_stop(domain.plan.on_stop).into(),
+            created_ms: stored.created_ms,
+            started_ms: stored.started_ms,
+            ended_ms: stored.ended_ms,
+            rolling_back: going_back.map(back_text).unwrap_or_default(),
+            on_stop: on_stop_word(domain.plan.on_stop).to_owned(),
+            window: stored.prepared.then(|| window::view(&self.node, stored)),
+            back: stored.back,
+            absent: stored.absent,
+            late: match domain.state.is_final() {
+                true => stored.late,
+                false => self.node.late(&stored.id),
+            },
+            debt: stored.debt.as_ref().map(debt_view),
+            supersedes: stored.supersedes.clone(),
+            schedule: schedule_lines(&domain),
+            skipped_regions: (stored.skipped_regions.iter())
+                .map(|skipped| skipped.region.clone())
+                .collect(),
+            ..self.count_members(stored, &domain)
+        }
+    }
+
+    /// Only the fields that come from counting members.
+    fn count_members(
+        &self,
+        stored: &store::Rollout,
+        domain: &fleet::rollout::Rollout,
+    ) -> api::Rollout {
         let mut observed = if stored.ended_counts.is_empty() {
             observe(&self.node, stored)
         } else {
-            as_ended(stored)
+            final_counts(stored)
         };
-        observed.findings = self.node.asker.shown_findings(stored, &domain);
+        observed.findings = self.node.asker.shown_findings(stored, domain);
         observed.churn = self.node.waiting.churn(&stored.id);
         let measured = self.node.evidence.shown(stored);
         evidence::add_findings(&measured, &mut observed.findings);
@@ -108,23 +159,17 @@ impl Api {
         }
         let stopped_for = stored.stopped_errors.iter().map(|group| group.agents);
         let failed = match domain.state {
-            // What was resumed may have recovered since.
+            // After a resume, the agents that had failed may have recovered.
             State::Running | State::Completed => total.failures(),
             _ => total.failures().max(stopped_for.sum()),
         };
-        let members = if total.failures() > 0 {
-            self.node
-                .gather(&Failed(stored.clone()))
-                .flatten()
-                .collect()
-        } else {
-            vec![]
-        };
-        let roles = domain
-            .roles
-            .iter()
-            .zip(&stored.roles)
-            .map(|(role, progress)| role_view(&domain, role, progress, &observed, &measured));
+        let mut members = Vec::new();
+        if total.failures() > 0 {
+            members.extend(self.node.gather(&Failed(stored.clone())).flatten());
+        }
+        let roles = domain.roles.iter().zip(&stored.roles);
+        let roles =
+            roles.map(|(role, progress)| role_view(domain, role, progress, &observed, &measured));
         let mut roles: Vec<_> = roles.collect();
         let mut total = counts_view(&total);
         if domain.state == State::AwaitingApproval {
@@ -139,59 +184,12 @@ impl Api {
                 ..api::Counts::default()
             };
         }
-        let going_back = stored
-            .roll_back
-            .as_ref()
-            .filter(|_| domain.state == State::RollingBack);
-        let waiting = self.node.waiting.of(&stored.id);
-        let waiting = waiting.iter().filter(|_| !domain.state.is_final());
-        let waiting_reasons: Vec<_> = waiting.map(typed::waiting).collect();
         api::Rollout {
-            id: stored.id.clone(),
-            family: stored.family.clone(),
-            from: stored.from,
-            to: stored.to,
-            plan: stored
-                .plan
-                .as_ref()
-                .map(|p| p.name.clone())
-                .unwrap_or_default(),
-            state: domain.state.name().to_owned(),
-            cause: stored.cause.clone(),
-            actor: stored.actor.clone(),
             roles,
             total: Some(total),
-            waiting: waiting_reasons
-                .iter()
-                .map(|why| why.message.clone())
-                .collect(),
-            waiting_reasons,
-            rollout_state: typed::rollout_state(domain.state).into(),
-            stop_action: typed::on_stop(domain.plan.on_stop).into(),
-            convergence: vec![], // see get_rollout
-            created_ms: stored.created_ms,
-            started_ms: stored.started_ms,
-            ended_ms: stored.ended_ms,
             errors: errors(stored, &members),
-            rolling_back: going_back.map(back_text).unwrap_or_default(),
-            on_stop: on_stop_word(domain.plan.on_stop).to_owned(),
-            window: stored.prepared.then(|| window::view(&self.node, stored)),
-            back: stored.back,
-            absent: stored.absent,
-            late: match domain.state.is_final() {
-                true => stored.late,
-                false => self.node.late(&stored.id),
-            },
-            debt: stored.debt.as_ref().map(debt_view),
-            supersedes: stored.supersedes.clone(),
-            schedule: schedule_lines(&domain),
-            unreadable: vec![],
-            awaited_regions: vec![],
-            skipped_regions: (stored.skipped_regions.iter())
-                .map(|skipped| skipped.region.clone())
-                .collect(),
             failed,
-            left_behind: 0, // looks at every agent: see get_rollout
+            ..api::Rollout::default()
         }
     }
 
@@ -207,24 +205,18 @@ impl Api {
             let is_known = documents.families.contains_key(family)
                 || documents.of_family(family).next().is_some();
             if !family.is_empty() && !is_known {
-                return Err(Status::not_found(format!(
-                    "there is no family `{family}`: list them with `muster families list`"
-                )));
+                return Err(status(NotFound::Family(family.clone())));
             }
-            let wanted = |r: &&partition::control::Doc<store::Rollout>| {
-                let open = !rollout_state(r.value.state()).is_final();
-                (request.family.is_empty() || r.value.family == request.family)
-                    && (open || !request.open_only)
-                    && (!request.unreviewed || r.value.debt.as_ref().is_some_and(is_owed))
-                    && teams::owns_rollout(&documents, own, &r.value)
-            };
-            documents
-                .rollouts
-                .values()
-                .rev()
-                .filter(wanted)
-                .map(|r| r.value.clone())
-                .collect()
+            let is_unreviewed =
+                |it: &store::Rollout| it.debt.as_ref().is_some_and(|it| it.reviewed_ms == 0);
+            let newest_first = documents.rollouts.values().rev().map(|doc| &doc.value);
+            let wanted = newest_first.filter(|rollout| {
+                (family.is_empty() || rollout.family == *family)
+                    && (!request.open_only || lookup::is_open(rollout))
+                    && (!request.unreviewed || is_unreviewed(rollout))
+                    && teams::owns_rollout(&documents, own, rollout)
+            });
+            wanted.cloned().collect()
         };
         let filters = format!("{} {}", request.open_only, request.unreviewed);
         let (stored, next_page_token) = Cursor::new(&["rollouts", &request.family, &filters])
@@ -243,7 +235,7 @@ impl Api {
 
     /// Agents at another revision once the family's newest rollout has ended.
     fn left_behind(&self, stored: &store::Rollout) -> u64 {
-        let has_ended = matches!(
+        let hfinal_counts = matches!(
             rollout_state(stored.state()),
             State::RolledBack | State::Completed
         );
@@ -252,38 +244,43 @@ impl Api {
             let family = documents.families.get(&stored.family);
             family.is_some_and(|family| family.value.rollout == stored.id)
         };
-        match has_ended && is_newest {
+        match hfinal_counts && is_newest {
             true => self.node.left_behind(&stored.family),
             false => 0,
         }
     }
 
-    async fn verb(
+    /// Sends the rollout whenever it has changed, until it ends or the client disconnects.
+    async fn send_changes(
         &self,
-        request: Request<api::RolloutVerb>,
-        verb: Verb,
-    ) -> Result<Response<api::Rollout>, Status> {
-        let actor = self.actor(&request, Act::MoveRollout)?;
-        let caller = self.caller(&request)?;
-        let request = request.into_inner();
-        short("reason", &request.reason)?;
-        self.skip_regions(&request, &caller).await?;
-        let done = order(
-            &self.node,
-            &request.id,
-            verb,
-            &actor,
-            &request.reason,
-            &request.idempotency_key,
-        )
-        .await;
-        let id = done.map_err(|error| match &error {
-            VerbError::Unknown(_) => Status::not_found(error.to_string()),
-            VerbError::State { .. } => Status::failed_precondition(error.to_string()),
-            VerbError::Read(fatal) => broken(fatal),
-            VerbError::Store { source, .. } => not_stored(source),
-        })?;
-        Ok(Response::new(self.rollout_view(&self.stored_rollout(&id)?)))
+        id: &str,
+        send: &Sender<Result<api::Rollout, Status>>,
+    ) -> Result<(), Status> {
+        let mut last = None;
+        while self.node.leads() {
+            let stored = self.stored_rollout(id)?;
+            let view = self.rollout_view(&stored);
+            let is_new = last.replace(view.clone()).as_ref() != Some(&view);
+            if is_new && send.send(Ok(view)).await.is_err() || !lookup::is_open(&stored) {
+                return Ok(());
+            }
+            tokio::select! {
+                () = tokio::time::sleep(WATCH_INTERVAL) => {}
+                () = send.closed() => return Ok(()),
+            }
+        }
+        Err(Status::unavailable(
+            "the control group's leader changed: watch again",
+        ))
+    }
+
+    async fn verb(&self, request: Request<api::RolloutVerb>, verb: Verb) -> Reply<api::Rollout> {
+        let operator = self.operator(&request, Act::MoveRollout)?;
+        self.reply(ops::steer(&self.node, verb, request.get_ref(), &operator).await)
+    }
+
+    fn reply(&self, rollout: ops::Result<store::Rollout>) -> Reply<api::Rollout> {
+        Ok(Response::new(self.rollout_view(&rollout.map_err(status)?)))
     }
 }
 
@@ -306,12 +303,8 @@ fn debt_view(debt: &store::Debt) -> api::Debt {
     }
 }
 
-fn is_owed(debt: &store::Debt) -> bool {
-    debt.reviewed_ms == 0
-}
-
-/// Where its members stood when it ended.
-fn as_ended(stored: &store::Rollout) -> Observed {
+/// The counts that were stored when the rollout ended.
+fn final_counts(stored: &store::Rollout) -> Observed {
     let mut observed = Observed {
         evidence_age_ms: Some(0),
         ..Observed::default()
@@ -339,7 +332,7 @@ fn back_text(back: &store::RollBack) -> String {
     }
 }
 
-/// What fails now; once everything has gone back, what failed when it stopped.
+/// The current failures or, if there are none, those that stopped the rollout.
 fn errors(stored: &store::Rollout, members: &[MemberView]) -> Vec<api::ErrorGroup> {
     let now = error_groups(members);
     let groups = if now.is_empty() {
@@ -366,19 +359,16 @@ impl RolloutService for Api {
     async fn start_rollout(
         &self,
         request: Request<api::StartRolloutRequest>,
-    ) -> Result<Response<api::Rollout>, Status> {
-        let caller = self.caller(&request)?;
-        self.actor(&request, Act::MoveRollout)?;
-        let rollout = self.start(request.into_inner(), &caller).await?;
-        Ok(Response::new(rollout))
+    ) -> Reply<api::Rollout> {
+        let operator = self.operator(&request, Act::MoveRollout)?;
+        self.reply(ops::start(&self.node, request.into_inner(), &operator).await)
     }
 
     async fn list_rollouts(
         &self,
         request: Request<api::ListRolloutsRequest>,
-    ) -> Result<Response<api::ListRolloutsResponse>, Status> {
-        self.actor(&request, Act::Read)?;
-        let own = self.caller(&request)?.teams;
+    ) -> Reply<api::ListRolloutsResponse> {
+        let own = self.operator(&request, Act::Read)?.0.teams;
         Ok(Response::new(
             self.rollouts(request.get_ref(), own.as_ref()).await?,
         ))
@@ -389,9 +379,8 @@ impl RolloutService for Api {
     async fn watch_rollouts(
         &self,
         request: Request<api::ListRolloutsRequest>,
-    ) -> Result<Response<Self::WatchRolloutsStream>, Status> {
-        self.actor(&request, Act::Read)?;
-        let own = self.caller(&request)?.teams;
+    ) -> Reply<Self::WatchRolloutsStream> {
+        let own = self.operator(&request, Act::Read)?.0.teams;
         let request = request.into_inner();
         let read = move |api: Api| {
             let (request, own) = (request.clone(), own.clone());
@@ -400,10 +389,7 @@ impl RolloutService for Api {
         Ok(Response::new(self.changes(read)?))
     }
 
-    async fn get_rollout(
-        &self,
-        request: Request<api::GetRolloutRequest>,
-    ) -> Result<Response<api::Rollout>, Status> {
+    async fn get_rollout(&self, request: Request<api::GetRolloutRequest>) -> Reply<api::Rollout> {
         self.actor(&request, Act::Read)?;
         let stored = self.stored_rollout(&request.into_inner().id)?;
         let describe = || api::Rollout {
@@ -411,7 +397,7 @@ impl RolloutService for Api {
             convergence: window::curve(&self.node, &stored),
             ..self.describe_rollout(&stored)
         };
-        let shown = heavy::run(|| self.as_far_as_readable(&stored, describe));
+        let shown = heavy::run(|| self.with_unreadable(&stored, describe));
         Ok(Response::new(shown))
     }
 
@@ -420,80 +406,36 @@ impl RolloutService for Api {
     async fn watch_rollout(
         &self,
         request: Request<api::WatchRolloutRequest>,
-    ) -> Result<Response<Self::WatchRolloutStream>, Status> {
+    ) -> Reply<Self::WatchRolloutStream> {
         self.actor(&request, Act::Read)?;
         let id = self.stored_rollout(&request.into_inner().id)?.id;
         let (send, receive) = tokio::sync::mpsc::channel(4);
         let api = self.clone();
         tokio::spawn(async move {
-            let mut last = None;
-            loop {
-                if !api.node.leads() {
-                    let moved = "the control group's leader changed: watch again";
-                    let _ = send.send(Err(Status::unavailable(moved))).await;
-                    return;
-                }
-                let view = api
-                    .stored_rollout(&id)
-                    .map(|stored| (rollout_state(stored.state()), api.rollout_view(&stored)));
-                match view {
-                    Err(status) => {
-                        let _ = send.send(Err(status)).await;
-                        return;
-                    }
-                    Ok((state, view)) => {
-                        if last.as_ref() != Some(&view)
-                            && send.send(Ok(view.clone())).await.is_err()
-                        {
-                            return;
-                        }
-                        last = Some(view);
-                        if state.is_final() {
-                            return;
-                        }
-                    }
-                }
-                tokio::select! {
-                    () = tokio::time::sleep(WATCH) => {}
-                    () = send.closed() => return,
-                }
+            if let Err(error) = api.send_changes(&id, &send).await {
+                let _ = send.send(Err(error)).await; // fails only if the client has gone
             }
         });
         Ok(Response::new(ReceiverStream::new(receive)))
     }
 
-    async fn pause_rollout(
-        &self,
-        request: Request<api::RolloutVerb>,
-    ) -> Result<Response<api::Rollout>, Status> {
+    async fn pause_rollout(&self, request: Request<api::RolloutVerb>) -> Reply<api::Rollout> {
         self.verb(request, Verb::Pause).await
     }
 
-    async fn resume_rollout(
-        &self,
-        request: Request<api::RolloutVerb>,
-    ) -> Result<Response<api::Rollout>, Status> {
+    async fn resume_rollout(&self, request: Request<api::RolloutVerb>) -> Reply<api::Rollout> {
         self.verb(request, Verb::Resume).await
     }
 
-    async fn halt_rollout(
-        &self,
-        request: Request<api::RolloutVerb>,
-    ) -> Result<Response<api::Rollout>, Status> {
+    async fn halt_rollout(&self, request: Request<api::RolloutVerb>) -> Reply<api::Rollout> {
         self.verb(request, Verb::Halt).await
     }
 
-    async fn rollback_rollout(
-        &self,
-        request: Request<api::RolloutVerb>,
-    ) -> Result<Response<api::Rollout>, Status> {
+    async fn rollback_rollout(&self, request: Request<api::RolloutVerb>) -> Reply<api::Rollout> {
         self.verb(request, Verb::RollBack).await
     }
 
-    async fn answer_check(
-        &self,
-        request: Request<api::AnswerCheckRequest>,
-    ) -> Result<Response<api::Rollout>, Status> {
+    async fn answer_check(&self, request: Request<api::AnswerCheckRequest>) -> Reply<api::Rollout> {
         let actor = self.actor(&request, Act::MoveRollout)?;
         let id = self.answer(&actor, &request.into_inner()).await?;
         Ok(Response::new(self.rollout_view(&self.stored_rollout(&id)?)))
@@ -502,47 +444,8 @@ impl RolloutService for Api {
     async fn review_rollout(
         &self,
         request: Request<api::ReviewRolloutRequest>,
-    ) -> Result<Response<api::Rollout>, Status> {
+    ) -> Reply<api::Rollout> {
         let actor = self.actor(&request, Act::Approve)?;
-        let request = request.into_inner();
-        short("note", &request.note)?;
-        if request.note.trim().is_empty() {
-            return Err(Status::invalid_argument(
-                "a review needs a note: describe the findings with --note",
-            ));
-        }
-        let key = once("rollout.review", &request.id, &request.idempotency_key);
-        let reviewed = self.decide(&key, |documents| {
-            let found = documents
-                .find_rollout(&request.id)
-                .ok_or_else(|| unknown(&request.id))?;
-            let mut next = store::Rollout::clone(&found.value);
-            let Some(debt) = next.debt.as_mut().filter(|debt| is_owed(debt)) else {
-                return Err(Status::failed_precondition(format!(
-                    "rollout {} has no pending review: list those that do with `muster rollout list --unreviewed`",
-                    next.id
-                )));
-            };
-            let owed = Debt {
-                actor: debt.actor.clone(),
-                reason: debt.reason.clone(),
-                missing: debt.missing.clone(),
-            };
-            let revision = documents.revision(&next.family, next.to);
-            let author = revision.map_or("", |revision| &revision.value.author);
-            owed.review(&actor, author, &format!("rollout {}", next.id))
-                .map_err(|refused| Status::failed_precondition(refused.to_string()))?;
-            let what = format!("review rollout {}", next.id);
-            let caveat = check_independent(documents, &actor, [author, &owed.actor], &what)?;
-            debt.reviewed_by.clone_from(&actor);
-            debt.reviewed_ms = now_ms();
-            debt.note.clone_from(&request.note);
-            let write = put(table::ROLLOUT, next.id.as_str(), found.version, &next);
-            let object = format!("rollout/{}", next.id);
-            let detail = with_caveat(request.note.clone(), &caveat);
-            let acts = vec![act(&actor, "rollout.review", object, detail)];
-            Ok((Some(entry(vec![write], acts)), next))
-        });
-        Ok(Response::new(self.rollout_view(&reviewed.await?)))
+        self.reply(approval::review(&self.node, request.get_ref(), &actor).await)
     }
 }

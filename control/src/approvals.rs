@@ -5,48 +5,56 @@ use fleet::rollout::PlanSpec;
 use partition::control::{self, Documents};
 use proto::store;
 
-/// What a rollout of this revision with this plan needs, and at least so many approvals. As many as the stable revision
-/// asks for, too: who asks for fewer does not decide that alone. The way `back` had its own when it was active: it needs
-/// those of others only, whose agents it takes.
+/// A takeover needs as many approvals as the strictest of the families that lose agents.
+pub fn takeover_approvals(documents: &Documents, takeovers: &[(String, u64)]) -> u32 {
+    let required = takeovers.iter().map(|(from, _)| documents.asked_for(from));
+    required.max().unwrap_or(0)
+}
+
+/// What a rollout of the revision with this plan needs. `at_least` comes from [`takeover_approvals`].
+///
+/// The stable revision's number counts too, so that lowering it needs approval. A rollout `back` needs none of its own,
+/// because its revision was approved when it first ran.
 pub fn approval_request(
     documents: &Documents,
     revision: &store::Revision,
     plan: &PlanSpec,
-    (at_least, back): (u32, bool),
+    at_least: u32,
+    back: bool,
 ) -> approval::Request {
-    let own = match back {
-        true => 0,
-        false => revision
-            .approvals
-            .max(documents.asked_for(&revision.family)),
-    };
+    let own = revision
+        .approvals
+        .max(documents.asked_for(&revision.family));
     approval::Request {
         what: format!("{} revision {}", revision.family, revision.number),
         author: revision.author.clone(),
         revision: control::digest(&revision.hash),
         plan: plan.hash(),
-        needed: own.max(at_least),
+        needed: if back { at_least } else { own.max(at_least) },
     }
 }
 
-/// Are there enough approvals that count? As in [`approval_request`].
+/// Checks the revision's approvals against its [`approval_request`].
 pub fn check_approvals(
     documents: &Documents,
     revision: &store::Revision,
     plan: &PlanSpec,
-    needs: (u32, bool),
+    at_least: u32,
+    back: bool,
 ) -> Result<(), approval::Refused> {
-    let given: Vec<Approval> = revision.given.iter().map(control::approval).collect();
-    approval_request(documents, revision, plan, needs).check(&given)
+    approval_request(documents, revision, plan, at_least, back).check(&given(revision))
 }
 
-/// What a rollout that has not begun still waits for; none: nothing, e.g. since somebody broke the glass.
+pub fn given(revision: &store::Revision) -> Vec<Approval> {
+    revision.given.iter().map(control::approval).collect()
+}
+
+/// The approvals that a rollout still waits for. One that was started with `--break-glass` waits for none.
 pub fn still_missing(documents: &Documents, rollout: &store::Rollout) -> Option<approval::Refused> {
     if rollout.debt.is_some() {
         return None;
     }
     let revision = &documents.revision(&rollout.family, rollout.to)?.value;
     let plan = control::plan_spec(rollout.plan.as_ref()?);
-    let needs = (rollout.approvals, rollout.back);
-    check_approvals(documents, revision, &plan, needs).err()
+    check_approvals(documents, revision, &plan, rollout.approvals, rollout.back).err()
 }

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use fleet::census::Census;
 use fleet::family::{ConfigMap, Role, check_precedence};
 use fleet::program::OwnerChange;
-use fleet::source::Object;
+use fleet::source::{Kind, Object};
 use fleet::validate::{self, Policy, Severity, check_policies};
 use fleet::value::Value;
 use proto::api::Finding;
@@ -235,7 +235,7 @@ impl Precedences {
         });
         let pruned = gone
             .iter()
-            .filter(|object| object.kind == "family")
+            .filter(|object| object.kind == Kind::Family)
             .map(|object| object.name.as_str());
         let replaced: BTreeSet<&str> = sent.clone().map(|(name, _)| name).chain(pruned).collect();
         let stored = documents.families.values().flat_map(|found| {

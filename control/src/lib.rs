@@ -1,4 +1,4 @@
-//! The control leader's logic: the rollout controller, previews, and the checks and certificates that they need.
+//! The control leader's logic: operator actions, the rollout controller, previews, checks and certificates.
 //!
 //! It reaches the control group through [`Log`] and the agents through [`Partitions`], so it needs no storage or peers of
 //! its own, and runs in the simulator unchanged.
@@ -9,6 +9,7 @@ pub mod checks;
 pub mod controller;
 pub mod drift;
 pub mod folding;
+pub mod ops;
 pub mod preview;
 pub mod preview_quota;
 pub mod regions;

@@ -5,12 +5,20 @@ use std::fmt;
 
 use crate::digest::Digest;
 
-/// Kind and name, e.g. `family web`.
+/// What a manifest can describe.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[allow(missing_docs)]
+pub enum Kind {
+    Budget,
+    Family,
+    Plan,
+}
+
+/// Displays as `family web`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[allow(missing_docs)]
 pub struct Object {
-    /// `family`, `plan` and so on.
-    pub kind: String,
-    /// Name.
+    pub kind: Kind,
     pub name: String,
 }
 
@@ -212,13 +220,32 @@ pub fn check_activation(
     })
 }
 
-// === impl Object ===
+#[allow(missing_docs)]
+impl Kind {
+    pub const ALL: [Kind; 3] = [Kind::Budget, Kind::Family, Kind::Plan];
+
+    pub fn named(self, name: &str) -> Object {
+        let name = name.to_owned();
+        Object { kind: self, name }
+    }
+}
+
+/// Audit actions and idempotency keys contain these names.
+impl fmt::Display for Kind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Kind::Budget => "budget",
+            Kind::Family => "family",
+            Kind::Plan => "plan",
+        })
+    }
+}
 
 impl Object {
     /// As commands take it: a family by its name, anything else behind its kind.
     fn as_written(&self) -> String {
-        match self.kind.as_str() {
-            "family" => self.name.clone(),
+        match self.kind {
+            Kind::Family => self.name.clone(),
             kind => format!("{kind}/{}", self.name),
         }
     }
@@ -235,10 +262,7 @@ mod tests {
     use super::*;
 
     fn object(name: &str) -> Object {
-        Object {
-            kind: "family".into(),
-            name: name.into(),
-        }
+        Kind::Family.named(name)
     }
 
     fn hash(text: &str) -> Digest {
@@ -283,13 +307,7 @@ mod tests {
         let before = BTreeMap::from([
             (object("a"), stored(Some("other"), None)),
             (object("b"), stored(None, None)),
-            (
-                Object {
-                    kind: "plan".into(),
-                    ..object("p")
-                },
-                stored(None, None),
-            ),
+            (Kind::Plan.named("p"), stored(None, None)),
             (
                 object("c"),
                 stored(Some("git"), Some("rollout ro-1 is running")),
@@ -323,10 +341,7 @@ mod tests {
 
     #[test]
     fn a_source_that_owns_something_goes_only_when_that_is_handed_over() {
-        let plan = Object {
-            kind: "plan".into(),
-            ..object("careful")
-        };
+        let plan = Kind::Plan.named("careful");
         let stored = BTreeMap::from([
             (object("web"), stored(Some("git"), None)),
             (plan.clone(), stored(Some("git"), None)),

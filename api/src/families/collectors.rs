@@ -1,152 +1,101 @@
-//! An apply as agents and their collectors see it: who matches two roles, which rules count where, and what the
-//! collectors that would run its configs say of them.
+//! Validates new configs with the real collector binaries that this node was given.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use control::checks;
+use control::ops::validation::Findings;
 use fleet::digest::Digest;
 use fleet::family::{ConfigMap, Role, delivery_hash};
 use fleet::selector::Selector;
 use manifest::FamilySpec;
-use node::Node;
 use node::otelcol::{Binary, Verdict};
-use partition::client::{Query, Unreadable, track};
-use partition::{Partition, chain};
-use proto::api;
-use tonic::Status;
+use partition::Partition;
+use partition::client::Query;
 
-use super::super::Api;
+use crate::{Api, heavy, secrets};
 
-/// Refusals that are told in full: each has a collector's words with it.
-const REFUSALS_TOLD: usize = 5;
+/// Refusals that quote the collector's output, which can be long.
+const QUOTED_MAX: usize = 5;
 
-/// A config of a role, and a collector that is asked about it.
+/// One config to be validated by one binary.
 struct Trial<'a> {
     family: &'a str,
     role: &'a str,
-    what: &'static str,
+    /// `config` or `baseline`.
+    field: &'static str,
     config: &'a ConfigMap,
-    binary: &'a Binary,
+    binary: Binary,
+}
+
+impl Trial<'_> {
+    /// Trials with the same key are run once.
+    fn key(&self) -> (Binary, Digest) {
+        (self.binary.clone(), delivery_hash(self.config))
+    }
 }
 
 impl Api {
-    /// What agents and their collectors say against families as they are written.
-    pub(super) async fn look(
-        &self,
-        families: Vec<FamilySpec>,
-    ) -> Result<BTreeMap<String, Vec<api::Finding>>, Status> {
-        let (node, asked) = (self.node.clone(), families.clone());
-        // Scans every agent: not on a thread that answers agents.
-        let seen = tokio::task::spawn_blocking(move || {
-            let seen = asked.iter().map(|f| {
-                (
-                    f.name.clone(),
-                    [agents(&node, f), crate::secrets::warnings(f)].concat(),
-                )
-            });
-            seen.collect::<BTreeMap<_, _>>()
+    /// The findings that an apply gets from outside [`control::ops`]: literal secrets, then the collectors' verdicts.
+    pub(super) async fn lint(&self, families: Vec<FamilySpec>) -> Findings {
+        let secrets = families
+            .iter()
+            .map(|it| (it.name.clone(), secrets::warnings(it)));
+        let (mut findings, trials) = heavy::run(|| (secrets.collect(), self.trials(&families)));
+        let distinct: BTreeMap<_, _> = trials.iter().map(|trial| (trial.key(), trial)).collect();
+        let runs = distinct.into_iter().map(async |(key, trial)| {
+            let verdict = self
+                .node
+                .otelcol
+                .validate(&trial.binary, trial.config)
+                .await;
+            (key, verdict)
         });
-        let mut findings = seen
-            .await
-            .map_err(|error| Status::internal(chain(&error)))?;
-        for (family, found) in self.try_configs(families).await? {
-            findings.entry(family).or_default().extend(found);
-        }
-        Ok(findings)
+        let verdicts = futures::future::join_all(runs).await.into_iter().collect();
+        add_verdicts(&mut findings, &trials, &verdicts);
+        findings
     }
 
-    /// What could not be validated, and what collectors refuse, by family.
-    async fn try_configs(
-        &self,
-        mut families: Vec<FamilySpec>,
-    ) -> Result<BTreeMap<String, Vec<api::Finding>>, Status> {
+    /// Pairs each config with the binaries of the distributions that its agents run.
+    fn trials<'a>(&'a self, families: &'a [FamilySpec]) -> Vec<Trial<'a>> {
         if self.node.otelcol.is_empty() {
-            return Ok(BTreeMap::new());
-        }
-        // Nobody is asked about what is wrong by itself.
-        super::heavy::run(|| {
-            families.retain(|family| !checks::configs(family).iter().any(checks::is_error))
-        });
-        if families.is_empty() {
-            return Ok(BTreeMap::new());
+            return vec![];
         }
         let roles: Vec<(&FamilySpec, &Role)> = families
             .iter()
+            // A collector would only repeat the errors that are already known.
+            .filter(|family| !checks::configs(family).iter().any(checks::is_error))
             .flat_map(|family| family.roles.iter().map(move |role| (family, role)))
             // A bridge does not report which distribution its collectors run.
             .filter(|(_, role)| state::bridge::resource_keys(&role.config).is_none())
             .collect();
-        let selectors: Vec<Selector> = roles
-            .iter()
-            .map(|(_, role)| role.selector.clone())
+        if roles.is_empty() {
+            return vec![];
+        }
+        let selectors = roles.iter().map(|(_, role)| role.selector.clone());
+        let replies: Vec<_> = self
+            .node
+            .gather(&Distributions(selectors.collect()))
             .collect();
-        let node = self.node.clone();
-        let reported = tokio::task::spawn_blocking(move || distributions(&node, &selectors)).await;
-        let reported = reported.map_err(|error| Status::internal(chain(&error)))?;
         let mut trials = Vec::new();
-        for ((family, role), reported) in roles.iter().zip(&reported) {
-            let baseline = Some(("baseline", &role.baseline)).filter(|(_, b)| !b.is_empty());
-            let configs: Vec<_> = [("config", &role.config)]
-                .into_iter()
-                .chain(baseline)
-                .collect();
-            for binary in self.node.otelcol.of(reported) {
-                trials.extend(configs.iter().map(|(what, config)| Trial {
+        for (at, (family, role)) in roles.into_iter().enumerate() {
+            let names = replies.iter().filter_map(|reply| reply.get(at)).flatten();
+            let baseline = (!role.baseline.is_empty()).then_some(("baseline", &role.baseline));
+            for binary in self.node.otelcol.of(&names.cloned().collect()) {
+                let configs = [("config", &role.config)].into_iter().chain(baseline);
+                trials.extend(configs.map(|(field, config)| Trial {
                     family: &family.name,
                     role: &role.name,
-                    what,
+                    field,
                     config,
-                    binary,
+                    binary: binary.clone(),
                 }));
             }
         }
-        let verdicts = self.verdicts(&trials).await;
-        Ok(judge(&trials, &verdicts))
-    }
-
-    /// Each config once for each binary.
-    async fn verdicts(&self, trials: &[Trial<'_>]) -> BTreeMap<(Binary, Digest), Verdict> {
-        let once: BTreeMap<_, _> = trials.iter().map(|trial| (trial.key(), trial)).collect();
-        let asked = once.into_iter().map(async |(key, trial)| {
-            let verdict = self.node.otelcol.validate(trial.binary, trial.config).await;
-            (key, verdict)
-        });
-        futures::future::join_all(asked).await.into_iter().collect()
+        trials
     }
 }
 
-/// What is wrong with it by the agents that there are.
-fn agents(node: &Node, family: &FamilySpec) -> Vec<api::Finding> {
-    let (mut findings, missed) = track(|| check_against_agents(node, family));
-    if !missed.missing.is_empty() {
-        let unreadable = Unreadable::of(node, missed.missing);
-        findings.push(checks::warning(
-            "",
-            format!("it was not checked against all agents, because {unreadable}"),
-        ));
-    }
-    findings
-}
-
-fn check_against_agents(node: &Node, family: &FamilySpec) -> Vec<api::Finding> {
-    let census = checks::census(node, &family.roles, &family.policies);
-    let mut findings = checks::overlaps(&family.name, &census);
-    findings.extend(checks::conditional(&family.roles, &census));
-    findings.extend(checks::incomplete(node, &family.roles));
-    findings
-}
-
-/// What agents that match say they are, by selector.
-fn distributions(node: &Node, selectors: &[Selector]) -> Vec<BTreeSet<String>> {
-    let mut found = vec![BTreeSet::new(); selectors.len()];
-    for reply in node.gather(&Distributions(selectors.to_vec())) {
-        for (found, names) in found.iter_mut().zip(reply) {
-            found.extend(names);
-        }
-    }
-    found
-}
-
+/// For each selector, the `service.name` values of the agents that match.
 #[derive(serde::Serialize, serde::Deserialize)]
 struct Distributions(Vec<Selector>);
 
@@ -172,40 +121,31 @@ impl Query for Distributions {
     }
 }
 
-fn judge(
+fn add_verdicts(
+    findings: &mut Findings,
     trials: &[Trial<'_>],
     verdicts: &BTreeMap<(Binary, Digest), Verdict>,
-) -> BTreeMap<String, Vec<api::Finding>> {
-    let mut findings: BTreeMap<String, Vec<api::Finding>> = BTreeMap::new();
-    let mut refused = 0;
+) {
+    let mut refusals = 0;
     for trial in trials {
+        let (role, field, binary) = (trial.role, trial.field, &trial.binary);
         let finding = match verdicts.get(&trial.key()) {
             None | Some(Verdict::Sound) => continue,
-            Some(Verdict::Refused(words)) => {
-                refused += 1;
-                let why = match refused {
-                    ..=REFUSALS_TOLD => format!(": {words}"),
-                    _ => ", too".to_owned(),
-                };
-                let message = format!("{} refuses its {}{why}", trial.binary, trial.what);
-                checks::error(trial.role, message)
+            Some(Verdict::Refused(output)) => {
+                refusals += 1;
+                match refusals {
+                    ..=QUOTED_MAX => {
+                        checks::error(role, format!("{binary} refuses its {field}: {output}"))
+                    }
+                    _ => checks::error(role, format!("{binary} refuses its {field}, too")),
+                }
             }
             Some(Verdict::NotValidated(why)) => {
-                let message = format!("its {} was not validated: {why}", trial.what);
-                checks::warning(trial.role, message)
+                checks::warning(role, format!("its {field} was not validated: {why}"))
             }
         };
         let of_family = findings.entry(trial.family.to_owned()).or_default();
         of_family.push(finding);
-    }
-    findings
-}
-
-// === impl Trial ===
-
-impl Trial<'_> {
-    fn key(&self) -> (Binary, Digest) {
-        (self.binary.clone(), delivery_hash(self.config))
     }
 }
 
@@ -213,7 +153,7 @@ impl Trial<'_> {
 mod tests {
     use super::*;
 
-    fn judged(verdicts: &[Verdict]) -> Vec<api::Finding> {
+    fn findings(verdicts: &[Verdict]) -> Vec<proto::api::Finding> {
         let config = ConfigMap::new();
         let binaries: Vec<Binary> = (0..verdicts.len())
             .map(|n| format!("/otelcol-{n}").parse().unwrap())
@@ -221,32 +161,33 @@ mod tests {
         let trial = |binary| Trial {
             family: "web",
             role: "agent",
-            what: "config",
+            field: "config",
             config: &config,
             binary,
         };
-        let trials: Vec<_> = binaries.iter().map(trial).collect();
+        let trials: Vec<_> = binaries.into_iter().map(trial).collect();
         let verdicts = trials.iter().map(Trial::key).zip(verdicts.iter().cloned());
-        let mut judged = judge(&trials, &verdicts.collect());
-        judged.remove("web").unwrap_or_default()
+        let mut findings = Findings::new();
+        add_verdicts(&mut findings, &trials, &verdicts.collect());
+        findings.remove("web").unwrap_or_default()
     }
 
     #[test]
     fn a_refusal_names_family_role_and_binary() {
-        let refused = judged(&[Verdict::Sound, Verdict::Refused("unknown type".to_owned())]);
+        let refused = findings(&[Verdict::Sound, Verdict::Refused("unknown type".to_owned())]);
         assert_eq!(
             checks::errors("web", &refused),
             ["family web, role agent: /otelcol-1 refuses its config: unknown type"]
         );
-        let many = vec![Verdict::Refused("no".to_owned()); REFUSALS_TOLD + 2];
-        let many = checks::errors("web", &judged(&many));
-        assert_eq!(many.len(), REFUSALS_TOLD + 2);
-        assert!(many[REFUSALS_TOLD].ends_with("refuses its config, too"));
+        let many = vec![Verdict::Refused("no".to_owned()); QUOTED_MAX + 2];
+        let many = checks::errors("web", &findings(&many));
+        assert_eq!(many.len(), QUOTED_MAX + 2);
+        assert!(many[QUOTED_MAX].ends_with("refuses its config, too"));
     }
 
     #[test]
-    fn what_was_not_validated_is_a_warning() {
-        let found = judged(&[Verdict::NotValidated("it is not there".to_owned())]);
+    fn a_binary_that_cannot_run_causes_only_a_warning() {
+        let found = findings(&[Verdict::NotValidated("it is not there".to_owned())]);
         let finding = &found[0];
         assert_eq!(
             (finding.severity.as_str(), finding.role.as_str()),

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use control::ops::{NotFound, lookup};
 use control::{checks, typed};
 use fleet::diff::{Change, Kind};
 use fleet::family::delivery_hash;
@@ -13,7 +14,6 @@ use partition::control::{Documents, config_map};
 use partition::merged_config;
 use proto::api::diff_revisions_response::RoleDiff;
 use proto::{api, store};
-use tonic::Status;
 
 /// How long the search for the smallest diff may take, for all roles together.
 const DIFF_TIME: Duration = Duration::from_millis(500);
@@ -25,22 +25,17 @@ pub(super) fn revision_diff(
     documents: &Documents,
     request: &api::DiffRevisionsRequest,
     hides_secrets: bool,
-) -> Result<api::DiffRevisionsResponse, Status> {
+) -> Result<api::DiffRevisionsResponse, NotFound> {
     let name = &request.family;
-    let unknown = || {
-        Status::not_found(format!(
-            "there is no family `{name}`: list them with `muster families list`"
-        ))
-    };
-    let family = &documents.families.get(name).ok_or_else(unknown)?.value;
-    let after = revision(documents, family, request.to)?;
+    let family = lookup::family(documents, name)?;
+    let after = lookup::revision(documents, name, request.to)?;
     let (to, last) = (after.number, documents.last_stable(family));
     let from = match request.from {
         0 if last != to => last,
         0 => previous(documents, name, to),
         from => from,
     };
-    let before = (from != 0).then(|| revision(documents, family, from));
+    let before = (from != 0).then(|| lookup::revision(documents, name, from));
     let before = before.transpose()?;
     let (mut old, mut new) = (before.map(roles_of).unwrap_or_default(), roles_of(after));
     if hides_secrets {
@@ -55,7 +50,7 @@ pub(super) fn revision_diff(
     let (old, new) = (before.map(|r| spec_of(family, r)), spec_of(family, after));
     let mut changes = setting_changes(old.as_ref(), &new);
     if let Some(before) = before {
-        changes.extend(unshown(before, after, &roles, changes.is_empty()));
+        changes.extend(invisible_changes(before, after, &roles, changes.is_empty()));
     }
     let findings = old.map(|old| checks::weakened(from, &old, &new));
     Ok(api::DiffRevisionsResponse {
@@ -67,30 +62,14 @@ pub(super) fn revision_diff(
     })
 }
 
-/// Revision 0 is the latest.
-fn revision<'a>(
-    documents: &'a Documents,
-    family: &store::Family,
-    number: u64,
-) -> Result<&'a store::Revision, Status> {
-    let found = documents.revision(&family.name, number);
-    found.map(|found| &*found.value).ok_or_else(|| {
-        Status::not_found(format!(
-            "family {} has no revision {number}: its latest is {}",
-            family.name, family.latest
-        ))
-    })
-}
-
-/// The revision before this one; 0: it is the first. A family that was gone for a while does not begin with 1.
+/// 0 if there is none. It need not be `number - 1`, since numbers continue after a family is deleted.
 fn previous(documents: &Documents, family: &str, number: u64) -> u64 {
-    let earlier = (family.to_owned(), 0)..(family.to_owned(), number);
-    let last = documents.revisions.range(earlier).next_back();
-    last.map_or(0, |((_, number), _)| *number)
+    let numbers = lookup::revisions(documents, family).map(|revision| revision.number);
+    numbers.rev().find(|earlier| *earlier < number).unwrap_or(0)
 }
 
 /// The hashes of what differs although nothing shows it: a hidden secret, or a setting of a newer release.
-fn unshown(
+fn invisible_changes(
     before: &store::Revision,
     after: &store::Revision,
     roles: &[RoleDiff],

@@ -1,18 +1,17 @@
-//! Manifests for editors: exported, imported from an agent, and checked against what the caller saw.
+//! Manifests for editors: exported from a stored object, or imported from an agent.
 
-use std::collections::BTreeMap;
-
+use control::ops::{NotFound, lookup};
 use formats::import;
-use manifest::{Manifest, Mistake, inline, parse};
+use manifest::{Manifest, Mistake, inline, parse, spec_of};
 use partition::control::{Documents, built_in_plan, plan_spec};
 use proto::api;
 use proto::api::get_manifest_request::Object;
 use tonic::Status;
 
-use super::apply::{is_fresh, spec_of};
-use crate::{details, secrets, selector};
+use crate::start::status;
+use crate::{secrets, selector};
 
-/// Problems in one response.
+/// In one response.
 const PROBLEMS_MAX: usize = 1000;
 
 pub(super) fn export(
@@ -21,43 +20,24 @@ pub(super) fn export(
     hides_secrets: bool,
 ) -> Result<api::GetManifestResponse, Status> {
     let mut response = api::GetManifestResponse::default();
-    let mut manifest = match &request.object {
+    let mut manifest = match request.object.clone() {
         Some(Object::Family(name)) => {
-            let family = documents.families.get(name).ok_or_else(|| {
-                Status::not_found(format!(
-                    "there is no family `{name}`: list them with `muster families list`"
-                ))
-            })?;
-            let family = &family.value;
-            let revision = documents.revision(name, request.revision).ok_or_else(|| {
-                Status::not_found(format!(
-                    "family {name} has no revision {}: its latest is {}",
-                    request.revision, family.latest
-                ))
-            })?;
+            let family = lookup::family(documents, &name).map_err(status)?;
+            let revision = lookup::revision(documents, &name, request.revision).map_err(status)?;
             response.latest_revision = family.latest;
             response.source.clone_from(&family.source);
-            Manifest::Family(Box::new(spec_of(family, &revision.value)))
+            Manifest::Family(Box::new(spec_of(family, revision)))
         }
         Some(Object::Plan(name)) => {
-            let stored = documents.plans.get(name).map(|plan| &plan.value);
+            let stored = documents.plans.get(&name).map(|plan| &plan.value);
             response.source = stored.map(|plan| plan.source.clone()).unwrap_or_default();
-            let spec = built_in_plan(name)
-                .or(stored.map(|plan| plan_spec(plan)))
-                .ok_or_else(|| {
-                    Status::not_found(format!(
-                        "there is no plan `{name}`: list them with `muster plans list`"
-                    ))
-                })?;
-            Manifest::Plan {
-                name: name.clone(),
-                spec,
-            }
+            let spec = built_in_plan(&name).or(stored.map(|plan| plan_spec(plan)));
+            let spec = spec.ok_or_else(|| status(NotFound::Plan(name.clone())))?;
+            Manifest::Plan { name, spec }
         }
         None => {
-            return Err(Status::invalid_argument(
-                "no object specified: set `family` or `plan`",
-            ));
+            let message = "no object specified: set `family` or `plan`";
+            return Err(Status::invalid_argument(message));
         }
     };
     response.redacted = hides_secrets && secrets::hide_in_manifest(&mut manifest);
@@ -84,65 +64,12 @@ pub(super) fn import(
         .ok_or_else(|| {
             refused("it reports no host.name or service.instance.id; give a selector")
         })?;
-    let precedence = import::next_precedence(
-        documents
-            .families
-            .values()
-            .map(|family| family.value.precedence),
-    );
+    let in_use = documents.families.values().map(|doc| doc.value.precedence);
+    let precedence = import::next_precedence(in_use);
     let notes = import::notes(&imported, |text| text.escape_debug().to_string());
     Ok(api::ImportFamilyResponse {
         yaml: import::manifest(&name, precedence, &selector, &imported, &notes),
     })
-}
-
-/// Refuses to overwrite a revision that the caller has not seen.
-///
-/// A manifest that equals the latest revision overwrites nothing, so the retry of a successful call passes.
-pub(super) fn check_expected(
-    documents: &Documents,
-    manifests: &[Manifest],
-    expected: &BTreeMap<String, u64>,
-) -> Result<(), Status> {
-    let families = manifests.iter().filter_map(|manifest| match manifest {
-        Manifest::Family(family) => Some((&family.name, &**family)),
-        _ => None,
-    });
-    let families: BTreeMap<_, _> = families.collect();
-    for (name, expected) in expected {
-        let family = families.get(name).ok_or_else(|| {
-            Status::invalid_argument(format!(
-                "expected_revisions names family `{name}`, which is in none of the manifests: use the manifest's name"
-            ))
-        })?;
-        let latest = documents
-            .families
-            .get(name)
-            .map_or(0, |family| family.value.latest);
-        if latest != *expected && is_fresh(documents, family) {
-            let conflict = Status::aborted(match (expected, latest) {
-                (0, _) => format!(
-                    "family {name} already exists: choose another name, or edit its revision {latest}"
-                ),
-                (_, 0) => format!(
-                    "family {name} was deleted after revision {expected}: create it as a new family"
-                ),
-                _ => format!(
-                    "family {name} is at revision {latest}, not {expected}: load it again and repeat the edit"
-                ),
-            });
-            let metadata = [
-                ("family", name.clone()),
-                ("latest_revision", latest.to_string()),
-            ];
-            return Err(details::with_reason(
-                conflict,
-                "REVISION_CONFLICT",
-                &metadata,
-            ));
-        }
-    }
-    Ok(())
 }
 
 /// The mistakes in the structure of these manifests.

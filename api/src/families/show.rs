@@ -1,92 +1,80 @@
-//! Families, revisions and plans as people see them.
+//! Families, revisions, plans, sources and the budget as the API shows them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use control::{checks, typed};
+use control::approvals::check_approvals;
+use control::ops::lookup;
+use control::preview::{gate_text, plan_of};
+use control::{checks, drift, typed};
 use fleet::family::delivery_hash;
 use fleet::program::OwnerChange;
+use fleet::rollout::{OnStop, PlanSpec, WaveSpec};
 use fleet::waves::{Size, WHOLE};
 use manifest::{
     drift_word, duration_text, missing_word, owner_change_word, policy_text, settings_text,
     size_text, versions_text,
 };
-use partition::client::Query;
 use partition::client::agents::{CountMatching, Tally};
 use partition::control::{
-    BUDGET_KEY, BUILT_IN_PLANS, Documents, built_in_plan, plan_spec, policy, rollout_state,
-    settings, settings_in_force,
+    BUDGET_KEY, BUILT_IN_PLANS, Documents, built_in_plan, plan_spec, policy, settings,
+    settings_in_force,
 };
-use partition::{Partition, is_failing};
+use partition::is_failing;
 use proto::api;
 use proto::store::{self, RevisionState};
-use state::inventory::List;
 use state::partition::quotas::Load;
 
-use super::super::Api;
+use crate::Api;
 
 impl Api {
-    /// These families, with one round trip for all of them.
-    pub(super) fn family_views(&self, families: &[&store::Family]) -> Vec<api::Family> {
-        let (mut tallies, unreadable) = self
-            .node
-            .partial(|| control::drift::tallies_by_family(&self.node));
-        let view = |stored: &&store::Family| api::Family {
-            unreadable: unreadable.clone(),
-            ..self.family_view(stored, &tallies.remove(&stored.name).unwrap_or_default())
+    /// Counts the agents of all these families in one round trip.
+    pub(super) fn family_views(&self, families: &[Arc<store::Family>]) -> Vec<api::Family> {
+        let (mut tallies, unreadable) = self.node.partial(|| drift::tallies_by_family(&self.node));
+        let view = |stored: &Arc<store::Family>| {
+            let mut view = family_view(&self.node.control.read(), stored);
+            self.add_counts(&mut view, &tallies.remove(&stored.name).unwrap_or_default());
+            view.unreadable.clone_from(&unreadable);
+            view
         };
         families.iter().map(view).collect()
     }
 
-    fn family_view(&self, stored: &store::Family, tallies: &[Tally]) -> api::Family {
-        let settings = settings_in_force(stored);
-        let mut view = api::Family {
-            name: stored.name.clone(),
-            owner: stored.owner.clone(),
-            precedence: stored.precedence,
-            stable: stored.stable,
-            target: stored.target,
-            latest: stored.latest,
-            source: stored.source.clone(),
-            owner_change: match self.node.control.read().asked_for(&stored.name) {
-                0 => owner_change_word(settings.owner_change).to_owned(),
-                _ => owner_change_word(OwnerChange::Ask).to_owned(),
-            },
-            drift_policy: drift_word(settings.drift).to_owned(),
-            version_policy: versions_text(&settings.versions),
-            missing_components: missing_word(settings.missing).to_owned(),
-            ..api::Family::default()
-        };
-        let open = {
-            let documents = self.node.control.read();
-            if let Some(latest) = documents.revision(&stored.name, 0) {
-                let roles = latest.value.roles.iter();
-                view.roles = roles.map(|role| role.name.clone()).collect();
-                // Who asks for fewer than the stable revision does not decide that alone.
-                let asked_for = documents.asked_for(&stored.name);
-                view.approvals = latest.value.approvals.max(asked_for);
-            }
-            let rollout = documents.find_rollout(&stored.name);
-            rollout
-                .filter(|r| !rollout_state(r.value.state()).is_final())
-                .map(|r| r.value.id.clone())
-        };
-        view.rollout = open.unwrap_or_default();
+    fn add_counts(&self, view: &mut api::Family, tallies: &[Tally]) {
         for tally in tallies {
             view.owned += tally.agents;
-            // An agent that an open rollout does not change is converged all the same.
+            // An agent that an open rollout does not change is converged too.
             view.converged +=
                 tally.agents * u64::from(matches!(tally.state, "converged" | "unchanged"));
             view.failed += tally.agents * u64::from(is_failing(tally.state));
         }
-        let drift = control::drift::of_family(&self.node, &stored.name, tallies);
+        let drift = drift::of_family(&self.node, &view.name, tallies);
         view.versions = drift.versions.to_string();
         view.version_counts = typed::versions(&drift.versions);
         view.outside_versions = drift.outside;
         view.drift = drift.kinds;
-        view
     }
 
-    pub(super) fn revision_view(&self, stored: &store::Revision) -> api::Revision {
+    pub(super) fn family_detail(
+        &self,
+        documents: &Documents,
+        revision: &store::Revision,
+    ) -> api::FamilyDetail {
+        let family = documents
+            .families
+            .get(&revision.family)
+            .map(|doc| doc.value.clone());
+        let newest_first = lookup::revisions(documents, &revision.family).rev();
+        api::FamilyDetail {
+            family: self.family_views(family.as_slice()).pop(),
+            revision: Some(self.revision_view(&current(documents, revision))),
+            revisions: newest_first
+                .map(|it| summary(&current(documents, it)))
+                .collect(),
+        }
+    }
+
+    fn revision_view(&self, stored: &store::Revision) -> api::Revision {
         let roles = stored.roles.iter().map(|r| {
             let config = partition::control::config_map(&r.config);
             let selector = fleet::selector::Selector::parse(&r.selector).ok();
@@ -112,8 +100,8 @@ impl Api {
         api::Revision {
             number: stored.number,
             hash: hex::encode(&stored.hash),
-            state: state_word(stored).to_owned(),
-            revision_state: typed::revision_state(state_word(stored)).into(),
+            state: state_name(stored).to_owned(),
+            revision_state: typed::revision_state(state_name(stored)).into(),
             author: stored.author.clone(),
             created_ms: stored.created_ms,
             roles: roles.collect(),
@@ -133,70 +121,72 @@ impl Api {
                 .map_or(0, |telemetry| telemetry.interval_ms),
         }
     }
+}
 
-    /// How many agents each family owns, or had when an open rollout took them and may have to give them back.
-    pub(super) fn owned(&self) -> BTreeMap<String, u64> {
-        let open: BTreeSet<String> = {
-            let documents = self.node.control.read();
-            let rollouts = documents.rollouts.values();
-            let open = rollouts.filter(|r| !rollout_state(r.value.state()).is_final());
-            open.map(|r| r.value.id.clone()).collect()
-        };
-        let mut owned = BTreeMap::new();
-        for (family, agents) in self.node.gather(&Owned(open)).flatten() {
-            *owned.entry(family).or_default() += agents;
-        }
-        owned
+fn family_view(documents: &Documents, stored: &store::Family) -> api::Family {
+    let (settings, required) = (settings_in_force(stored), documents.asked_for(&stored.name));
+    let latest = lookup::revision(documents, &stored.name, 0).ok();
+    let roles = latest.iter().flat_map(|revision| &revision.roles);
+    let rollout = lookup::rollout(documents, &stored.name)
+        .ok()
+        .filter(|it| lookup::is_open(it));
+    let owner_change = match required {
+        0 => settings.owner_change,
+        _ => OwnerChange::Ask,
+    };
+    api::Family {
+        name: stored.name.clone(),
+        owner: stored.owner.clone(),
+        precedence: stored.precedence,
+        stable: stored.stable,
+        target: stored.target,
+        latest: stored.latest,
+        source: stored.source.clone(),
+        roles: roles.map(|role| role.name.clone()).collect(),
+        approvals: latest.map_or(0, |revision| revision.approvals.max(required)),
+        rollout: rollout.map(|it| it.id.clone()).unwrap_or_default(),
+        owner_change: owner_change_word(owner_change).to_owned(),
+        drift_policy: drift_word(settings.drift).to_owned(),
+        version_policy: versions_text(&settings.versions),
+        missing_components: missing_word(settings.missing).to_owned(),
+        ..api::Family::default()
     }
 }
 
-/// See [`Api::owned`]. Holds the open rollouts.
-#[derive(serde::Serialize, serde::Deserialize)]
-struct Owned(BTreeSet<String>);
-
-partition::client::register!(Owned, "owned");
-
-impl Query for Owned {
-    type Reply = BTreeMap<String, u64>;
-
-    fn run(&self, partition: &Partition) -> Self::Reply {
-        let mut owned = BTreeMap::new();
-        let mut count = |family: &str| match owned.get_mut(family) {
-            Some(agents) => *agents += 1,
-            None => {
-                owned.insert(family.to_owned(), 1);
-            }
-        };
-        let columns = partition.index().read();
-        // Who speaks with another uid now is counted by that.
-        let rows = columns.rows.values().filter(|row| !row.alias);
-        for (family, _) in rows.filter_map(|row| row.owner()) {
-            count(family);
-        }
-        let lists = self.0.iter().filter_map(|id| columns.lists.get(id));
-        for (uid, member) in lists.flat_map(List::iter) {
-            let row = columns.rows.get(uid);
-            let owner = row.and_then(|row| row.owner());
-            if row.is_some_and(|row| row.alias) {
-                continue;
-            }
-            if let Some(taken) = &member.taken_from
-                && owner.is_none_or(|(family, _)| *family != *taken.0)
-            {
-                count(&taken.0);
-            }
-        }
-        owned
+/// Shows an approved revision as only validated if its plan was edited since, which voids the approvals.
+fn current(documents: &Documents, revision: &store::Revision) -> store::Revision {
+    let mut shown = with_caveats(revision);
+    let is_valid = |given: &store::Approval| {
+        let plan = plan_of(documents, &given.plan_name);
+        plan.is_ok_and(|plan| check_approvals(documents, revision, &plan, 0, false).is_ok())
+    };
+    if revision.state() == RevisionState::Approved && !revision.given.iter().any(is_valid) {
+        shown.set_state(RevisionState::Validated);
     }
+    shown
 }
 
-/// A revision in short.
+/// Adds the caveats of the revision's approvals to its findings.
+pub(crate) fn with_caveats(revision: &store::Revision) -> store::Revision {
+    let caveats = revision.given.iter().map(|given| given.caveat.as_str());
+    let caveats: BTreeSet<&str> = caveats.filter(|caveat| !caveat.is_empty()).collect();
+    let warnings = caveats.into_iter().map(|caveat| store::Finding {
+        severity: "warning".to_owned(),
+        path: "approver".to_owned(),
+        message: caveat.to_owned(),
+        role: String::new(),
+    });
+    let mut shown = revision.clone();
+    shown.findings.extend(warnings);
+    shown
+}
+
 pub(crate) fn summary(stored: &store::Revision) -> api::RevisionSummary {
     api::RevisionSummary {
         number: stored.number,
         hash: hex::encode(&stored.hash),
-        state: state_word(stored).to_owned(),
-        revision_state: typed::revision_state(state_word(stored)).into(),
+        state: state_name(stored).to_owned(),
+        revision_state: typed::revision_state(state_name(stored)).into(),
         author: stored.author.clone(),
         created_ms: stored.created_ms,
         note: stored.note.clone(),
@@ -218,7 +208,7 @@ fn approval(given: &store::Approval) -> api::Approval {
     }
 }
 
-fn state_word(revision: &store::Revision) -> &'static str {
+fn state_name(revision: &store::Revision) -> &'static str {
     match revision.state() {
         _ if !revision.rejected.is_empty() => "rejected",
         RevisionState::Unspecified | RevisionState::Draft => "draft",
@@ -230,7 +220,30 @@ fn state_word(revision: &store::Revision) -> &'static str {
     }
 }
 
-/// The plans that are always there, then those that were applied.
+pub(super) fn source(documents: &Documents, source: &store::Source) -> api::Source {
+    let families = documents
+        .families
+        .iter()
+        .filter(|(_, it)| it.value.source == source.name);
+    let plans = documents
+        .plans
+        .iter()
+        .filter(|(_, it)| it.value.source == source.name);
+    let budget = documents.budgets.get(BUDGET_KEY);
+    api::Source {
+        name: source.name.clone(),
+        plan: source.plan.clone(),
+        families: families.map(|(name, _)| name.clone()).collect(),
+        plans: plans.map(|(name, _)| name.clone()).collect(),
+        commit: source.commit.clone(),
+        applied_ms: source.applied_ms,
+        applied_by: source.applied_by.clone(),
+        budget: budget.is_some_and(|it| it.value.source == source.name),
+        appliers: source.appliers.clone(),
+    }
+}
+
+/// The built-in plans come first.
 pub(super) fn plans(documents: &Documents) -> Vec<api::Plan> {
     let built_in = BUILT_IN_PLANS
         .iter()
@@ -242,10 +255,10 @@ pub(super) fn plans(documents: &Documents) -> Vec<api::Plan> {
     built_in.chain(stored).collect()
 }
 
-/// Failure domains that are shown, of which there may be as many as agents.
+/// A fleet can have as many failure domains as agents, so only the fullest are shown.
 const LOADS_MAX: usize = 100;
 
-/// The fleet's budget, with what is used of it; empty: there is none.
+/// Empty if no budget is set. `loads` is `None` until the controller has counted.
 pub(super) fn budget(documents: &Documents, loads: Option<BTreeMap<String, Load>>) -> api::Budget {
     let stored = documents.budgets.get(BUDGET_KEY);
     let Some((stored, budget)) = stored.zip(documents.budget()) else {
@@ -267,8 +280,8 @@ pub(super) fn budget(documents: &Documents, loads: Option<BTreeMap<String, Load>
     };
     let counted = loads.is_some();
     let mut loads: Vec<api::DomainLoad> = loads.iter().flatten().map(load).collect();
-    let left = |load: &api::DomainLoad| load.allowed.saturating_sub(load.unhealthy + load.in_work);
-    loads.sort_by_key(|load| (left(load), std::cmp::Reverse(load.waiting)));
+    let free = |load: &api::DomainLoad| load.allowed.saturating_sub(load.unhealthy + load.in_work);
+    loads.sort_by_key(|load| (free(load), std::cmp::Reverse(load.waiting)));
     loads.truncate(LOADS_MAX);
     api::Budget {
         counted,
@@ -280,10 +293,8 @@ pub(super) fn budget(documents: &Documents, loads: Option<BTreeMap<String, Load>
     }
 }
 
-fn plan_view(name: &str, plan: &fleet::rollout::PlanSpec, source: &str) -> api::Plan {
-    let wave = |w: &fleet::rollout::WaveSpec| {
-        format!("{} soak {}", size_text(w.size), duration_text(w.soak_ms))
-    };
+fn plan_view(name: &str, plan: &PlanSpec, source: &str) -> api::Plan {
+    let wave = |w: &WaveSpec| format!("{} soak {}", size_text(w.size), duration_text(w.soak_ms));
     api::Plan {
         name: name.to_owned(),
         waves: plan.waves.iter().map(wave).collect(),
@@ -301,19 +312,16 @@ fn plan_view(name: &str, plan: &fleet::rollout::PlanSpec, source: &str) -> api::
             wave.size == Size::Percent(WHOLE) && wave.selector.is_none() && wave.zone.is_none()
         }),
         gates: (plan.waves.iter().enumerate())
-            .map(|(at, wave)| control::preview::gate_text(wave, at == 0))
+            .map(|(at, wave)| gate_text(wave, at == 0))
             .collect(),
     }
 }
 
-/// What follows a stop, in words.
-pub(crate) fn on_stop_word(on_stop: fleet::rollout::OnStop) -> &'static str {
+pub(crate) fn on_stop_word(on_stop: OnStop) -> &'static str {
     match on_stop {
-        fleet::rollout::OnStop::Default => {
-            "first wave rolls back, later ones hold; crashes roll back all"
-        }
-        fleet::rollout::OnStop::Hold => "hold",
-        fleet::rollout::OnStop::RollBackWave => "roll back the wave",
-        fleet::rollout::OnStop::RollBackAll => "roll back all",
+        OnStop::Default => "first wave rolls back, later ones hold; crashes roll back all",
+        OnStop::Hold => "hold",
+        OnStop::RollBackWave => "roll back the wave",
+        OnStop::RollBackAll => "roll back all",
     }
 }

@@ -1,66 +1,48 @@
-//! What a person does to a rollout: pause, resume, halt, roll back. Answered when nothing contrary can be sent any more.
+//! Pauses, resumes, halts and rolls back a rollout on an operator's order.
 
 use fleet::rollout::{Forgiven, Observed, State};
-use partition::ledger::Fatal;
+use partition::control::{Documents, forgive, rollout_state};
+use partition::ledger::{Fatal, ProposeError, act, entry, once, put, table};
 use proto::store::{self, Entry};
 
 use super::steps::set_state;
 use super::{aside, observe};
 use crate::Context;
 use crate::approvals::still_missing;
-use partition::control::{Documents, forgive, rollout_state};
-use partition::ledger::{ProposeError, act, entry, once, put, table};
 
 /// Overrides that a rollout keeps: the earliest and the latest. The audit log has all of them.
 const OVERRIDES_MAX: usize = 32;
 
-/// A person's order.
+/// More than for other actions, because the controller writes an open rollout every few seconds.
+const ATTEMPTS: usize = 10;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verb {
-    /// Stand still.
     Pause,
-    /// Go on, in spite of the failures that a gate has stopped it for.
+    /// Also accepts the failures for which a gate stopped the rollout.
     Resume,
-    /// Stop.
     Halt,
-    /// Give every touched member back what it had.
     RollBack,
 }
 
-/// Why an order was refused.
 #[derive(Debug, thiserror::Error)]
 pub enum VerbError {
-    /// No such rollout.
     #[error("there is no rollout `{0}`: list them with `muster rollout list`")]
     Unknown(String),
-    /// Not in this state.
-    #[error("rollout {id} is {state}: it cannot be {verb}; {way_out}")]
+    #[error("rollout {id} is {state}: it cannot be {verb}; {advice}")]
     State {
-        /// Which.
         id: String,
-        /// Where it is.
         state: &'static str,
-        /// What was asked.
         verb: &'static str,
-        /// What does it instead, after a semicolon; empty: nothing.
-        way_out: String,
+        advice: String,
     },
-    /// The database failed.
     #[error(transparent)]
     Read(#[from] Fatal),
-    /// Not stored.
-    #[error("rollout {id}: the order was not stored")]
-    Store {
-        /// Which.
-        id: String,
-        /// Why.
-        #[source]
-        source: ProposeError,
-    },
+    #[error(transparent)]
+    Store(#[from] ProposeError),
 }
 
 impl Verb {
-    /// Where it leads from here.
     fn next(self, documents: &Documents, stored: &store::Rollout) -> State {
         match self {
             Verb::Pause => State::Paused,
@@ -93,7 +75,7 @@ impl Verb {
     }
 }
 
-/// Performs the order. `id` is a rollout's, or a family's name for its newest.
+/// Returns the rollout's ID once no offer that contradicts the order can be sent. `id` may also name a family.
 pub async fn order(
     cx: &Context,
     id: &str,
@@ -102,114 +84,119 @@ pub async fn order(
     reason: &str,
     key: &str,
 ) -> Result<String, VerbError> {
-    let mut tries = 0;
+    let mut attempts = 0;
     loop {
-        tries += 1;
+        attempts += 1;
         if let Some(id) = done_to(cx, id, verb.action(), key)? {
-            break fence(cx, id).await; // its answer was lost, perhaps before it had fenced
+            // The call that stored the order may have failed before its fence.
+            cx.fence().await?;
+            return Ok(id);
         }
-        let (version, mut stored, next) = {
-            let documents = cx.control.read();
-            let found = documents
-                .find_rollout(id)
-                .ok_or_else(|| VerbError::Unknown(id.to_owned()))?;
-            let next = verb.next(&documents, &found.value);
-            (found.version, store::Rollout::clone(&found.value), next)
-        };
-        let key = once(verb.action(), &stored.id, key);
-        let state = rollout_state(stored.state());
-        let nothing_offered = !stored.prepared && !state.is_final();
-        if nothing_offered && matches!(verb, Verb::Halt | Verb::RollBack) {
-            let id = stored.id.clone();
-            let aborted = abort(cx, version, stored, actor, reason, &key).await;
-            return match aborted {
-                Ok(()) => Ok(id),
-                // It has begun meanwhile.
-                Err(ProposeError::Conflict(_)) if tries < 10 => continue,
-                Err(source) => Err(VerbError::Store { id, source }),
-            };
-        }
-        // What is about to begin goes on by itself, as soon as it may.
-        let goes_on = nothing_offered && verb == Verb::Resume && state != State::Halted;
-        // It stands still already: from now on by a person's word, and no gate judges what happens meanwhile.
-        let takes_over = matches!(verb, Verb::Halt | Verb::Pause) && !stored.held_by_person;
-        if state == next && !takes_over || goes_on {
-            // Said twice, meant once. Its key is kept all the same: repeated later it might undo what came between.
-            let nothing = Entry {
-                idempotency_key: key,
-                ..entry(vec![], vec![])
-            };
-            if let Err(source) = cx.control_ledger.propose(nothing).await {
-                return Err(VerbError::Store {
-                    id: stored.id,
-                    source,
-                });
-            }
-            break fence(cx, stored.id).await; // the first may have failed to fence
-        }
-        if state != next && !state.can_move_to(next) || (verb == Verb::RollBack && !stored.prepared)
-        {
-            return Err(VerbError::State {
-                id: stored.id.clone(),
-                state: state.name(),
-                verb: verb.past(),
-                way_out: way_out(verb, state, &stored),
-            });
-        }
-        let observed = match verb {
-            Verb::Resume if next != State::RollingBack => {
-                let domain = cx.control.read().domain(&stored);
-                match domain.accepts(&look(cx, &stored).await) {
-                    true => {
-                        // What has failed until now, by this program, is accepted: who would have to be offered it once more
-                        // refuses it. Before the look, so that nobody is forgiven who does not count any more.
-                        stored.failures_since = cx.control.read().epoch().next().0;
-                        Some(look(cx, &stored).await)
-                    }
-                    false => None,
-                }
-            }
-            _ => None,
-        };
-        let seen = observed.as_ref();
-        change(cx, &mut stored, (verb, next), seen, actor, reason);
-        let detail = if reason.is_empty() {
-            stored.cause.clone()
-        } else {
-            reason.to_owned()
-        };
-        let act = act(
-            actor,
-            verb.action(),
-            format!("rollout/{}", stored.id),
-            detail,
-        );
-        let change = Entry {
-            idempotency_key: key,
-            ..entry(
-                vec![put(table::ROLLOUT, stored.id.as_str(), version, &stored)],
-                vec![act],
-            )
-        };
-        match cx.control_ledger.propose(change).await {
-            Ok(_) => {
-                cx.waiting.clear(&stored.id);
-                break fence(cx, stored.id).await;
-            }
-            // The controller moved it meanwhile.
-            Err(ProposeError::Conflict(_)) if tries < 10 => {}
-            Err(source) => {
-                return Err(VerbError::Store {
-                    id: stored.id,
-                    source,
-                });
-            }
+        match attempt(cx, id, verb, actor, reason, key).await {
+            Err(VerbError::Store(ProposeError::Conflict(_))) if attempts < ATTEMPTS => {}
+            result => return result,
         }
     }
 }
 
-/// The rollout that this was done to under the caller's key; none: it was not. `id` may be a family's name, which means
-/// another rollout by the time that a call is repeated.
+async fn attempt(
+    cx: &Context,
+    id: &str,
+    verb: Verb,
+    actor: &str,
+    reason: &str,
+    key: &str,
+) -> Result<String, VerbError> {
+    let (version, mut stored, next) = {
+        let documents = cx.control.read();
+        let found = documents.find_rollout(id);
+        let found = found.ok_or_else(|| VerbError::Unknown(id.to_owned()))?;
+        let next = verb.next(&documents, &found.value);
+        (found.version, store::Rollout::clone(&found.value), next)
+    };
+    let (id, key) = (stored.id.clone(), once(verb.action(), &stored.id, key));
+    if has_not_begun(&stored) && matches!(verb, Verb::Halt | Verb::RollBack) {
+        abort(cx, version, stored, actor, reason, &key).await?;
+        return Ok(id);
+    }
+    // An order without effect still stores its key, so that a late retry cannot undo a newer order.
+    let mut update = Entry {
+        idempotency_key: key,
+        ..entry(vec![], vec![])
+    };
+    let has_effect = has_effect(verb, &stored, next)?;
+    if has_effect {
+        let accepted = match verb == Verb::Resume && next != State::RollingBack {
+            true => failures_to_accept(cx, &mut stored).await,
+            false => None,
+        };
+        change(
+            cx,
+            &mut stored,
+            (verb, next),
+            accepted.as_ref(),
+            actor,
+            reason,
+        );
+        let detail = if reason.is_empty() {
+            &stored.cause
+        } else {
+            reason
+        };
+        update.acts = vec![act(
+            actor,
+            verb.action(),
+            format!("rollout/{id}"),
+            detail.to_owned(),
+        )];
+        update.writes = vec![put(table::ROLLOUT, id.as_str(), version, &stored)];
+    }
+    cx.control_ledger.propose(update).await?;
+    if has_effect {
+        cx.waiting.clear(&id);
+    }
+    cx.fence().await?;
+    Ok(id)
+}
+
+fn has_not_begun(stored: &store::Rollout) -> bool {
+    !stored.prepared && !rollout_state(stored.state()).is_final()
+}
+
+/// False if the rollout is already where the verb would put it, and an error if it cannot get there.
+fn has_effect(verb: Verb, stored: &store::Rollout, next: State) -> Result<bool, VerbError> {
+    let state = rollout_state(stored.state());
+    let begins_anyway = verb == Verb::Resume && has_not_begun(stored) && state != State::Halted;
+    // A gate stopped it. From now on the operator holds it, and no gate judges it until it is resumed.
+    let takes_over = matches!(verb, Verb::Halt | Verb::Pause) && !stored.held_by_person;
+    if begins_anyway || state == next && !takes_over {
+        return Ok(false);
+    }
+    let is_allowed = state == next || state.can_move_to(next);
+    if is_allowed && (verb != Verb::RollBack || stored.prepared) {
+        return Ok(true);
+    }
+    Err(VerbError::State {
+        id: stored.id.clone(),
+        state: state.name(),
+        verb: verb.past(),
+        advice: advice(verb, state, stored),
+    })
+}
+
+/// The members' states that a resume accepts, if it accepts any.
+async fn failures_to_accept(cx: &Context, stored: &mut store::Rollout) -> Option<Observed> {
+    let rollout = cx.control.read().domain(stored);
+    if !rollout.accepts(&count_members(cx, stored).await) {
+        return None;
+    }
+    // Earlier failures now count as refusals. Counting again keeps them from also being forgiven as failures.
+    stored.failures_since = cx.control.read().epoch().next().0;
+    Some(count_members(cx, stored).await)
+}
+
+/// The rollout on which this action was already performed with the caller's key. `id` may name a family, whose newest
+/// rollout can be another one by the time of a retry.
 pub fn done_to(cx: &Context, id: &str, action: &str, key: &str) -> Result<Option<String>, Fatal> {
     let meant: Vec<String> = {
         let documents = cx.control.read();
@@ -224,14 +211,7 @@ pub fn done_to(cx: &Context, id: &str, action: &str, key: &str) -> Result<Option
     Ok(None)
 }
 
-async fn fence(cx: &Context, id: String) -> Result<String, VerbError> {
-    match cx.fence().await {
-        Ok(()) => Ok(id),
-        Err(source) => Err(VerbError::Store { id, source }),
-    }
-}
-
-/// Nothing has been offered: there is nothing to stop or to give back.
+/// Ends a rollout that has offered nothing, so there is nothing to stop or to roll back.
 pub(super) async fn abort(
     cx: &Context,
     version: u64,
@@ -272,31 +252,30 @@ pub(super) async fn abort(
     cx.control_ledger.propose(change).await.map(|_| ())
 }
 
-/// What a person may do instead.
-fn way_out(verb: Verb, state: State, stored: &store::Rollout) -> String {
+fn advice(verb: Verb, state: State, stored: &store::Rollout) -> String {
     let (id, family) = (&stored.id, &stored.family);
     match (verb, state) {
         (Verb::RollBack, State::Completed) => {
             format!("go back to an earlier revision with `muster rollout back {family} REVISION`")
         }
         _ if state.is_final() => {
-            format!("it is over, and another one starts with `muster rollout start {family}`")
+            format!("start a new one with `muster rollout start {family}`")
         }
-        (_, State::RollingBack) => format!("`muster rollout halt {id}` stops the way back"),
+        (_, State::RollingBack) => format!("`muster rollout halt {id}` stops the rollback"),
         (Verb::Pause, _) => {
-            format!("it stands still already, and goes on with `muster rollout resume {id}`")
+            format!("it is already stopped, and continues with `muster rollout resume {id}`")
         }
         _ => format!("see what it waits for with `muster rollout get {id}`"),
     }
 }
 
-/// Has a person or a restore stopped it while it gave members back what they had?
+/// Whether an operator or a restore halted it while it was rolling back.
 pub(super) fn is_halted_in_rollback(stored: &store::Rollout) -> bool {
     stored.roll_back.as_ref().is_some_and(|back| back.halted)
 }
 
-/// What is seen of its members now; nothing where the node stops: then nothing will be stored, either.
-async fn look(cx: &Context, stored: &store::Rollout) -> Observed {
+/// Empty if the node is stopping, in which case nothing gets stored either.
+async fn count_members(cx: &Context, stored: &store::Rollout) -> Observed {
     let (cx, stored) = (cx.clone(), stored.clone());
     let seen = aside(move || observe(&cx, &stored)).await;
     seen.unwrap_or_default()
@@ -309,7 +288,7 @@ fn has_failures(seen: &Observed) -> bool {
         || seen.turnover.values().any(|turnover| turnover.departed > 0)
 }
 
-/// Keeps for the certificate what stopped the rollout, and who resumed it all the same.
+/// The certificate lists what stopped the rollout, and who resumed it regardless.
 fn record_override(stored: &mut store::Rollout, actor: &str, reason: &str) {
     stored.overrides.truncate(OVERRIDES_MAX - 1);
     stored.overrides.push(store::GateOverride {
@@ -319,7 +298,7 @@ fn record_override(stored: &mut store::Rollout, actor: &str, reason: &str) {
     });
 }
 
-/// What the order makes of the rollout. A resumption forgives the failures that were seen.
+/// `seen` holds the failures that a resume forgives.
 fn change(
     cx: &Context,
     stored: &mut store::Rollout,
@@ -335,37 +314,9 @@ fn change(
     cx.evidence.record(stored);
     match verb {
         Verb::Pause | Verb::Halt => stored.held_by_person = true,
-        // It goes on with giving back: nothing is accepted.
+        // The rollback continues, so there are no failures to accept.
         Verb::Resume if next == State::RollingBack => stored.held_by_person = false,
-        Verb::Resume => {
-            cx.asker.forget(&stored.id);
-            if seen.is_some() {
-                stored.departures_since_ms = partition::ledger::now_ms();
-            }
-            if seen.is_some_and(has_failures) {
-                record_override(stored, actor, reason);
-            }
-            // A wave that was rolled back is tried again, so its checks are too.
-            if seen.is_some() && stored.roll_back.is_none() {
-                super::evidence::accept_failures(stored);
-            }
-            cx.evidence.forget(&stored.id);
-            stored.held_by_person = false;
-            for role in &mut stored.roles {
-                if let Some(seen) = seen {
-                    forgive(role, &seen.to_forgive(&role.role));
-                }
-                role.soaked_ms = 0;
-                (role.open_ms, role.quiet_ms, role.outcomes) = (0, 0, 0);
-            }
-            // A no that was resumed in spite of is asked again; one that was said meanwhile counts now.
-            if !rollout_state(stored.state()).keeps_a_no() {
-                stored.answers.retain(|said| said.pass);
-            }
-            stored.inconclusive_ms = 0;
-            stored.stopped_by.clear();
-            stored.roll_back = None;
-        }
+        Verb::Resume => resume(cx, stored, seen, actor, reason),
         Verb::RollBack => {
             stored.roll_back = Some(store::RollBack {
                 all: true,
@@ -374,10 +325,46 @@ fn change(
         }
     }
     match rollout_state(stored.state()) == next {
-        // A gate had stopped it, and now a person has.
+        // The operator takes over from the gate that stopped it.
         true => stored.cause = cause,
         false => set_state(stored, next, &cause),
     }
+}
+
+fn resume(
+    cx: &Context,
+    stored: &mut store::Rollout,
+    seen: Option<&Observed>,
+    actor: &str,
+    reason: &str,
+) {
+    cx.asker.forget(&stored.id);
+    if seen.is_some() {
+        stored.departures_since_ms = partition::ledger::now_ms();
+    }
+    if seen.is_some_and(has_failures) {
+        record_override(stored, actor, reason);
+    }
+    // A wave that was rolled back is tried again, so its checks are too.
+    if seen.is_some() && stored.roll_back.is_none() {
+        super::evidence::accept_failures(stored);
+    }
+    cx.evidence.forget(&stored.id);
+    stored.held_by_person = false;
+    for role in &mut stored.roles {
+        if let Some(seen) = seen {
+            forgive(role, &seen.to_forgive(&role.role));
+        }
+        role.soaked_ms = 0;
+        (role.open_ms, role.quiet_ms, role.outcomes) = (0, 0, 0);
+    }
+    // A failed manual check that stopped the rollout is asked again. One that failed during a pause still counts.
+    if !rollout_state(stored.state()).keeps_a_no() {
+        stored.answers.retain(|said| said.pass);
+    }
+    stored.inconclusive_ms = 0;
+    stored.stopped_by.clear();
+    stored.roll_back = None;
 }
 
 #[cfg(test)]
@@ -389,7 +376,7 @@ mod tests {
     use partition::ledger::Mirror;
 
     #[test]
-    fn what_has_not_begun_is_resumed_to_where_it_waits_for_what_it_still_needs() {
+    fn a_rollout_that_has_not_begun_resumes_to_waiting_for_its_missing_approvals() {
         let control = Control::default();
         let mut mirror = control.mirror();
         let revision = |number, approvals| store::Revision {
@@ -431,13 +418,13 @@ mod tests {
     }
 
     #[test]
-    fn a_refused_order_names_what_a_person_may_do_instead() {
+    fn a_refused_order_names_the_command_to_use_instead() {
         let stored = store::Rollout {
             id: "ro-1".into(),
             family: "web".into(),
             ..store::Rollout::default()
         };
-        let says = |verb, state| way_out(verb, state, &stored);
+        let says = |verb, state| advice(verb, state, &stored);
         for (verb, state, command) in [
             (Verb::RollBack, State::Completed, "back web REVISION"),
             (Verb::Resume, State::Completed, "start web"),
@@ -452,7 +439,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn what_a_gate_has_stopped_is_a_persons_once_he_says_so() {
+    async fn an_operator_can_take_over_a_rollout_that_a_gate_stopped() {
         let cx = Context::in_memory().await;
         for (verb, state) in [(Verb::Halt, State::Halted), (Verb::Pause, State::Paused)] {
             let mut stored = store::Rollout {

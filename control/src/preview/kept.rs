@@ -136,11 +136,11 @@ fn part_id(id: &str, part: usize) -> String {
 pub fn differences(before: &store::Preview, now: &store::Preview) -> Vec<String> {
     let mut differences = Vec::new();
     if before.plan_hash != now.plan_hash {
-        differences.push("the plan is another one".to_owned());
+        differences.push("the plan has changed".to_owned());
     }
     if before.revision_hash != now.revision_hash {
         differences.push(format!(
-            "the revision is another one (previewed {}, now {})",
+            "it shows revision {}, not {}",
             before.revision, now.revision
         ));
     }
@@ -157,7 +157,7 @@ pub fn differences(before: &store::Preview, now: &store::Preview) -> Vec<String>
         .count();
     if groups > 0 {
         differences.push(format!(
-            "{groups} new group(s) of diffs: agents would get a change that nobody has seen"
+            "{groups} new group(s) of diffs that the preview did not show"
         ));
     }
     differences.extend(new_takeovers(&before.takeovers, &now.takeovers));
@@ -219,7 +219,7 @@ mod tests {
         assert_eq!(change(|_| {}), Vec::<String>::new());
         assert_eq!(
             change(|now| now.diff_groups.push(vec![3])),
-            ["1 new group(s) of diffs: agents would get a change that nobody has seen"]
+            ["1 new group(s) of diffs that the preview did not show"]
         );
         assert_eq!(
             change(|now| now.conflicts.push("agent 2".into())),
@@ -234,7 +234,7 @@ mod tests {
         );
         assert_eq!(
             change(|now| now.plan_hash = vec![1]),
-            ["the plan is another one"]
+            ["the plan has changed"]
         );
         // What is no more asks for no second look.
         let less = change(|now| {

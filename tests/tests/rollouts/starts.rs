@@ -125,7 +125,9 @@ async fn a_start_is_refused_when_the_preview_no_longer_holds() {
     ]);
     assert_eq!(other_plan.code, 4, "{other_plan:?}");
     assert!(
-        other_plan.stderr.contains("the plan is another one"),
+        other_plan
+            .stderr
+            .contains("used plan `quick`: pass `--plan quick`"),
         "{other_plan:?}"
     );
     let unknown = cli.run(&[

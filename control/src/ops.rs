@@ -1,0 +1,58 @@
+//! Operator actions: what happens between an authorised request and the log entry that commits it.
+//!
+//! An action checks its request against a snapshot of the control documents, stages writes and audit events in a
+//! [`transaction`], and proposes them as one entry. The caller has already checked the operator's role. Nothing here
+//! knows about gRPC, so the API and the simulator run the same code.
+
+mod activate;
+mod apply;
+pub mod approval;
+pub mod deletion;
+mod error;
+pub mod freezes;
+pub mod lookup;
+mod objects;
+pub mod ownership;
+pub mod pins;
+mod preview;
+mod regions;
+pub mod sources;
+mod start;
+mod steer;
+pub mod transaction;
+mod usage;
+pub mod validation;
+
+#[cfg(test)]
+mod tests;
+
+use fleet::governance::actor::Role;
+use manifest::Manifest;
+use partition::control::Documents;
+
+pub use activate::activate;
+pub use apply::apply;
+pub use error::{Conflict, Denied, ENTRY_BYTES_MAX, Error, Invalid, NotFound, Refused, Result};
+pub use fleet::source::Kind;
+pub use objects::Outcome;
+pub use preview::{preview, schedule_lines};
+pub use start::start;
+pub use steer::steer;
+
+/// The operator on whose behalf an action runs.
+///
+/// The two checks keep a team's role to its own families. An action calls them because only it learns which families a
+/// request means: from the manifests, or from a saved preview.
+pub trait Caller: Sync {
+    fn name(&self) -> &str;
+
+    fn role(&self) -> Role;
+
+    fn check_apply(&self, _: &Documents, _source: &str, _: &[Manifest]) -> Result<(), Denied> {
+        Ok(())
+    }
+
+    fn check_start(&self, _: &Documents, _family: &str, _revision: u64) -> Result<(), Denied> {
+        Ok(())
+    }
+}

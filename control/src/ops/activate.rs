@@ -1,0 +1,143 @@
+//! Starts the rollouts that follow from `apply --activate`.
+
+use fleet::source::{Kind, check_activation};
+use fleet::wording::plural;
+use partition::chain;
+use partition::control::{Documents, plan_spec, rollout_state};
+use proto::api::{ApplyRequest, StartRolloutRequest};
+use proto::store::{self, RolloutState};
+
+use super::error::{Error, Refused};
+use super::objects::Outcome;
+use super::start::start;
+use super::{Caller, lookup, validation};
+use crate::Context;
+
+/// Completes the outcomes of an apply. A start that is refused undoes nothing: its outcome says why.
+pub async fn activate(
+    cx: &Context,
+    request: &ApplyRequest,
+    caller: &dyn Caller,
+    outcomes: &mut [Outcome],
+) {
+    // Only the families that were sent have a revision.
+    for outcome in outcomes.iter_mut().filter(|outcome| outcome.revision != 0) {
+        let plan = plan_to_start(&cx.control.read(), request, outcome);
+        let Some(plan) = plan.filter(|_| !request.dry_run) else {
+            continue;
+        };
+        let order = StartRolloutRequest {
+            family: outcome.name.clone(),
+            revision: outcome.revision,
+            plan: plan.clone(),
+            supersede: "restart".to_owned(),
+            idempotency_key: request.idempotency_key.clone(),
+            ..StartRolloutRequest::default()
+        };
+        match Box::pin(start(cx, order, caller)).await {
+            Ok(rollout) => outcome.rollout = rollout.id,
+            Err(error) => outcome.not_started = not_started(&error, &outcome.name, &plan),
+        }
+    }
+}
+
+/// `None` if no rollout is to start. If one is needed but not allowed, `outcome` then says why.
+fn plan_to_start(
+    documents: &Documents,
+    request: &ApplyRequest,
+    outcome: &mut Outcome,
+) -> Option<String> {
+    let is_new = matches!(outcome.change.as_str(), "created" | "new revision");
+    let due = match request.dry_run {
+        true => Ok(is_new),
+        false => is_due(documents, &outcome.name, is_new),
+    };
+    match due {
+        Ok(true) if request.source.is_empty() => return Some(String::new()),
+        Ok(true) => {
+            let source = documents.sources.get(&request.source);
+            let plan = source.map(|it| &*it.value.plan).filter(|it| !it.is_empty());
+            match check_activation(&Kind::Family.named(&outcome.name), &request.source, plan) {
+                Ok(plan) => return Some(plan),
+                Err(refusal) => outcome.not_started = refusal.to_string(),
+            }
+        }
+        Ok(false) => {}
+        Err(refusal) if is_new => outcome.not_started = refusal.to_string(),
+        // Not a failure, or every commit to another family would fail too.
+        Err(refusal) => outcome.held = refusal.to_string(),
+    }
+    None
+}
+
+/// Whether the family's latest revision needs a rollout. `is_new`: this apply created it. An error means that it needs
+/// one, but an operator has to decide.
+pub(super) fn is_due(documents: &Documents, name: &str, is_new: bool) -> Result<bool, Refused> {
+    let (Ok(family), Ok(latest)) = (
+        lookup::family(documents, name),
+        lookup::revision(documents, name, 0),
+    ) else {
+        return Ok(false);
+    };
+    let newest = lookup::open_rollouts(documents, name).next();
+    let under_way = newest.filter(|rollout| rollout.to == latest.number);
+    let must_start =
+        is_new || under_way.is_some_and(|rollout| awaits_outdated_plan(documents, rollout));
+    if !must_start && (latest.number == family.stable || under_way.is_some()) {
+        return Ok(false);
+    }
+    // A commit may replace a rollout that a gate stopped, but must not undo what an operator did.
+    let mut open = lookup::open_rollouts(documents, name);
+    if let Some(rollout) = open.find(|rollout| rollout.held_by_person || rollout.back) {
+        let (id, family) = (rollout.id.clone(), name.to_owned());
+        let state = rollout_state(rollout.state()).name();
+        return Err(match rollout.back {
+            true => Refused::ReturningToEarlier { id, family },
+            false => Refused::StoppedByOperator { id, family, state },
+        });
+    }
+    // Retrying a failed revision would repeat the failure on every commit to the source.
+    let tried = documents
+        .of_family(name)
+        .find(|doc| doc.value.to == latest.number);
+    let Some(tried) = tried.filter(|_| !must_start) else {
+        return Ok(true);
+    };
+    validation::check_not_rejected(latest)?;
+    Err(Refused::AlreadyTried {
+        revision: latest.into(),
+        id: tried.value.id.clone(),
+        state: rollout_state(tried.value.state()).name(),
+    })
+}
+
+/// Such a rollout can never be approved, since approvals are bound to the plan as it is stored now.
+fn awaits_outdated_plan(documents: &Documents, rollout: &store::Rollout) -> bool {
+    let is_outdated = |started: &store::Plan| {
+        let current = documents.plans.get(&started.name);
+        current.is_some_and(|doc| plan_spec(&doc.value).hash() != plan_spec(started).hash())
+    };
+    rollout.state() == RolloutState::AwaitingApproval
+        && rollout.plan.as_ref().is_some_and(is_outdated)
+}
+
+/// The reason, with the command that starts the rollout by hand.
+pub(super) fn not_started(error: &Error, family: &str, plan: &str) -> String {
+    let mut command = format!("muster rollout start {family}");
+    if !plan.is_empty() {
+        command += &format!(" --plan {plan}");
+    }
+    let Error::Refused(Refused::Reach {
+        members,
+        taken_over,
+        ..
+    }) = error
+    else {
+        return chain(error) + &format!("; an operator can start it with `{command}`");
+    };
+    let effect = match taken_over {
+        0 => format!("reach {}", plural(*members, "agent")),
+        agents => format!("take over {}", plural(*agents, "agent")),
+    };
+    format!("to {effect}, run `{command} --reach {members}`")
+}

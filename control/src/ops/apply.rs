@@ -1,0 +1,413 @@
+//! Applies manifests: all of them in one log entry, or none.
+
+use std::collections::BTreeMap;
+
+use fleet::budget::Budget;
+use fleet::rollout::PlanSpec;
+use fleet::source::{self, Change, Kind, Object};
+use manifest::{FamilySpec, Manifest, change_text, size_text, weakened_plan};
+use partition::control::{
+    Documents, budget_to_store, is_draft, plan_to_store, policy_to_store, role_to_store,
+    settings_to_store,
+};
+use partition::ledger::{entry, now_ms, once};
+use partition::runtime::block_in_place;
+use prost::Message;
+use proto::api::{ApplyRequest, Finding};
+use proto::store;
+
+use super::error::{Conflict, ENTRY_BYTES_MAX, Error, Invalid, Refused, Result};
+use super::objects::{self, Outcome, object_of};
+use super::transaction::{Transaction, commit};
+use super::usage::{self, Usage};
+use super::validation::{self, Findings};
+use super::{Caller, deletion, lookup, sources};
+use crate::Context;
+use crate::checks::{self, Precedences};
+
+/// Of the list of changes in one audit event.
+const AUDITED_BYTES_MAX: usize = 16 << 10;
+
+type Changes = BTreeMap<Object, Change>;
+
+/// Stores the request's manifests and, for a source, prunes what it no longer has. It starts no rollout: see
+/// [`super::activate()`]. `lint` adds findings that need more than a [`Context`], such as those of real collectors.
+pub async fn apply<F: Future<Output = Findings>>(
+    cx: &Context,
+    request: &ApplyRequest,
+    caller: &dyn Caller,
+    lint: impl FnOnce(Vec<FamilySpec>) -> F,
+) -> Result<Vec<Outcome>> {
+    sources::check_request(request)?;
+    let (manifests, changed) = block_in_place(|| -> Result<_> {
+        let documents = cx.control.read().clone();
+        sources::check_applier(&documents, &request.source, caller.name())?;
+        let manifests = validation::parse(&documents, &request.manifests)?;
+        caller.check_apply(&documents, &request.source, &manifests)?;
+        let families = objects::families(&manifests);
+        let changed = families.filter(|family| validation::is_needed(&documents, family));
+        let changed: Vec<FamilySpec> = changed.cloned().collect();
+        Ok((manifests, changed))
+    })?;
+    let findings = validation::against_fleet(cx, changed, lint).await?;
+    let key = once("apply", "", &request.idempotency_key);
+    commit(cx, caller.name(), &key, |tx| {
+        // Another team may have created one of the families since the first check.
+        caller.check_apply(tx.documents, &request.source, &manifests)?;
+        check_expected(tx.documents, &manifests, &request.expected_revisions)?;
+        let to_prune = families_to_prune(tx.documents, request, &manifests);
+        let usage = usage::count(cx, tx.documents, &to_prune)?;
+        let outcomes = stage(tx, request, &manifests, &findings, &usage)?;
+        check_size(tx)?;
+        if request.dry_run {
+            tx.writes.clear();
+        }
+        Ok(outcomes)
+    })
+    .await
+}
+
+/// Refuses to overwrite a revision that the caller has not seen. A manifest that equals the latest revision overwrites
+/// nothing, so the retry of a successful call passes.
+fn check_expected(
+    documents: &Documents,
+    manifests: &[Manifest],
+    expected: &BTreeMap<String, u64>,
+) -> Result<()> {
+    for (name, &expected) in expected {
+        let spec = objects::families(manifests).find(|it| it.name == *name);
+        let spec = spec.ok_or_else(|| Invalid::ExpectedFamily(name.clone()))?;
+        let latest = lookup::family(documents, name).map_or(0, |family| family.latest);
+        if latest != expected && validation::is_needed(documents, spec) {
+            return Err(Conflict::Revision {
+                family: name.clone(),
+                expected,
+                latest,
+            }
+            .into());
+        }
+    }
+    Ok(())
+}
+
+fn families_to_prune<'d>(
+    documents: &'d Documents,
+    request: &ApplyRequest,
+    manifests: &[Manifest],
+) -> Vec<&'d str> {
+    if request.source.is_empty() || request.keep_gone {
+        return vec![];
+    }
+    let is_sent = |name: &str| objects::families(manifests).any(|sent| sent.name == name);
+    let all = documents.families.values().map(|doc| &doc.value);
+    let gone = all.filter(|family| family.source == request.source && !is_sent(&family.name));
+    gone.map(|family| family.name.as_str()).collect()
+}
+
+/// The log would refuse a larger entry too, but a dry run never reaches it.
+fn check_size(tx: &Transaction<'_>) -> Result<()> {
+    /// For the entry's timestamp and idempotency key.
+    const ENVELOPE_BYTES: usize = 1 << 10;
+    match entry(tx.writes.clone(), tx.events.clone()).encoded_len() + ENVELOPE_BYTES {
+        0..=ENTRY_BYTES_MAX => Ok(()),
+        bytes => Err(Error::TooLarge { bytes }),
+    }
+}
+
+/// The decision, given the results of the slow checks and the usage of the families that would be pruned.
+pub(super) fn stage(
+    tx: &mut Transaction<'_>,
+    request: &ApplyRequest,
+    manifests: &[Manifest],
+    slow_findings: &Findings,
+    usage: &BTreeMap<String, Usage>,
+) -> Result<Vec<Outcome>> {
+    let (changes, refusals) = match changes(tx.documents, request, manifests, usage) {
+        Ok(changes) => (changes, vec![]),
+        Err(refusals) => (Changes::new(), refusals),
+    };
+    // Mistakes in the manifests are reported first, since they need fixing whoever owns the objects.
+    let mut findings = validate(tx.documents, request, manifests, &changes, slow_findings)?;
+    if !refusals.is_empty() {
+        return Err(Refused::Ownership(refusals).into());
+    }
+    let mut outcomes = Vec::new();
+    for manifest in manifests {
+        let object = object_of(manifest);
+        let change = changes[&object];
+        let mut outcome = objects::outcome(&object, change_name(change));
+        match manifest {
+            Manifest::Family(spec) => {
+                outcome.findings = findings.remove(&spec.name).unwrap_or_default();
+                stage_family(tx, request, spec, change, &mut outcome);
+            }
+            Manifest::Budget(_) | Manifest::Plan { .. } if change == Change::Keep => {}
+            Manifest::Budget(budget) => stage_budget(tx, request, budget, manifest),
+            Manifest::Plan { spec, .. } => stage_plan(tx, request, spec, manifest, &mut outcome),
+        }
+        outcomes.push(outcome);
+    }
+    for object in pruned(&changes) {
+        outcomes.push(deletion::prune(tx, request, object)?);
+    }
+    sources::record_sync(tx, request, &outcomes);
+    Ok(outcomes)
+}
+
+/// What happens to each object, or one line for each reason why the caller may not do it.
+fn changes(
+    documents: &Documents,
+    request: &ApplyRequest,
+    manifests: &[Manifest],
+    usage: &BTreeMap<String, Usage>,
+) -> Result<Changes, Vec<String>> {
+    let stored = objects::all(documents, usage);
+    if !request.source.is_empty() {
+        let with_content = |manifest| (object_of(manifest), objects::content(manifest));
+        let sent = manifests.iter().map(with_content).collect();
+        let changes = source::sync(&request.source, &stored, &sent, !request.keep_gone);
+        return changes.map_err(|refusals| refusals.iter().map(ToString::to_string).collect());
+    }
+    let (mut changes, mut refusals, mut patches) = (Changes::new(), Vec::new(), Vec::new());
+    for manifest in manifests {
+        let object = object_of(manifest);
+        let change = match stored.get(&object) {
+            None => Change::Create,
+            Some(found) if found.content == objects::content(manifest) => Change::Keep,
+            Some(found) => {
+                if let Err(refusal) = source::check_edit(&object, found.source.as_deref()) {
+                    let before = objects::manifest_of(documents, &object);
+                    patches.extend(before.map(|before| manifest::patch(&before, manifest)));
+                    refusals.push(refusal.to_string());
+                }
+                Change::Update
+            }
+        };
+        changes.insert(object, change);
+    }
+    match refusals.is_empty() {
+        true => Ok(changes),
+        false => Err([refusals, patches].concat()),
+    }
+}
+
+fn pruned(changes: &Changes) -> Vec<&Object> {
+    let pruned = changes.iter().filter(|(_, it)| **it == Change::Prune);
+    pruned.map(|(object, _)| object).collect()
+}
+
+/// Each family's findings, or all errors at once. With `request.draft`, a family's errors are only findings.
+fn validate(
+    documents: &Documents,
+    request: &ApplyRequest,
+    manifests: &[Manifest],
+    changes: &Changes,
+    slow_findings: &Findings,
+) -> Result<Findings> {
+    let precedences = Precedences::new(documents, manifests, &pruned(changes));
+    let (mut all, mut errors) = (Findings::new(), duplicates(manifests));
+    for manifest in manifests {
+        let is_changed = !matches!(changes.get(&object_of(manifest)), None | Some(Change::Keep));
+        match manifest {
+            Manifest::Plan { name, spec } if is_changed => {
+                errors.extend(validation::plan_errors(name, spec, true))
+            }
+            Manifest::Budget(_) | Manifest::Plan { .. } => {}
+            Manifest::Family(family) => {
+                let mut findings = checks::by_itself(&precedences, family);
+                if validation::is_needed(documents, family) {
+                    // It was skipped if it still equalled the latest revision when the slow checks began.
+                    let slow = slow_findings.get(&family.name);
+                    let slow = slow.ok_or_else(|| Conflict::Family(family.name.clone()))?;
+                    findings.extend(validation::line_ending_warnings(documents, family));
+                    findings.extend(validation::paste_warnings(family));
+                    findings.extend(slow.iter().cloned());
+                }
+                if !request.draft {
+                    errors.extend(checks::errors(&family.name, &findings));
+                }
+                all.insert(family.name.clone(), findings);
+            }
+        }
+    }
+    match errors.is_empty() {
+        true => Ok(all),
+        false => Err(Invalid::Manifests(errors).into()),
+    }
+}
+
+fn duplicates(manifests: &[Manifest]) -> Vec<String> {
+    let mut counts = BTreeMap::new();
+    for manifest in manifests {
+        *counts.entry(object_of(manifest)).or_insert(0) += 1;
+    }
+    let error = |(Object { kind, name }, count)| {
+        format!("{kind} `{name}` appears {count} times in this request: remove all but one")
+    };
+    counts.retain(|_, count| *count > 1);
+    counts.into_iter().map(error).collect()
+}
+
+fn change_name(change: Change) -> &'static str {
+    match change {
+        Change::Create => "created",
+        Change::Update => "changed",
+        Change::Keep => "unchanged",
+        Change::Prune => "pruned",
+    }
+}
+
+fn stage_budget(
+    tx: &mut Transaction<'_>,
+    request: &ApplyRequest,
+    budget: &Budget,
+    manifest: &Manifest,
+) {
+    let before = tx.documents.budget().map(Manifest::Budget);
+    let ([size, urgent], label) = ([budget.size, budget.urgent].map(size_text), &budget.label);
+    let changes = audited_changes(before.as_ref(), manifest, &[]);
+    let detail = format!("{size} of each {label}, {urgent} for urgent rollouts{changes}");
+    let stored = store::Budget {
+        source: request.source.clone(),
+        ..budget_to_store(budget)
+    };
+    tx.save(&stored, "budget.apply", detail);
+}
+
+fn stage_plan(
+    tx: &mut Transaction<'_>,
+    request: &ApplyRequest,
+    spec: &PlanSpec,
+    manifest: &Manifest,
+    outcome: &mut Outcome,
+) {
+    let before = objects::manifest_of(tx.documents, &object_of(manifest));
+    if let Some(Manifest::Plan { spec: old, .. }) = &before {
+        let weakened = weakened_plan(old, spec).into_iter();
+        outcome.findings = weakened.map(|what| checks::warning("", what)).collect();
+    }
+    let changes = audited_changes(before.as_ref(), manifest, &outcome.findings);
+    let stored = store::Plan {
+        source: request.source.clone(),
+        ..plan_to_store(&outcome.name, spec)
+    };
+    tx.save(&stored, "plan.apply", outcome.change.clone() + &changes);
+}
+
+/// `outcome` arrives with the family's findings.
+fn stage_family(
+    tx: &mut Transaction<'_>,
+    request: &ApplyRequest,
+    spec: &FamilySpec,
+    change: Change,
+    outcome: &mut Outcome,
+) {
+    let documents = tx.documents;
+    let same = objects::same_revision(documents, spec);
+    let previous = last_revision_number(documents, &spec.name);
+    let has_errors = outcome.findings.iter().any(checks::is_error);
+    let fixed_draft = same.filter(|revision| is_draft(revision) && !has_errors);
+    outcome.revision = previous + u64::from(same.is_none());
+    outcome.draft = has_errors && same.is_none_or(is_draft);
+    match change {
+        Change::Update if same.is_none() => outcome.change = "new revision".to_owned(),
+        Change::Keep if fixed_draft.is_some() => outcome.change = "validated".to_owned(),
+        _ => {}
+    }
+    let mut weakened = Vec::new();
+    if change != Change::Keep {
+        let before = objects::manifest_of(documents, &Kind::Family.named(&spec.name));
+        if let Some(Manifest::Family(before)) = &before {
+            weakened = checks::weakened(previous, before, spec);
+        }
+        let after = Manifest::Family(Box::new(spec.clone()));
+        let changes = audited_changes(before.as_ref(), &after, &weakened);
+        let (change, number, hash) = (&outcome.change, outcome.revision, spec.revision_hash());
+        let draft = if outcome.draft { ", a draft" } else { "" };
+        let detail = format!("{change}: revision {number} ({hash}){draft}{changes}");
+        let family = updated_family(documents, request, spec, number);
+        tx.save(&family, "family.apply", detail);
+    }
+    if same.is_none() {
+        let revision = new_revision(request, spec, outcome.revision, tx.actor);
+        tx.put(&checks::checked(&revision, &outcome.findings));
+    }
+    if let Some(draft) = fixed_draft {
+        validation::store_findings(tx, draft, &outcome.findings);
+    }
+    outcome.findings.extend(weakened);
+}
+
+/// Numbers continue after a deletion, because old rollouts and agents still refer to them.
+fn last_revision_number(documents: &Documents, name: &str) -> u64 {
+    if let Ok(family) = lookup::family(documents, name) {
+        return family.latest;
+    }
+    let rolled_out = documents.of_family(name).map(|doc| doc.value.to).max();
+    let deleted = documents.gone.get(name).map(|doc| doc.value.latest);
+    rolled_out.max(deleted).unwrap_or(0)
+}
+
+fn updated_family(
+    documents: &Documents,
+    request: &ApplyRequest,
+    spec: &FamilySpec,
+    latest: u64,
+) -> store::Family {
+    let stored = lookup::family(documents, &spec.name).cloned();
+    let mut family = stored.unwrap_or_else(|_| store::Family {
+        name: spec.name.clone(),
+        created_ms: now_ms(),
+        ..store::Family::default()
+    });
+    // Once a family claims agents, a new precedence takes effect only when its revision is rolled out.
+    if family.stable == 0 && objects::open_rollout(documents, &spec.name).is_none() {
+        family.precedence = spec.precedence;
+    }
+    family.owner.clone_from(&spec.owner);
+    family.source.clone_from(&request.source);
+    family.latest = latest;
+    family
+}
+
+fn new_revision(
+    request: &ApplyRequest,
+    spec: &FamilySpec,
+    number: u64,
+    author: &str,
+) -> store::Revision {
+    store::Revision {
+        family: spec.name.clone(),
+        number,
+        hash: spec.revision_hash().as_bytes().to_vec(),
+        roles: spec.roles.iter().map(role_to_store).collect(),
+        author: author.to_owned(),
+        created_ms: now_ms(),
+        note: request.note.clone(),
+        policies: spec.policies.iter().map(policy_to_store).collect(),
+        precedence: spec.precedence,
+        owner: spec.owner.clone(),
+        approvals: spec.approvals,
+        commit: request.commit.clone(),
+        settings: Some(settings_to_store(&spec.settings).unwrap_or_default()),
+        ..store::Revision::default()
+    }
+}
+
+/// The weakened safeguards, then every changed setting, each after a semicolon. Empty for a new object.
+fn audited_changes(before: Option<&Manifest>, after: &Manifest, warnings: &[Finding]) -> String {
+    if before.is_none() {
+        return String::new();
+    }
+    let warnings = warnings.iter().map(|it| format!("warning: {}", it.message));
+    let changes = manifest::changes(before, after);
+    let mut parts = warnings.chain(changes.iter().map(change_text));
+    let mut text = String::new();
+    while let Some(part) = parts.next() {
+        if text.len() + part.len() > AUDITED_BYTES_MAX {
+            return format!("{text}; and {} more", parts.count() + 1);
+        }
+        text += &format!("; {part}");
+    }
+    text
+}

@@ -1,0 +1,320 @@
+//! Why an operator action failed. Errors are grouped by what the caller can do about them, and the API gives each group
+//! one status code.
+//!
+//! The enums are formatted by hand, so that each reads as a table of messages.
+
+use std::fmt;
+
+use fleet::digest::Digest;
+use fleet::governance::{actor, approval, freeze, pin, supersede, urgent};
+use fleet::membership::TooFar;
+use fleet::revisions::{NoWayBack, NotForward};
+use fleet::source;
+use partition::client::Unreadable;
+use partition::ledger::{Fatal, ProposeError, ReadError};
+use proto::store;
+use state::layout::Region;
+
+use crate::controller::VerbError;
+use crate::{preview, regions};
+
+pub type Result<T, E = Error> = std::result::Result<T, E>;
+
+#[derive(Debug, thiserror::Error)]
+#[rustfmt::skip]
+pub enum Error {
+    #[error(transparent)]
+    NotFound(#[from] NotFound),
+    #[error(transparent)]
+    Invalid(#[from] Invalid),
+    #[error(transparent)]
+    Refused(#[from] Refused),
+    #[error(transparent)]
+    Denied(#[from] Denied),
+    #[error(transparent)]
+    Conflict(#[from] Conflict),
+    #[error("the changes are too large for one apply ({} KiB, limit {} KiB): nothing was stored; apply them in parts, with \
+             --keep-gone for a source. Unchanged objects do not count", bytes.div_ceil(1024), ENTRY_BYTES_MAX / 1024)]
+    TooLarge { bytes: usize },
+    #[error("there are {0} pins: end one with `muster pin remove`, or cover more agents with one")]
+    TooManyPins(usize),
+    #[error("there are {0} freezes: end one with `muster freeze end`, or cover more families with one")]
+    TooManyFreezes(usize),
+    /// With the `muster rollout` subcommand that can proceed without them.
+    #[error("{}", regions::advice(.0, .1))]
+    RegionsUnavailable(Vec<Region>, String),
+    #[error("cannot read the agents' ownership and rollout membership: {0}; nothing was changed, try again in a moment")]
+    NotSynced(ReadError),
+    #[error(transparent)]
+    Unreadable(#[from] Unreadable),
+    #[error(transparent)]
+    Preview(#[from] preview::Error),
+    #[error(transparent)]
+    Verb(#[from] VerbError),
+    #[error(transparent)]
+    Read(#[from] Fatal),
+    #[error(transparent)]
+    Store(#[from] ProposeError),
+    #[error(transparent)]
+    Interrupted(#[from] tokio::task::JoinError),
+}
+
+/// The request names something that does not exist.
+#[derive(Debug, thiserror::Error)]
+#[rustfmt::skip]
+pub enum NotFound {
+    #[error("there is no family `{0}`: list them with `muster families list`")]
+    Family(String),
+    #[error("family {family} has no revision {number}: its latest is {latest}; see `muster families get {family}`")]
+    Revision { family: String, number: u64, latest: u64 },
+    #[error("there is no rollout `{0}`: list them with `muster rollout list`")]
+    Rollout(String),
+    #[error("there is no plan `{0}`: list them with `muster plans list`")]
+    Plan(String),
+    #[error("plan `{0}` is built in and cannot be deleted")]
+    BuiltInPlan(String),
+    #[error("there is no plan `{0}` for source {1}: apply it first, or use `default`")]
+    PlanForSource(String, String),
+    #[error("there is no budget: concurrent agent updates have no fleet-wide limit")]
+    Budget,
+    #[error("there is no {}: list the existing objects with `muster families list` and `muster plans list`", .0.join(", no "))]
+    Objects(Vec<String>),
+    #[error("there is no source `{0}`: list them with `muster sources list`")]
+    Source(String),
+    #[error("there is no freeze `{0}`: list them with `muster freeze list`")]
+    Freeze(String),
+    #[error("there is no pin `{0}`: list them with `muster pin list`")]
+    Pin(String),
+    #[error("there is no region `{0}`: list them with `muster cluster status`")]
+    Region(String),
+}
+
+/// The request is wrong, whatever the state of the fleet.
+#[derive(Debug, thiserror::Error)]
+#[rustfmt::skip]
+pub enum Invalid {
+    #[error("{}", .0.join("\n"))]
+    Manifests(Vec<String>),
+    #[error("the {field} has {bytes} bytes, but the limit is {TEXT_BYTES_MAX}: shorten it and link to the details")]
+    TooLong { field: &'static str, bytes: usize },
+    #[error("{0} needs a reason: pass --reason")]
+    NoReason(&'static str),
+    #[error("a review needs a note: describe the findings with --note")]
+    NoNote,
+    #[error("drafts cannot be activated: omit either --activate or --draft")]
+    ActivatedDraft,
+    #[error("--keep-gone applies only to a source: add --source or omit --keep-gone")]
+    KeepGoneWithoutSource,
+    #[error("commit {0} was given without a source: add --source")]
+    CommitWithoutSource(String),
+    #[error("no manifests were given for source {0}, which would remove everything it owns: to retire a source, release \
+             its objects with `muster adopt`")]
+    EmptySource(String),
+    #[error("the commit of source {name} is invalid: use at most {limit} characters on one line")]
+    Commit { name: String, limit: usize },
+    #[error("expected_revisions names family `{0}`, which is in none of the manifests: use the manifest's name")]
+    ExpectedFamily(String),
+    #[error("no objects specified: list the families and plans to transfer")]
+    NothingToAdopt,
+    #[error("supersede is `{0}`: use `restart` or `continue`")]
+    Supersede(String),
+    #[error("preview {0} is for family {1}, not {2}")]
+    PreviewFamily(String, String, String),
+    #[error(transparent)]
+    Name(#[from] fleet::family::Error),
+    #[error(transparent)]
+    Freeze(#[from] freeze::Error),
+    #[error(transparent)]
+    Pin(#[from] pin::Error),
+}
+
+/// The request is well formed, but the current state does not allow it.
+#[derive(Debug, thiserror::Error)]
+#[rustfmt::skip]
+pub enum Refused {
+    // Revisions and plans.
+    #[error("{0} was rejected {1}: apply a new revision")]
+    Rejected(RevisionName, String),
+    /// From [`crate::checks::draft_refusal`].
+    #[error("{0}")]
+    Draft(String),
+    #[error("{0} was written for a newer server: apply it again")]
+    NewerFormat(RevisionName),
+    #[error("{}", .0.join("\n"))]
+    UnusablePlan(Vec<String>),
+
+    // Starting a rollout.
+    #[error("preview `{id}` has expired or does not exist: create one with `{command}`")]
+    PreviewExpired { id: String, command: String },
+    #[error("preview {id} is stale: {}; create a new one with `{command}`", changes.join("; "))]
+    StalePreview { id: String, changes: Vec<String>, command: String },
+    #[error("preview {id} used plan `{plan}`: pass `--plan {plan}`, or create a new preview with `{command}`")]
+    PreviewPlan { id: String, plan: String, command: String },
+    #[error("{error}")]
+    Reach { error: TooFar, members: u64, taken_over: u64 },
+    #[error("family {0} cannot be rolled out while agents lack components: {1}")]
+    MissingComponents(String, String),
+    #[error("{0} violates policy for agents that it now matches: {1}; apply a revision that complies, or exclude those \
+             agents in its selectors")]
+    Policy(RevisionName, String),
+    #[error("two roles match the same agent: {agents}; make the selectors of family {family} mutually exclusive")]
+    RolesOverlap { family: String, agents: String },
+    #[error("revision {} of family {} has no agents to roll out to: {why}; start it after a matching agent registers \
+             (`muster preview {}`)", revision.number, revision.family, revision.family)]
+    NoAgents { revision: RevisionName, why: String },
+    #[error("{0} has precedence {1}, which family {2} now uses: apply it with a different precedence")]
+    PrecedenceTaken(RevisionName, i64, String),
+    #[error("--without-region names only regions that are available. Unavailable: {}", .0.join(", "))]
+    RegionsAvailable(Vec<String>),
+    #[error(transparent)]
+    Rollback(#[from] NoWayBack),
+    #[error(transparent)]
+    OlderRevision(#[from] NotForward),
+    #[error(transparent)]
+    OpenRollout(#[from] supersede::Refused),
+    #[error(transparent)]
+    BreakGlass(urgent::Refused),
+
+    // Starting a rollout from an apply.
+    #[error("rollout {id} was {state} by an operator: check the cause, then replace it with `muster rollout start {family} \
+             --supersede restart`")]
+    StoppedByOperator { id: String, family: String, state: &'static str },
+    #[error("rollout {id} is returning family {family} to an earlier revision: check the cause, then replace it with \
+             `muster rollout start {family} --supersede restart`")]
+    ReturningToEarlier { id: String, family: String },
+    #[error("{revision} was already tried, and its rollout {id} was {state}: commit a change, or start it again with \
+             `muster rollout start {}`", revision.family)]
+    AlreadyTried { revision: RevisionName, id: String, state: &'static str },
+
+    // Approvals and reviews.
+    #[error(transparent)]
+    Approval(#[from] approval::Refused),
+    #[error("{0} has hash {1}, not {2}: review it again before approving")]
+    HashMismatch(RevisionName, Digest, String),
+    #[error("plan `{plan}` was changed after rollout {id} started, and the rollout still uses the old version: restart it \
+             with `muster rollout start {family} --plan {plan} --supersede restart`, or revert the plan, then review and \
+             approve it")]
+    PlanChanged { plan: String, id: String, family: String },
+    #[error("{actor} cannot {action}: {why}, so they count as one operator. Ask an operator whose token another admin \
+             issued, or who signs in")]
+    SameOperator { actor: String, action: String, why: String },
+    #[error("{} is or was active: return to an earlier revision with `muster rollout back {} REVISION`", .0, .0.family)]
+    RejectActive(RevisionName),
+    #[error("{0} is being rolled out by {1}: roll it back first with `muster rollout rollback {1}`")]
+    RejectRolling(RevisionName, String),
+    #[error("rollout {0} has no pending review: list those that do with `muster rollout list --unreviewed`")]
+    NoPendingReview(String),
+
+    // Sources and deletion.
+    #[error(transparent)]
+    Source(#[from] source::Refused),
+    /// One line for each object, then the patches to commit instead. Clients cut the patches off the end.
+    #[error("{}", .0.join("\n"))]
+    Ownership(Vec<String>),
+    #[error("family {0} is owned by source {1}: take it back with `muster adopt {0} --to-api` first, or remove it from the \
+             source")]
+    OwnedBySource(String, String),
+    #[error("source {0} activates with plan {1}: change its plan with `muster sources set {0} --plan PLAN` first")]
+    PlanInUse(String, String),
+    #[error("family {0} cannot be {1} while {2}: roll it back or let it end first")]
+    RolloutOpen(String, &'static str, String),
+    #[error("family {0} cannot be {1} while {2}: let it end first. If it was rolled back, wait for \
+             unreachable agents and retry those that refused their previous config (`muster agents retry UID`), keep them \
+             in their current family (`muster agents owner UID --keep`), or forget them (`muster agents forget UID`)")]
+    AgentsTakenOver(String, &'static str, String),
+    #[error("family {0} is not active: it has no stable revision and claims no agents; `muster rollout start {0}` activates one")]
+    NotActive(String),
+    /// From [`state::control::deletion::check`].
+    #[error("{0}")]
+    DeletionNotApproved(String),
+    #[error("family {0} can be deleted without approval: run `muster families delete {0}`")]
+    DeletionNeedsNoApproval(String),
+
+    // Pins.
+    #[error("pin {pin}: family {family} has no stable revision to pin agents to: complete a rollout first")]
+    PinWithoutStable { pin: String, family: String },
+    #[error("pin {}: revision {} of family {} was never active: pin agents to one that was, or roll it out", .0, .1.number, .1.family)]
+    PinNeverActive(String, RevisionName),
+    #[error("pin {pin}: family {family} is deactivated, so nothing is sent to its agents: roll a revision out first")]
+    PinDeactivated { pin: String, family: String },
+}
+
+/// This operator may not do it, but another may.
+#[derive(Debug, thiserror::Error)]
+#[rustfmt::skip]
+pub enum Denied {
+    #[error(transparent)]
+    Role(#[from] actor::Refused),
+    #[error("{0}")]
+    OutsideTeam(String),
+    #[error("{0} may not proceed without a region: ask an admin")]
+    SkipRegion(String),
+    #[error("source {name} is applied by {}, not by {actor}: commit the change there; an admin can change this with \
+             `muster sources set {name} --by NAME`", appliers.join(", "))]
+    NotApplier { name: String, actor: String, appliers: Vec<String> },
+}
+
+/// Something changed after the caller, or this action, read it.
+#[derive(Debug, thiserror::Error)]
+#[rustfmt::skip]
+pub enum Conflict {
+    /// 0 stands for a family that does not exist.
+    #[error("family {family} {}", revision_conflict(*expected, *latest))]
+    Revision { family: String, expected: u64, latest: u64 },
+    #[error("family {0} was modified concurrently: review it and apply again")]
+    Family(String),
+    #[error("the revision no longer exists: check the family and retry")]
+    RevisionDeleted,
+}
+
+fn revision_conflict(expected: u64, latest: u64) -> String {
+    match (expected, latest) {
+        (0, _) => format!("already exists: choose another name, or edit its revision {latest}"),
+        (_, 0) => format!("was deleted after revision {expected}: create it as a new family"),
+        _ => format!("is at revision {latest}, not {expected}: load it again and repeat the edit"),
+    }
+}
+
+/// Displays as `web revision 2`.
+#[derive(Debug)]
+pub struct RevisionName {
+    pub family: String,
+    pub number: u64,
+}
+
+impl From<&store::Revision> for RevisionName {
+    fn from(revision: &store::Revision) -> Self {
+        let (family, number) = (revision.family.clone(), revision.number);
+        RevisionName { family, number }
+    }
+}
+
+impl fmt::Display for RevisionName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} revision {}", self.family, self.number)
+    }
+}
+
+/// The most that the log accepts in one entry.
+pub const ENTRY_BYTES_MAX: usize = 4 << 20;
+
+/// Free text is copied into the audit log, in some actions once for each agent.
+const TEXT_BYTES_MAX: usize = 1_000;
+
+impl Invalid {
+    pub fn check_length(field: &'static str, text: &str) -> Result<(), Invalid> {
+        match text.len() {
+            0..=TEXT_BYTES_MAX => Ok(()),
+            bytes => Err(Invalid::TooLong { field, bytes }),
+        }
+    }
+
+    /// For a reason that `action` cannot do without.
+    pub(super) fn check_reason(action: &'static str, reason: &str) -> Result<(), Invalid> {
+        Invalid::check_length("reason", reason)?;
+        match reason.trim().is_empty() {
+            true => Err(Invalid::NoReason(action)),
+            false => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,79 @@
+//! Sets and ends freezes: windows in which no wave starts.
+
+use std::num::NonZero;
+
+use fleet::family::check_name;
+use partition::control;
+use partition::ledger::{delete_any, now_ms, once, table};
+use proto::api::{EndFreezeRequest, SetFreezeRequest};
+use proto::store::Freeze;
+
+use super::error::{Error, Invalid, NotFound, Result};
+use super::lookup;
+use super::transaction::{Transaction, commit, timestamp, with_reason};
+use crate::Context;
+
+/// Every wave is checked against each freeze that has not ended.
+const LIVE_MAX: usize = 1_000;
+
+/// How long a freeze is still listed after its end.
+const RETENTION_MS: u64 = 90 * 24 * 3_600_000;
+
+/// Replaces a freeze of the same name.
+pub async fn set(cx: &Context, request: &SetFreezeRequest, actor: &str) -> Result<Freeze> {
+    Invalid::check_length("reason", &request.reason)?;
+    check_name("freeze", &request.name).map_err(Invalid::from)?;
+    let now = now_ms();
+    let freeze = Freeze {
+        name: request.name.clone(),
+        reason: request.reason.clone(),
+        from_ms: NonZero::new(request.from_ms).map_or(now, NonZero::get),
+        until_ms: request.until_ms,
+        families: request.families.clone(),
+        created_by: actor.to_owned(),
+        created_ms: now,
+    };
+    control::freeze(&freeze).check(now).map_err(Invalid::from)?;
+    let key = once("freeze.set", &request.name, &request.idempotency_key);
+    commit(cx, actor, &key, |tx| stage(tx, &freeze)).await?;
+    Ok(freeze)
+}
+
+pub(super) fn stage(tx: &mut Transaction<'_>, freeze: &Freeze) -> Result<()> {
+    let (documents, now) = (tx.documents, freeze.created_ms);
+    for family in &freeze.families {
+        lookup::family(documents, family)?;
+    }
+    let all = || documents.freezes.values().map(|doc| &doc.value);
+    let live = all().filter(|it| it.until_ms > now).count();
+    if live >= LIVE_MAX {
+        return Err(Error::TooManyFreezes(live));
+    }
+    let expired = all().filter(|it| it.until_ms < now.saturating_sub(RETENTION_MS));
+    tx.writes
+        .extend(expired.map(|it| delete_any(table::FREEZE, it.name.as_str())));
+    let families = match freeze.families.as_slice() {
+        [] => "all families".to_owned(),
+        families => families.join(", "),
+    };
+    let [from, until] = [freeze.from_ms, freeze.until_ms].map(timestamp);
+    let detail = format!("{families}, from {from} until {until}");
+    tx.save(freeze, "freeze.set", with_reason(detail, &freeze.reason));
+    Ok(())
+}
+
+pub async fn end(cx: &Context, request: &EndFreezeRequest, actor: &str) -> Result<Freeze> {
+    let key = once("freeze.end", &request.name, &request.idempotency_key);
+    let now = now_ms();
+    commit(cx, actor, &key, |tx| {
+        let doc = tx.documents.freezes.get(&request.name);
+        let doc = doc.ok_or_else(|| NotFound::Freeze(request.name.clone()))?;
+        let mut freeze = Freeze::clone(&doc.value);
+        if freeze.until_ms > now {
+            (freeze.from_ms, freeze.until_ms) = (freeze.from_ms.min(now), now);
+            tx.save(&freeze, "freeze.end", "");
+        }
+        Ok(freeze)
+    })
+    .await
+}

@@ -1,0 +1,66 @@
+//! Finds documents by the names in a request.
+
+use partition::control::{Documents, rollout_state};
+use proto::store::{Family, Revision, RevisionState, Rollout};
+
+use super::error::NotFound;
+
+pub fn family<'d>(documents: &'d Documents, name: &str) -> Result<&'d Family, NotFound> {
+    let found = documents.families.get(name).map(|doc| &*doc.value);
+    found.ok_or_else(|| NotFound::Family(name.to_owned()))
+}
+
+/// Number 0 means the latest.
+pub fn revision<'d>(
+    documents: &'d Documents,
+    name: &str,
+    number: u64,
+) -> Result<&'d Revision, NotFound> {
+    let family = family(documents, name)?;
+    let found = documents.revision(name, number).map(|doc| &*doc.value);
+    found.ok_or_else(|| no_revision(family, number))
+}
+
+pub(super) fn no_revision(family: &Family, number: u64) -> NotFound {
+    NotFound::Revision {
+        family: family.name.clone(),
+        number,
+        latest: family.latest,
+    }
+}
+
+/// Oldest first.
+pub fn revisions<'d>(
+    documents: &'d Documents,
+    family: &str,
+) -> impl DoubleEndedIterator<Item = &'d Revision> {
+    let all = (family.to_owned(), 0)..=(family.to_owned(), u64::MAX);
+    documents.revisions.range(all).map(|(_, doc)| &*doc.value)
+}
+
+/// `id` may also name a family: see [`Documents::find_rollout`].
+pub fn rollout<'d>(documents: &'d Documents, id: &str) -> Result<&'d Rollout, NotFound> {
+    let found = documents.find_rollout(id).map(|doc| &*doc.value);
+    found.ok_or_else(|| NotFound::Rollout(id.to_owned()))
+}
+
+/// Newest first. There can be two: one that has begun, and its replacement, which has no member list yet.
+pub fn open_rollouts<'d>(
+    documents: &'d Documents,
+    family: &str,
+) -> impl Iterator<Item = &'d Rollout> {
+    let all = documents.of_family(family).map(|doc| &*doc.value);
+    all.filter(|rollout| is_open(rollout))
+}
+
+pub fn is_open(rollout: &Rollout) -> bool {
+    !rollout_state(rollout.state()).is_final()
+}
+
+/// Whether a rollout of the revision has ever completed.
+pub(super) fn was_active(revision: &Revision) -> bool {
+    matches!(
+        revision.state(),
+        RevisionState::Active | RevisionState::Superseded
+    )
+}

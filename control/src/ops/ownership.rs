@@ -1,0 +1,234 @@
+//! Ownership overrides: an operator keeps an agent in its family, or lets it move to the family that claims it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use fleet::digest::Digest;
+use fleet::program::word::{self, Unsaid, Word};
+use fleet::program::{Condition, Program, Reason};
+use partition::client::agents::GetRecord;
+use partition::client::{Located, Query, register};
+use partition::control::Documents;
+use partition::{Partition, desired_of, place_of, places_of};
+use prost::Message;
+use proto::store;
+use proto::uid::Uid;
+use serde::{Deserialize, Serialize};
+use state::inventory::{Columns, Interner, Row, Said};
+
+use super::error::{Error, Result};
+use crate::Context;
+
+/// An override with its description, or why the agent gets none. Partitions send the error as text.
+type Resolution = Result<(Said, String), String>;
+
+/// Catches up with the newest desired state and member lists, because an override takes priority only over the rollouts
+/// that its snapshot includes. Returns the names of the partitions that cannot be read.
+pub async fn sync(cx: &Context) -> Result<Vec<String>> {
+    cx.control_ledger.sync().await.map_err(Error::NotSynced)?;
+    Ok(cx.catch_up().await)
+}
+
+/// Decides the overrides of one request.
+pub struct Overrides<'a> {
+    cx: &'a Context,
+    keep: bool,
+    unreadable: Vec<String>,
+    /// Each with the fingerprint of the record that it was decided on.
+    prefetched: BTreeMap<Located, (Digest, Resolution)>,
+}
+
+impl<'a> Overrides<'a> {
+    /// Decides for all agents on other nodes in one round trip. `unreadable` is the result of [`sync`].
+    pub fn new(cx: &'a Context, agents: &[Located], keep: bool, unreadable: Vec<String>) -> Self {
+        let remote = agents.iter().filter(|(at, _)| !cx.client(*at).is_local());
+        let queries: Vec<_> = remote
+            .map(|&(at, uid)| (at, ResolveStored { uid, keep }))
+            .collect();
+        let replies = queries.iter().zip(cx.scatter(&queries));
+        let prefetched = replies
+            .filter_map(|((at, query), reply)| Some(((*at, query.uid), reply??)))
+            .collect();
+        Overrides {
+            cx,
+            keep,
+            unreadable,
+            prefetched,
+        }
+    }
+
+    /// Writes the override into the agent's record and describes it; `None` if the record already has it. An error says
+    /// why this agent is left as it is.
+    pub fn write(
+        &self,
+        (at, uid): Located,
+        agent: &mut store::Agent,
+    ) -> Result<Option<String>, String> {
+        let client = self.cx.client(at);
+        if self.unreadable.contains(&client.name()) {
+            return Err(format!(
+                "cannot read its state in {}: try again in a moment",
+                client.name()
+            ));
+        }
+        let (decided, description) = match self.prefetched.get(&(at, uid)) {
+            Some((record, resolution)) if *record == fingerprint(agent) => resolution.clone()?,
+            _ => {
+                let query = Resolve {
+                    uid,
+                    agent: agent.clone(),
+                    keep: self.keep,
+                };
+                client.query(&query).map_err(|error| error.to_string())??
+            }
+        };
+        if let (Some(from), Some(to)) = (&agent.delivery, &decided.granted) {
+            check_handover(&self.cx.control.read(), &from.family, &to.family)?;
+        }
+        Ok(decided.write(agent).then_some(description))
+    }
+}
+
+/// One operator may move agents to another family only if its stable revision has as many approvals as their own family
+/// requires. Otherwise a move would bypass those approvals.
+pub fn check_handover(documents: &Documents, from: &str, to: &str) -> Result<(), String> {
+    let needed = documents.asked_for(from);
+    let stable = documents.families.get(to).map_or(0, |doc| doc.value.stable);
+    let revision = documents.revisions.get(&(to.to_owned(), stable));
+    let found = revision.map(|doc| &doc.value).map_or(0, |revision| {
+        let given = revision.given.iter();
+        let valid = given.filter(|it| it.revision == revision.hash && it.by != revision.author);
+        valid.map(|it| &it.by).collect::<BTreeSet<_>>().len()
+    });
+    if from == to || found >= needed as usize {
+        return Ok(());
+    }
+    Err(format!(
+        "its family {from} requires {needed} approvals, and {to} revision {stable} has {found}: roll out a revision of {to} \
+         with `approvals: {needed}` first"
+    ))
+}
+
+/// Drops an override towards a family that stopped claiming the agent before it moved, so that a later claim by that
+/// family needs a new decision.
+pub fn drop_obsolete(program: &Program, agent: &mut store::Agent) {
+    let (Some(granted), Ok(uid)) = (&agent.granted, Uid::from_wire(&agent.uid)) else {
+        return;
+    };
+    let (row, family) = (row(uid, agent), granted.family.as_str());
+    let has_moved = matches!(&agent.delivery, Some(last) if last.family == family);
+    if !has_moved && program.claims(&row).iter().all(|it| it.family != family) {
+        Said::default().write(agent);
+    }
+}
+
+/// The override for this record. `keep`: the agent stays with its owner.
+pub fn resolve(
+    uid: Uid,
+    agent: &store::Agent,
+    keep: bool,
+    program: &Program,
+    columns: &Columns,
+) -> Result<(Said, String), Unsaid> {
+    let before = row(uid, agent);
+    let places = places_of(columns, program, uid);
+    let claims = program.claims(&before);
+    let decision = word::say(keep, before.whose(), &claims, &places, program)?;
+    let decided = Said::of(&decision, &claims, &places, program);
+    let Word::Goes { to: (family, role) } = decision else {
+        return Ok((decided, decision.to_string()));
+    };
+    let mut record = agent.clone();
+    decided.clone().write(&mut record);
+    let mut after = row(uid, &record);
+    after.build = columns.rows.get(&uid).and_then(|row| row.build.clone());
+    // A stopped agent is judged as if it ran, since it moves when it is started.
+    let is_stopped = std::mem::take(&mut after.stopped);
+    if let Some(why) = obstacle(&after, program, columns) {
+        return Err(Unsaid::Blocked {
+            to: format!("{family}/{role}"),
+            why,
+        });
+    }
+    match is_stopped {
+        true => Ok((decided, format!("{decision} once it is started"))),
+        false => Ok((decided, decision.to_string())),
+    }
+}
+
+/// What would keep the agent from following its override, with the fix.
+fn obstacle(row: &Row, program: &Program, columns: &Columns) -> Option<String> {
+    let place = place_of(columns, program, row.uid, row.whose());
+    let desired = desired_of(row, place, program);
+    if desired.reason == Reason::Pinned {
+        let (family, _) = row.owner()?;
+        return Some(format!(
+            "a pin of family {family} holds it; have that pin removed first"
+        ));
+    }
+    if desired
+        .delivery
+        .is_some_and(|hash| row.refused.contains(&hash))
+    {
+        return Some(
+            "it failed with that config before; run `muster agents retry` first".to_owned(),
+        );
+    }
+    desired
+        .conditions
+        .iter()
+        .find_map(|condition| match condition {
+            Condition::LacksComponents { components, .. } => Some(format!(
+                "its collector lacks {components}; upgrade it first"
+            )),
+            _ => None,
+        })
+}
+
+fn row(uid: Uid, agent: &store::Agent) -> Row {
+    Row::new(uid, 0, agent, &mut Interner::default())
+}
+
+fn fingerprint(agent: &store::Agent) -> Digest {
+    Digest::of("muster.record.v1", &[&agent.encode_to_vec()])
+}
+
+/// Runs [`resolve`] where the agent's member lists are stored.
+#[derive(Serialize, Deserialize)]
+struct Resolve {
+    uid: Uid,
+    agent: store::Agent,
+    keep: bool,
+}
+
+register!(Resolve, "override");
+
+impl Query for Resolve {
+    type Reply = Resolution;
+
+    fn run(&self, partition: &Partition) -> Resolution {
+        let program = partition.program();
+        let columns = partition.index().read();
+        let resolution = resolve(self.uid, &self.agent, self.keep, &program, &columns);
+        resolution.map_err(|error| error.to_string())
+    }
+}
+
+/// As [`Resolve`] for the stored record, with that record's fingerprint.
+#[derive(Serialize, Deserialize)]
+struct ResolveStored {
+    uid: Uid,
+    keep: bool,
+}
+
+register!(ResolveStored, "override_stored");
+
+impl Query for ResolveStored {
+    type Reply = Option<(Digest, Resolution)>;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        let ResolveStored { uid, keep } = *self;
+        let (_, agent) = GetRecord(uid).run(partition).ok()??;
+        let record = fingerprint(&agent);
+        Some((record, Resolve { uid, agent, keep }.run(partition)))
+    }
+}

@@ -1,0 +1,208 @@
+//! Previews a rollout, with everything that would refuse or delay its start.
+
+use fleet::governance::supersede::{self, How};
+use fleet::membership::{Reach, check_reach};
+use fleet::program::RevisionNumber;
+use fleet::revisions::{self, Life};
+use fleet::rollout::{Rollout, schedule};
+use partition::control::{Documents, is_draft, rollout_state};
+use partition::ledger::now_ms;
+use partition::runtime::{block_in_place, unblock};
+use proto::api::{self, PreviewRequest, PreviewResponse};
+use proto::store::{self, RevisionState};
+
+use super::error::{Invalid, Refused, Result};
+use super::{lookup, regions, validation};
+use crate::approvals::{check_approvals, takeover_approvals};
+use crate::controller::prepare::led_to;
+use crate::preview::{self, Preview, plan_of};
+use crate::{Context, checks};
+
+/// Computes a preview and saves it, so that a start can be bound to it.
+pub async fn preview(cx: &Context, mut request: PreviewRequest) -> Result<PreviewResponse> {
+    resolve_rollback(&cx.control.read(), &mut request)?;
+    parse_supersede(&request.supersede)?;
+    let preview = compute(cx, request.clone()).await?;
+    if request.back {
+        check_rollback_has_effect(&cx.control.read(), &preview.shown)?;
+    }
+    let (family, revision) = (&request.family, preview.shown.revision);
+    let warnings = cx.asker.preflight(family, revision, &preview.rollout).await;
+    let requirements = requirements(cx, &request, &preview);
+    let needs_reach = check_reach(&reach(&preview, preview.shown.members), None).is_err();
+    let mut shown = PreviewResponse {
+        schedule: schedule_lines(&preview.rollout),
+        needs: requirements.iter().map(|it| it.message.clone()).collect(),
+        requirements,
+        needs_reach,
+        ..preview.shown
+    };
+    let warnings = warnings.into_iter().map(|it| checks::warning("", it));
+    shown.findings.extend(warnings);
+    let saved = store::Preview {
+        shown: preview::shown_bytes(&shown),
+        ..preview.kept
+    };
+    preview::keep(cx, &saved).await?;
+    Ok(shown)
+}
+
+/// Scans every agent.
+pub(super) async fn compute(cx: &Context, request: PreviewRequest) -> Result<Preview> {
+    let plan = plan_of(&cx.control.read(), &request.plan)?;
+    let errors = block_in_place(|| validation::plan_errors(&request.plan, &plan, false));
+    if !errors.is_empty() {
+        return Err(Refused::UnusablePlan(errors).into());
+    }
+    let cx = cx.clone();
+    Ok(unblock(move || preview::make(&cx, &request)).await??)
+}
+
+/// The order of a rollout's waves, one on each line. The last line describes the rollback.
+pub fn schedule_lines(rollout: &Rollout) -> Vec<String> {
+    let text = schedule(rollout).to_string();
+    text.lines().map(str::to_owned).collect()
+}
+
+pub(super) fn reach(preview: &Preview, members: u64) -> Reach {
+    Reach {
+        family: preview.shown.family.clone(),
+        owned: preview.shown.owned,
+        members,
+        takeovers: preview.takeovers.clone(),
+    }
+}
+
+/// The families that would lose agents to the rollout.
+pub(super) fn previous_owners(preview: &Preview) -> Vec<String> {
+    let takeovers = preview.takeovers.iter();
+    takeovers.map(|(family, _)| family.clone()).collect()
+}
+
+pub(super) fn parse_supersede(text: &str) -> Result<Option<How>, Invalid> {
+    match text {
+        "" => Ok(None),
+        "restart" => Ok(Some(How::Restart)),
+        "continue" => Ok(Some(How::Continue)),
+        other => Err(Invalid::Supersede(other.to_owned())),
+    }
+}
+
+/// For `rollout back`: checks that the family can return to the revision, and defaults to the rollback plan.
+pub(super) fn resolve_rollback(documents: &Documents, request: &mut PreviewRequest) -> Result<()> {
+    if !request.back {
+        return Ok(());
+    }
+    let (name, to) = (&request.family, RevisionNumber(request.revision));
+    let family = lookup::family(documents, name)?;
+    // Elsewhere 0 means the latest revision, but a rollback must name its target.
+    let target = documents.revisions.get(&(name.clone(), request.revision));
+    let target = &target
+        .ok_or_else(|| lookup::no_revision(family, request.revision))?
+        .value;
+    let [stable, last_stable] =
+        [family.stable, documents.last_stable(family)].map(RevisionNumber::stored);
+    revisions::way_back(name, stable, last_stable, to, Some(life(target)))
+        .map_err(Refused::from)?;
+    let current = documents
+        .rollouts
+        .get(&family.rollout)
+        .map(|doc| &*doc.value);
+    let returned_to = current.and_then(|rollout| led_to(rollout, 0));
+    let returning = current.filter(|rollout| rollout.back && lookup::is_open(rollout));
+    revisions::check_further(name, returned_to, returning.map(|it| it.id.as_str()), to)
+        .map_err(Refused::from)?;
+    if request.plan.is_empty() {
+        request.plan = "rollback".to_owned();
+    }
+    Ok(())
+}
+
+pub(super) fn check_rollback_has_effect(
+    documents: &Documents,
+    preview: &PreviewResponse,
+) -> Result<(), Refused> {
+    let (name, to) = (&preview.family, RevisionNumber(preview.revision));
+    let stable = stable(documents, name);
+    Ok(revisions::check_moves(name, stable, to, preview.changed)?)
+}
+
+/// Refuses a revision that is older than the stable one, or than one that is being rolled out.
+pub(super) fn check_forward(
+    documents: &Documents,
+    revision: &store::Revision,
+) -> Result<(), Refused> {
+    let name = &revision.family;
+    let stable = stable(documents, name);
+    let newest = lookup::open_rollouts(documents, name).max_by_key(|rollout| rollout.to);
+    let open = newest.map(|rollout| (rollout.id.as_str(), RevisionNumber(rollout.to)));
+    let to = (RevisionNumber(revision.number), life(revision));
+    Ok(revisions::check_forward(name, stable, open, to)?)
+}
+
+fn stable(documents: &Documents, family: &str) -> Option<RevisionNumber> {
+    RevisionNumber::stored(documents.families.get(family)?.value.stable)
+}
+
+fn life(revision: &store::Revision) -> Life {
+    match revision.state() {
+        RevisionState::Unspecified | RevisionState::Draft => Life::Draft,
+        RevisionState::Validated => Life::Validated,
+        RevisionState::Approved => Life::Approved,
+        RevisionState::Active => Life::Active,
+        RevisionState::Superseded => Life::Superseded,
+        RevisionState::Rejected => Life::Rejected,
+    }
+}
+
+/// What a start would be refused for or would wait for, in the order in which a preview lists it.
+fn requirements(
+    cx: &Context,
+    request: &PreviewRequest,
+    preview: &Preview,
+) -> Vec<api::Requirement> {
+    use api::RequirementKind::*;
+    let (documents, family, back) = (&cx.control.read().clone(), &request.family, request.back);
+    let mut all = Vec::new();
+    if let Ok(revision) = lookup::revision(documents, family, preview.shown.revision) {
+        if !revision.rejected.is_empty() {
+            all.push((Rejected, format!("it was rejected {}", revision.rejected)));
+        }
+        if is_draft(revision) {
+            all.push((Draft, format!(
+                "it is a draft, with the errors below: fix them and apply it again, or, if their cause is gone, \
+                 revalidate it with `muster families validate {family} --revision {}`",
+                revision.number
+            )));
+        }
+        if !back && let Err(why) = check_forward(documents, revision) {
+            all.push((OlderRevision, why.to_string()));
+        }
+        // Approvals cover the plan as written. The preview's copy may have the flow check added.
+        let plan = plan_of(documents, &request.plan).unwrap_or(preview.rollout.plan.clone());
+        let at_least = takeover_approvals(documents, &preview.takeovers);
+        if let Err(why) = check_approvals(documents, revision, &plan, at_least, back) {
+            all.push((Approvals, why.to_string()));
+        }
+    }
+    if let Ok(open) = lookup::rollout(documents, family) {
+        let state = (rollout_state(open.state()), open.prepared);
+        let how = parse_supersede(&request.supersede).unwrap_or_default();
+        if let Err(why) = supersede::check(family, &open.id, state, how) {
+            all.push((OpenRollout, why.to_string()));
+        }
+    }
+    let takes_from = previous_owners(preview);
+    if let Some(freeze) = documents.freeze(family, &takes_from, &preview.rollout, now_ms()) {
+        let why = format!("no wave starts before the end of freeze {freeze}");
+        all.push((Freeze, why));
+    }
+    all.extend(regions::requirement(cx, &preview.shown).map(|why| (Regions, why)));
+    if !back {
+        all.extend(preview.against.iter().map(|why| (Policy, why.clone())));
+        all.extend(preview.blocked.clone().map(|why| (Components, why)));
+    }
+    let all = all.into_iter().map(|(kind, why)| (i32::from(kind), why));
+    all.map(|(kind, message)| api::Requirement { kind, message })
+        .collect()
+}

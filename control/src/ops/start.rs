@@ -1,0 +1,424 @@
+//! Starts a rollout: bound to a preview, within the reach limit, subject to approvals, and replacing an open one only on
+//! request. The controller then builds its member lists.
+
+use fleet::governance::supersede::{self, How};
+use fleet::governance::urgent::{self, Allowed};
+use fleet::membership::check_reach;
+use fleet::rollout::{PlanSpec, State};
+use partition::control::{Doc, Documents, plan_to_store, rollout_state};
+use partition::ledger::{entry, now_ms, once};
+use prost::Message;
+use proto::api::{self, PreviewRequest, StartRolloutRequest};
+use proto::store::{self, RolloutState};
+
+use super::error::{Conflict, Denied, Error, Invalid, Refused, Result, RevisionName};
+use super::preview::{
+    check_forward, check_rollback_has_effect, compute, parse_supersede, previous_owners, reach,
+    resolve_rollback,
+};
+use super::transaction::Transaction;
+use super::{Caller, lookup, regions, validation};
+use crate::Context;
+use crate::approvals::{check_approvals, takeover_approvals};
+use crate::controller::prepare::supersede_with;
+use crate::preview::{self, Preview, plan_of, short_id};
+
+/// A request that has passed the checks against its preview.
+struct Start<'a> {
+    request: &'a StartRolloutRequest,
+    caller: &'a dyn Caller,
+    plan: PlanSpec,
+    supersede: Option<How>,
+    preview: Preview,
+    skipped_regions: Vec<store::SkippedRegion>,
+}
+
+/// Returns the new rollout, which is planned or awaiting approval. A retry returns the one that its first attempt made.
+pub async fn start(
+    cx: &Context,
+    mut request: StartRolloutRequest,
+    caller: &dyn Caller,
+) -> Result<store::Rollout> {
+    fill_from_preview(&cx.control.read(), &mut request)?;
+    caller.check_start(&cx.control.read(), &request.family, request.revision)?;
+    let key = once("rollout.start", &request.family, &request.idempotency_key);
+    if cx.control_ledger.has_done(&key)? {
+        return started_with(&cx.control.read(), &request.family, &key);
+    }
+    Invalid::check_length("reason", &request.break_glass)?;
+    let supersede = parse_supersede(&request.supersede)?;
+    let (wanted, plan) = resolve(&cx.control.read(), &request)?;
+    request.plan.clone_from(&wanted.plan);
+    let preview = compute(cx, wanted).await?;
+    let preview = match request.preview.is_empty() {
+        true => preview::keep(cx, &preview.kept).await.map(|()| preview)?,
+        false => bind(&cx.control.read(), &request, preview)?,
+    };
+    let skipped_regions = regions::skipped_at_start(cx, &request, &preview.shown, caller)?;
+    check_preview(&request, &preview)?;
+    let start = Start {
+        request: &request,
+        caller,
+        plan,
+        supersede,
+        preview,
+        skipped_regions,
+    };
+    // A conflict is not retried: what changed may have invalidated the preview.
+    let (id, entry) = start.entry(&cx.control.read(), key)?;
+    cx.control_ledger.propose(entry).await?;
+    Ok(lookup::rollout(&cx.control.read(), &id)?.clone())
+}
+
+fn started_with(documents: &Documents, family: &str, key: &str) -> Result<store::Rollout> {
+    let found = documents
+        .of_family(family)
+        .find(|doc| doc.value.start_key == key);
+    // Older releases did not store the key.
+    let id = found.map_or(family, |doc| &doc.value.id);
+    Ok(lookup::rollout(documents, id)?.clone())
+}
+
+/// Takes what the request leaves out from the preview that it names.
+fn fill_from_preview(
+    documents: &Documents,
+    request: &mut StartRolloutRequest,
+) -> Result<(), Refused> {
+    let Some(Doc { value: saved, .. }) = documents.previews.get(&request.preview) else {
+        // With a family, this may be the retry of a start that has succeeded.
+        return match request.preview.is_empty() || !request.family.is_empty() {
+            true => Ok(()),
+            false => Err(expired(request)),
+        };
+    };
+    if request.family.is_empty() {
+        request.family.clone_from(&saved.family);
+    }
+    if request.family != saved.family {
+        return Ok(()); // `bind` refuses it
+    }
+    if request.revision == 0 {
+        request.revision = saved.revision;
+    }
+    let previewed = request_of(saved).unwrap_or_default();
+    if request.plan.is_empty() {
+        request.plan = previewed.plan;
+    }
+    if request.supersede.is_empty() {
+        request.supersede = previewed.supersede;
+    }
+    request.back |= previewed.back;
+    Ok(())
+}
+
+/// `None` if the preview was saved without its response.
+fn request_of(saved: &store::Preview) -> Option<PreviewRequest> {
+    let response = api::PreviewResponse::decode(saved.shown.as_slice());
+    response.ok()?.request
+}
+
+fn or_default(plan: &str) -> &str {
+    if plan.is_empty() { "default" } else { plan }
+}
+
+/// What to preview, after the checks that need no scan of the agents.
+fn resolve(
+    documents: &Documents,
+    request: &StartRolloutRequest,
+) -> Result<(PreviewRequest, PlanSpec)> {
+    let mut wanted = PreviewRequest {
+        family: request.family.clone(),
+        revision: request.revision,
+        plan: request.plan.clone(),
+        back: request.back,
+        supersede: request.supersede.clone(),
+    };
+    resolve_rollback(documents, &mut wanted)?;
+    if let Some(revision) = documents.revision(&request.family, request.revision) {
+        validation::check_usable(&revision.value)?;
+    }
+    let plan = plan_of(documents, &wanted.plan)?;
+    Ok((wanted, plan))
+}
+
+/// Binds the start to the preview that the operator saw, unless the `current` one differs from it in a way that matters.
+fn bind(documents: &Documents, request: &StartRolloutRequest, current: Preview) -> Result<Preview> {
+    let seen = preview::kept(documents, &request.preview).ok_or_else(|| expired(request))?;
+    if seen.family != request.family {
+        return Err(Invalid::PreviewFamily(seen.id, seen.family, request.family.clone()).into());
+    }
+    let changes = preview::differences(&seen, &current.kept);
+    if changes.is_empty() {
+        return Ok(Preview {
+            kept: seen,
+            ..current
+        });
+    }
+    let is_latest = lookup::family(documents, &request.family)
+        .is_ok_and(|family| family.latest == request.revision);
+    let revision = match request.back {
+        true => seen.revision,
+        false if is_latest => 0,
+        false => request.revision,
+    };
+    let command = preview_command(request, revision);
+    let previewed = request_of(&seen).map(|it| or_default(&it.plan).to_owned());
+    let other_plan = previewed.filter(|plan| {
+        plan != or_default(&request.plan) && seen.plan_hash != current.kept.plan_hash
+    });
+    let id = seen.id;
+    Err(match other_plan {
+        Some(plan) => Refused::PreviewPlan { id, plan, command }.into(),
+        None => Refused::StalePreview {
+            id,
+            changes,
+            command,
+        }
+        .into(),
+    })
+}
+
+fn expired(request: &StartRolloutRequest) -> Refused {
+    Refused::PreviewExpired {
+        id: request.preview.clone(),
+        command: preview_command(request, request.revision),
+    }
+}
+
+/// Revision 0 is left out, which previews the latest.
+fn preview_command(request: &StartRolloutRequest, revision: u64) -> String {
+    let mut command = match request.family.as_str() {
+        "" => "muster preview FAMILY".to_owned(),
+        family => format!("muster preview {family}"),
+    };
+    if request.back {
+        command += &format!(" --revision {revision} --back");
+    } else if revision != 0 {
+        command += &format!(" --revision {revision}");
+    }
+    for (flag, value) in [("plan", &request.plan), ("supersede", &request.supersede)] {
+        if !value.is_empty() {
+            command += &format!(" --{flag} {value}");
+        }
+    }
+    command
+}
+
+/// Refuses a start for what its preview found among the agents.
+pub(super) fn check_preview(
+    request: &StartRolloutRequest,
+    preview: &Preview,
+) -> Result<(), Refused> {
+    // The count that the operator saw, since a few agents may have joined or left.
+    let members = preview.kept.members.len() as u64;
+    let confirmed = (request.reach != 0).then_some(request.reach);
+    if let Err(error) = check_reach(&reach(preview, members), confirmed) {
+        let taken_over = preview.takeovers.iter().map(|(_, agents)| agents).sum();
+        return Err(Refused::Reach {
+            error,
+            members,
+            taken_over,
+        });
+    }
+    let (shown, family) = (&preview.shown, request.family.clone());
+    let revision = RevisionName {
+        family: family.clone(),
+        number: shown.revision,
+    };
+    // None of these may block a rollback, whose revision can no longer be edited.
+    if !request.back {
+        if let Some(components) = &preview.blocked {
+            return Err(Refused::MissingComponents(family, components.clone()));
+        }
+        if !preview.against.is_empty() {
+            return Err(Refused::Policy(revision, preview.against.join("; ")));
+        }
+        if !shown.conflicts.is_empty() {
+            let agents = shown.conflicts.join("; ");
+            return Err(Refused::RolesOverlap { family, agents });
+        }
+    }
+    if shown.members > 0 {
+        return Ok(());
+    }
+    let left_out: Vec<String> = shown
+        .left_out
+        .iter()
+        .map(|it| format!("{} left out: {}", it.agents, it.why))
+        .collect();
+    let why = match left_out.is_empty() {
+        true => "no agent matches its selectors".to_owned(),
+        false => left_out.join("; "),
+    };
+    Err(Refused::NoAgents { revision, why })
+}
+
+impl Start<'_> {
+    /// The new rollout's ID, and the entry that creates it.
+    fn entry(&self, documents: &Documents, key: String) -> Result<(String, store::Entry)> {
+        let family = lookup::family(documents, &self.request.family)?;
+        let revision = documents.revision(&family.name, self.preview.shown.revision);
+        let revision = &*revision.ok_or(Conflict::RevisionDeleted)?.value;
+        self.check_revision(documents, revision)?;
+        let mut rollout = self.planned_rollout(documents, family, revision);
+        rollout.start_key.clone_from(&key);
+        self.require_approvals(documents, revision, &mut rollout)?;
+        let mut tx = Transaction::new(documents, self.caller.name());
+        self.replace_open(&mut tx, &mut rollout)?;
+        // `Family::rollout` keeps naming the previous rollout until this one has its member lists.
+        tx.put(&store::Family {
+            target: rollout.to,
+            ..family.clone()
+        });
+        tx.save(&rollout, "rollout.start", self.audit_detail(&rollout));
+        regions::audit(&mut tx, &rollout.id, &rollout.skipped_regions);
+        let mut entry = entry(tx.writes, tx.events);
+        entry.idempotency_key = key;
+        Ok((rollout.id, entry))
+    }
+
+    fn check_revision(
+        &self,
+        documents: &Documents,
+        revision: &store::Revision,
+    ) -> Result<(), Refused> {
+        validation::check_usable(revision)?;
+        // A rollback needs no free precedence: the family keeps its current one. See `Documents::precedence`.
+        if self.request.back {
+            return check_rollback_has_effect(documents, &self.preview.shown);
+        }
+        if let Some(other) = documents.has_precedence(&revision.family, revision.precedence) {
+            let (precedence, other) = (revision.precedence, other.to_owned());
+            return Err(Refused::PrecedenceTaken(revision.into(), precedence, other));
+        }
+        check_forward(documents, revision)
+    }
+
+    fn planned_rollout(
+        &self,
+        documents: &Documents,
+        family: &store::Family,
+        revision: &store::Revision,
+    ) -> store::Rollout {
+        let role = |role: &api::RolePreview| store::RoleProgress {
+            role: role.role.clone(),
+            ..store::RoleProgress::default()
+        };
+        store::Rollout {
+            // IDs sort by age.
+            id: format!("ro-{:011x}-{}", now_ms(), short_id()),
+            family: family.name.clone(),
+            from: documents.last_stable(family),
+            to: revision.number,
+            plan: Some(plan_to_store(or_default(&self.request.plan), &self.plan)),
+            state: RolloutState::Planned.into(),
+            cause: format!("started by {}", self.caller.name()),
+            actor: self.caller.name().to_owned(),
+            roles: self.preview.shown.roles.iter().map(role).collect(),
+            preview: self.preview.kept.id.clone(),
+            created_ms: now_ms(),
+            opening_epoch: documents.epoch().0,
+            back: self.request.back,
+            continues: self.supersede == Some(How::Continue),
+            reach: self.request.reach,
+            approvals: takeover_approvals(documents, &self.preview.takeovers),
+            takes_from: previous_owners(&self.preview),
+            skipped_regions: self.skipped_regions.clone(),
+            flow_by_default: revision
+                .settings
+                .as_ref()
+                .is_some_and(|it| it.telemetry.is_some()),
+            ..store::Rollout::default()
+        }
+    }
+
+    /// Without enough approvals the rollout waits for them or, with `--break-glass`, needs a review afterwards.
+    fn require_approvals(
+        &self,
+        documents: &Documents,
+        revision: &store::Revision,
+        rollout: &mut store::Rollout,
+    ) -> Result<()> {
+        let (plan, at_least, back) = (&self.plan, rollout.approvals, rollout.back);
+        let start = urgent::Start {
+            actor: self.caller.name(),
+            role: self.caller.role(),
+            plan,
+            break_glass: Some(self.request.break_glass.as_str()).filter(|it| !it.is_empty()),
+            approved: check_approvals(documents, revision, plan, at_least, back),
+        };
+        let allowed = urgent::check(start).map_err(|refusal| match refusal {
+            urgent::Refused::Actor(refusal) => Error::from(Denied::Role(refusal)),
+            refusal => Refused::BreakGlass(refusal).into(),
+        })?;
+        match allowed {
+            Allowed::Approved => {}
+            Allowed::Awaiting(missing) => {
+                rollout.set_state(RolloutState::AwaitingApproval);
+                rollout.cause = missing.to_string();
+                // Approvers see the preview's counts until there is a member list.
+                for (role, previewed) in rollout.roles.iter_mut().zip(&self.preview.shown.roles) {
+                    role.members = previewed.matched;
+                }
+            }
+            Allowed::GlassBroken(review) => {
+                rollout.debt = Some(store::Debt {
+                    actor: review.actor,
+                    reason: review.reason,
+                    missing: review.missing,
+                    ..store::Debt::default()
+                });
+            }
+        }
+        Ok(())
+    }
+
+    /// An open rollout that has not begun is aborted now. One that has begun continues until the controller opens the new
+    /// one, so nothing is lost if the new one is never approved.
+    fn replace_open(
+        &self,
+        tx: &mut Transaction<'_>,
+        rollout: &mut store::Rollout,
+    ) -> Result<(), Refused> {
+        let (documents, family) = (tx.documents, &self.request.family);
+        for open in documents.of_family(family) {
+            let state = (rollout_state(open.value.state()), open.value.prepared);
+            match supersede::check(family, &open.value.id, state, self.supersede)? {
+                None => {}
+                Some(State::Superseded) => rollout.supersedes.clone_from(&open.value.id),
+                Some(next) => {
+                    let (write, event) = supersede_with(open, next, rollout, tx.actor);
+                    tx.writes.push(write);
+                    tx.events.push(event);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn audit_detail(&self, rollout: &store::Rollout) -> String {
+        let store::Rollout {
+            family,
+            to,
+            preview,
+            ..
+        } = rollout;
+        let mut detail = format!(
+            "family {family} revision {to} with plan {}, bound to preview {preview}",
+            or_default(&self.request.plan)
+        );
+        if rollout.back {
+            detail += ", back";
+        }
+        if rollout.reach != 0 {
+            detail += &format!(", reach {}", rollout.reach);
+        }
+        if let Some(store::Debt {
+            missing, reason, ..
+        }) = &rollout.debt
+        {
+            detail += &format!("; without approvals ({missing}): {reason}; review pending");
+        }
+        detail
+    }
+}

@@ -1,0 +1,23 @@
+//! Pauses, resumes, halts or rolls back a rollout.
+
+use proto::api::RolloutVerb;
+use proto::store;
+
+use super::error::{Invalid, Result};
+use super::{Caller, lookup, regions};
+use crate::Context;
+use crate::controller::verbs::{Verb, order};
+
+/// Returns the rollout once no offer that contradicts the verb can be sent any more.
+pub async fn steer(
+    cx: &Context,
+    verb: Verb,
+    request: &RolloutVerb,
+    caller: &dyn Caller,
+) -> Result<store::Rollout> {
+    let (reason, key) = (&request.reason, &request.idempotency_key);
+    Invalid::check_length("reason", reason)?;
+    regions::skip(cx, request, caller).await?;
+    let id = order(cx, &request.id, verb, caller.name(), reason, key).await?;
+    Ok(lookup::rollout(&cx.control.read(), &id)?.clone())
+}
