@@ -1,11 +1,9 @@
 //! The families and agent IDs of every world.
 
 use fleet::digest::Digest;
-use fleet::family::{ConfigFile, ConfigMap, Role, delivery_hash};
-use fleet::selector::Selector;
-use proto::store;
+use fleet::family::{ConfigFile, ConfigMap, delivery_hash};
+use fleet::program::OwnerChange;
 use proto::uid::Uid;
-use state::control::role_to_store;
 
 /// Name, precedence and whom its only role claims: both want who is labelled so.
 pub const FAMILIES: [(&str, i64, &str); 2] = [
@@ -16,43 +14,60 @@ pub const FAMILIES: [(&str, i64, &str); 2] = [
 /// What agents are labelled with, where they are relabelled.
 pub const LABELS: [&str; 4] = ["base", "edge", "both", "none"];
 
-/// Name of that role.
-pub const ROLE: &str = "agent";
+/// The plan of every rollout.
+pub const PLAN: &str = "sim";
 
-/// A valid revision of one of [`FAMILIES`].
-pub fn revision(family: &str, number: u64) -> store::Revision {
+/// A revision of one of [`FAMILIES`], and [`PLAN`].
+pub fn manifests(family: &str, revision: u64, policy: OwnerChange, approvals: u32) -> String {
     let found = FAMILIES.iter().find(|(name, ..)| *name == family);
     let (_, precedence, selector) = found.expect("there are no others");
-    let role = Role {
-        name: ROLE.to_owned(),
-        selector: Selector::parse(selector).expect("it is one"),
-        after: vec![],
-        config: config(family, number),
-        baseline: config(family, 0),
+    let (config, baseline) = (config(family, revision), config(family, 0));
+    let policy = if policy == OwnerChange::Auto {
+        "auto"
+    } else {
+        "ask"
     };
-    store::Revision {
-        family: family.to_owned(),
-        number,
-        hash: delivery(family, number).as_bytes().to_vec(),
-        roles: vec![role_to_store(&role)],
-        precedence: *precedence,
-        state: store::RevisionState::Validated.into(),
-        ..store::Revision::default()
-    }
+    format!(
+        "apiVersion: muster/v1
+kind: Family
+metadata: {{name: {family}}}
+spec:
+  precedence: {precedence}
+  approvals: {approvals}
+  ownerChange: {policy}
+  roles: [{{name: agent, selector: {selector:?}, config: {config:?}, baseline: {baseline:?}}}]
+---
+apiVersion: muster/v1
+kind: Plan
+metadata: {{name: {PLAN}}}
+spec:
+  waves: [{{size: 1, soak: 1s}}, {{size: 50%, soak: 1s}}, {{size: 100%, soak: 1s}}]
+"
+    )
 }
 
-/// The config map of a family at a revision; 0: its baseline.
-pub fn config(family: &str, revision: u64) -> ConfigMap {
+pub fn budget_manifest(agents: u64) -> String {
+    format!(
+        "apiVersion: muster/v1\nkind: Budget\nmetadata: {{name: fleet}}\nspec: {{size: {agents}, urgent: {agents}}}\n"
+    )
+}
+
+fn config(family: &str, revision: u64) -> String {
+    format!(
+        "receivers: {{nop: {{}}}}
+exporters: {{otlp: {{endpoint: {family}-{revision}}}}}
+service: {{pipelines: {{logs: {{receivers: [nop], exporters: [otlp]}}}}}}
+"
+    )
+}
+
+/// The hash of what a family's agents are sent at a revision. Revision 0 is its baseline.
+pub fn delivery(family: &str, revision: u64) -> Digest {
     let file = ConfigFile {
-        body: format!("exporters:\n  otlp:\n    endpoint: {family}-{revision}\n"),
+        body: config(family, revision),
         content_type: "text/yaml".to_owned(),
     };
-    ConfigMap::from([(String::new(), file)])
-}
-
-/// What a family's agents are sent at a revision; 0: its baseline.
-pub fn delivery(family: &str, revision: u64) -> Digest {
-    delivery_hash(&config(family, revision))
+    delivery_hash(&ConfigMap::from([("collector.yaml".to_owned(), file)]))
 }
 
 /// The config map without a config: what only a person's order to stop collectors may send.

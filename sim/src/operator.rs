@@ -1,320 +1,328 @@
-//! A person at the control group: starts rollouts and changes her mind.
+//! An operator who applies, starts, approves, supersedes and stops rollouts through [`control::ops`], as the API does.
 
 use std::sync::Arc;
 
-use control::controller::{Verb, VerbError, verbs};
-use control::{Context, preview};
+use control::Context;
+use control::controller::{Verb, VerbError};
+use control::ops::{self, Caller, Error};
+use fleet::digest::Digest;
+use fleet::governance::actor::Role;
 use fleet::program::OwnerChange;
-use fleet::rollout::{OnStop, PlanSpec, State, WaveSpec};
-use fleet::waves::{Size, WHOLE};
-use partition::control::{
-    BUDGET_KEY, Settings, budget_to_store, plan_to_store, revision_key, settings_to_store,
-};
-use partition::ledger::{act, entry, put, put_any, table};
-use proto::api::PreviewRequest;
-use proto::store::{self, Entry, RevisionState, Write};
+use fleet::rollout::State;
+use partition::control::{Settings, revision_key, settings_in_force, settings_to_store};
+use partition::ledger::{ProposeError, entry, once, put, put_any, table};
+use proto::api;
+use proto::store::{self, RevisionState};
 
 use crate::cluster::Cluster;
-use crate::families::{FAMILIES, ROLE, delivery, revision};
+use crate::families::{self, FAMILIES, PLAN, delivery};
 use crate::invariants::Fact;
 use crate::network::Place;
 use crate::server::Server;
-use crate::time::{now_ms, sleep_ms, wall_ms};
+use crate::time::{now_ms, sleep_ms};
 
-/// What she asks for. Verbs and previews are the server's; the rest stands in for the API's handlers.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// Writes every revision, and so may approve none.
+const AUTHOR: &str = "author";
+const APPROVER: &str = "approver";
+
+/// After this a call is repeated with the same idempotency key.
+const CALL_MS: u64 = 12_000;
+
+/// How long an order without a response may still take effect.
+const IN_FLIGHT_MS: u64 = 20_000;
+
+#[derive(Clone, Debug)]
 enum Order {
-    /// Sets the world's budget.
-    Budget,
-    /// Creates a family whose first revision is stable from the beginning.
-    Found {
+    ApplyBudget(u64),
+    /// Makes a family's first revision stable without a rollout, so that agents have an owner from the beginning.
+    Bootstrap(&'static str),
+    /// Changes a family's `ownerChange` at once. Rolling it out in a revision would take too long to happen often.
+    SetPolicy(&'static str, OwnerChange),
+    /// Applies a new revision, previews it and starts it.
+    Release {
         family: &'static str,
+        supersede: &'static str,
     },
-    /// Sets whether the family's agents go to a claimant by themselves.
-    Policy {
+    Approve {
         family: &'static str,
-        owner_change: OwnerChange,
+        revision: u64,
+        by: &'static str,
     },
-    /// Rolls a new revision out.
-    Start {
-        family: &'static str,
-    },
-    Verb {
+    /// `target` is the delivery hash of the rollout's revision.
+    Steer {
         verb: Verb,
         rollout: String,
+        target: Digest,
     },
 }
 
-/// A call takes so long at most; it is repeated with the same key.
-const CALL_MS: u64 = 12_000;
+struct Author;
 
-/// An order that nobody has answered may still be under way for so long.
-const UNDER_WAY_MS: u64 = 20_000;
+impl Caller for Author {
+    fn name(&self) -> &str {
+        AUTHOR
+    }
 
-/// Gives orders until then.
+    fn role(&self) -> Role {
+        Role::Editor
+    }
+}
+
 pub async fn live(cluster: Arc<Cluster>, until_ms: u64) {
-    let mut once = 0;
-    while cluster.watch.budget().is_some() && !give(&cluster, &Order::Budget, once).await {}
-    if cluster.watch.has_owners() {
-        // Whoever is to change hands has to be somebody's.
-        for (family, ..) in FAMILIES {
-            once += 1;
-            give(&cluster, &Order::Found { family }, once).await;
-        }
-        // In some worlds nobody has to be asked, as long as she leaves it so.
-        if cluster.watch.chance().one_in(3) {
-            for (family, ..) in FAMILIES {
-                once += 1;
-                let owner_change = OwnerChange::Auto;
-                give(
-                    &cluster,
-                    &Order::Policy {
-                        family,
-                        owner_change,
-                    },
-                    once,
-                )
-                .await;
-            }
+    let (watch, mut key) = (&cluster.watch, 0);
+    while watch.budget() > 0 && !send(&cluster, &Order::ApplyBudget(watch.budget()), key).await {}
+    let mut setup = Vec::new();
+    if watch.has_owners() {
+        setup.extend(FAMILIES.map(|(family, ..)| Order::Bootstrap(family)));
+        if watch.chance().one_in(3) {
+            setup.extend(FAMILIES.map(|(family, ..)| Order::SetPolicy(family, OwnerChange::Auto)));
         }
     }
+    for order in setup {
+        key += 1;
+        send(&cluster, &order, key).await;
+    }
     loop {
-        let pause = cluster.watch.chance().between(300, 3_000);
+        let pause = watch.chance().between(300, 3_000);
         sleep_ms(pause).await;
         if now_ms() >= until_ms {
             return;
         }
-        once += 1;
-        let Some(order) = choose(&cluster) else {
-            continue;
-        };
-        if !give(&cluster, &order, once).await {
-            // Whatever becomes of it has become of it before the next order.
-            sleep_ms(UNDER_WAY_MS).await;
+        key += 1;
+        if let Some(order) = choose(&cluster)
+            && !send(&cluster, &order, key).await
+        {
+            sleep_ms(IN_FLIGHT_MS).await;
         }
     }
 }
 
-/// By what any replica shows, which may be old.
+/// Decides by what a random replica shows, which may be stale.
 fn choose(cluster: &Cluster) -> Option<Order> {
     let ids: Vec<u64> = cluster.node_ids().collect();
     let mut chance = cluster.watch.chance();
     let control = cluster.process(chance.pick(&ids))?.control();
     let (family, ..) = chance.pick(&FAMILIES);
     if cluster.watch.has_owners() && chance.one_in(8) {
-        let owner_change = chance.pick(&[OwnerChange::Ask, OwnerChange::Auto]);
-        return Some(Order::Policy {
-            family,
-            owner_change,
-        });
+        let policy = chance.pick(&[OwnerChange::Ask, OwnerChange::Auto]);
+        return Some(Order::SetPolicy(family, policy));
     }
-    let mut open = control.rollouts().filter(|doc| !doc.moves.state.is_final());
-    let Some(doc) = open.find(|doc| doc.family == family) else {
-        return Some(Order::Start { family });
+    let open = control
+        .rollouts()
+        .filter(|doc| doc.family == family && !doc.moves.state.is_final());
+    let newest = open.last();
+    let Some(doc) = newest.filter(|_| !chance.one_in(8)) else {
+        // Without `supersede`, an open rollout must refuse the start.
+        let supersede = newest.map_or("", |_| chance.pick(&["", "restart", "restart", "continue"]));
+        return Some(Order::Release { family, supersede });
     };
+    use Verb::{Halt, Pause, Resume, RollBack};
     let verb = match doc.moves.state {
-        State::Running => chance.pick(&[
-            None,
-            Some(Verb::Halt),
-            Some(Verb::Halt),
-            Some(Verb::Halt),
-            Some(Verb::Pause),
-            Some(Verb::RollBack),
-        ])?,
-        State::Halted | State::Paused => {
-            chance.pick(&[Verb::Resume, Verb::Resume, Verb::Resume, Verb::RollBack])
+        State::AwaitingApproval => {
+            let (revision, by) = (doc.to, chance.pick(&[AUTHOR, APPROVER, APPROVER, APPROVER]));
+            return Some(Order::Approve {
+                family,
+                revision,
+                by,
+            });
         }
+        State::Running if chance.one_in(6) => return None,
+        State::Running => chance.pick(&[Halt, Halt, Halt, Pause, RollBack]),
+        State::Halted | State::Paused => chance.pick(&[Resume, Resume, Resume, RollBack]),
         _ => return None,
     };
-    let rollout = doc.id.clone();
-    Some(Order::Verb { verb, rollout })
+    let (rollout, target) = (doc.id.clone(), delivery(family, doc.to));
+    Some(Order::Steer {
+        verb,
+        rollout,
+        target,
+    })
 }
 
-/// Asks one node after another until one answers. False: nobody did.
-async fn give(cluster: &Arc<Cluster>, order: &Order, once: u64) -> bool {
-    let hash = match order {
-        Order::Verb { rollout, .. } => rollout
-            .rsplit_once('-')
-            .and_then(|(family, number)| Some(delivery(family, number.parse().ok()?))),
-        _ => None,
-    };
-    if let (
-        Order::Verb {
-            verb: Verb::Resume, ..
-        },
-        Some(hash),
-    ) = (order, hash)
-    {
-        // From now on it may be running again.
-        cluster.watch.note(Fact::Resuming { hash });
+/// Tries one node after another. False if none responded.
+async fn send(cluster: &Arc<Cluster>, order: &Order, key: u64) -> bool {
+    // An order that lifts a restriction may take effect without ever being acknowledged.
+    match *order {
+        Order::Steer {
+            verb: Verb::Resume,
+            target,
+            ..
+        } => cluster.watch.note(Fact::Resuming { hash: target }),
+        Order::Approve {
+            family,
+            revision,
+            by: APPROVER,
+        } => cluster.watch.note(Fact::Approving { family, revision }),
+        _ => {}
     }
     let nodes = cluster.node_ids();
     for node in nodes.clone().cycle().take(3 * nodes.len()) {
-        let what = order.clone();
-        let work = move |server| carry_out(server, what, once);
-        let answer = cluster.call(CALL_MS, (Place::Outside, node), work).await;
-        match (answer, order.clone(), hash) {
-            (Some(true), Order::Verb { verb, .. }, Some(hash)) if verb != Verb::Resume => {
-                cluster.watch.note(Fact::Stands { verb, hash });
-                return true;
+        let sent = order.clone();
+        let work = move |server| serve(server, sent, key);
+        let Some(is_done) = cluster.call(CALL_MS, (Place::Outside, node), work).await else {
+            sleep_ms(100).await;
+            continue;
+        };
+        match *order {
+            _ if !is_done => {}
+            Order::Steer { verb, target, .. } if verb != Verb::Resume => {
+                cluster.watch.note(Fact::Stands { verb, hash: target })
             }
-            (Some(true), order, _) => {
-                cluster.watch.note(Fact::Ordered {
-                    what: format!("{order:?}"),
-                });
-                return true;
-            }
-            (Some(false), ..) => return true,
-            (None, ..) => {}
+            _ => cluster.watch.note(Fact::Ordered {
+                what: format!("{order:?}"),
+            }),
         }
-        sleep_ms(100).await;
+        return true;
     }
     false
 }
 
-/// Carries an order out, once for `once`. None: not answered. False: refused.
-async fn carry_out(server: Arc<Server>, order: Order, once: u64) -> Option<bool> {
-    let (cx, watch, key) = (&server.context, &server.process.watch, once.to_string());
-    cx.control_ledger.linearize().await.ok()?;
-    if cx.control_ledger.has_done(&key).ok()? {
-        return Some(true);
-    }
-    let change = match order {
-        Order::Verb { verb, rollout } => {
-            return match verbs::order(cx, &rollout, verb, "anna", "", &key).await {
-                Ok(_) => Some(true),
-                Err(VerbError::Unknown(_) | VerbError::State { .. }) => Some(false),
-                Err(VerbError::Read(_) | VerbError::Store { .. }) => None,
-            };
-        }
-        Order::Budget => {
-            let budget = budget_to_store(&watch.budget()?);
-            entry(vec![put_any(table::BUDGET, BUDGET_KEY, &budget)], vec![])
-        }
-        Order::Found { family } => {
-            let mut first = revision(family, 1);
-            first.set_state(RevisionState::Active);
-            let found = |stored: &mut store::Family| {
-                (stored.stable, stored.target, stored.latest) = (1, 1, 1)
-            };
-            let writes = vec![
-                edit(cx, family, found),
-                put_any(table::REVISION, revision_key(family, 1), &first),
-            ];
-            entry(writes, vec![])
-        }
-        Order::Policy {
-            family,
-            owner_change,
-        } => {
-            let settings = settings_to_store(&Settings {
-                owner_change,
-                ..Settings::default()
-            });
-            entry(
-                vec![edit(cx, family, |stored| stored.settings = settings)],
-                vec![],
-            )
-        }
-        Order::Start { family } => match start(cx, family, 1 + watch.next_change()).await? {
-            Some(change) => change,
-            None => return Some(false),
-        },
-    };
-    let change = Entry {
-        idempotency_key: key,
-        ..change
-    };
-    // A key keeps its conflict, too, so repeating the order would not help.
-    match cx.control_ledger.propose(change).await {
-        Ok(_) => Some(true),
-        Err(partition::ledger::ProposeError::Conflict(_)) => Some(false),
+/// False if the order was refused, and `None` if it should be retried.
+async fn serve(server: Arc<Server>, order: Order, key: u64) -> Option<bool> {
+    server.context.control_ledger.linearize().await.ok()?;
+    match Box::pin(perform(&server, order, key.to_string())).await {
+        Ok(()) => Some(true),
+        Err(Error::Invalid(error)) => panic!("the operator sends only valid requests: {error}"),
+        Err(
+            Error::NotFound(_)
+            | Error::Refused(_)
+            | Error::Conflict(_)
+            | Error::Store(ProposeError::Conflict(_)),
+        )
+        | Err(Error::Verb(VerbError::Unknown(_) | VerbError::State { .. })) => Some(false),
+        Err(Error::Preview(control::preview::Error::Unassignable(_))) => Some(false),
         Err(_) => None,
     }
 }
 
-/// Changes a family, or creates it.
-fn edit(cx: &Context, name: &str, change: impl FnOnce(&mut store::Family)) -> Write {
-    let stored = cx.control.read().families.get(name).cloned();
-    let (version, mut family) = match stored {
-        Some(doc) => (doc.version, store::Family::clone(&doc.value)),
-        None => (0, store::Family::default()),
-    };
-    (family.name, family.precedence) = (name.to_owned(), revision(name, 0).precedence);
-    change(&mut family);
-    put(table::FAMILY, name, version, &family)
+async fn perform(server: &Server, order: Order, key: String) -> ops::Result<()> {
+    let cx = &server.context;
+    match order {
+        Order::ApplyBudget(agents) => {
+            apply(cx, families::budget_manifest(agents), None, &key).await
+        }
+        Order::Bootstrap(family) => {
+            apply_revision(server, family, &key).await?;
+            let mut first = ops::lookup::revision(&cx.control.read(), family, 1)?.clone();
+            first.set_state(RevisionState::Active);
+            let write = put_any(table::REVISION, revision_key(family, 1), &first);
+            edit(cx, family, key, vec![write], |it| {
+                (it.stable, it.target) = (1, 1)
+            })
+            .await
+        }
+        Order::SetPolicy(family, owner_change) => {
+            let settings = settings_to_store(&Settings {
+                owner_change,
+                ..Settings::default()
+            });
+            edit(cx, family, key, vec![], |it| it.settings = settings).await
+        }
+        Order::Release { family, supersede } => {
+            apply_revision(server, family, &key).await?;
+            start(cx, family, supersede, key).await
+        }
+        Order::Approve {
+            family,
+            revision,
+            by,
+        } => {
+            let request = api::ApproveRequest {
+                family: family.to_owned(),
+                revision,
+                idempotency_key: key,
+                ..Default::default()
+            };
+            ops::approval::approve(cx, &request, by).await.map(drop)
+        }
+        Order::Steer { verb, rollout, .. } => {
+            let request = api::RolloutVerb {
+                id: rollout,
+                idempotency_key: key,
+                ..Default::default()
+            };
+            ops::steer(cx, verb, &request, &Author).await.map(drop)
+        }
+    }
 }
 
-/// Stores and previews a revision, and returns the entry that plans its rollout. Outer none: a group is unavailable.
-/// Inner: a rollout is open, or no agent matches.
-async fn start(cx: &Context, family: &str, to: u64) -> Option<Option<Entry>> {
-    let last = cx.control.read().find_rollout(family).cloned();
-    if last.is_some_and(|last| !partition::control::rollout_state(last.value.state()).is_final()) {
-        return Some(None);
+/// The checker derives a revision's config from its number, so the apply must not get another number than expected.
+async fn apply_revision(server: &Server, family: &str, key: &str) -> ops::Result<()> {
+    let cx = &server.context;
+    if cx.control_ledger.has_done(&once("apply", "", key))? {
+        return Ok(());
     }
-    let writes = vec![
-        edit(cx, family, |stored| stored.latest = to),
-        put(
-            table::REVISION,
-            revision_key(family, to),
-            0,
-            &revision(family, to),
-        ),
-    ];
-    let version = cx
-        .control_ledger
-        .propose(entry(writes, vec![]))
-        .await
-        .ok()?;
-    let sizes = [
-        Size::Count(1),
-        Size::Percent(WHOLE / 2),
-        Size::Percent(WHOLE),
-    ];
-    let plan = PlanSpec {
-        on_stop: OnStop::Default,
-        ..PlanSpec::of(sizes.map(|size| WaveSpec::of(size, 1_000)).to_vec())
-    };
-    let asked = PreviewRequest {
-        family: family.to_owned(),
-        revision: to,
-        ..PreviewRequest::default()
-    };
-    cx.catch_up().await.is_empty().then_some(())?;
-    let made = preview::make_with(cx, &asked, plan.clone()).ok()?;
-    if made.shown.members == 0 {
-        return Some(None);
-    }
-    preview::keep(cx, &made.kept).await.ok()?;
-    let rollout = store::Rollout {
-        // The newest sorts last, and the checker reads the revision from it.
-        id: format!("{family}-{to:06}"),
-        family: family.to_owned(),
-        to,
-        plan: Some(plan_to_store("sim", &plan)),
-        state: store::RolloutState::Planned.into(),
-        roles: vec![store::RoleProgress {
-            role: ROLE.to_owned(),
-            ..store::RoleProgress::default()
-        }],
-        preview: made.kept.id,
-        created_ms: wall_ms(),
-        opening_epoch: cx.control.read().epoch().0,
-        ..store::Rollout::default()
-    };
-    let writes = vec![
-        // Another start in between has written the family.
-        Write {
-            expect: version,
-            ..edit(cx, family, |stored| stored.target = to)
-        },
-        put(table::ROLLOUT, rollout.id.as_str(), 0, &rollout),
-    ];
-    let started = act(
-        "anna",
-        "rollout.start",
-        format!("rollout/{}", rollout.id),
-        String::new(),
+    let stored = ops::lookup::family(&cx.control.read(), family)
+        .cloned()
+        .unwrap_or_default();
+    let (policy, approvals) = (
+        settings_in_force(&stored).owner_change,
+        server.process.watch.approvals(),
     );
-    Some(Some(entry(writes, vec![started])))
+    let yaml = families::manifests(family, stored.latest + 1, policy, approvals);
+    apply(cx, yaml, Some((family.to_owned(), stored.latest)), key).await
+}
+
+async fn apply(
+    cx: &Context,
+    yaml: String,
+    expected: Option<(String, u64)>,
+    key: &str,
+) -> ops::Result<()> {
+    let request = api::ApplyRequest {
+        manifests: vec![api::Manifest {
+            yaml,
+            ..Default::default()
+        }],
+        expected_revisions: expected.into_iter().collect(),
+        idempotency_key: key.to_owned(),
+        ..Default::default()
+    };
+    let no_collectors = |_| std::future::ready(Default::default());
+    ops::apply(cx, &request, &Author, no_collectors)
+        .await
+        .map(drop)
+}
+
+/// Starts the latest revision from its preview, and confirms the reach if the preview asks for that.
+async fn start(cx: &Context, family: &str, supersede: &str, key: String) -> ops::Result<()> {
+    let request = api::PreviewRequest {
+        family: family.to_owned(),
+        plan: PLAN.to_owned(),
+        supersede: supersede.to_owned(),
+        ..Default::default()
+    };
+    let preview = ops::preview(cx, request).await?;
+    let request = api::StartRolloutRequest {
+        reach: if preview.needs_reach {
+            preview.members
+        } else {
+            0
+        },
+        preview: preview.id,
+        idempotency_key: key,
+        ..Default::default()
+    };
+    ops::start(cx, request, &Author).await.map(drop)
+}
+
+/// Changes a family directly, in one entry with `writes`.
+async fn edit(
+    cx: &Context,
+    name: &str,
+    key: String,
+    mut writes: Vec<store::Write>,
+    change: impl FnOnce(&mut store::Family),
+) -> ops::Result<()> {
+    let doc = cx.control.read().families.get(name).cloned();
+    let doc = doc.ok_or_else(|| ops::NotFound::Family(name.to_owned()))?;
+    let mut family = store::Family::clone(&doc.value);
+    change(&mut family);
+    writes.push(put(table::FAMILY, name, doc.version, &family));
+    let entry = store::Entry {
+        idempotency_key: key,
+        ..entry(writes, vec![])
+    };
+    cx.control_ledger.propose(entry).await?;
+    Ok(())
 }

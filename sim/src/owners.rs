@@ -3,12 +3,13 @@
 
 use std::sync::Arc;
 
-use fleet::program::{Program, word};
+use control::ops::ownership::resolve;
+use fleet::program::Program;
+use partition::Decided;
 use partition::ledger::act;
 use partition::merge::transition;
-use partition::{Decided, places_of};
 use proto::store;
-use state::inventory::{Columns, Interner, Row, Said};
+use state::inventory::Columns;
 
 use crate::cluster::Cluster;
 use crate::families::{LABELS, uid};
@@ -138,17 +139,11 @@ impl Deed {
             Deed::Keep => true,
             Deed::Accept => false,
         };
-        let row = Row::new(uid(agent), 0, record, &mut Interner::default());
-        let places = places_of(columns, program, row.uid);
-        let claims = program.claims(&row);
-        let said = word::say(keep, row.whose(), &claims, &places, program).ok()?;
-        if !Said::of(&said, &claims, &places, program).write(record) {
-            return None;
-        }
+        let (decided, text) = resolve(uid(agent), record, keep, program, columns).ok()?;
         let word = Word::Said {
-            of: said.granted().map(|(family, _)| family.to_owned()),
+            of: decided.granted.as_ref().map(|to| to.family.clone()),
             epoch: program.epoch.0,
         };
-        Some((word, "agent.owner", said.to_string()))
+        decided.write(record).then_some((word, "agent.owner", text))
     }
 }

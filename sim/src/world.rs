@@ -3,8 +3,6 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use fleet::budget::Budget;
-use fleet::waves::Size;
 use openraft::async_runtime::AsyncRuntime;
 use openraft_rt_sim::SimRuntime;
 
@@ -31,6 +29,8 @@ pub struct Plan {
     pub dedicated: bool,
     /// Agents are relabelled, and a person says whose they are.
     pub owners: bool,
+    /// Every family requires one approval.
+    pub approvals: bool,
     /// Of each zone so many agents may be in work at once; 0: as many as one likes.
     pub in_work: u64,
     /// So long things go wrong, and so long nothing does afterwards.
@@ -59,6 +59,7 @@ struct Inner {
     told: bool,
     fault: Option<Fault>,
     owners: bool,
+    approvals: bool,
     in_work: u64,
     chance: Arc<Mutex<Chance>>,
     book: Mutex<Book>,
@@ -81,6 +82,7 @@ impl Plan {
             theme: Theme::of(seed),
             dedicated: matches!(seed % 5, 1 | 2),
             owners: seed.is_multiple_of(3),
+            approvals: matches!(seed % 11, 1 | 5 | 9),
             in_work: if seed % 7 < 3 { 2 } else { 0 },
             trouble_ms: 90_000,
             settle_ms: 45_000,
@@ -98,6 +100,7 @@ impl Watch {
             told: std::env::var_os("MUSTER_SIM_TRACE").is_some(),
             fault: plan.fault,
             owners: plan.owners,
+            approvals: plan.approvals,
             in_work: plan.in_work,
             chance: Arc::new(Mutex::new(Chance::new(plan.seed))),
             book: Mutex::default(),
@@ -121,15 +124,13 @@ impl Watch {
         self.0.owners
     }
 
-    /// What limits how many agents are in work.
-    pub fn budget(&self) -> Option<Budget> {
-        let size = Size::Count(self.0.in_work);
-        let budget = Budget {
-            size,
-            urgent: size,
-            ..Budget::default()
-        };
-        (self.0.in_work > 0).then_some(budget)
+    /// Agents of one zone that may update at once; 0: no limit.
+    pub fn budget(&self) -> u64 {
+        self.0.in_work
+    }
+
+    pub fn approvals(&self) -> u32 {
+        self.0.approvals.into()
     }
 
     /// A change as replicas apply it: where the fence is forgotten, they do not learn by which program it offers.
@@ -246,6 +247,9 @@ async fn live(plan: Plan, cluster: Arc<Cluster>) {
     if plan.in_work > 0 {
         let in_work = plan.in_work;
         watch.note(Fact::Limited { in_work });
+    }
+    if plan.approvals {
+        watch.note(Fact::ApprovalsRequired);
     }
     cluster.initialize().await;
     let gateways: Vec<Arc<Gateway>> = (0..2).map(|id| Gateway::start(id, &cluster)).collect();

@@ -9,7 +9,9 @@ use sim::trouble::Theme;
 use sim::world::{Plan, Report, run};
 
 /// What happens in some worlds and not in others.
-const SOMETIMES: [&str; 16] = [
+const SOMETIMES: [&str; 18] = [
+    "approved",
+    "superseded",
     "begun",
     "passed",
     "completed",

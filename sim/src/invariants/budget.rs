@@ -21,6 +21,8 @@ pub struct Budget {
     /// Agent and time of each offer that has had its time. Its room is free: that its agent says later that it is at work
     /// nobody can prevent.
     given_up: BTreeSet<(u32, u64)>,
+    /// The delivery hash of each rollout's revision.
+    targets: BTreeMap<String, Digest>,
     /// In how many looks a zone was full.
     pub full: u64,
 }
@@ -29,12 +31,18 @@ impl Budget {
     pub fn check(&mut self, fact: &Fact) -> Verdict {
         match fact {
             Fact::Limited { in_work } => self.in_work = Some(*in_work),
+            Fact::Applied { group, ledger, .. } if *group == CONTROL => {
+                for doc in ledger.rollouts() {
+                    let target = self.targets.entry(doc.id.clone());
+                    target.or_insert_with(|| delivery(&doc.family, doc.to));
+                }
+            }
             Fact::Applied {
                 group,
                 applied,
                 ledger,
                 ..
-            } if *group != CONTROL && self.in_work.is_some() => {
+            } if self.in_work.is_some() => {
                 let (newest, partition) = self.partitions.entry(*group).or_default();
                 if *applied > *newest {
                     (*newest, *partition) = (*applied, Arc::clone(ledger));
@@ -61,7 +69,8 @@ impl Budget {
             if last.state() == DeliveryState::NoAnswer {
                 self.given_up.insert((agent, last.offered_ms));
             }
-            if is_in_work(last) && !self.given_up.contains(&(agent, last.offered_ms)) {
+            if is_in_work(last, &self.targets) && !self.given_up.contains(&(agent, last.offered_ms))
+            {
                 zones.entry(zone_of(agent)).or_default().push(agent);
             }
         }
@@ -74,18 +83,13 @@ impl Budget {
     }
 }
 
-/// Was it offered something that has no outcome yet? What goes back waits for no room.
-fn is_in_work(last: &store::Delivery) -> bool {
+/// Whether the offer has no outcome yet. A rollback is exempt from the budget, and offers something other than the
+/// rollout's target.
+fn is_in_work(last: &store::Delivery, targets: &BTreeMap<String, Digest>) -> bool {
     let is_open = matches!(
         last.state(),
         DeliveryState::Offered | DeliveryState::Applying
     );
-    is_open && !goes_back(last)
-}
-
-/// In a rollout it was offered something else than that brings.
-fn goes_back(last: &store::Delivery) -> bool {
-    let target = last.rollout.rsplit_once('-');
-    let target = target.and_then(|(family, number)| Some(delivery(family, number.parse().ok()?)));
-    target.is_some_and(|target| Digest::from_slice(&last.hash) != Some(target))
+    let target = targets.get(&last.rollout);
+    is_open && target.is_none_or(|target| last.hash == target.as_bytes())
 }

@@ -10,6 +10,7 @@ mod offers;
 mod owners;
 mod replicas;
 mod rollouts;
+mod starts;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -27,6 +28,7 @@ use self::owners::Owners;
 pub use self::owners::Word;
 use self::replicas::Replicas;
 use self::rollouts::Rollouts;
+use self::starts::Starts;
 use crate::cluster::Group;
 use crate::disk::End;
 use crate::ledger::Ledger;
@@ -216,6 +218,13 @@ pub enum Fact {
     Resuming {
         hash: Digest,
     },
+    /// Every family of this world requires an approval.
+    ApprovalsRequired,
+    /// An operator other than the author is about to approve this revision.
+    Approving {
+        family: &'static str,
+        revision: u64,
+    },
     /// Another order was carried out.
     Ordered {
         what: String,
@@ -289,6 +298,8 @@ pub enum Invariant {
     Budget,
     /// 10: when nothing is broken any more, everything converges without a person.
     Converges,
+    /// A rollout begins only with its approvals, and never beside another one of its family.
+    Start,
     /// A node does not go back on its vote.
     Vote,
     /// Replicas that have applied the same are the same.
@@ -325,6 +336,7 @@ pub struct Checker {
     budget: Budget,
     conversations: Conversations,
     rollouts: Rollouts,
+    starts: Starts,
     /// How often what happened.
     pub seen: BTreeMap<&'static str, u64>,
 }
@@ -362,6 +374,7 @@ impl Checker {
         }
         self.conversations.check(now_ms, fact)?;
         self.rollouts.check(now_ms, fact)?;
+        self.starts.check(fact)?;
         match fact {
             Fact::Unsettled { what } => hold(false, Invariant::Converges, || what.clone()),
             _ => Ok(()),
@@ -449,7 +462,16 @@ impl Fact {
             Fact::Ended { lost: 0, .. } => "power cuts",
             Fact::Ended { .. } => return vec!["power cuts", "power cuts that lost something"],
             Fact::Leads { .. } => "elections",
-            Fact::Applied { .. } => "applied",
+            Fact::Applied { links, .. } => {
+                let actions = links
+                    .iter()
+                    .filter_map(|link| match link.record.action.as_str() {
+                        "revision.approve" => Some("approved"),
+                        "rollout.supersede" => Some("superseded"),
+                        _ => None,
+                    });
+                return actions.chain(["applied"]).collect();
+            }
             Fact::Installed { .. } => "snapshots",
             Fact::Acknowledged { .. } => "acknowledged",
             Fact::Read { .. } => "reads",
