@@ -1,5 +1,6 @@
-//! Pages and watches over the audit chains of all groups. A position is one sequence number for each group.
+//! Lists and watches the audit log. Each Raft group has its own log, so a position holds one sequence number per group.
 
+mod export;
 mod names;
 
 use std::collections::{BTreeSet, VecDeque};
@@ -8,9 +9,9 @@ use std::time::{Duration, Instant};
 use futures::{StreamExt, TryStreamExt};
 use node::client::ReadAudit;
 use proto::api;
+use proto::store::ActRecord;
 use tonic::Status;
 
-use super::admin::{check_span, entry_view};
 use super::cursor::{self, Cursor, Position};
 use super::watch::Watch;
 use super::{Api, heavy};
@@ -18,17 +19,41 @@ use super::{Api, heavy};
 const PAGE: usize = 100;
 const PAGE_MAX: usize = 10_000;
 
-/// Entries of one group that a watch reads at a time.
+/// The most entries of one group that a watch reads per poll.
 const WATCH_BATCH: u64 = 10_000;
-/// A third of the 60 s after which load balancers close a quiet connection.
+/// A third of the 60 s after which load balancers typically close an idle connection.
 const HEARTBEAT: Duration = Duration::from_secs(20);
 
-/// A group's entries, and the sequence number at which the range ended.
+/// A group's matching entries, and the sequence number of the last entry examined.
 type Entries = (Vec<api::AuditEntry>, u64);
 
+fn entry_view(group: &str, record: ActRecord) -> api::AuditEntry {
+    let act = record.act.unwrap_or_default();
+    api::AuditEntry {
+        group: group.to_owned(),
+        seq: record.seq,
+        hash: hex::encode(&record.hash),
+        actor: act.actor,
+        action: act.action,
+        object: act.object,
+        detail: act.detail,
+        at_ms: act.at_ms,
+        prev: String::new(),
+    }
+}
+
+fn check_time_range(since_ms: u64, until_ms: u64) -> Result<(), Status> {
+    if until_ms == 0 || since_ms <= until_ms {
+        return Ok(());
+    }
+    Err(Status::invalid_argument(format!(
+        "the time range is empty between since_ms {since_ms} and until_ms {until_ms}: swap them, or leave one out"
+    )))
+}
+
 impl Api {
-    /// Reads each group with the query for its position, the control group first. None: a partition did not respond, or
-    /// is abandoned.
+    /// Runs `query(i)` on each group, where 0 is the control group. The result is `None` for a partition that is
+    /// unreachable or abandoned.
     fn read_entries(
         &self,
         query: impl Fn(usize) -> ReadAudit,
@@ -44,15 +69,10 @@ impl Api {
             .chain(clients.iter().map(|client| client.name()));
         let mut groups = Vec::new();
         for (name, reply) in names.zip(replies) {
-            groups.push(reply.transpose()?.map(|(records, last)| {
-                (
-                    records
-                        .into_iter()
-                        .map(|record| entry_view(&name, record))
-                        .collect(),
-                    last,
-                )
-            }));
+            let view = |record| entry_view(&name, record);
+            let reply = reply.transpose()?;
+            groups
+                .push(reply.map(|(records, last)| (records.into_iter().map(view).collect(), last)));
         }
         Ok(groups)
     }
@@ -73,8 +93,8 @@ impl Api {
             .collect())
     }
 
-    /// One page, newest first.
-    pub(super) fn audit_page(
+    /// One page, newest first. Fails if a partition is unreachable, unless the request allows partial results.
+    pub(crate) fn audit_page(
         &self,
         request: &api::ListAuditRequest,
     ) -> Result<api::ListAuditResponse, Status> {
@@ -92,55 +112,41 @@ impl Api {
         &self,
         request: &api::ListAuditRequest,
     ) -> Result<api::ListAuditResponse, Status> {
-        check_span(request.since_ms, request.until_ms)?;
+        check_time_range(request.since_ms, request.until_ms)?;
         let limit = match request.limit as usize {
             0 => PAGE,
             limit => limit.min(PAGE_MAX),
         };
-        let span = format!("{} {}", request.since_ms, request.until_ms);
-        let cursor = Cursor::new(&[
-            "audit",
-            &request.object,
-            &request.actor,
-            &request.action,
-            &span,
-        ]);
+        let range = format!("{} {}", request.since_ms, request.until_ms);
+        let (object, actor, action) = (&request.object, &request.actor, &request.action);
+        let cursor = Cursor::new(&["audit", object, actor, action, &range]);
         let position = cursor.position(&request.page_token)?;
+        let group_count = self.node.clients().len() + 1;
         if position
             .as_ref()
-            .is_some_and(|position| position.numbers.len() > self.node.clients().len() + 1)
+            .is_some_and(|at| at.numbers.len() > group_count)
         {
             return Err(cursor::invalid(&request.page_token));
         }
-        // The groups of a region that was added since the first page have only newer entries.
+        // A group that was added after the first page has only newer entries, so it contributes none.
         let start = |group: usize| match &position {
             Some(position) => position.numbers.get(group).copied().unwrap_or(0),
             None => u64::MAX,
         };
-        let objects = names::resolve(&self.node, &request.object)?;
+        let objects = names::resolve(&self.node, object)?;
         let query = |group: usize| ReadAudit {
             first: 1,
             last: start(group),
             newest_first: true,
-            // One more than the page can take, so that each group's next entry is known.
+            // The extra entry is where this group continues on the next page.
             limit: limit + 1,
             filter: request.clone(),
             objects: objects.clone(),
         };
         let groups = self.read_entries(query)?.into_iter();
         let mut groups: Vec<_> = groups.map(|group| Some(VecDeque::from(group?.0))).collect();
-        // Taking only from the front of each group keeps the position exact even where timestamps go backwards.
-        let newest = || {
-            let newest = groups
-                .iter_mut()
-                .flatten()
-                .rev()
-                .max_by_key(|group| group.front().map(|entry| entry.at_ms));
-            newest?.pop_front()
-        };
-        let mut entries: Vec<_> = std::iter::from_fn(newest).take(limit).collect();
-        entries.sort_by_key(|entry| std::cmp::Reverse(entry.at_ms));
-        // A partition that does not respond keeps its position, in case it is back for a later page.
+        let entries = take_newest(&mut groups, limit);
+        // An unreachable partition keeps its position, in case it is back for a later page.
         let next = |(at, group): (usize, &Option<VecDeque<api::AuditEntry>>)| match group {
             Some(group) => group.front().map_or(0, |entry| entry.seq),
             None => start(at),
@@ -160,8 +166,8 @@ impl Api {
         })
     }
 
-    /// The entries that are written from now on.
-    pub(super) fn audit_watch(
+    /// Streams the entries that are written from now on.
+    pub(crate) fn audit_watch(
         &self,
         request: api::WatchAuditRequest,
     ) -> Result<Watch<api::AuditEntry>, Status> {
@@ -190,7 +196,8 @@ impl Api {
         Ok(batches.try_flatten().boxed())
     }
 
-    /// A partition that does not respond keeps its position, so that its entries follow when it is back.
+    /// Reads the entries after `sent` and advances it. An unreachable partition keeps its position and catches up
+    /// later.
     fn entries_after(
         &self,
         sent: &mut Vec<u64>,
@@ -217,6 +224,25 @@ impl Api {
         }
         Ok(entries)
     }
+}
+
+/// Removes the newest `limit` entries from the groups, and returns them newest first.
+fn take_newest(
+    groups: &mut [Option<VecDeque<api::AuditEntry>>],
+    limit: usize,
+) -> Vec<api::AuditEntry> {
+    // Take only from the front of each group, so that its position stays exact even if its timestamps go backwards.
+    let newest = || {
+        let newest = groups
+            .iter_mut()
+            .flatten()
+            .rev()
+            .max_by_key(|group| group.front().map(|entry| entry.at_ms));
+        newest?.pop_front()
+    };
+    let mut entries: Vec<_> = std::iter::from_fn(newest).take(limit).collect();
+    entries.sort_by_key(|entry| std::cmp::Reverse(entry.at_ms));
+    entries
 }
 
 #[cfg(test)]

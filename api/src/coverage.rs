@@ -1,4 +1,4 @@
-//! What should report, and what is missing.
+//! The coverage service: declares which hosts should run a collector, and reports those that do not.
 
 use std::collections::BTreeMap;
 
@@ -7,21 +7,21 @@ use fleet::governance::actor::Act;
 use fleet::wording::{plural, thousands};
 use node::coverage::hosts::{self, HostList, environment_name};
 use node::coverage::{self, EXPECTATIONS_MAX, HOSTS_TOTAL_MAX};
-use partition::ledger::{act, delete_any, entry, now_ms, once, put_any, table};
+use partition::ledger::{act, delete_any, now_ms, once, put_any, table};
 use proto::api::coverage_service_server::CoverageService;
 use proto::{api, store};
 use tokio::sync::Mutex;
 use tonic::{Request, Response, Status};
 
-use super::cursor::Cursor;
+use super::cursor::{self, Cursor};
 use super::details::{bad_field, with_reason};
-use super::{Api, broken, heavy, not_stored, selector};
+use super::errors::not_found;
+use super::{Api, broken, heavy, selector};
 
-const PAGE_DEFAULT: u32 = 100;
 const COUNT_MAX: u64 = 10_000_000;
 const SAMPLE_HOSTS: usize = 5;
 
-/// One change at a time, so that the limits hold and only one file is being parsed.
+/// Serialises changes, so that concurrent calls cannot exceed the limits and only one host list is parsed at a time.
 static CHANGES: Mutex<()> = Mutex::const_new(());
 
 #[tonic::async_trait]
@@ -32,7 +32,7 @@ impl CoverageService for Api {
     ) -> Result<Response<api::SetExpectationResponse>, Status> {
         let actor = self.actor(&request, Act::Edit)?;
         let request = request.into_inner();
-        let _turn = CHANGES.lock().await;
+        let _guard = CHANGES.lock().await;
         let (stored, list) = heavy::run(|| validate(&request, &actor))?;
         check_limits(&stored, &self.expectations()?)?;
         if !request.dry_run {
@@ -46,29 +46,16 @@ impl CoverageService for Api {
                 ),
             };
             let action = "expectation.set";
-            let change = store::Entry {
-                idempotency_key: once(action, name, &request.idempotency_key),
-                ..entry(
-                    vec![put_any(table::EXPECTATION, name, &stored), hosts],
-                    vec![act(
-                        &actor,
-                        action,
-                        format!("expectation/{name}"),
-                        describe(&stored),
-                    )],
-                )
-            };
-            let outcome = self.node.control_ledger.propose(change).await;
-            outcome.map_err(|error| not_stored(&error))?;
+            let key = once(action, name, &request.idempotency_key);
+            let writes = vec![put_any(table::EXPECTATION, name, &stored), hosts];
+            let object = format!("expectation/{name}");
+            let event = act(&actor, action, object, describe(&stored));
+            self.commit_audited(key, writes, event).await?;
         }
+        let sample = list.hosts.into_iter().take(SAMPLE_HOSTS);
         Ok(Response::new(api::SetExpectationResponse {
             expectation: Some(view(stored)),
-            sample_hosts: list
-                .hosts
-                .into_iter()
-                .take(SAMPLE_HOSTS)
-                .map(|host| host.name)
-                .collect(),
+            sample_hosts: sample.map(|host| host.name).collect(),
             notes: list.notes,
         }))
     }
@@ -91,26 +78,12 @@ impl CoverageService for Api {
         let actor = self.actor(&request, Act::Edit)?;
         let (name, action) = (request.get_ref().name.as_str(), "expectation.delete");
         let key = once(action, name, &request.get_ref().idempotency_key);
-        let ledger = &self.node.control_ledger;
-        let _turn = CHANGES.lock().await;
-        if !ledger.has_done(&key).map_err(|e| broken(&e))? {
-            let stored = self.expectation(name)?;
-            let change = store::Entry {
-                idempotency_key: key,
-                ..entry(
-                    vec![
-                        delete_any(table::EXPECTATION, name),
-                        delete_any(table::HOST_LIST, name),
-                    ],
-                    vec![act(
-                        &actor,
-                        action,
-                        format!("expectation/{name}"),
-                        describe(&stored),
-                    )],
-                )
-            };
-            ledger.propose(change).await.map_err(|e| not_stored(&e))?;
+        let _guard = CHANGES.lock().await;
+        if !self.was_committed(&key)? {
+            let detail = describe(&self.expectation(name)?);
+            let writes = [table::EXPECTATION, table::HOST_LIST].map(|from| delete_any(from, name));
+            let event = act(&actor, action, format!("expectation/{name}"), detail);
+            self.commit_audited(key, writes.into(), event).await?;
         }
         Ok(Response::new(api::DeleteExpectationResponse {}))
     }
@@ -119,30 +92,19 @@ impl CoverageService for Api {
         &self,
         request: Request<api::GetCoverageRequest>,
     ) -> Result<Response<api::CoverageReport>, Status> {
-        self.actor(&request, Act::Read)?;
-        heavy::scan(|| self.partial(|| self.coverage(request.get_ref())))
-            .await
-            .map(Response::new)
+        self.scan_fleet(&request, Api::coverage).await
     }
 }
 
 impl Api {
     fn expectations(&self) -> Result<Vec<store::Expectation>, Status> {
-        let view = self.node.control_ledger.view();
-        view.and_then(|view| coverage::expectations(&view))
-            .map_err(|e| broken(&e))
+        self.read_stored(coverage::expectations)
     }
 
     fn expectation(&self, name: &str) -> Result<store::Expectation, Status> {
-        let found = self
-            .expectations()?
-            .into_iter()
-            .find(|stored| stored.name == name);
-        found.ok_or_else(|| {
-            Status::not_found(format!(
-                "there is no expectation `{name}`: list them with `muster coverage list`"
-            ))
-        })
+        let mut all = self.expectations()?.into_iter();
+        let found = all.find(|stored| stored.name == name);
+        found.ok_or_else(|| not_found("expectation", name, "coverage list"))
     }
 
     fn coverage(&self, request: &api::GetCoverageRequest) -> Result<api::CoverageReport, Status> {
@@ -155,34 +117,20 @@ impl Api {
         let wanted =
             |gap: &api::CoverageGap| request.kinds.is_empty() || request.kinds.contains(&gap.kind);
         let keyed = |gap: api::CoverageGap| {
-            let api::CoverageGap {
-                environment,
-                kind,
-                name,
-                expectation,
-                uid,
-                ..
-            } = &gap;
-            (
-                format!("{environment}\0{kind}\0{name}\0{expectation}\0{uid}"),
-                gap,
-            )
+            let (environment, kind, name) = (&gap.environment, gap.kind, &gap.name);
+            let (expectation, uid) = (&gap.expectation, &gap.uid);
+            let key = format!("{environment}\0{kind}\0{name}\0{expectation}\0{uid}");
+            (key, gap)
         };
         let mut gaps: Vec<_> = report.gaps.into_iter().filter(wanted).map(keyed).collect();
         gaps.sort_unstable_by(|a, b| a.0.cmp(&b.0));
         let kinds = format!("{:?}", request.kinds);
         let cursor = Cursor::new(&["coverage", &request.expectation, &environment, &kinds]);
-        let size = if request.page_size == 0 {
-            PAGE_DEFAULT
-        } else {
-            request.page_size
-        };
-        let (page, next_page_token) = cursor.page(
-            gaps,
-            |(key, _)| key.clone(),
-            false,
-            (size, &request.page_token),
-        )?;
+        let paging = (
+            cursor::page_size(request.page_size),
+            request.page_token.as_str(),
+        );
+        let (page, next_page_token) = cursor.take(gaps, |(key, _)| key.clone(), false, paging)?;
         Ok(api::CoverageReport {
             total: Some(report.total),
             environments: groups(report.environments),
@@ -195,7 +143,7 @@ impl Api {
     }
 }
 
-/// The expectation to store and its hosts, which are empty for a count.
+/// Returns the expectation to store and its host list, which is empty if the request gives only a count.
 fn validate(
     request: &api::SetExpectationRequest,
     actor: &str,
@@ -240,28 +188,19 @@ fn valid_environment(text: &str) -> Result<String, Status> {
 }
 
 fn check_limits(new: &store::Expectation, existing: &[store::Expectation]) -> Result<(), Status> {
-    let all = || {
-        existing
-            .iter()
-            .filter(|other| other.name != new.name)
-            .chain([new])
-    };
-    let hosts: u64 = all()
-        .filter(|stored| is_list(stored))
-        .map(|stored| stored.expected)
-        .sum();
-    if all().count() <= EXPECTATIONS_MAX && hosts <= HOSTS_TOTAL_MAX {
+    let others = existing.iter().filter(|other| other.name != new.name);
+    let all = others.chain([new]);
+    let lists = all.clone().filter(|stored| is_list(stored));
+    let hosts: u64 = lists.map(|stored| stored.expected).sum();
+    if all.count() <= EXPECTATIONS_MAX && hosts <= HOSTS_TOTAL_MAX {
         return Ok(());
     }
     let message = format!(
         "the limit is {EXPECTATIONS_MAX} expectations with {} hosts in all: delete one with `muster coverage delete`",
         thousands(HOSTS_TOTAL_MAX)
     );
-    Err(with_reason(
-        Status::resource_exhausted(message),
-        "TOO_MANY_EXPECTATIONS",
-        &[],
-    ))
+    let status = Status::resource_exhausted(message);
+    Err(with_reason(status, "TOO_MANY_EXPECTATIONS", &[]))
 }
 
 fn is_list(stored: &store::Expectation) -> bool {

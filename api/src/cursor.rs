@@ -1,6 +1,6 @@
-//! Page tokens: the position after the last item of a page, bound to the query that listed it.
+//! Page tokens. A token holds the position of a page's last item, and is valid only for the query that produced it.
 //!
-//! A position is a key, not an offset, so items that come or go between two pages neither repeat nor hide others.
+//! The position is a key, not an offset, so inserts and deletes between two pages cause no repeats or gaps.
 
 use fleet::digest::Digest;
 use prost::Message;
@@ -8,10 +8,10 @@ use tonic::Status;
 
 use super::details;
 
-/// Items in one page, at most.
 pub(super) const PAGE_MAX: usize = 1000;
+const PAGE_DEFAULT: usize = 100;
 
-/// Bytes of the query's hash that a token carries.
+/// A token starts with this many bytes of its query's hash.
 const QUERY_BYTES: usize = 8;
 
 /// Where a page ended. Each list uses the fields that it needs.
@@ -25,11 +25,11 @@ pub(super) struct Position {
     pub uid: Vec<u8>,
 }
 
-/// Makes and reads the tokens of one query.
+/// Encodes and decodes the page tokens of one query.
 pub(super) struct Cursor(Digest);
 
 impl Cursor {
-    /// For the list whose name and filters are `query`.
+    /// `query` is the list's name, followed by its filters.
     pub(super) fn new(query: &[&str]) -> Self {
         let parts: Vec<&[u8]> = query.iter().map(|part| part.as_bytes()).collect();
         Cursor(Digest::of("muster.cursor.v1", &parts))
@@ -43,7 +43,7 @@ impl Cursor {
         hex::encode([self.prefix(), &position.encode_to_vec()].concat())
     }
 
-    /// None for an empty token: the first page.
+    /// Returns `None` for an empty token, which asks for the first page.
     pub(super) fn position(&self, token: &str) -> Result<Option<Position>, Status> {
         if token.is_empty() {
             return Ok(None);
@@ -55,7 +55,7 @@ impl Cursor {
         position.map(Some).ok_or_else(|| invalid(token))
     }
 
-    /// One page of `items`, which are in ascending order of `key` or, with `descending`, the reverse. Size 0 is all of them.
+    /// Returns one page of `items` and the next token. `items` must be sorted by `key`. A size of 0 means no limit.
     pub(super) fn page<T>(
         &self,
         items: impl IntoIterator<Item = T>,
@@ -70,7 +70,7 @@ impl Cursor {
         self.take(items, key, descending, (size, token))
     }
 
-    /// As [`Cursor::page`], for a list with its own limit.
+    /// As [`Cursor::page`], but uses the size as given.
     pub(super) fn take<T>(
         &self,
         items: impl IntoIterator<Item = T>,
@@ -97,6 +97,13 @@ impl Cursor {
     }
 }
 
+/// Applies the default and the maximum to a requested page size.
+pub(super) fn page_size(requested: u32) -> usize {
+    match requested as usize {
+        0 => PAGE_DEFAULT,
+        size => size.min(PAGE_MAX),
+    }
+}
 pub(super) fn invalid(token: &str) -> Status {
     let message =
         format!("page_token `{token}` is not valid for this server: omit it to get the first page");

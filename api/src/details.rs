@@ -1,4 +1,4 @@
-//! `google.rpc` error details, so that programs need not read messages.
+//! Attaches `google.rpc` error details, so that programs need not parse error messages.
 
 use std::collections::HashMap;
 
@@ -11,7 +11,7 @@ const DOMAIN: &str = "muster";
 /// Details repeat the message, and both must fit into the 4 KiB that nginx allows for response headers.
 const MESSAGE_BYTES_MAX: usize = 700;
 
-/// The same status with an `ErrorInfo` of this reason.
+/// Adds an `ErrorInfo` with this reason. A status with a very long message is left without details.
 pub(crate) fn with_reason(status: Status, reason: &str, metadata: &[(&str, String)]) -> Status {
     let metadata = metadata.iter();
     let metadata: HashMap<_, _> = metadata
@@ -39,17 +39,17 @@ fn attach(status: Status, details: ErrorDetails) -> Status {
     }
 }
 
-/// Gives the error in these response headers its code as the reason, unless it has details.
+/// If these response headers hold an error without details, adds its status code as the reason.
 pub fn add_default(headers: &mut HeaderMap) {
     let status = Status::from_header_map(headers);
     if let Some(status) = status.filter(|s| s.code() != Code::Ok && s.details().is_empty()) {
         let plain = Status::new(status.code(), status.message());
-        // On failure the headers keep the status without details.
+        // If this fails, the client still gets the status, only without details.
         let _ = with_reason(plain, &code_name(status.code()), &[]).add_header(headers);
     }
 }
 
-/// `NotFound` as `NOT_FOUND`.
+/// Converts `NotFound` to `NOT_FOUND`.
 fn code_name(code: Code) -> String {
     let mut name = String::new();
     for letter in format!("{code:?}").chars() {

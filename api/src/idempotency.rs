@@ -1,7 +1,7 @@
 //! Binds an idempotency key to the first request that uses it.
 //!
-//! The ledger skips an entry whose key it has seen, so another request with the same key would report success and do
-//! nothing. The binding is an ordinary document, stored before the request runs.
+//! Storage skips a write whose key it has already seen, so a different request with the same key would report success
+//! and do nothing. To detect that, a fingerprint of the request is stored under the key before the request runs.
 
 use fleet::digest::Digest;
 use node::Node;
@@ -15,34 +15,30 @@ use tonic::{Code, Status};
 use super::{broken, not_stored, short};
 
 /// A request with an idempotency key.
-pub struct Keyed {
+pub struct KeyedRequest {
     key: String,
     /// The object that the request names. One key may be used for different objects.
     object: String,
     content: Digest,
 }
 
-/// Reads a request message. None: it has no key, changes nothing, or does not decode.
-pub type Reader = fn(&[u8]) -> Option<Keyed>;
+/// Decodes a request. Returns `None` if it has no idempotency key, is a dry run, or is malformed.
+pub type Reader = fn(&[u8]) -> Option<KeyedRequest>;
 
-/// The reader for a method that takes a key. `CreateToken` has none because it compares requests itself.
+/// The reader for an RPC that takes an idempotency key. `CreateToken` has none because it detects retries itself.
 pub fn reader(method: &str) -> Option<Reader> {
     macro_rules! reads {
-        ($message:ident $(, $object:ident)?) => {
+        ($message:ident $(, $object:ident)? $(; unless $skip:ident)?) => {
             |bytes| {
                 let request = api::$message::decode(bytes).ok()?;
+                $(if request.$skip { return None; })?
                 let object = String::new() $(+ &request.$object.to_string())?;
-                Keyed::new(&request, &request.idempotency_key, object)
+                KeyedRequest::new(&request, &request.idempotency_key, object)
             }
         };
     }
     Some(match method {
-        "Apply" => |bytes| {
-            let request = api::ApplyRequest::decode(bytes)
-                .ok()
-                .filter(|request| !request.dry_run)?;
-            Keyed::new(&request, &request.idempotency_key, String::new())
-        },
+        "Apply" => reads!(ApplyRequest; unless dry_run),
         "PauseRollout" | "ResumeRollout" | "HaltRollout" | "RollbackRollout" => {
             reads!(RolloutVerb, id)
         }
@@ -74,12 +70,7 @@ pub fn reader(method: &str) -> Option<Reader> {
         "RotateToken" => reads!(RotateTokenRequest, name),
         "RevokeToken" => reads!(RevokeTokenRequest, name),
         "RemoveNode" => reads!(RemoveNodeRequest, node),
-        "SetExpectation" => |bytes| {
-            let request = api::SetExpectationRequest::decode(bytes)
-                .ok()
-                .filter(|request| !request.dry_run)?;
-            Keyed::new(&request, &request.idempotency_key, request.name.clone())
-        },
+        "SetExpectation" => reads!(SetExpectationRequest, name; unless dry_run),
         "DeleteExpectation" => reads!(DeleteExpectationRequest, name),
         "RotateSigningKey" => reads!(RotateSigningKeyRequest),
         "AddWebhook" => reads!(AddWebhookRequest, name),
@@ -88,17 +79,18 @@ pub fn reader(method: &str) -> Option<Reader> {
     })
 }
 
-impl Keyed {
+impl KeyedRequest {
     fn new(request: &impl Message, key: &str, object: String) -> Option<Self> {
-        (!key.is_empty()).then(|| Keyed {
+        (!key.is_empty()).then(|| KeyedRequest {
             key: key.to_owned(),
             object,
-            // Encoded again because clients may order map entries differently on a retry.
+            // Hash the re-encoded message, because a client may order map entries differently on a retry.
             content: Digest::of("muster.request.v1", &[&request.encode_to_vec()]),
         })
     }
 
-    /// Binds the key, or fails if it belongs to another request or operator. None: this is a retry.
+    /// Binds the key to this request, or fails if it belongs to another request or operator. Returns `None` for a
+    /// retry.
     pub async fn bind(
         &self,
         node: &Node,
@@ -118,13 +110,8 @@ impl Keyed {
             fingerprint: fingerprint.as_bytes().to_vec(),
         };
         let ledger = &node.control_ledger;
-        let conflict = match ledger
-            .propose(entry(
-                vec![put(table::REQUEST, *id.as_bytes(), 0, &binding)],
-                vec![],
-            ))
-            .await
-        {
+        let write = put(table::REQUEST, *id.as_bytes(), 0, &binding);
+        let conflict = match ledger.propose(entry(vec![write], vec![])).await {
             Ok(version) => return Ok(Some(Binding { id, version })),
             Err(conflict @ ProposeError::Conflict(_)) => conflict,
             Err(error) => return Err(not_stored(&error)),
@@ -161,11 +148,8 @@ impl Binding {
                 | Code::FailedPrecondition
                 | Code::ResourceExhausted
         ) {
-            remove(
-                node,
-                vec![delete(table::REQUEST, *self.id.as_bytes(), self.version)],
-            )
-            .await;
+            let write = delete(table::REQUEST, *self.id.as_bytes(), self.version);
+            remove(node, vec![write]).await;
         }
     }
 }
@@ -179,7 +163,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let node = Node::standalone(directory.path()).await.unwrap();
         let binds = async |key, actor| {
-            Keyed::new(&(), key, String::new())
+            KeyedRequest::new(&(), key, String::new())
                 .unwrap()
                 .bind(&node, "Approve", actor)
                 .await

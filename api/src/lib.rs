@@ -1,26 +1,26 @@
-//! The public API over this node. Every change names its actor; every error says what, which object, what to do.
+//! The gRPC services for operators. A handler authorises the caller, converts the request and calls `control` or
+//! `node`.
 
 pub mod admin;
 mod agents;
-mod answers;
 mod apply_limits;
 mod audit;
 mod cluster;
 mod coverage;
-mod credentials;
 mod cursor;
 mod deletion;
 pub mod details;
+mod errors;
 mod families;
 pub mod governance;
 mod heavy;
 pub mod idempotency;
 pub mod long_errors;
+mod manual_checks;
 mod notifications;
 mod pinned;
 mod proof;
 mod rollouts;
-mod rotation;
 mod second_operator;
 mod secrets;
 pub mod start;
@@ -35,8 +35,7 @@ use fleet::governance::actor;
 pub use fleet::governance::actor::Role;
 pub use node::Actor;
 use node::Node;
-use partition::chain;
-use partition::ledger::{LogError, ProposeError};
+use partition::ledger::{Fatal, View, entry};
 use proto::api::admin_service_server::AdminServiceServer;
 use proto::api::agent_service_server::AgentServiceServer;
 use proto::api::cluster_service_server::ClusterServiceServer;
@@ -47,9 +46,13 @@ use proto::api::notification_service_server::NotificationServiceServer;
 use proto::api::proof_service_server::ProofServiceServer;
 use proto::api::rollout_service_server::RolloutServiceServer;
 use proto::api::usage_service_server::UsageServiceServer;
-use tonic::{Request, Status};
+use proto::store;
+use tonic::{Request, Response, Status};
 
-/// All services over one node.
+pub use errors::unauthenticated;
+use errors::{broken, denied, not_stored};
+
+/// Implements every operator service on one node.
 #[derive(Clone)]
 pub struct Api {
     node: Arc<Node>,
@@ -69,16 +72,14 @@ pub const SERVICES: [&str; 10] = [
     "muster.v1.NotificationService",
 ];
 
-/// Bytes of a request: manifests with their files.
+/// Applies and host lists carry whole files, so their services accept larger requests.
 const REQUEST_BYTES_MAX: usize = 32 << 20;
 
 impl Api {
-    /// Over this node.
     pub fn new(node: Arc<Node>) -> Self {
         Api { node }
     }
 
-    /// The services as routes.
     pub fn routes(&self) -> tonic::service::Routes {
         let mut routes = tonic::service::Routes::builder();
         routes
@@ -100,13 +101,24 @@ impl Api {
         routes.routes()
     }
 
-    /// Runs a read of the fleet that names the partitions it misses.
+    /// Runs a fleet-wide read, and lists in its response the partitions that could not be read.
     fn partial<T: Partial>(&self, read: impl FnOnce() -> Result<T, Status>) -> Result<T, Status> {
         let (response, unreadable) = self.node.partial(read);
         Ok(response?.with(unreadable))
     }
 
-    /// The caller, if it may do this.
+    /// Handles a read-only call that scans every agent.
+    async fn scan_fleet<R, T: Partial>(
+        &self,
+        request: &Request<R>,
+        read: fn(&Api, &R) -> Result<T, Status>,
+    ) -> Result<Response<T>, Status> {
+        self.actor(request, actor::Act::Read)?;
+        let response = heavy::scan(|| self.partial(|| read(self, request.get_ref())));
+        response.await.map(Response::new)
+    }
+
+    /// Checks that the caller's role permits `act`, and returns the caller's name.
     fn actor<T>(&self, request: &Request<T>, act: actor::Act) -> Result<String, Status> {
         let caller = self.caller(request)?;
         actor::check(&caller.name, caller.role, act).map_err(|refused| denied(&refused))?;
@@ -117,14 +129,36 @@ impl Api {
         let caller = request.extensions().get::<Actor>().cloned();
         caller.ok_or_else(unauthenticated)
     }
+
+    /// Commits writes to the control group together with their audit event. `key` is an idempotency key, or empty.
+    async fn commit_audited(
+        &self,
+        key: String,
+        writes: Vec<store::Write>,
+        event: store::Act,
+    ) -> Result<(), Status> {
+        let entry = store::Entry {
+            idempotency_key: key,
+            ..entry(writes, vec![event])
+        };
+        let outcome = self.node.control_ledger.propose(entry).await;
+        outcome.map(drop).map_err(|error| not_stored(&error))
+    }
+
+    fn was_committed(&self, key: &str) -> Result<bool, Status> {
+        let found = self.node.control_ledger.has_done(key);
+        found.map_err(|error| broken(&error))
+    }
+
+    /// Reads control group documents that are kept only on disk.
+    fn read_stored<T>(&self, read: impl FnOnce(&View) -> Result<T, Fatal>) -> Result<T, Status> {
+        let view = self.node.control_ledger.view();
+        view.and_then(|view| read(&view))
+            .map_err(|error| broken(&error))
+    }
 }
 
-/// The refusal of a call that names no [`Actor`].
-pub fn unauthenticated() -> Status {
-    Status::unauthenticated("the request is not authenticated: pass a token with --token-file")
-}
-
-/// A response that can leave partitions out.
+/// A response that can be returned even if some partitions are unreachable.
 trait Partial {
     fn with(self, unreadable: Vec<proto::api::UnreadablePartition>) -> Self;
 }
@@ -152,61 +186,17 @@ partial!(
     ServerInfoResponse
 );
 
-fn denied(refused: &actor::Refused) -> Status {
-    let needed = control::typed::PERMISSIONS
-        .iter()
-        .filter(|(_, act)| *act == refused.act);
-    let metadata: Vec<_> = needed
-        .map(|(permission, _)| ("permission", permission.as_str_name().to_owned()))
-        .collect();
-    details::with_reason(
-        Status::permission_denied(refused.to_string()),
-        "PERMISSION_REQUIRED",
-        &metadata,
-    )
-}
+/// Limits free text such as a reason, which the audit log may repeat for each of many agents.
+const TEXT_BYTES_MAX: usize = 1_000;
 
-/// A change that was not stored, for the caller.
-fn not_stored(error: &ProposeError) -> Status {
-    let text = chain(error);
-    match error {
-        ProposeError::Conflict(_) => Status::aborted(format!(
-            "the object was modified concurrently: {text}; check its state and retry"
-        )),
-        ProposeError::StaleEpoch(_) => Status::aborted(text),
-        ProposeError::Group {
-            source: LogError::TooLarge { .. },
-            ..
-        } => Status::resource_exhausted(format!(
-            "{text}: nothing was stored; send a smaller request, or apply a source in parts with --keep-gone"
-        )),
-        ProposeError::Group {
-            source: LogError::NotLeader,
-            ..
-        } => Status::unavailable(format!("{text}: nothing was stored; try again in a moment")),
-        ProposeError::Group { .. } => Status::unavailable(format!(
-            "{text}; the outcome is unknown: check the result, then retry with the same idempotency key"
-        )),
-        ProposeError::Answer(_) => Status::internal(text),
-    }
-}
-
-/// Most bytes of what a person says about an order: it goes into the log, and for each of many agents.
-const WORDS_BYTES_MAX: usize = 1_000;
-
-/// Is this short enough to be written down?
+/// Refuses text that is too long for the audit log. `what` names the field in the error.
 fn short(what: &str, text: &str) -> Result<(), Status> {
     match text.len() {
-        0..=WORDS_BYTES_MAX => Ok(()),
+        0..=TEXT_BYTES_MAX => Ok(()),
         bytes => Err(Status::invalid_argument(format!(
-            "the {what} has {bytes} bytes, but the limit is {WORDS_BYTES_MAX}: shorten it and link to the details"
+            "the {what} has {bytes} bytes, but the limit is {TEXT_BYTES_MAX}: shorten it and link to the details"
         ))),
     }
-}
-
-/// The database failed.
-fn broken(error: &partition::ledger::Fatal) -> Status {
-    Status::internal(chain(error))
 }
 
 fn selector(text: &str) -> Result<Option<fleet::selector::Selector>, Status> {

@@ -5,14 +5,14 @@ use proto::api::ExplainApplyResponse;
 use proto::operator::TRUNCATED_HEADER;
 use tonic::Status;
 
-/// After percent-encoding. By default nginx allows 4 KiB for all response headers.
+/// The longest message after percent-encoding. By default nginx allows 4 KiB for all response headers.
 const ENCODED_BYTES_MAX: usize = 3_500;
-/// Reserved for the lines that say what was left out.
+/// Bytes reserved for the lines that say what was left out.
 const NOTE_BYTES: usize = 200;
-/// Errors in one `ExplainApply` response.
+/// The most errors in one `ExplainApply` response.
 const ERRORS_MAX: usize = 10_000;
 
-/// Shortens the gRPC status in these response headers if it is too long. The code stays.
+/// Shortens the gRPC error message in these response headers if it is too long.
 pub fn limit(headers: &mut HeaderMap) {
     let too_long = headers
         .get("grpc-message")
@@ -27,7 +27,7 @@ pub fn limit(headers: &mut HeaderMap) {
     }
 }
 
-/// The message of a refused apply as a response.
+/// Turns the error message of a refused apply into a response body, where header limits do not apply.
 pub(super) fn in_full(message: &str) -> ExplainApplyResponse {
     let (errors, patch) = split_patch(message);
     let mut lines = errors.lines();
@@ -57,7 +57,7 @@ fn shorten(message: &str) -> String {
     });
     let mut lines: Vec<String> = fitting.collect();
     lines.extend(more(errors.lines().count() - lines.len()));
-    // Part of a patch might apply cleanly and lose the rest of the change.
+    // Omit the whole patch: a truncated one might apply cleanly and lose the rest of the change.
     if !patch.is_empty() {
         lines
             .push("the patch is too long for a status message: ExplainApply returns it".to_owned());
@@ -84,7 +84,7 @@ fn half(chars: impl Iterator<Item = char>) -> usize {
     fitting.map(char::len_utf8).sum()
 }
 
-/// An upper bound.
+/// An upper bound on the character's length after percent-encoding.
 fn encoded_len(c: char) -> usize {
     if c.is_ascii_alphanumeric() {
         1

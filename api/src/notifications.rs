@@ -1,11 +1,11 @@
-//! Webhooks for events that need attention.
+//! The notification service: manages the webhooks that announce events, and lists their deliveries.
 
 use fleet::governance::actor::Act;
 use http::Uri;
 use node::notifications::event::Event;
 use node::notifications::outbox::{self, WEBHOOKS_MAX, Webhook};
 use node::notifications::send;
-use partition::ledger::{act, delete, delete_any, entry, now_ms, once, put, table};
+use partition::ledger::{act, delete, delete_any, now_ms, once, put, table};
 use proto::api::notification_service_server::NotificationService;
 use proto::api::{self, EventType, WebhookFormat};
 use proto::operator::{SUBSCRIBABLE, type_name};
@@ -13,14 +13,14 @@ use proto::store;
 use tokio::sync::Mutex;
 use tonic::{Request, Response, Status};
 
-use super::cursor::Cursor;
+use super::cursor::{self, Cursor};
 use super::details::{bad_field, with_reason};
-use super::{Api, broken, not_stored};
+use super::errors::not_found;
+use super::{Api, broken};
 
-const PAGE_DEFAULT: u32 = 100;
 const URL_BYTES_MAX: usize = 2048;
 
-/// One addition at a time, so that the limit holds.
+/// Serialises additions, so that concurrent calls cannot exceed [`WEBHOOKS_MAX`].
 static ADDITIONS: Mutex<()> = Mutex::const_new(());
 
 #[tonic::async_trait]
@@ -33,26 +33,19 @@ impl NotificationService for Api {
         let request = request.into_inner();
         let (name, action) = (request.name.as_str(), "webhook.add");
         let key = once(action, name, &request.idempotency_key);
-        let ledger = &self.node.control_ledger;
-        let _turn = ADDITIONS.lock().await;
-        if !ledger.has_done(&key).map_err(|e| broken(&e))? {
+        let _guard = ADDITIONS.lock().await;
+        if !self.was_committed(&key)? {
             let stored = self.new_webhook(&request, &actor)?;
-            // Deliveries that were queued while an earlier webhook of this name was being removed.
+            // Drop any deliveries left over from an earlier webhook of the same name.
             let mut writes = self.delete_deliveries(name)?;
             writes.push(put(table::WEBHOOK, name, 0, &stored));
             let events: Vec<&str> = events(&stored).map(type_name).collect();
             let detail = format!("{} for {}", origin(&stored.url), events.join(", "));
-            let change = store::Entry {
-                idempotency_key: key,
-                ..entry(
-                    writes,
-                    vec![act(&actor, action, format!("webhook/{name}"), detail)],
-                )
-            };
-            ledger.propose(change).await.map_err(|e| not_stored(&e))?;
+            let event = act(&actor, action, format!("webhook/{name}"), detail);
+            self.commit_audited(key, writes, event).await?;
         }
         let stored = self.webhook(name)?.value;
-        // A retry must not reveal the secret of a webhook that has taken the name since.
+        // If another webhook has taken this name since the first attempt, a retry must not reveal its secret.
         if stored.created_by != actor || stored.url != request.url.trim() {
             return Err(exists(name));
         }
@@ -81,22 +74,13 @@ impl NotificationService for Api {
         let actor = self.actor(&request, Act::Edit)?;
         let (name, action) = (request.get_ref().name.as_str(), "webhook.remove");
         let key = once(action, name, &request.get_ref().idempotency_key);
-        let ledger = &self.node.control_ledger;
-        if !ledger.has_done(&key).map_err(|e| broken(&e))? {
+        if !self.was_committed(&key)? {
             let webhook = self.webhook(name)?;
             let mut writes = self.delete_deliveries(name)?;
             writes.push(delete(table::WEBHOOK, name, webhook.version));
-            let event = act(
-                &actor,
-                action,
-                format!("webhook/{name}"),
-                origin(&webhook.value.url),
-            );
-            let change = store::Entry {
-                idempotency_key: key,
-                ..entry(writes, vec![event])
-            };
-            ledger.propose(change).await.map_err(|e| not_stored(&e))?;
+            let detail = origin(&webhook.value.url);
+            let event = act(&actor, action, format!("webhook/{name}"), detail);
+            self.commit_audited(key, writes, event).await?;
         }
         Ok(Response::new(api::RemoveWebhookResponse {}))
     }
@@ -117,17 +101,10 @@ impl NotificationService for Api {
         };
         let mut delivery = outbox::new_delivery(&webhook.value, &event);
         send::attempt(&self.node, &webhook.value, &mut delivery, &[]).await;
-        let change = entry(
-            outbox::save(&webhook, 0, &delivery).to_vec(),
-            vec![act(
-                &actor,
-                "webhook.test",
-                format!("webhook/{name}"),
-                delivery.error.clone(),
-            )],
-        );
-        let outcome = self.node.control_ledger.propose(change).await;
-        outcome.map_err(|error| not_stored(&error))?;
+        let writes = outbox::save(&webhook, 0, &delivery).to_vec();
+        let object = format!("webhook/{name}");
+        let event = act(&actor, "webhook.test", object, delivery.error.clone());
+        self.commit_audited(String::new(), writes, event).await?;
         Ok(Response::new(delivery_view(name, delivery)))
     }
 
@@ -150,18 +127,13 @@ impl NotificationService for Api {
             );
         }
         all.sort_unstable_by(|a, b| b.id.cmp(&a.id));
-        let size = if request.page_size == 0 {
-            PAGE_DEFAULT
-        } else {
-            request.page_size
-        };
+        let paging = (
+            cursor::page_size(request.page_size),
+            request.page_token.as_str(),
+        );
         let cursor = Cursor::new(&["deliveries", &request.webhook]);
-        let (deliveries, next_page_token) = cursor.page(
-            all,
-            |delivery| delivery.id.clone(),
-            true,
-            (size, &request.page_token),
-        )?;
+        let (deliveries, next_page_token) =
+            cursor.take(all, |delivery| delivery.id.clone(), true, paging)?;
         Ok(Response::new(api::ListDeliveriesResponse {
             deliveries,
             next_page_token,
@@ -171,28 +143,17 @@ impl NotificationService for Api {
 
 impl Api {
     fn webhooks(&self) -> Result<Vec<Webhook>, Status> {
-        let view = self.node.control_ledger.view();
-        view.and_then(|view| outbox::webhooks(&view))
-            .map_err(|e| broken(&e))
+        self.read_stored(outbox::webhooks)
     }
 
     fn webhook(&self, name: &str) -> Result<Webhook, Status> {
-        let found = self
-            .webhooks()?
-            .into_iter()
-            .find(|webhook| webhook.value.name == name);
-        found.ok_or_else(|| {
-            Status::not_found(format!(
-                "there is no webhook `{name}`: list them with `muster notifications list`"
-            ))
-        })
+        let mut all = self.webhooks()?.into_iter();
+        let found = all.find(|webhook| webhook.value.name == name);
+        found.ok_or_else(|| not_found("webhook", name, "notifications list"))
     }
 
     fn deliveries(&self, webhook: &str) -> Result<Vec<store::WebhookDelivery>, Status> {
-        let view = self.node.control_ledger.view();
-        let all = view
-            .and_then(|view| outbox::deliveries(&view, webhook))
-            .map_err(|e| broken(&e))?;
+        let all = self.read_stored(|view| outbox::deliveries(view, webhook))?;
         Ok(all.into_iter().map(|(_, delivery)| delivery).collect())
     }
 
@@ -219,14 +180,9 @@ impl Api {
             Ok(WebhookFormat::Unspecified) => WebhookFormat::Json,
             Ok(format) => format,
             Err(_) => {
-                return Err(bad_field(
-                    "format",
-                    "INVALID_FORMAT",
-                    format!(
-                        "there is no webhook format {}: use JSON or SLACK",
-                        request.format
-                    ),
-                ));
+                let format = request.format;
+                let message = format!("there is no webhook format {format}: use JSON or SLACK");
+                return Err(bad_field("format", "INVALID_FORMAT", message));
             }
         };
         let mut events = SUBSCRIBABLE.map(i32::from).to_vec();
@@ -247,11 +203,8 @@ impl Api {
             let message = format!(
                 "the limit is {WEBHOOKS_MAX} webhooks: remove one with `muster notifications remove`"
             );
-            return Err(with_reason(
-                Status::resource_exhausted(message),
-                "TOO_MANY_WEBHOOKS",
-                &[],
-            ));
+            let status = Status::resource_exhausted(message);
+            return Err(with_reason(status, "TOO_MANY_WEBHOOKS", &[]));
         }
         Ok(store::Webhook {
             name: request.name.clone(),
@@ -269,7 +222,7 @@ impl Api {
         })
     }
 
-    /// No error quotes the URL, whose path may be a secret.
+    /// Errors never quote the URL, because its path may be a secret.
     fn check_url(&self, url: &str) -> Result<(), String> {
         if url.len() > URL_BYTES_MAX {
             return Err(format!(
@@ -319,7 +272,7 @@ fn events(webhook: &store::Webhook) -> impl Iterator<Item = EventType> {
         .filter_map(|event| EventType::try_from(*event).ok())
 }
 
-/// The part of a URL that is not secret.
+/// The scheme, host and port of a URL. The rest may be secret.
 fn origin(url: &str) -> String {
     let uri = url.parse::<Uri>().unwrap_or_default();
     let port = uri

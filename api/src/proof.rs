@@ -1,4 +1,4 @@
-//! Convergence certificates and the catalog at a past time.
+//! The proof service: signed certificates of completed rollouts, and the state of the fleet at a past time.
 
 mod export;
 
@@ -15,9 +15,9 @@ use proto::{api, store};
 use tonic::{Request, Response, Status};
 
 use super::details::with_reason;
-use super::{Api, broken, heavy, not_stored};
+use super::{Api, heavy, not_stored};
 
-/// The key of the one [`store::SigningKey`].
+/// The document key under which the cluster's only [`store::SigningKey`] is stored.
 const SIGNING_KEY: &str = "certificates";
 
 #[tonic::async_trait]
@@ -117,7 +117,7 @@ impl ProofService for Api {
 }
 
 impl Api {
-    /// The record of a rollout, and its signed document without the agent lines.
+    /// Loads a rollout's certificate and signs it. The returned document does not include the per-agent lines.
     async fn signed(&self, name: &str) -> Result<(store::Certificate, Document), Status> {
         let stored = self.certificate(name)?;
         let key = private_key(&self.signing_key().await?)?;
@@ -139,9 +139,10 @@ impl Api {
                 .map(|doc| doc.value.clone())
         };
         let id = rollout.as_ref().map_or(name, |rollout| &rollout.id);
-        let view = self.node.control_ledger.view().map_err(|e| broken(&e))?;
-        let stored = view.get::<store::Certificate>(table::CERTIFICATE, id.as_bytes());
-        let stored = stored.map_err(|e| broken(&e))?.map(|(_, stored)| stored);
+        let stored = self.read_stored(|view| {
+            view.get::<store::Certificate>(table::CERTIFICATE, id.as_bytes())
+        })?;
+        let stored = stored.map(|(_, stored)| stored);
         if let Some(stored) = stored.filter(|stored| !stored.statement.is_empty()) {
             return Ok(stored);
         }
@@ -161,20 +162,15 @@ impl Api {
                 ),
             ),
         };
-        Err(with_reason(
-            Status::failed_precondition(message),
-            reason,
-            &[],
-        ))
+        let status = Status::failed_precondition(message);
+        Err(with_reason(status, reason, &[]))
     }
 
     fn stored_key(&self) -> Result<Option<(u64, store::SigningKey)>, Status> {
-        let view = self.node.control_ledger.view();
-        view.and_then(|view| view.get(table::SIGNING_KEY, SIGNING_KEY.as_bytes()))
-            .map_err(|error| broken(&error))
+        self.read_stored(|view| view.get(table::SIGNING_KEY, SIGNING_KEY.as_bytes()))
     }
 
-    /// Creates the key on first use.
+    /// Loads the key that signs certificates, creating it on first use.
     async fn signing_key(&self) -> Result<store::SigningKey, Status> {
         if self.stored_key()?.is_none() {
             let create = new_key("controller", "signing-key.create", 0)?;

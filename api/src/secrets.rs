@@ -24,7 +24,8 @@ impl Api {
 /// One warning for each role with literal secrets. It names their paths, never their values.
 pub(super) fn warnings(family: &FamilySpec) -> Vec<api::Finding> {
     let warn = |role: &fleet::family::Role| {
-        // The generated reader has only references and paths, and copies of what the author's files say.
+        // Skip the generated telemetry file. It holds only references, paths and copies of values from the author's
+        // files.
         let mut authored = role.config.clone();
         if family.settings.telemetry.is_some() {
             authored.remove(fleet::telemetry::FILE);
@@ -61,31 +62,23 @@ pub(super) async fn redacted<T: Send + 'static>(
 }
 
 pub(super) fn hide_in_family(detail: &mut api::FamilyDetail) {
-    // A finding can quote the config.
+    // A validation message can quote the config.
     let hide_in_finding =
         |finding: &mut api::Finding| finding.message = redact_text(&finding.message);
-    detail
-        .revisions
-        .iter_mut()
-        .flat_map(|revision| &mut revision.findings)
-        .for_each(hide_in_finding);
+    for revision in &mut detail.revisions {
+        revision.findings.iter_mut().for_each(hide_in_finding);
+    }
     if let Some(revision) = &mut detail.revision {
         revision.findings.iter_mut().for_each(hide_in_finding);
-        revision
-            .roles
-            .iter_mut()
-            .flat_map(|role| &mut role.config)
-            .for_each(hide_in_file);
+        let files = revision.roles.iter_mut().flat_map(|role| &mut role.config);
+        files.for_each(hide_in_file);
     }
 }
 
 pub(super) fn hide_in_agent(detail: &mut api::AgentDetail) {
-    // An effective config may have been stored by a release with fewer rules.
-    detail
-        .delivered
-        .iter_mut()
-        .chain(&mut detail.effective)
-        .for_each(hide_in_file);
+    // Reported configs are redacted before they are stored, but an older release may have had fewer rules.
+    let files = detail.delivered.iter_mut().chain(&mut detail.effective);
+    files.for_each(hide_in_file);
     for attribute in &mut detail.attributes {
         attribute.value = redact_text(&attribute.value);
     }
@@ -107,7 +100,7 @@ pub(super) fn hide_in_roles<'a>(roles: impl Iterator<Item = &'a mut store::Role>
     }
 }
 
-/// Returns whether anything was hidden.
+/// Redacts secrets in configs and webhook URLs, and returns whether it found any.
 pub(super) fn hide_in_manifest(manifest: &mut Manifest) -> bool {
     let before = manifest.clone();
     match manifest {
@@ -135,11 +128,8 @@ pub(super) fn hide_in_manifest(manifest: &mut Manifest) -> bool {
 }
 
 pub(super) fn hide_in_list(response: &mut api::ListAgentsResponse) {
-    for value in response
-        .agents
-        .iter_mut()
-        .flat_map(|agent| agent.attributes.values_mut())
-    {
+    let agents = response.agents.iter_mut();
+    for value in agents.flat_map(|agent| agent.attributes.values_mut()) {
         *value = redact_text(value);
     }
 }
@@ -150,7 +140,7 @@ fn hide_in_file(file: &mut api::ConfigFile) {
     }
 }
 
-/// The text rules cover comments, which parsing drops.
+/// Checks the raw text too, because parsing drops YAML comments, which can also hold secrets.
 fn has_secrets(body: &str) -> bool {
     redact_text(body) != body || yaml::parse(body).is_ok_and(|config| redact(&config) != config)
 }

@@ -1,4 +1,4 @@
-//! Collectors' resource use and data flow, from their own metrics.
+//! The usage service: collectors' CPU, memory and throughput, taken from their own metrics.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -13,10 +13,9 @@ use proto::uid::Uid;
 use proto::wire::Encoded;
 use tonic::{Request, Response, Status};
 
-use super::cursor::{self, Cursor, PAGE_MAX, Position};
+use super::cursor::{self, Cursor, PAGE_MAX, Position, page_size};
+use super::errors::no_agent;
 use super::{Api, details, heavy, selector};
-
-const PAGE_DEFAULT: usize = 100;
 
 #[tonic::async_trait]
 impl UsageService for Api {
@@ -58,18 +57,14 @@ impl UsageService for Api {
         &self,
         request: Request<api::ListTopAgentsRequest>,
     ) -> Result<Response<api::ListTopAgentsResponse>, Status> {
-        self.actor(&request, Act::Read)?;
-        let page = heavy::scan(|| self.partial(|| self.top_agents(request.get_ref())));
-        page.await.map(Response::new)
+        self.scan_fleet(&request, Api::top_agents).await
     }
 
     async fn list_outliers(
         &self,
         request: Request<api::ListOutliersRequest>,
     ) -> Result<Response<api::ListOutliersResponse>, Status> {
-        self.actor(&request, Act::Read)?;
-        let page = heavy::scan(|| self.partial(|| self.outlier_page(request.get_ref())));
-        page.await.map(Response::new)
+        self.scan_fleet(&request, Api::outlier_page).await
     }
 }
 
@@ -80,43 +75,27 @@ impl Api {
             uids: vec![uid],
             in_full: true,
         };
-        let (_, Encoded(mut detail)) = self
-            .node
-            .client(partition)
-            .query(&query)?
-            .pop()
-            .ok_or_else(|| {
-                Status::not_found(format!(
-                    "there is no agent {uid}: list them with `muster agents list`"
-                ))
-            })?;
+        let reply = self.node.client(partition).query(&query)?.pop();
+        let (_, Encoded(mut detail)) = reply.ok_or_else(|| no_agent(uid))?;
         if (detail.usage.as_ref()).is_some_and(|usage| usage.current.is_some()) {
             detail.outliers = self.described(outliers_of(&self.node, uid));
         }
         Ok(detail)
     }
 
-    /// One entry for each uid; None for an unknown one.
+    /// One entry per uid, which is `None` if the agent is unknown.
     fn usage_of(&self, uids: &[Uid]) -> Vec<Option<api::AgentUsage>> {
         let mut by_partition: BTreeMap<usize, Describe> = BTreeMap::new();
         for (at, uid) in self.node.locate(uids) {
-            by_partition
-                .entry(at)
-                .or_insert(Describe {
-                    uids: vec![],
-                    in_full: false,
-                })
-                .uids
-                .push(uid);
+            let query = by_partition.entry(at).or_insert(Describe {
+                uids: vec![],
+                in_full: false,
+            });
+            query.uids.push(uid);
         }
         let queries: Vec<_> = by_partition.into_iter().collect();
-        let found: HashMap<Uid, _> = self
-            .node
-            .scatter(&queries)
-            .into_iter()
-            .flatten()
-            .flatten()
-            .collect();
+        let replies = self.node.scatter(&queries).into_iter();
+        let found: HashMap<Uid, _> = replies.flatten().flatten().collect();
         let usage = |uid| found.get(uid)?.0.usage.clone();
         uids.iter().map(usage).collect()
     }
@@ -137,7 +116,7 @@ impl Api {
             by: by.into(),
             ascending: request.ascending,
             after: position(&cursor, &request.page_token)?,
-            // One more shows whether there is a next page.
+            // The extra item shows whether there is a next page.
             limit: size + 1,
         };
         let mut response = api::ListTopAgentsResponse::default();
@@ -165,7 +144,7 @@ impl Api {
         let comparison = compare(&self.node, &scope(&request.selector, &request.family)?);
         let mut outliers = comparison.outliers;
         let total = outliers.len() as u64;
-        // The ratio's last bit gives way to the resource, so that one agent's two entries never tie.
+        // The lowest bit holds the resource, so that an agent's CPU and memory entries never have the same rank.
         let rank = |outlier: &Outlier| {
             let resource = u64::from(outlier.finding.resource == Resource::Memory);
             let ratio = rank_of(outlier.finding.ratio(), false);
@@ -220,13 +199,6 @@ fn scope(selector_text: &str, family: &str) -> Result<Scope, Status> {
         selector: selector(selector_text)?,
         family: family.to_owned(),
     })
-}
-
-fn page_size(requested: u32) -> usize {
-    match requested as usize {
-        0 => PAGE_DEFAULT,
-        size => size.min(PAGE_MAX),
-    }
 }
 
 fn token(cursor: &Cursor, (value, uid): Rank) -> String {

@@ -13,11 +13,10 @@ const PERIOD: Duration = Duration::from_secs(1);
 const WATCHES_MAX: usize = 1000;
 static WATCHES: Semaphore = Semaphore::const_new(WATCHES_MAX);
 
-/// The response of a watch.
 pub(super) type Watch<T> = BoxStream<'static, Result<T, Status>>;
 
 impl Api {
-    /// Yields at once and then after each period. Fails when this node no longer leads.
+    /// Yields immediately and then once per [`PERIOD`]. Fails once this node stops leading the control group.
     pub(super) fn ticks(&self) -> Result<Watch<Api>, Status> {
         let permit = WATCHES.try_acquire().map_err(|_| {
             Status::resource_exhausted(format!(
@@ -37,7 +36,7 @@ impl Api {
         Ok(ticks.boxed())
     }
 
-    /// What `read` returns, now and whenever it differs from the last time.
+    /// Polls `read`, and streams its first result and every result that differs from the previous one.
     pub(super) fn changes<T, F>(
         &self,
         read: impl FnMut(Api) -> F + Send + 'static,

@@ -6,9 +6,9 @@ use fleet::governance::grants::{Grant, Grants, Teams};
 /// The caller of an API method. The listener puts it into the request's extensions.
 #[derive(Clone, Debug)]
 pub struct Actor {
-    /// As it appears in the audit log.
+    /// The name that the audit log records.
     pub name: String,
-    /// The one of `grants` that authorises this call.
+    /// The role, chosen from `grants`, under which this call runs.
     pub role: Role,
     /// The teams to which this call is limited, or `None` for the whole fleet.
     pub teams: Option<Teams>,
@@ -26,7 +26,7 @@ impl Actor {
         }
     }
 
-    /// An operator who can reach nothing until the API has chosen one of `grants` for the call.
+    /// An operator with no access until the API has chosen one of `grants` for the call.
     pub fn granted(name: String, grants: Grants) -> Self {
         Actor {
             name,

@@ -173,13 +173,13 @@ impl Conversation {
         let queues = Queues {
             address: self.address.clone(),
             by: self.by,
-            places: self.places.clone(),
+            permits: self.places.clone(),
             answers: self.answers.downgrade(),
             down: self.down.downgrade(),
             region: self.hello.region.clone(),
             signs: Arc::downgrade(&self.signs),
         };
-        self.node.gateways.began(&gateway, queues);
+        self.node.gateways.add_stream(&gateway, queues);
         self.node.gateway_is_here(&gateway, true);
         let ended = self.node.stopping();
         tokio::select! {
@@ -195,7 +195,7 @@ impl Conversation {
         tracing::info!(gateway, "the stream of a gateway has ended");
         let node = self.node.clone();
         drop(self);
-        node.gateways.ended();
+        node.gateways.remove_closed();
         // Its next stream may begin just now.
         loop {
             let here = node.gateways.has(&gateway);
@@ -356,7 +356,7 @@ impl Conversation {
     async fn notices(&self) {
         let mut notices = self.node.notices();
         // What was said while this gateway had no stream it has not heard, and it would answer from its sessions.
-        self.node.name_again();
+        self.node.resend_pending();
         loop {
             match notices.recv().await {
                 // They are about agents of another region, and would only load the WAN.
@@ -441,7 +441,7 @@ impl Node {
     /// A gateway was too slow for so many batches of notices: everything that is pending is named anew.
     pub fn has_missed(&self, batches: u64) {
         self.gateways.missed.fetch_add(batches, Ordering::Relaxed);
-        self.name_again();
+        self.resend_pending();
     }
 
     /// What this node knows of the control group and of the partitions of a gateway's region.

@@ -1,4 +1,4 @@
-//! The gateways that are connected: where they are, and how full their streams.
+//! Tracks the gateways that are connected to this node, and the depth of their queues.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,10 +12,10 @@ use raft::NodeId;
 use tokio::sync::{Semaphore, mpsc};
 use tonic::Status;
 
-/// The most reports of one gateway that may be in progress. Further ones are shed.
+/// The most agent reports from one gateway that may be in progress. Further ones are rejected.
 pub(crate) const REPORTS: usize = 16_384;
 
-/// The gateways that are connected, with the streams of each: a new one may begin before the old one ends.
+/// The open streams of each gateway. A gateway can have several, because it may reconnect before its old stream ends.
 #[derive(Default)]
 pub struct Gateways {
     streams: Mutex<BTreeMap<String, Vec<Queues>>>,
@@ -24,11 +24,12 @@ pub struct Gateways {
     pub(crate) unnoted: AtomicU64,
 }
 
-/// Where one stream comes from, and what can fill up in it.
+/// The origin and the queues of one gateway stream.
 pub(crate) struct Queues {
     pub(crate) address: String,
+    /// The node that relays this stream, if the gateway is not connected directly.
     pub(crate) by: Option<NodeId>,
-    pub(crate) places: Arc<Semaphore>,
+    pub(crate) permits: Arc<Semaphore>,
     pub(crate) answers: mpsc::WeakSender<Answered>,
     pub(crate) down: mpsc::WeakSender<Result<Downward, Status>>,
     pub(crate) region: String,
@@ -37,7 +38,8 @@ pub(crate) struct Queues {
 
 pub(crate) type Queue = mpsc::Sender<(Uid, Sign)>;
 
-/// One queue for each partition, so that one without quorum does not delay the others.
+/// Agent connect and disconnect events that wait to be stored. Each partition has its own queue, so that one without a
+/// quorum does not delay the others.
 #[derive(Default)]
 pub struct Signs(Mutex<BTreeMap<usize, Queue>>);
 
@@ -52,24 +54,23 @@ impl Signs {
     }
 }
 
-/// The streams of all gateways together.
+/// Totals over all gateway streams, for metrics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Streams {
-    /// How many there are.
     pub streams: usize,
-    /// Reports under way.
+    /// Agent reports in progress.
     pub reports: usize,
-    /// Answers that wait to be put into a message.
+    /// Responses waiting to be batched into a message.
     pub answers: usize,
-    /// Messages that wait to be taken by a gateway.
+    /// Messages waiting to be sent to a gateway.
     pub messages: usize,
-    /// Signs of agents that wait to be written down.
+    /// Agent connect and disconnect events waiting to be stored.
     pub signs: usize,
-    /// Reports that were shed since this node runs: their gateway had too many under way.
+    /// Reports rejected since startup because their gateway had too many in progress.
     pub shed: u64,
-    /// Batches of notices that slow gateways have missed since this node runs.
+    /// Batches of notices that slow gateways have missed since startup.
     pub missed: u64,
-    /// Signs of agents that were dropped since this node runs: too many waited to be written down.
+    /// Connect and disconnect events dropped since startup because their queue was full.
     pub unnoted: u64,
 }
 
@@ -78,15 +79,15 @@ impl Gateways {
         self.streams.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn began(&self, gateway: &str, queues: Queues) {
+    pub(crate) fn add_stream(&self, gateway: &str, queues: Queues) {
         self.state()
             .entry(gateway.to_owned())
             .or_default()
             .push(queues);
     }
 
-    /// Streams whose conversation is over are forgotten.
-    pub(crate) fn ended(&self) {
+    /// Removes the streams that have closed.
+    pub(crate) fn remove_closed(&self) {
         let mut state = self.state();
         for streams in state.values_mut() {
             streams.retain(|stream| stream.down.strong_count() > 0);
@@ -98,12 +99,11 @@ impl Gateways {
         self.state().contains_key(gateway)
     }
 
-    /// Visits the connected gateways. None of them can disconnect meanwhile.
+    /// Holds the lock throughout, so that no gateway is added or removed during the visit.
     pub(crate) fn each_name(&self, visit: impl Fn(&str)) {
         self.state().keys().for_each(|name| visit(name));
     }
 
-    /// Who is connected.
     pub fn describe(&self) -> Vec<GatewayDescription> {
         let state = self.state();
         let all = state
@@ -118,7 +118,6 @@ impl Gateways {
         .collect()
     }
 
-    /// How full everything is now.
     pub fn streams(&self) -> Streams {
         let mut all = Streams {
             shed: self.shed.load(Ordering::Relaxed),
@@ -128,7 +127,7 @@ impl Gateways {
         };
         for queues in self.state().values().flatten() {
             all.streams += 1;
-            all.reports += REPORTS.saturating_sub(queues.places.available_permits());
+            all.reports += REPORTS.saturating_sub(queues.permits.available_permits());
             all.answers += waiting(&queues.answers);
             all.messages += waiting(&queues.down);
             all.signs += queues.signs.upgrade().map_or(0, |signs| signs.waiting());
@@ -137,7 +136,6 @@ impl Gateways {
     }
 }
 
-/// How many wait in a queue.
 fn waiting<T>(queue: &mpsc::WeakSender<T>) -> usize {
     queue
         .upgrade()
@@ -150,23 +148,23 @@ mod tests {
     use crate::edge::WAITING;
 
     #[test]
-    fn streams_show_how_full_they_are_until_their_conversation_is_over() {
+    fn queue_depths_are_reported_until_the_stream_closes() {
         let gateways = Gateways::default();
         let (down, _taken) = mpsc::channel(WAITING);
         let (answers, _answered) = mpsc::channel::<Answered>(REPORTS);
-        let places = Arc::new(Semaphore::new(REPORTS));
+        let permits = Arc::new(Semaphore::new(REPORTS));
         let by_partition = Arc::new(Signs::default());
         let queues = Queues {
             region: String::new(),
             address: "10.0.0.7".to_owned(),
             by: Some(NodeId(2)),
-            places: places.clone(),
+            permits: permits.clone(),
             answers: answers.downgrade(),
             down: down.downgrade(),
             signs: Arc::downgrade(&by_partition),
         };
-        gateways.began("gateway-1", queues);
-        let place = places.try_acquire_owned().unwrap();
+        gateways.add_stream("gateway-1", queues);
+        let permit = permits.try_acquire_owned().unwrap();
         down.try_send(Ok(Downward::default())).unwrap();
         let full = Streams {
             streams: 1,
@@ -182,10 +180,10 @@ mod tests {
             region: String::new(),
         };
         assert_eq!(gateways.describe(), [described]);
-        gateways.ended();
-        assert!(gateways.has("gateway-1"), "another stream has ended");
-        drop((place, down));
-        gateways.ended();
+        gateways.remove_closed();
+        assert!(gateways.has("gateway-1"), "this stream is still open");
+        drop((permit, down));
+        gateways.remove_closed();
         assert!(!gateways.has("gateway-1"));
         assert_eq!(gateways.streams(), Streams::default());
     }

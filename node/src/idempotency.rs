@@ -1,7 +1,6 @@
 //! Limits the number of stored idempotency keys. The API binds each key to the first request that uses it.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use partition::chain;
 use partition::ledger::{View, delete, entry, table};
@@ -9,11 +8,10 @@ use proto::store::{RequestBinding, Write};
 
 use crate::local::Node;
 
-/// Bindings kept: more than the keys that all groups remember together.
+/// Exceeds the number of idempotency keys that all Raft groups together remember.
 const KEPT: usize = 100_000;
-/// Deletions in one entry.
+/// The most deletions in one Raft entry.
 const PRUNED_AT_ONCE: usize = 10_000;
-pub(crate) const PRUNE_EVERY: Duration = Duration::from_secs(600);
 
 /// Removes the oldest bindings beyond the limit.
 pub(crate) async fn prune(node: Arc<Node>) {

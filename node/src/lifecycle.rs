@@ -25,35 +25,32 @@ use crate::gateways::Gateways;
 use crate::ledger::Replica;
 use crate::local::{Compared, Node};
 use crate::otelcol::{self, Otelcol};
-use crate::peers::{Cluster, Wires};
-use crate::replicas::Replicas;
-use crate::store::{Place, StartError, open, start_group};
+use crate::peers::{Cluster, RaftTransport};
+use crate::replicas::{Replicas, lock};
+use crate::store::{GroupSettings, StartError, open, start_group};
 
-/// Notices that a slow gateway may be behind by. Beyond it asks anew at each agent's next message.
-const NOTICES: usize = 4096;
+/// How many batches of notices a gateway may lag. One that lags further is sent all pending work again.
+const NOTICE_BATCHES_MAX: usize = 4096;
 
-/// What handing over the lead may take at the end.
-const HAND_OVER: Duration = Duration::from_secs(2);
+/// How long shutdown waits for leadership transfers.
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What is under way may take so long to end.
-const TASKS: Duration = Duration::from_secs(1);
+/// How long shutdown waits for background tasks before it aborts them.
+const TASKS_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Settings.
 #[derive(Clone)]
 pub struct Config {
-    /// Where everything is kept; see [`open`].
+    /// The result of [`open`].
     pub store: Store,
-    /// Of the partition leaders.
     pub partition: partition::Config,
-    /// How long the records of lost and left agents are kept; none: forever.
+    /// How long the records of disconnected agents are kept. `None` keeps them forever.
     pub keep_absent: Option<Duration>,
-    /// Of the groups.
     pub group: GroupConfig,
-    /// Whom gates may ask.
+    /// The Prometheus servers and webhooks that gates may call.
     pub ask: ask::Config,
-    /// Collectors that configs are tried with before they are stored.
+    /// Collector binaries with which configs are validated before they are stored.
     pub otelcol: Vec<otelcol::Binary>,
-    /// The other nodes; none: this one is alone.
+    /// `None` for a single server.
     pub cluster: Option<Arc<Cluster>>,
     /// Git commit of this build, or empty. The binary passes it in, so that a new commit rebuilds no library.
     pub commit: &'static str,
@@ -75,17 +72,17 @@ impl Node {
         Node::start(config).await
     }
 
-    /// Starts the control group and this node's replicas. A single process waits until each has a leader and has rebuilt
-    /// its memory; a cluster node does not wait.
+    /// Starts the control group and this node's partition replicas. A single server waits until each has a leader and
+    /// has loaded its state; a cluster node does not wait.
     pub async fn start(config: Config) -> Result<Arc<Node>, StartError> {
         let store = config.store.clone();
-        let place = Place::of(&config);
+        let settings = GroupSettings::of(&config);
         let control = Control::default();
-        let control_ledger = start_group(&store, 0, "control", control.mirror(), &place).await?;
+        let control_ledger = start_group(&store, 0, "control", control.mirror(), &settings).await?;
         if let Some(cluster) = &config.cluster {
             cluster.learn(&control.read());
         }
-        let (notices, _) = broadcast::channel(NOTICES);
+        let (notices, _) = broadcast::channel(NOTICE_BATCHES_MAX);
         let first = store.holding(GroupId(1));
         let first = first.map_err(|source| StartError::Read {
             name: group_name(1),
@@ -94,7 +91,7 @@ impl Node {
         let standalone = config.cluster.is_none() || first == Holding::Replica;
         let retention = config.partition.retention;
         let peers = Arc::new(Peers {
-            replicas: Arc::new(Replicas::new(place, config.partition, standalone)),
+            replicas: Arc::new(Replicas::new(settings, config.partition, standalone)),
             cluster: config.cluster.clone(),
             routes: Arc::default(),
             control: control.clone(),
@@ -117,65 +114,63 @@ impl Node {
             routes: peers.routes.clone(),
             peers,
             backing_up: Arc::new(tokio::sync::Semaphore::new(1)),
-            arranging: Arc::new(tokio::sync::Semaphore::new(1)),
+            applying_plan: Arc::new(tokio::sync::Semaphore::new(1)),
             commit: config.commit,
             started: Instant::now(),
-            unconfirmed_ms: AtomicU64::new(0),
-            stops: AtomicBool::new(false),
+            sync_failing_since_ms: AtomicU64::new(0),
+            is_stopping: AtomicBool::new(false),
             notices,
-            unnamed: tokio::sync::Notify::new(),
+            resend_requested: tokio::sync::Notify::new(),
             stop: CancellationToken::new(),
             tasks: std::sync::Mutex::default(),
         });
         node.start_replicas(&store).await?;
-        node.confirm().await;
-        node.clone().run(store);
+        node.renew_leases().await;
+        node.clone().spawn_tasks(store);
         Ok(node)
     }
 
-    /// Registers this node with the others, until that has worked. Err: it may not run under its number.
+    /// Registers this node with the cluster, retrying until it succeeds. Fails if the cluster rejects its node ID.
     pub async fn register(self: &Arc<Self>) -> Result<(), String> {
         members::register_self(self, &self.stop).await
     }
 
-    /// Ends everything in order: tasks, what is only in memory, groups, store.
+    /// Transfers leadership, stops the tasks, saves in-memory sessions, then closes the Raft groups and the store.
     pub async fn stop(&self) {
-        self.stops.store(true, Ordering::Relaxed);
-        // There is no time to ask the others how they are.
-        let is_sound = |to| {
+        self.is_stopping.store(true, Ordering::Relaxed);
+        // Choose successors from stored state alone, because there is no time to query the other nodes.
+        let has_no_diverged_replica = |to| {
             let documents = self.control.read();
             documents
                 .nodes
                 .get(&to)
                 .is_none_or(|known| known.value.differs.is_empty())
         };
-        if tokio::time::timeout(HAND_OVER, handover::hand_over(self, is_sound))
-            .await
-            .is_err()
+        if tokio::time::timeout(
+            HANDOVER_TIMEOUT,
+            handover::hand_over(self, has_no_diverged_replica),
+        )
+        .await
+        .is_err()
         {
             tracing::warn!(
                 "leadership transfer was incomplete; the remaining groups will hold elections"
             );
         }
         self.stop.cancel();
-        let own = std::mem::take(
-            &mut *self
-                .tasks
-                .lock()
-                .unwrap_or_else(std::sync::PoisonError::into_inner),
-        );
+        let own = std::mem::take(&mut *lock(&self.tasks));
         let mut tasks: Vec<_> = self.replicas.take_tasks().chain([own]).collect();
         let ending = async {
             for tasks in &mut tasks {
                 while tasks.join_next().await.is_some() {}
             }
         };
-        if tokio::time::timeout(TASKS, ending).await.is_err() {
-            // They wait for nodes that do not answer any more. What was proposed is decided without them.
+        if tokio::time::timeout(TASKS_TIMEOUT, ending).await.is_err() {
+            // The remaining tasks are waiting for unreachable nodes. Raft decides their proposals without them.
             futures::future::join_all(tasks.iter_mut().map(|tasks| tasks.shutdown())).await;
         }
         let partitions = self.hosted();
-        // Among others whoever leads next was told by the gateways.
+        // In a cluster, the gateways resend their sessions to the next leader instead.
         if self.cluster.is_none() {
             futures::future::join_all(partitions.iter().map(|p| p.save_sessions())).await;
         }
@@ -183,21 +178,17 @@ impl Node {
             partition.storage().group().shutdown().await;
         }
         self.control_ledger.group().shutdown().await;
-        let store = self
-            .store
-            .lock()
-            .unwrap_or_else(std::sync::PoisonError::into_inner)
-            .take();
+        let store = lock(&self.store).take();
         if let Some(store) = store {
             store.close();
         }
     }
 }
 
-impl Place {
+impl GroupSettings {
     fn of(config: &Config) -> Self {
         let Some(cluster) = &config.cluster else {
-            return Place {
+            return GroupSettings {
                 node: NodeId(1),
                 group: config.group.clone(),
                 leaders: None,
@@ -209,10 +200,10 @@ impl Place {
                 true => raft::Bootstrap::Voters(founders),
                 false => raft::Bootstrap::Join,
             },
-            peers: Arc::new(Wires(cluster.clone())),
+            peers: Arc::new(RaftTransport(cluster.clone())),
             ..config.group.clone()
         };
-        Place {
+        GroupSettings {
             node: cluster.config.node,
             group,
             leaders: Some(cluster.clone()),

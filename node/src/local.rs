@@ -1,4 +1,4 @@
-//! The state of a running node, which the modules above this one share.
+//! [`Node`], the state that a running node's services and tasks share.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -26,61 +26,58 @@ use crate::peers::group::{AnyGroup, any};
 use crate::replicas::{RegionReplicas, Replicas, lock};
 use crate::store::group_of;
 
-/// An election of the control group is over by then.
-const DEAF: Duration = Duration::from_secs(6);
+/// Long enough for the control group to elect a new leader.
+const CONTROL_LEADER_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// A running node. It dereferences to its [`Context`].
 pub struct Node {
     pub(crate) store: std::sync::Mutex<Option<Store>>,
     pub(crate) context: Context,
-    /// Tries configs before they are stored.
+    /// Validates configs with real collector binaries.
     pub otelcol: Otelcol,
-    /// The control group.
     pub control_ledger: Ledger<ControlMirror>,
     pub(crate) replicas: Arc<Replicas>,
     pub(crate) peers: Arc<Peers>,
-    /// The other nodes; none: this one is alone.
+    /// `None` for a single server.
     pub cluster: Option<Arc<Cluster>>,
-    /// The gateways that are connected.
     pub(crate) gateways: Gateways,
-    /// What comparisons of the groups that are led here have shown.
+    /// Results of checking that the replicas of each group led here hold the same data.
     pub(crate) compared: Compared,
-    /// Where the partitions are led.
+    /// Which node leads each partition.
     pub(crate) routes: Arc<Routes>,
-    /// One backup at a time: each keeps old state from being removed while it reads.
+    /// Allows one backup at a time, because each keeps old data from being compacted while it reads.
     pub backing_up: Arc<tokio::sync::Semaphore>,
-    /// One plan of the cluster at a time.
-    pub arranging: Arc<tokio::sync::Semaphore>,
+    /// Allows one `muster cluster apply` at a time.
+    pub applying_plan: Arc<tokio::sync::Semaphore>,
     pub(crate) denials: std::sync::Mutex<fleet::governance::denials::Window>,
     pub(crate) denied: Totals,
     pub(crate) keep_absent: Option<Duration>,
     pub(crate) retention: partition::Retention,
     pub(crate) commit: &'static str,
     pub(crate) started: Instant,
-    /// Since when the program could not be confirmed, in milliseconds since `started`; 0: it was the last time.
-    pub(crate) unconfirmed_ms: AtomicU64,
-    /// It has been told to stop.
-    pub(crate) stops: AtomicBool,
+    /// When syncs with the control leader began to fail, in milliseconds after `started`. 0 if the last one succeeded.
+    pub(crate) sync_failing_since_ms: AtomicU64,
+    pub(crate) is_stopping: AtomicBool,
     pub(crate) notices: broadcast::Sender<Arc<Vec<Notice>>>,
-    /// Some gateway does not know for whom something is pending.
-    pub(crate) unnamed: tokio::sync::Notify,
+    /// Wakes the task that tells gateways again which agents have pending work.
+    pub(crate) resend_requested: tokio::sync::Notify,
     pub(crate) stop: CancellationToken,
     pub(crate) tasks: std::sync::Mutex<tokio::task::JoinSet<()>>,
 }
 
-/// Denied requests since the start, including those that the audit log only summarises.
+/// Counts the requests denied since startup, including those that the audit log only summarises.
 #[derive(Clone, Default)]
 pub(crate) struct Totals {
     pub forbidden: Counter,
     pub unauthenticated: Counter,
 }
 
-/// By group: the last index at which this node has found all replicas that answered to be the same.
+/// For each group, the last log index at which all reachable replicas were found to be identical.
 #[derive(Default)]
 pub struct Compared(Mutex<BTreeMap<u32, u64>>);
 
 impl Compared {
-    /// 0: none yet.
+    /// Returns 0 before the first successful comparison.
     pub fn same_at(&self, group: u32) -> u64 {
         self.lock().get(&group).copied().unwrap_or(0)
     }
@@ -104,15 +101,15 @@ impl Node {
         self.replicas.get(partition)
     }
 
-    /// The replicas that this node runs, for the code that serves and maintains them.
+    /// The partition replicas that run on this node. Fleet-wide reads must use a `Query` instead.
     pub fn hosted(&self) -> Vec<Arc<Partition>> {
         self.replicas.running.load().values().cloned().collect()
     }
 
-    /// The replicas that serve a gateway with this `--region`.
+    /// The local replicas that serve a gateway started with this `--region`.
     pub fn region_replicas(&self, region: &str) -> RegionReplicas {
         let layout = self.replicas.layout.load();
-        // A single server cannot create its first region again if that was abandoned before the backup.
+        // A single server restored from a backup may lack that region and cannot create it, so it uses its first one.
         let region = match self.cluster {
             Some(_) => layout.region(region),
             None => layout.region(region).or(layout.regions().first()),
@@ -123,7 +120,7 @@ impl Node {
         }
     }
 
-    /// Requests the start of a replica that a peer has addressed. The peer sends its message again.
+    /// Asks for a replica to be started because a peer sent it a message. The peer will retry that message.
     fn request_replica(&self, partition: usize) {
         if self.layout().partitions().contains(&partition) {
             lock(&self.replicas.requested).insert(partition);
@@ -131,24 +128,24 @@ impl Node {
         }
     }
 
-    /// The hosted replica that keeps this agent.
+    /// The local replica that stores this agent.
     #[cfg(test)]
     pub(crate) fn partition(&self, uid: Uid) -> Arc<Partition> {
         self.replica(self.partition_index(uid)).unwrap()
     }
 
-    /// The partition of an agent of the first region.
+    /// The partition that would store this agent in the first region.
     pub fn partition_index(&self, uid: Uid) -> usize {
         self.layout().candidates(uid).next().unwrap_or(0)
     }
 
-    /// Some gateway does not know for whom something is pending: all of it is named anew, soon, and once for all that say
-    /// so meanwhile.
-    pub fn name_again(&self) {
-        self.unnamed.notify_one();
+    /// Schedules notices for all agents with pending work, for a gateway that may have missed some. Requests that
+    /// arrive close together are served by one scan.
+    pub fn resend_pending(&self) {
+        self.resend_requested.notify_one();
     }
 
-    /// What the leaders tell gateways, from now on.
+    /// Subscribes to the notices in which partition leaders tell gateways that an agent has pending work.
     pub fn notices(&self) -> broadcast::Receiver<Arc<Vec<Notice>>> {
         self.notices.subscribe()
     }
@@ -158,12 +155,12 @@ impl Node {
         self.stop.clone()
     }
 
-    /// This node's replica of an inventory group.
+    /// This node's replica of the partition with this Raft group ID.
     pub fn of_group(&self, group: GroupId) -> Option<Arc<Partition>> {
         self.replica((group.0 as usize).checked_sub(1)?)
     }
 
-    /// A group of this node. None: it runs no replica of it.
+    /// Returns `None` if this node runs no replica of the group.
     pub(crate) fn group(&self, group: GroupId) -> Option<Arc<dyn AnyGroup>> {
         Some(match group.0 {
             0 => any(self.control_ledger.group()),
@@ -171,7 +168,7 @@ impl Node {
         })
     }
 
-    /// As [`Node::group`], for a Raft message: a replica that is missing is started for the next one.
+    /// As [`Node::group`], but also requests that a missing replica be started, in time for the sender's retry.
     pub(crate) fn group_or_start(&self, group: GroupId) -> Option<Arc<dyn AnyGroup>> {
         let found = self.group(group);
         if found.is_none() {
@@ -196,7 +193,7 @@ impl Node {
         self.group_ids().filter_map(running).collect()
     }
 
-    /// Why this node should not be counted on yet.
+    /// Fails with the reason if this node is not ready to serve.
     pub fn readiness(&self) -> Result<(), String> {
         for (name, status) in self.groups() {
             match status.stopped {
@@ -214,36 +211,36 @@ impl Node {
         }
     }
 
-    /// What waits for the disk; nothing once the store is closed.
+    /// The store's write backlog, or zeros once it is closed.
     pub fn disk_use(&self) -> DiskUse {
         let store = self.open_store();
         store.as_ref().map(Store::disk_use).unwrap_or_default()
     }
 
-    /// None once the store is closed.
+    /// Returns `None` after shutdown has closed the store.
     pub(crate) fn open_store(&self) -> Option<Store> {
-        let store = self.store.lock();
-        (store.unwrap_or_else(std::sync::PoisonError::into_inner)).clone()
+        lock(&self.store).clone()
     }
 
-    /// Batches of notices that the slowest gateway has yet to take.
+    /// The number of batches of notices that the slowest gateway has not received yet.
     pub fn notices_waiting(&self) -> usize {
         self.notices.len()
     }
 
-    /// Has it not reached who leads the control group for some seconds? Then nothing that it leads is offered, or counted.
-    pub(crate) fn is_deaf(&self) -> bool {
-        let since_ms = self.unconfirmed_ms.load(Ordering::Relaxed);
+    /// Whether the control leader has been unreachable for longer than an election takes. Until it is back, the
+    /// partitions led here offer no configs and cannot be counted for rollouts.
+    pub(crate) fn has_lost_control_leader(&self) -> bool {
+        let since_ms = self.sync_failing_since_ms.load(Ordering::Relaxed);
         let now_ms = partition::millis(self.started.elapsed());
-        since_ms != 0 && now_ms.saturating_sub(since_ms) > partition::millis(DEAF)
+        since_ms != 0 && now_ms.saturating_sub(since_ms) > partition::millis(CONTROL_LEADER_TIMEOUT)
     }
 
     /// Whether the cluster has several regions and this node has lost the control leader.
     pub fn is_cut_off(&self) -> bool {
-        self.is_deaf() && self.layout().regions().len() > 1
+        self.has_lost_control_leader() && self.layout().regions().len() > 1
     }
 
-    /// This node; alone it is the first.
+    /// A single server is node 1.
     pub fn id(&self) -> NodeId {
         self.cluster
             .as_ref()

@@ -10,7 +10,7 @@ use state::layout::{Layout, Region};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use crate::store::Place;
+use crate::store::GroupSettings;
 
 pub(crate) type Running = BTreeMap<usize, Arc<Partition>>;
 
@@ -19,16 +19,16 @@ pub(crate) struct Replicas {
     pub(crate) running: ArcSwap<Running>,
     pub(crate) tasks: Mutex<BTreeMap<usize, (CancellationToken, JoinSet<()>)>>,
     pub(crate) layout: ArcSwap<Layout>,
-    /// The store was written by `muster serve`, or this is that command.
+    /// Whether this process is `muster serve`, or its data directory was created by one.
     pub(crate) standalone: bool,
-    /// Partitions that peers have sent messages for.
+    /// Partitions to start because a peer has sent them a Raft message.
     pub(crate) requested: Mutex<BTreeSet<usize>>,
     pub(crate) wake: tokio::sync::Notify,
-    pub(crate) place: Place,
+    pub(crate) settings: GroupSettings,
     pub(crate) config: partition::Config,
 }
 
-/// This node's replicas of one region's partitions, at one moment.
+/// A snapshot of this node's replicas of one region's partitions.
 pub struct RegionReplicas {
     pub(crate) region: Option<Region>,
     pub(crate) running: Arc<Running>,
@@ -45,7 +45,7 @@ impl RegionReplicas {
         self.running.range(partitions).map(|(_, replica)| replica)
     }
 
-    /// Sorts items by their agent's replica. Those of partitions that do not run here are dropped.
+    /// Groups items by the replica that stores their agent. Items for partitions that do not run here are dropped.
     pub fn split<T>(
         &self,
         items: impl IntoIterator<Item = (Uid, T)>,
@@ -64,7 +64,11 @@ impl RegionReplicas {
 }
 
 impl Replicas {
-    pub(crate) fn new(place: Place, config: partition::Config, standalone: bool) -> Self {
+    pub(crate) fn new(
+        settings: GroupSettings,
+        config: partition::Config,
+        standalone: bool,
+    ) -> Self {
         Replicas {
             running: ArcSwap::default(),
             tasks: Mutex::default(),
@@ -72,7 +76,7 @@ impl Replicas {
             standalone,
             requested: Mutex::default(),
             wake: tokio::sync::Notify::new(),
-            place,
+            settings,
             config,
         }
     }
@@ -85,7 +89,7 @@ impl Replicas {
         self.running.load().get(&partition).cloned()
     }
 
-    /// Takes the tasks of all replicas, to wait for their end.
+    /// Removes and returns the tasks of all replicas, so that shutdown can wait for them.
     pub(crate) fn take_tasks(&self) -> impl Iterator<Item = JoinSet<()>> + use<> {
         let all = std::mem::take(&mut *lock(&self.tasks));
         all.into_values().map(|(_, tasks)| tasks)

@@ -73,9 +73,9 @@ pub fn group_of(partition: usize) -> GroupId {
     GroupId(u32::try_from(partition + 1).unwrap_or(u32::MAX))
 }
 
-/// What the groups of this node have in common.
+/// The settings with which this node starts a Raft group.
 #[derive(Clone)]
-pub(crate) struct Place {
+pub(crate) struct GroupSettings {
     pub(crate) node: NodeId,
     pub(crate) group: GroupConfig,
     pub(crate) leaders: Option<Arc<dyn Leaders>>,
@@ -86,19 +86,19 @@ pub(crate) async fn start_group<M: partition::ledger::Mirror>(
     id: u32,
     name: &str,
     mirror: M,
-    place: &Place,
+    settings: &GroupSettings,
 ) -> Result<Ledger<M>, StartError> {
     let group = Group::start(
         store,
         GroupId(id),
-        place.node,
+        settings.node,
         Machine::new(name, mirror),
-        place.group.clone(),
+        settings.group.clone(),
     )
     .await;
     let group = group.map_err(|source| StartError::Group {
         name: name.to_owned(),
         source,
     })?;
-    Ok(Ledger::new(name, group, place.leaders.clone()))
+    Ok(Ledger::new(name, group, settings.leaders.clone()))
 }

@@ -1,4 +1,4 @@
-//! The collectors behind an OpenTelemetry Operator's opamp-bridge.
+//! Lists the collectors that an OpenTelemetry Operator's opamp-bridge manages.
 //!
 //! A bridge reports each `OpenTelemetryCollector` resource under `namespace/name`, both in its health tree and in its
 //! effective config. Collectors that connect through the bridge's proxy add entries named by uid, which are not resources.
@@ -6,7 +6,7 @@
 use fleet::value::Value;
 use proto::api;
 
-/// Health decides which collectors exist: a bridge sends it with every heartbeat, but its effective config less often.
+/// The health tree decides which collectors exist, because a bridge sends it more often than its effective config.
 pub(super) fn collectors(bridge: &api::AgentDetail) -> Vec<api::BridgedCollector> {
     let has_health = bridge.capabilities.iter().any(|c| c == "ReportsHealth");
     let reported: Vec<(&str, &[api::Health])> = match bridge.health.as_ref().filter(|_| has_health)

@@ -1,4 +1,4 @@
-//! Counts over the matching agents, by error and by attribute key.
+//! Counts the agents that match a filter, by error and by attribute key.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,10 +16,10 @@ use crate::Api;
 
 const EXAMPLES: usize = 5;
 const KEYS_MAX: usize = 1000;
-/// Distinct values that are counted for one key.
+/// The count of distinct values for one key stops here.
 const VALUES_MAX: usize = 1000;
 
-/// The matching agents by folded error.
+/// Groups the matching agents by their error, normalised so that similar messages share a group.
 #[derive(serde::Serialize, serde::Deserialize)]
 struct Errors(Filter);
 
@@ -75,11 +75,8 @@ impl Query for Keys {
         let catalog = partition.catalog();
         let mut keys = Self::Reply::new();
         for (table, slots) in self.0.select(&catalog, &Norms::default()).tables() {
-            for column in table
-                .columns()
-                .iter()
-                .filter(|column| column.key().starts_with(&self.1))
-            {
+            let columns = table.columns().iter();
+            for column in columns.filter(|column| column.key().starts_with(&self.1)) {
                 let (agents, values) = keys.entry(column.key().to_owned()).or_default();
                 *agents += slots.len() as u64;
                 let (mut seen, mut unseen) =
@@ -99,7 +96,7 @@ impl Query for Keys {
     }
 }
 
-/// Most agents first, and at most `limit` unless that is 0.
+/// Sorts by number of agents, largest first, and keeps `limit` items. A limit of 0 keeps all.
 fn largest<T>(items: impl Iterator<Item = T>, limit: usize, agents: impl Fn(&T) -> u64) -> Vec<T> {
     let mut items: Vec<T> = items.collect();
     items.sort_by_key(|item| Reverse(agents(item)));
@@ -110,7 +107,6 @@ fn largest<T>(items: impl Iterator<Item = T>, limit: usize, agents: impl Fn(&T) 
 }
 
 impl Api {
-    /// Identical errors as one, most agents first.
     pub(super) fn errors(
         &self,
         request: &api::ListErrorsRequest,
@@ -135,18 +131,14 @@ impl Api {
         })
     }
 
-    /// The keys that the matching agents have.
     pub(super) fn attribute_keys(
         &self,
         request: &api::ListAttributeKeysRequest,
     ) -> Result<api::ListAttributeKeysResponse, Status> {
         let filter = Filter::new(&request.selector, "", "")?;
         let mut keys: BTreeMap<String, (u64, BTreeSet<String>)> = BTreeMap::new();
-        for (key, (agents, values)) in self
-            .node
-            .gather(&Keys(filter, request.prefix.clone()))
-            .flatten()
-        {
+        let query = Keys(filter, request.prefix.clone());
+        for (key, (agents, values)) in self.node.gather(&query).flatten() {
             let merged = keys.entry(key).or_default();
             merged.0 += agents;
             if merged.1.len() < VALUES_MAX {

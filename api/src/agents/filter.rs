@@ -1,4 +1,4 @@
-//! Which agents a query is about.
+//! Filters agents by selector, search text, state, error and family.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ use tonic::Status;
 
 use crate::{Api, selector};
 
-/// Names of connections, health and delivery states.
+/// The connection, health and delivery states that a filter accepts.
 const STATES: [&str; 22] = [
     "connected",
     "lost",
@@ -39,41 +39,38 @@ const STATES: [&str; 22] = [
     "stopped",
 ];
 
-/// The condition of an agent whose build was not there when its revision was rolled out.
+/// The condition of an agent that runs a collector version with which its revision was not validated.
 const UNVALIDATED: &str = "unvalidated version";
 
-/// By family, its revisions with the collector versions that each was rolled out to.
+/// For each family, its revision numbers and the collector versions that each was validated with.
 type Validated = BTreeMap<String, Vec<(u64, BTreeSet<String>)>>;
 
-/// Behind a kind of drift: `content drift`.
+/// Turns a kind of drift into a state to filter by, as in `content drift`.
 pub(super) const DRIFT: &str = " drift";
 
-/// Behind an alias, serde does not try to borrow it from the input.
+/// The alias stops serde from trying to borrow the string from its input.
 type Name = &'static str;
 
-/// What a listing asks for.
 #[derive(Clone, serde::Serialize, serde::Deserialize)]
 pub(super) struct Filter {
     selector: Option<Selector>,
     text: String,
     state: String,
-    /// Only agents with this kind of drift.
     #[serde(with = "state::wire")]
     drift: Option<Name>,
-    /// Only agents under this condition.
     #[serde(with = "state::wire")]
     condition: Option<Name>,
-    /// Filled for [`UNVALIDATED`] only.
+    /// Empty unless `condition` is [`UNVALIDATED`].
     #[serde(default)]
     validated: Validated,
-    /// Only agents with this folded error; empty: any.
+    /// A normalised error message, or empty for any.
     error: String,
-    /// Only agents that this family owns; empty: any.
+    /// The owning family, or empty for any.
     family: String,
 }
 
 impl Api {
-    /// As [`Filter::new`], and also for the condition that only the control group can decide.
+    /// As [`Filter::new`], but also accepts [`UNVALIDATED`], which needs the stored revisions.
     pub(super) fn filter(&self, selector: &str, text: &str, state: &str) -> Result<Filter, Status> {
         if state != UNVALIDATED {
             return Filter::new(selector, text, state);
@@ -87,7 +84,7 @@ impl Api {
             }
         }
         Ok(Filter {
-            // A node of an older release ignores `validated`, and then finds no agent instead of all.
+            // An older node ignores `validated`. With this condition set, it matches no agents instead of all.
             condition: Some(UNVALIDATED),
             validated,
             ..Filter::new(selector, text, "")?
@@ -95,8 +92,8 @@ impl Api {
     }
 }
 
-/// The name of a state as the CLI shows it. Responses have enum values, such as `AGENT_STATE_NOT_REACHED`.
-fn plain(state: &str) -> String {
+/// Converts an API enum name such as `AGENT_STATE_NOT_REACHED` to the CLI's `not reached`. Other text is unchanged.
+fn state_name(state: &str) -> String {
     let enums = [
         ("AGENT_STATE_", ""),
         ("CONNECTION_", ""),
@@ -110,7 +107,7 @@ fn plain(state: &str) -> String {
 
 impl Filter {
     pub(super) fn new(selector_text: &str, text: &str, given: &str) -> Result<Self, Status> {
-        let state = plain(given);
+        let state = state_name(given);
         let state = state.as_str();
         let kind = state.strip_suffix(DRIFT);
         let drift = kind.and_then(|kind| KINDS.into_iter().find(|known| *known == kind));
@@ -152,16 +149,16 @@ impl Filter {
         }
     }
 
-    pub(super) fn is_everybody(&self) -> bool {
-        let words = [&self.text, &self.state, &self.error, &self.family]
-            .iter()
-            .all(|word| word.is_empty());
-        let others = self.drift.is_none() && self.condition.is_none();
-        words && self.selector.is_none() && others
+    pub(super) fn matches_all(&self) -> bool {
+        let texts = [&self.text, &self.state, &self.error, &self.family];
+        texts.iter().all(|text| text.is_empty())
+            && self.selector.is_none()
+            && self.drift.is_none()
+            && self.condition.is_none()
     }
 
     pub(super) fn select<'a>(&self, catalog: &'a Catalog, norms: &Norms) -> Selection<'a> {
-        let selection = catalog.select(|cohort| self.admits(cohort, norms));
+        let selection = catalog.select(|cohort| self.matches(cohort, norms));
         let selection = match &self.selector {
             Some(selector) => selection.matching(selector),
             None => selection,
@@ -169,7 +166,7 @@ impl Filter {
         selection.containing(&self.text)
     }
 
-    fn admits(&self, cohort: Cohort<'_>, norms: &Norms) -> bool {
+    fn matches(&self, cohort: Cohort<'_>, norms: &Norms) -> bool {
         let status = cohort.status;
         (self.family.is_empty() || status.family() == self.family)
             && (self.error.is_empty() || cohort.folded_error == self.error)
@@ -192,7 +189,7 @@ impl Filter {
     }
 }
 
-/// Whether the agents are in one of [`STATES`].
+/// `wanted` is one of [`STATES`].
 fn is_in(Cohort { status, state, .. }: Cohort<'_>, wanted: &str) -> bool {
     match wanted {
         "connected" => status.link == Link::Connected,
@@ -203,7 +200,7 @@ fn is_in(Cohort { status, state, .. }: Cohort<'_>, wanted: &str) -> bool {
         "unhealthy" => status.counts_as_unhealthy(),
         "unowned" => status.owner.is_none(),
         "failing" => is_failing(state),
-        // Older releases send these as a state.
+        // Nodes of older releases send these conditions in the `state` field.
         flag if FLAGS.contains(&flag) => status.conditions.contains(&flag),
         other => state == other,
     }

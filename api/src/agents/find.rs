@@ -12,17 +12,18 @@ use tonic::Status;
 
 use super::filter::Filter;
 use crate::Api;
+use crate::errors::not_found;
 
-/// How well an agent fits a name. The fields are in order of importance.
+/// Ranks the agents that share a name. The derived order compares the fields from top to bottom.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 struct Fit {
     by_name: bool,
     connected: bool,
-    /// A pod that was replaced without a goodbye is silent for a while before it counts as lost.
+    /// Separates a live pod from its killed predecessor, which counts as connected until it times out.
     reporting: bool,
 }
 
-/// Agents with this name or uid prefix.
+/// Finds the agents with this name or uid prefix.
 #[derive(serde::Serialize, serde::Deserialize)]
 struct Named(String);
 
@@ -35,20 +36,15 @@ impl Query for Named {
         let mut found = Vec::new();
         let catalog = partition.catalog();
         let is_connected = catalog.by_class(|cohort| cohort.status.link == Link::Connected);
-        let may_be_uid = self
-            .0
-            .bytes()
-            .all(|byte| byte.is_ascii_hexdigit() || byte == b'-');
+        let is_uid_byte = |byte: u8| byte.is_ascii_hexdigit() || byte == b'-';
+        let may_be_uid = self.0.bytes().all(is_uid_byte);
         for (table, slots) in catalog.select(|_| true).tables() {
             let names = table.names();
             for &slot in slots {
                 let by_name = names.is_some_and(|names| names.value(slot) == self.0);
                 if by_name || may_be_uid && table.uid(slot).text().starts_with(self.0.as_bytes()) {
-                    found.push((
-                        table.uid(slot),
-                        by_name,
-                        by_name && is_connected[table.class(slot).index()],
-                    ));
+                    let connected = by_name && is_connected[table.class(slot).index()];
+                    found.push((table.uid(slot), by_name, connected));
                 }
             }
         }
@@ -68,7 +64,7 @@ impl Query for Named {
     }
 }
 
-/// The matching agents with the versions of their records, in uid order.
+/// Lists the matching agents' uids in order, each with the version of its stored record.
 #[derive(serde::Serialize, serde::Deserialize)]
 struct Matching(Filter, Norms);
 
@@ -93,12 +89,12 @@ impl Query for Matching {
 }
 
 impl Api {
-    /// A uid, or a prefix or name that names one agent only. A name shared with absent agents means the one present.
+    /// Resolves a uid, uid prefix or name to one agent. Among agents of the same name, a connected one wins.
     pub(crate) fn find(&self, text: &str) -> Result<Located, Status> {
         self.find_each(&[text.to_owned()]).remove(0)
     }
 
-    /// As [`Api::find`], but while partitions are missing a reporting agent of that name will do.
+    /// As [`Api::find`], but tolerates unreachable partitions if a reporting agent has that name.
     pub(crate) fn find_to_read(&self, text: &str) -> Result<Located, Status> {
         self.search(&[text.to_owned()], true).remove(0)
     }
@@ -119,13 +115,11 @@ impl Api {
         let mut tokens: BTreeMap<Uid, BTreeSet<String>> = BTreeMap::new();
         for row in rows.into_iter().flatten().flatten() {
             if row.link == Link::Connected {
-                tokens
-                    .entry(row.uid)
-                    .or_default()
-                    .insert(row.token.to_string());
+                let of_agent = tokens.entry(row.uid).or_default();
+                of_agent.insert(row.token.to_string());
             }
         }
-        // A uid is bound to its token only within a region.
+        // Within a region a uid is bound to one token, but two hosts could use the same uid in different regions.
         let unambiguous = |agent: Located| match tokens.get(&agent.1) {
             Some(tokens) if tokens.len() > 1 => Err(Status::failed_precondition(format!(
                 "agent {} is connected in several regions, with the tokens {tokens:?}: revoke the wrong one, or use a selector with `label:muster.region`",
@@ -139,7 +133,7 @@ impl Api {
             .collect()
     }
 
-    fn search(&self, texts: &[String], to_read: bool) -> Vec<Result<Located, Status>> {
+    fn search(&self, texts: &[String], allow_partial: bool) -> Vec<Result<Located, Status>> {
         let uids: Vec<Uid> = texts.iter().filter_map(|text| text.parse().ok()).collect();
         let mut located = self.node.locate(&uids).into_iter();
         let partitions = self.node.layout().partitions();
@@ -162,16 +156,12 @@ impl Api {
             }
             let mut ranked = Vec::new();
             for (at, reply) in partitions.clone().zip(replies.by_ref()) {
-                ranked.extend(
-                    reply
-                        .into_iter()
-                        .flatten()
-                        .map(|(fit, uid)| (fit, (at, uid))),
-                );
+                let matches = reply.into_iter().flatten();
+                ranked.extend(matches.map(|(fit, uid)| (fit, (at, uid))));
             }
             // A partition that does not respond may have another agent of that name.
-            let will_do = to_read && ranked.iter().any(|(fit, _)| fit.reporting);
-            if !missed.missing.is_empty() && !will_do {
+            let is_good_enough = allow_partial && ranked.iter().any(|(fit, _)| fit.reporting);
+            if !missed.missing.is_empty() && !is_good_enough {
                 return Err(Unreadable::of(&self.node, missed.missing.clone()).into());
             }
             self.best(text, ranked)
@@ -183,20 +173,15 @@ impl Api {
         let best = ranked.iter().map(|(fit, _)| *fit).max();
         let best = ranked.into_iter().filter(|(fit, _)| Some(*fit) == best);
         match best.map(|(_, agent)| agent).collect::<Vec<_>>().as_slice() {
-            [] => Err(Status::not_found(format!(
-                "there is no agent `{text}`: list them with `muster agents list`"
-            ))),
+            [] => Err(not_found("agent", text, "agents list")),
             [agent] => Ok(*agent),
-            // One agent that has reported to several regions.
+            // All matches are the same agent, which has connected in several regions.
             [(_, uid), rest @ ..] if rest.iter().all(|(_, other)| other == uid) => {
                 Ok((self.node.client_of(*uid).index, *uid))
             }
             several => {
-                let several: Vec<String> = several
-                    .iter()
-                    .take(3)
-                    .map(|(_, uid)| uid.to_string())
-                    .collect();
+                let examples = several.iter().take(3);
+                let several: Vec<String> = examples.map(|(_, uid)| uid.to_string()).collect();
                 Err(Status::failed_precondition(format!(
                     "`{text}` matches several agents, e.g. {}: use a UID",
                     several.join(", ")
@@ -205,25 +190,22 @@ impl Api {
         }
     }
 
-    /// The matching agents, with the versions of their records.
-    pub(super) fn versions(&self, filter: Filter) -> Result<Vec<(Located, u64)>, Unreadable> {
+    pub(super) fn matching_versions(
+        &self,
+        filter: Filter,
+    ) -> Result<Vec<(Located, u64)>, Unreadable> {
         let replies = self.node.complete(|| {
             self.node
                 .gather_each(&Matching(filter, control::drift::norms(&self.node)))
         })?;
-        let mut found = Vec::new();
-        for (at, reply) in replies.into_iter().enumerate() {
-            found.extend(
-                reply
-                    .into_iter()
-                    .flatten()
-                    .map(|(uid, version)| ((at, uid), version)),
-            );
-        }
-        Ok(found)
+        let agents = replies.into_iter().enumerate().flat_map(|(at, reply)| {
+            let agents = reply.into_iter().flatten();
+            agents.map(move |(uid, version)| ((at, uid), version))
+        });
+        Ok(agents.collect())
     }
 
-    /// The agents that an operator means: these uids, or those that match.
+    /// Resolves the targets of a command: the named agents or, if there are none, those that match the selector.
     pub(crate) fn chosen(
         &self,
         uids: &[String],
@@ -237,7 +219,7 @@ impl Api {
         if !uids.is_empty() {
             return self.find_each(uids).into_iter().collect();
         }
-        let matching = self.versions(Filter::new(selector_text, "", "")?)?;
+        let matching = self.matching_versions(Filter::new(selector_text, "", "")?)?;
         Ok(matching.into_iter().map(|(uid, _)| uid).collect())
     }
 }

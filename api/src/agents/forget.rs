@@ -1,4 +1,4 @@
-//! Forgets agents one by one, or by selector and state.
+//! Deletes agents' records, one by one or by selector and state.
 
 use futures::StreamExt;
 use partition::client::Located;
@@ -10,24 +10,28 @@ use proto::store::{self, Link};
 use proto::uid::Uid;
 use tonic::Status;
 
-use super::CHANGES;
+use super::actions::CONCURRENT_CHANGES;
 use super::guards::{self, Guards};
+use crate::errors::no_agent;
 use crate::{Api, not_stored};
 
-/// A connected agent would enrol again at once, perhaps in another family, which would bypass its family's approvals.
-fn check_forgotten(documents: &Documents, uid: Uid, agent: &store::Agent) -> Result<(), Status> {
+/// Refuses to forget a connected agent whose family requires approvals. It would register again at once, perhaps in
+/// another family, and so bypass them.
+fn check_approvals(documents: &Documents, uid: Uid, agent: &store::Agent) -> Result<(), Status> {
     let owner = agent.delivery.as_ref().map(|d| d.family.as_str());
-    let asked = owner.map_or(0, |family| documents.asked_for(family));
+    let approvals = owner.map_or(0, |family| documents.asked_for(family));
     match (agent.link(), owner) {
-        (Link::Connected, Some(family)) if asked > 0 => Err(Status::failed_precondition(format!(
-            "agent {uid} is connected and belongs to family {family}, which requires {asked} approvals: forget it \
+        (Link::Connected, Some(family)) if approvals > 0 => {
+            Err(Status::failed_precondition(format!(
+                "agent {uid} is connected and belongs to family {family}, which requires {approvals} approvals: forget it \
              after it disconnects, or have a rollout of another family take it over"
-        ))),
+            )))
+        }
         _ => Ok(()),
     }
 }
 
-/// For the same reason, a connected agent is not forgotten out of a frozen family.
+/// Refuses to forget a connected agent of a frozen family if registering again would change its family or role.
 fn check_freeze(guards: &Guards<'_>, uid: Uid, agent: &store::Agent) -> Result<(), Status> {
     if agent.link() != Link::Connected {
         return Ok(());
@@ -47,7 +51,7 @@ fn check_freeze(guards: &Guards<'_>, uid: Uid, agent: &store::Agent) -> Result<(
 }
 
 impl Api {
-    /// Forgets one agent. With `selected`, only if its record still has that version.
+    /// With `selected`, fails unless the agent's record still has that version.
     pub(super) async fn forget(
         &self,
         (partition, uid): Located,
@@ -61,14 +65,13 @@ impl Api {
             return Ok(());
         }
         let stored = partition.fetch(&GetRecord(uid)).await??;
-        let (version, agent) =
-            stored.ok_or_else(|| Status::not_found(format!("there is no agent {uid}")))?;
+        let (version, agent) = stored.ok_or_else(|| no_agent(uid))?;
         if selected.is_some_and(|selected| selected != version) {
             return Err(Status::aborted(
                 "the agent changed after it was selected: run the command again",
             ));
         }
-        check_forgotten(&self.node.control.read(), uid, &agent)?;
+        check_approvals(&self.node.control.read(), uid, &agent)?;
         check_freeze(guards, uid, &agent)?;
         let event = act(actor, "agent.forget", format!("agent/{uid}"), String::new());
         partition
@@ -87,7 +90,8 @@ impl Api {
                 "no agents selected: give a selector, a state such as `absent`, or both",
             ));
         }
-        let selected = self.versions(self.filter(&request.selector, "", &request.state)?)?;
+        let selected =
+            self.matching_versions(self.filter(&request.selector, "", &request.state)?)?;
         let forget = |(agent, version): (Located, u64)| async move {
             (
                 agent.1,
@@ -97,7 +101,7 @@ impl Api {
         };
         let mut results = futures::stream::iter(selected)
             .map(forget)
-            .buffered(CHANGES);
+            .buffered(CONCURRENT_CHANGES);
         let mut response = ChangedAgents::default();
         while let Some((uid, result)) = results.next().await {
             match result {

@@ -13,16 +13,16 @@ use state::catalog::{Cohort, Column, Owner, Table, Texts};
 use tonic::Status;
 
 use super::filter::Filter;
-use super::show::link_word;
+use super::show::link_name;
 use super::top::Top;
 use crate::Api;
 
-/// Agents, and of them the connected, healthy, failed and drifted ones.
+/// Numbers of agents: total, connected, healthy, failed and drifted.
 #[derive(Clone, Copy, Default, serde::Serialize, serde::Deserialize)]
 struct Counts([u32; 5]);
 
 impl Counts {
-    /// Of one agent.
+    /// What one agent of this cohort adds to the counts.
     fn of(cohort: Cohort<'_>) -> Self {
         let connected = cohort.status.link == Link::Connected;
         let [healthy, failed, drifted] = [
@@ -45,7 +45,8 @@ impl Counts {
     }
 }
 
-/// One partition's groups. A value can repeat. A key such as `host.name` has a group per agent, hence the compact form.
+/// One partition's groups, in which a value may repeat. Stored as two columns because a key such as `host.name` yields
+/// one group per agent.
 #[derive(Default, serde::Serialize, serde::Deserialize)]
 struct Groups {
     values: Texts,
@@ -60,19 +61,15 @@ struct GroupBy {
     prefix: String,
 }
 
-/// The value of a key that is not an attribute.
+/// How to compute a built-in key such as `state`. `None` if `by` is an attribute or label.
 fn built_in(by: &str) -> Option<fn(Cohort<'_>) -> String> {
     Some(match by {
         "state" => |cohort| cohort.state.to_owned(),
-        "link" => |cohort| link_word(cohort.status.link).to_owned(),
+        "link" => |cohort| link_name(cohort.status.link).to_owned(),
         "family" => |cohort| cohort.status.family().to_owned(),
         "revision" => |cohort| {
-            cohort
-                .status
-                .owner
-                .as_ref()
-                .map(revision_name)
-                .unwrap_or_default()
+            let owner = cohort.status.owner.as_ref();
+            owner.map(revision_name).unwrap_or_default()
         },
         "version" => |cohort| cohort.status.version.to_string(),
         _ => return None,
@@ -111,7 +108,7 @@ impl Query for GroupBy {
         for (table, slots) in selection.tables() {
             let column = table.column(&self.by);
             if let Some(column) = column.filter(|column| column.values().len() > slots.len() / 2) {
-                // Hardly any value repeats, so counting by code first would only add a pass.
+                // Almost every value is unique, so counting per distinct value first would only add a pass.
                 let counts = slots.iter().map(|slot| each[table.class(*slot).index()]);
                 self.collect(&mut groups, counts, |index| column.value(slots[index]));
                 continue;
@@ -166,7 +163,8 @@ fn merge(values: &[Texts], counts: &mut [Vec<Counts>]) {
             .flat_map(|(part, texts)| (0..texts.len() as u32).map(move |index| (part, index)))
     };
     let hashes: Vec<u64> = all().map(|at| hasher.hash_one(value(&at))).collect();
-    // A table of a million unique values misses the cache at every step. Bit sets fit in it, and rule most values out.
+    // A hash table of a million values misses the CPU cache on every lookup. A bit set fits in the cache, and rules out
+    // most unique values first.
     let words = (hashes.len() / 8).next_power_of_two();
     let bit = |hash: u64| {
         (
@@ -216,21 +214,16 @@ impl Api {
             by: request.by.clone(),
             prefix: request.prefix.clone(),
         };
-        let (values, mut counts): (Vec<_>, Vec<_>) = self
-            .node
-            .gather(&query)
-            .map(|part| (part.values, part.counts))
-            .unzip();
+        let parts = self.node.gather(&query);
+        let parts = parts.map(|part| (part.values, part.counts));
+        let (values, mut counts): (Vec<_>, Vec<_>) = parts.unzip();
         merge(&values, &mut counts);
         let mut response = api::GroupAgentsResponse::default();
         let limit = Some(request.limit as usize).filter(|limit| *limit > 0);
         let mut top = Top::new(limit.unwrap_or(usize::MAX), Ord::cmp);
         for (values, counts) in values.iter().zip(&counts) {
-            for (index, counts) in counts
-                .iter()
-                .enumerate()
-                .filter(|(_, counts)| counts.agents() > 0)
-            {
+            let groups = counts.iter().enumerate();
+            for (index, counts) in groups.filter(|(_, counts)| counts.agents() > 0) {
                 response.total += u64::from(counts.agents());
                 response.total_groups += 1;
                 top.offer((Reverse(counts.agents()), values.get(index), counts.0));

@@ -18,7 +18,7 @@ use state::inventory::{Interner, Row};
 use crate::governance::check_handover;
 use crate::{Actor, Api, teams};
 
-/// The approvals and freezes at the start of one call.
+/// The approval requirements and freezes in force when a call starts.
 pub(super) struct Guards<'a> {
     api: &'a Api,
     program: Arc<Program>,
@@ -32,13 +32,13 @@ struct Guarded {
     approvals: u32,
     precedence: i64,
     roles: Vec<(String, Selector)>,
-    /// A rollout of it is open, and may take agents over.
+    /// An open rollout is delivering this revision, and may take agents from other families.
     is_target: bool,
-    /// The caller's role covers the family, and could pin its agents.
+    /// The caller's role covers this family, so the caller could pin its agents anyway.
     is_own: bool,
 }
 
-/// A record as selectors see it.
+/// Converts a stored agent to the form that selectors match against.
 pub(super) fn row(agent: &store::Agent) -> Option<Row> {
     let uid = Uid::from_wire(&agent.uid).ok()?;
     Some(Row::new(uid, 0, agent, &mut Interner::default()))
@@ -71,8 +71,8 @@ impl Guarded {
         row.owner().is_some_and(|(owner, _)| owner == self.family)
     }
 
-    /// Whether a rollout of this revision would list the agent, once it is running and has one uid.
-    fn lists(&self, row: &Row, program: &Program) -> bool {
+    /// Whether a rollout of this revision would include the agent, ignoring a stopped collector or a duplicate uid.
+    fn would_include(&self, row: &Row, program: &Program) -> bool {
         let roles = self
             .roles
             .iter()
@@ -103,15 +103,16 @@ impl<'a> Guards<'a> {
         }
     }
 
-    /// Refuses labels that take an agent out of the rollouts of a family with approvals.
+    /// Refuses a label change that would exempt an agent from the rollouts of a family that requires approvals.
     pub fn check_approvals(&self, before: &Row, after: &Row) -> Result<(), String> {
         let concerned = |it: &&Guarded| it.owns(before) || it.is_target || before.owner().is_none();
         for guarded in self.guarded.iter().filter(concerned) {
             let Guarded {
                 family, approvals, ..
             } = guarded;
-            let is_covered =
-                |row: &Row| guarded.lists(row, &self.program) || self.may_hand_over(guarded, row);
+            let is_covered = |row: &Row| {
+                guarded.would_include(row, &self.program) || self.may_hand_over(guarded, row)
+            };
             if is_covered(before) && !is_covered(after) {
                 return Err(format!(
                     "these labels would leave it out of the rollouts of family {family}, which requires {approvals} \
@@ -130,7 +131,7 @@ impl<'a> Guards<'a> {
         Ok(())
     }
 
-    /// Whether another family claims the agent, to which `agents owner --accept` may move it.
+    /// Whether another family selects the agent and is allowed to receive it through `muster agents owner --accept`.
     fn may_hand_over(&self, from: &Guarded, row: &Row) -> bool {
         let claims = self.program.claims(row);
         let claim = claims.first().and_then(Claim::only);
@@ -141,15 +142,15 @@ impl<'a> Guards<'a> {
         })
     }
 
-    /// Refuses a team's ownership override that keeps an agent from the approved takeover of a family outside the team.
+    /// Refuses an ownership override by a team that would stop another team's approved rollout from taking the agent.
     pub fn check_override(&self, row: &Row) -> Result<(), String> {
         let Some((granted, _)) = row.whose().granted else {
             return Ok(());
         };
         let mut foreign = self.guarded.iter().filter(|it| it.is_target && !it.is_own);
-        match foreign
-            .find(|it| !it.owns(row) && it.family != granted && it.lists(row, &self.program))
-        {
+        match foreign.find(|it| {
+            !it.owns(row) && it.family != granted && it.would_include(row, &self.program)
+        }) {
             None => Ok(()),
             Some(Guarded {
                 family, approvals, ..
@@ -160,7 +161,7 @@ impl<'a> Guards<'a> {
         }
     }
 
-    /// Refuses a change after which an agent of a frozen family would go to another family or role at once.
+    /// Refuses a change that would immediately move an agent of a frozen family to another family or role.
     pub fn check_freeze(&self, before: &Row, after: &Row) -> Result<(), String> {
         let Some(owner) = before.owner() else {
             return Ok(());

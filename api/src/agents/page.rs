@@ -1,4 +1,4 @@
-//! One page of agents: each partition finds its first few after a position, and those are merged.
+//! Lists one page of agents. Each partition returns its first agents after the page token, and the results are merged.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -17,38 +17,38 @@ use state::catalog::{Cohort, Selection};
 use tonic::Status;
 
 use super::filter::Filter;
-use super::show::{Describe, Described, link_word};
+use super::show::{Describe, Described, link_name};
 use super::top::Top;
 use crate::Api;
-use crate::cursor::{self, Cursor, PAGE_MAX, Position};
+use crate::cursor::{self, Cursor, Position};
 use crate::rollouts::ABSENT;
 
-const PAGE: usize = 100;
 const ATTRIBUTES_MAX: usize = 32;
 
-/// What can be sorted by besides attributes.
+/// The built-in sort keys. Any other key is an attribute or label.
 const COLUMNS: [&str; 8] = [
     "", "name", "version", "state", "link", "family", "health", "seen",
 ];
 
-/// A number, then a text.
+/// A sort key, compared by its number and then by its text.
 type Key<'a> = (u64, Cow<'a, str>);
 
-/// An agent's place in the list. The uid breaks ties.
+/// An agent's position in the sorted list. The uid breaks ties.
 type Rank<'a> = (Key<'a>, Uid);
 
-/// The key of a column that depends on the agent's class alone.
+/// How to compute a sort key that is the same for all agents with the same status. `None` for other keys.
 fn class_key(by: &str) -> Option<fn(Cohort<'_>) -> (u64, String)> {
     Some(match by {
         "version" => |cohort| (0, cohort.status.version.to_string()),
         "state" => |cohort| (0, cohort.state.to_owned()),
-        "link" => |cohort| (0, link_word(cohort.status.link).to_owned()),
+        "link" => |cohort| (0, link_name(cohort.status.link).to_owned()),
         "family" => |cohort| {
             let owner = cohort.status.owner.as_ref();
             let text = owner.map(|o| format!("{}\0{}\0{:020}", o.family, o.role, o.revision));
             (0, text.unwrap_or_default())
         },
-        // The exact time changes with every check-in, so pages would skip and repeat agents.
+        // Sorting by the exact time would skip and repeat agents between pages, because it changes with every
+        // heartbeat.
         "seen" => |cohort| (cohort.silent.into(), String::new()),
         "health" => |cohort| (cohort.status.counts_as_healthy().into(), String::new()),
         _ => return None,
@@ -60,7 +60,7 @@ fn class_key(by: &str) -> Option<fn(Cohort<'_>) -> (u64, String)> {
 struct Scan {
     filter: Filter,
     norms: Norms,
-    /// Only the members of a rollout in one bucket, or in any if that is empty.
+    /// Limits the scan to a rollout's members with this status, or to all its members if the status is empty.
     members: Option<(store::Rollout, String)>,
     by: String,
     descending: bool,
@@ -72,9 +72,9 @@ struct Scan {
 struct Scanned {
     first: Vec<Rank<'static>>,
     total: u64,
-    /// Matching agents after the position.
+    /// The number of matching agents after the position.
     remaining: usize,
-    /// Some agent has the attribute to sort by.
+    /// Whether any matching agent has the attribute to sort by.
     has_key: bool,
 }
 
@@ -114,8 +114,8 @@ impl Query for Scan {
                 top.offer(rank);
             }
         };
-        // Members that are counted but not in the catalog: forgotten agents, and uids that were replaced.
-        for uid in unknown.into_iter().filter(|_| self.filter.is_everybody()) {
+        // A rollout still counts members that were forgotten or got a new uid, so list them too.
+        for uid in unknown.into_iter().filter(|_| self.filter.matches_all()) {
             offer((Key::default(), uid));
         }
         self.rank(&selection, class_keys.as_deref(), offer);
@@ -185,7 +185,7 @@ fn compare(a: &Rank<'_>, b: &Rank<'_>, descending: bool) -> Ordering {
         .then_with(|| a.1.cmp(&b.1))
 }
 
-/// A member of a rollout whose record is gone.
+/// A placeholder for a rollout member whose record has been deleted.
 fn deleted(uid: Uid) -> api::Agent {
     api::Agent {
         uid: uid.to_string(),
@@ -201,6 +201,42 @@ impl Api {
         &self,
         request: &api::ListAgentsRequest,
     ) -> Result<api::ListAgentsResponse, Status> {
+        let (scan, cursor) = self.scan_query(request)?;
+        let by = scan.by.as_str();
+        let (found, partitions) = self.scan(&scan);
+        if !found.has_key && !COLUMNS.contains(&by) && found.total > 0 {
+            return Err(Status::invalid_argument(format!(
+                "no agent has `{by}` to sort by: use name, version, state, link, family, health, seen, or an attribute or \
+                 label that they have"
+            )));
+        }
+        let ranks = found.first.iter().zip(partitions);
+        let queries: Vec<_> = ranks.map(|((_, uid), at)| (at, Describe(*uid))).collect();
+        let line =
+            |(reply, (_, query)): (Option<Option<Described>>, &(usize, Describe))| match reply? {
+                Some(described) => Some(self.line(described, &scan.norms, &request.attributes)),
+                None => scan.members.is_some().then(|| deleted(query.0)),
+            };
+        let replies = self.node.scatter(&queries).into_iter();
+        let mut agents: Vec<_> = replies.zip(&queries).filter_map(line).collect();
+        if by == "seen" {
+            agents.sort_by_key(|agent| match scan.descending {
+                true => u64::MAX - agent.last_seen_ms_ago,
+                false => agent.last_seen_ms_ago,
+            });
+        }
+        let last = found.first.last().filter(|_| found.remaining > scan.size);
+        Ok(api::ListAgentsResponse {
+            agents,
+            next_page_token: last
+                .map(|last| cursor.token(&position(last, by)))
+                .unwrap_or_default(),
+            total: found.total,
+            ..api::ListAgentsResponse::default()
+        })
+    }
+
+    fn scan_query(&self, request: &api::ListAgentsRequest) -> Result<(Scan, Cursor), Status> {
         let api::ListAgentsRequest {
             selector,
             text,
@@ -234,10 +270,6 @@ impl Api {
             self.rank_at(position, by)
                 .ok_or_else(|| cursor::invalid(&request.page_token))
         });
-        let size = match request.page_size as usize {
-            0 => PAGE,
-            size => size.min(PAGE_MAX),
-        };
         let scan = Scan {
             filter,
             norms: control::drift::norms(&self.node),
@@ -245,54 +277,12 @@ impl Api {
             by: by.to_owned(),
             descending: by != sort,
             after: after.transpose()?,
-            size,
+            size: cursor::page_size(request.page_size),
         };
-        let (found, partitions) = self.scan(&scan);
-        if !found.has_key && !COLUMNS.contains(&by) && found.total > 0 {
-            return Err(Status::invalid_argument(format!(
-                "no agent has `{by}` to sort by: use name, version, state, link, family, health, seen, or an attribute or \
-                 label that they have"
-            )));
-        }
-        let queries: Vec<_> = found
-            .first
-            .iter()
-            .zip(partitions)
-            .map(|((_, uid), at)| (at, Describe(*uid)))
-            .collect();
-        let line =
-            |(reply, (_, query)): (Option<Option<Described>>, &(usize, Describe))| match reply? {
-                Some(described) => Some(self.line(described, &scan.norms, &request.attributes)),
-                None => scan.members.is_some().then(|| deleted(query.0)),
-            };
-        let mut agents: Vec<_> = self
-            .node
-            .scatter(&queries)
-            .into_iter()
-            .zip(&queries)
-            .filter_map(line)
-            .collect();
-        if by == "seen" {
-            agents.sort_by_key(|agent| {
-                if scan.descending {
-                    u64::MAX - agent.last_seen_ms_ago
-                } else {
-                    agent.last_seen_ms_ago
-                }
-            });
-        }
-        let last = found.first.last().filter(|_| found.remaining > size);
-        Ok(api::ListAgentsResponse {
-            agents,
-            next_page_token: last
-                .map(|last| cursor.token(&position(last, by)))
-                .unwrap_or_default(),
-            total: found.total,
-            ..api::ListAgentsResponse::default()
-        })
+        Ok((scan, cursor))
     }
 
-    /// The merged replies, and the partition of each of the first agents.
+    /// Merges the partitions' replies. Also returns the partition of each agent in `first`.
     fn scan(&self, scan: &Scan) -> (Scanned, Vec<usize>) {
         let (mut all, mut first) = (Scanned::default(), Vec::new());
         for (at, part) in self.node.gather_each(scan).into_iter().enumerate() {
@@ -316,7 +306,6 @@ impl Api {
         Some(((*position.numbers.first()?, text.into()), uid))
     }
 
-    /// One line of a list.
     fn line(&self, described: Described, norms: &Norms, attributes: &[String]) -> api::Agent {
         let Described {
             row, desired, line, ..
@@ -325,7 +314,7 @@ impl Api {
         let attributes = attributes
             .iter()
             .filter_map(|key| Some((key.clone(), row.get(key)?.to_owned())));
-        self.completed(api::Agent {
+        self.with_version_warning(api::Agent {
             drift: drift.iter().map(|drift| drift.kind().to_owned()).collect(),
             drift_kinds: drift
                 .iter()
@@ -337,7 +326,7 @@ impl Api {
     }
 }
 
-/// Anyone can decode a token, so an attribute that holds a secret is left out and read from the agent again.
+/// Anyone can decode a page token, so a sort value that holds a secret is left out. `rank_at` reads it from the agent.
 fn position(((number, text), uid): &Rank<'_>, by: &str) -> Position {
     Position {
         numbers: vec![*number],

@@ -1,4 +1,4 @@
-//! Counts over the whole fleet.
+//! Counts the whole fleet by connection, health, state, drift, condition and version.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -61,13 +61,12 @@ impl Api {
             drift: drift.into_iter().map(drifted).collect(),
             conditions: conditions.into_iter().map(condition).collect(),
             versions: commonest(versions),
-
             ..summary
         }
     }
 }
 
-/// Newest first. Versions stay as they are reported, so that a selector finds their agents.
+/// The most common versions, newest first. They keep their reported spelling, so that a selector matches them.
 fn commonest(versions: BTreeMap<String, u64>) -> Vec<api::VersionCount> {
     let counts = versions
         .into_iter()

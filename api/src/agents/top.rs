@@ -1,17 +1,17 @@
-//! The first few of many items, without sorting them all.
+//! Keeps the `size` smallest items of a stream without sorting all of them.
 
 use std::cmp::Ordering;
 
 pub(super) struct Top<T, F> {
     size: usize,
     compare: F,
-    /// Up to twice `size`. Once trimmed, the item at `size - 1` is the last that can still be among the first.
+    /// Holds up to twice `size` items. After a trim, any item greater than the one at `size - 1` can be skipped.
     best: Vec<T>,
     trimmed: bool,
 }
 
 impl<T, F: Fn(&T, &T) -> Ordering> Top<T, F> {
-    /// `size` is at least 1.
+    /// `size` must be at least 1.
     pub(super) fn new(size: usize, compare: F) -> Self {
         Top {
             size,

@@ -1,4 +1,4 @@
-//! Resolves `agent/NAME` in an audit filter. Entries name agents by uid.
+//! Resolves `agent/NAME` in an audit filter to uids, because audit entries identify agents by uid.
 
 use std::collections::BTreeSet;
 
@@ -11,10 +11,10 @@ use proto::uid::Uid;
 use state::inventory::{Interner, Row};
 use tonic::Status;
 
-/// Agents of one name that a filter can hold.
+/// The most agents that one name may resolve to.
 const NAMESAKES_MAX: usize = 10_000;
 
-/// The objects of all agents with the name in this filter, including absent and forgotten ones.
+/// Returns `agent/UID` for every agent that has the name, including disconnected and forgotten ones.
 pub(super) fn resolve(node: &Node, object: &str) -> Result<BTreeSet<String>, Status> {
     let mut objects = BTreeSet::new();
     let name = object.strip_prefix("agent/").unwrap_or_default();

@@ -1,4 +1,4 @@
-//! The cluster itself: its status, plans, nodes that leave, backups.
+//! The cluster service: status, replica placement plans, node removal and backups.
 
 mod recovery;
 mod regions;
@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use fleet::digest::Digest;
 use fleet::governance::actor::Act;
 use fleet::wording::plural;
+use node::Node;
 use node::backup::{self, send};
 use node::cluster::members::{self, Found};
 use node::cluster::{abandon, lost_members, plan};
@@ -24,16 +25,17 @@ use proto::api::{
 use proto::store;
 use raft::NodeId;
 use state::layout::group_name;
+use tokio::sync::mpsc::Sender;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
-use super::{Api, heavy, not_stored, short};
+use super::{Api, heavy, short};
 
-/// How long a plan waits for groups that can elect a leader, and how often it checks.
-const ELECTIONS: Duration = Duration::from_secs(15);
+/// How long planning waits for leader elections to finish.
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(15);
 const POLL: Duration = Duration::from_millis(250);
 
-/// What the nodes report, in the forms that the planner and operators need.
+/// The nodes' status reports: raw, as input for the planner, and as shown to operators.
 struct Survey {
     found: Vec<Found>,
     state: plan::Cluster,
@@ -68,23 +70,23 @@ impl ClusterService for Api {
             .groups
             .iter()
             .filter(|(_, group)| group.leader.is_none());
-        let silent = state
+        let unreachable = state
             .nodes
             .iter()
             .filter(|(_, node)| !node.answers && !node.leaves)
             .filter(|(node, _)| recovery::check_removal(&status, **node).is_ok());
         let remarks = leaderless
             .map(|(group, _)| format!("{} has no leader and is skipped", group_name(*group)))
-            .chain(silent.map(|(node, _)| {
+            .chain(unreachable.map(|(node, _)| {
                 format!("node {node} is unreachable and keeps its replicas: if it is permanently lost, run `muster cluster remove {node}`")
             }))
             .chain(recovery::advice(&status))
             .chain(kept_votes(&state, &steps))
-            .chain(self.too_few(&found))
+            .chain(self.size_warning(&found))
             .chain(regions::remarks(&state));
         Ok(Response::new(ClusterPlan {
             id: plan_id(&steps),
-            steps: steps.iter().map(ToString::to_string).collect(),
+            steps: step_names(&steps),
             remarks: remarks.collect(),
             undrained: plan::undrained(&state),
         }))
@@ -97,66 +99,33 @@ impl ClusterService for Api {
         request: Request<ApplyPlanRequest>,
     ) -> Result<Response<Self::ApplyPlanStream>, Status> {
         let actor = self.actor(&request, Act::ManageCluster)?;
-        let asked = request.into_inner().plan;
-        // Two would undo each other's steps. This node says that it is at it before it asks whether another one is.
-        let alone = self.node.arranging.clone().try_acquire_owned();
+        let reviewed = request.into_inner().plan;
+        // Two plans would undo each other's steps. Take the permit before asking the other nodes, so that of two
+        // simultaneous calls at least one sees the other.
+        let permit = self.node.applying_plan.clone().try_acquire_owned();
         let Survey { found, state, .. } = self.survey_after_elections().await;
         let mut others = found.iter().filter(|other| other.id != self.node.id().0);
-        let (Ok(alone), false) = (alone, others.any(Found::is_arranging)) else {
+        let (Ok(permit), false) = (permit, others.any(Found::is_arranging)) else {
             return Err(Status::resource_exhausted(
                 "another plan is being applied: wait for it to finish, then run `muster cluster plan`",
             ));
         };
         let steps = plan::plan(&state);
-        if !asked.is_empty() && asked != plan_id(&steps) {
+        if !reviewed.is_empty() && reviewed != plan_id(&steps) {
             return Err(Status::failed_precondition(
                 "the plan has changed: review it with `muster cluster plan`, then apply it",
             ));
         }
         if !steps.is_empty() {
-            let said: Vec<String> = steps.iter().map(ToString::to_string).collect();
-            let act = act(
-                &actor,
-                "cluster.apply",
-                "cluster".to_owned(),
-                said.join("; "),
-            );
-            let proposed = self.node.control_ledger.propose(entry(vec![], vec![act]));
-            proposed.await.map_err(|error| not_stored(&error))?;
+            let detail = step_names(&steps).join("; ");
+            let event = act(&actor, "cluster.apply", "cluster".to_owned(), detail);
+            self.commit_audited(String::new(), vec![], event).await?;
         }
         let (send, progress) = tokio::sync::mpsc::channel(4);
         let node = self.node.clone();
         tokio::spawn(async move {
-            let _alone = alone;
-            let of = u32::try_from(steps.len()).unwrap_or(u32::MAX);
-            for (number, step) in (1..).zip(&steps) {
-                let told = |done| ClusterProgress {
-                    number,
-                    of,
-                    step: step.to_string(),
-                    done,
-                };
-                // Who has gone does not want the next step: each is one that can be stopped after.
-                if send.send(Ok(told(false))).await.is_err() {
-                    return;
-                }
-                let only_waits = matches!(step, plan::Step::CatchUp { .. });
-                let taken = tokio::select! {
-                    taken = members::take(&node, step) => taken,
-                    () = send.closed(), if only_waits => return,
-                };
-                if let Err(why) = taken {
-                    let why = format!(
-                        "{step}: {why}; completed steps are kept: see the remaining ones with `muster cluster plan`"
-                    );
-                    let _gone = send.send(Err(Status::aborted(why))).await;
-                    return;
-                }
-                tracing::info!(%step, actor, "done");
-                if send.send(Ok(told(true))).await.is_err() {
-                    return;
-                }
-            }
+            let _permit = permit;
+            run_steps(&node, &steps, &actor, send).await;
         });
         Ok(Response::new(ReceiverStream::new(progress)))
     }
@@ -190,7 +159,7 @@ impl ClusterService for Api {
         let answers = found
             .iter()
             .any(|found| found.id == request.node && found.says.is_some());
-        let remarks = self.too_few(&found);
+        let remarks = self.size_warning(&found);
         Ok(Response::new(RemoveNodeResponse { answers, remarks }))
     }
 
@@ -225,7 +194,7 @@ impl ClusterService for Api {
     ) -> Result<Response<Self::BackupStream>, Status> {
         let actor = self.actor(&request, Act::ManageCluster)?;
         let node = self.node.clone();
-        let Ok(alone) = node.backing_up.clone().try_acquire_owned() else {
+        let Ok(permit) = node.backing_up.clone().try_acquire_owned() else {
             return Err(Status::resource_exhausted(
                 "another backup is in progress: wait for it to finish",
             ));
@@ -240,7 +209,7 @@ impl ClusterService for Api {
         let contents = backup::contents(&state.layout, |at| allow_partial && is_missing(at));
         let at_ms = now_ms();
         let fresh = uuid::Uuid::new_v4();
-        // Who reads everything is written down before anything is read. A process alone has an id from its first backup on.
+        // Audit the backup before reading any data. A single server gets its cluster ID with its first backup.
         let identity = self
             .decide("", |documents| {
                 let known = documents.identity.get(IDENTITY_KEY);
@@ -274,7 +243,7 @@ impl ClusterService for Api {
             ..contents
         };
         let (to, parts) = tokio::sync::mpsc::channel(send::WAITING);
-        tokio::spawn(send::send(node, state.layout, header, alone, to));
+        tokio::spawn(send::send(node, state.layout, header, permit, to));
         Ok(Response::new(ReceiverStream::new(parts)))
     }
 }
@@ -284,19 +253,12 @@ impl Api {
         let node = &self.node;
         let found = members::find(node).await;
         let state = members::state(node, &found);
-        let names: Vec<_> = state
-            .groups
-            .keys()
-            .map(|id| (*id, group_name(*id)))
-            .collect();
-        let names: BTreeMap<u32, &str> = names
-            .iter()
-            .map(|(id, name)| (*id, name.as_str()))
-            .collect();
+        let ids = state.groups.keys();
+        let names: BTreeMap<u32, String> = ids.map(|id| (*id, group_name(*id))).collect();
         let name = node.cluster.as_ref().map(|c| c.config.name.clone());
         let mut status = status::view(name.unwrap_or_default(), &found, &names);
         status.answered_by = node.id().0;
-        status.remarks = self.too_few(&found);
+        status.remarks = self.size_warning(&found);
         regions::describe(&mut status, &state);
         Survey {
             found,
@@ -305,22 +267,23 @@ impl Api {
         }
     }
 
-    /// A plan skips groups without a leader, so one made just after a node died would leave replicas on it.
+    /// Waits for elections first. A plan skips leaderless groups, so just after a node died it would leave replicas
+    /// there.
     async fn survey_after_elections(&self) -> Survey {
-        let began = Instant::now();
+        let start = Instant::now();
         loop {
             let survey = self.survey().await;
             let is_electing =
                 |group: &proto::api::ClusterGroup| group.leader == 0 && status::has_quorum(group);
-            if !survey.status.groups.iter().any(is_electing) || began.elapsed() > ELECTIONS {
+            if !survey.status.groups.iter().any(is_electing) || start.elapsed() > ELECTION_TIMEOUT {
                 return survey;
             }
             tokio::time::sleep(POLL).await;
         }
     }
 
-    /// What a cluster of so few nodes does not survive.
-    fn too_few(&self, found: &[Found]) -> Vec<String> {
+    /// Warns if fewer than three nodes remain.
+    fn size_warning(&self, found: &[Found]) -> Vec<String> {
         let staying = found.iter().filter(|node| !node.leaves).count();
         let few = self.node.cluster.is_some() && staying < 3;
         let remark = format!(
@@ -332,14 +295,56 @@ impl Api {
     }
 }
 
-/// Of exactly these steps.
+/// Runs the steps in order, and reports the start and end of each.
+async fn run_steps(
+    node: &Node,
+    steps: &[plan::Step],
+    actor: &str,
+    send: Sender<Result<ClusterProgress, Status>>,
+) {
+    let of = u32::try_from(steps.len()).unwrap_or(u32::MAX);
+    for (number, step) in (1..).zip(steps) {
+        let progress = |done| ClusterProgress {
+            number,
+            of,
+            step: step.to_string(),
+            done,
+        };
+        // Stop if the client has gone. It is safe to stop between any two steps.
+        if send.send(Ok(progress(false))).await.is_err() {
+            return;
+        }
+        let only_waits = matches!(step, plan::Step::CatchUp { .. });
+        let result = tokio::select! {
+            result = members::take(node, step) => result,
+            () = send.closed(), if only_waits => return,
+        };
+        if let Err(why) = result {
+            let why = format!(
+                "{step}: {why}; completed steps are kept: see the remaining ones with `muster cluster plan`"
+            );
+            let _gone = send.send(Err(Status::aborted(why))).await;
+            return;
+        }
+        tracing::info!(%step, actor, "completed a step of the cluster plan");
+        if send.send(Ok(progress(true))).await.is_err() {
+            return;
+        }
+    }
+}
+
+fn step_names(steps: &[plan::Step]) -> Vec<String> {
+    steps.iter().map(ToString::to_string).collect()
+}
+
+/// A hash of the steps, with which `apply` checks that the plan is still the one that the operator reviewed.
 fn plan_id(steps: &[plan::Step]) -> String {
-    let words: Vec<String> = steps.iter().map(ToString::to_string).collect();
-    let parts: Vec<&[u8]> = words.iter().map(String::as_bytes).collect();
+    let names = step_names(steps);
+    let parts: Vec<&[u8]> = names.iter().map(String::as_bytes).collect();
     Digest::of("muster.cluster-plan.v1", &parts).to_hex()[..12].to_owned()
 }
 
-/// Nodes that leave and have to decide until others have joined.
+/// Warns about removed nodes that must keep voting until replacements have joined.
 fn kept_votes(state: &plan::Cluster, steps: &[plan::Step]) -> Vec<String> {
     let leaving = state.nodes.iter().filter(|(_, node)| node.leaves);
     let is_moved = |group: &u32| {

@@ -1,4 +1,4 @@
-//! Which removals are safe and how to recover from a loss, judged from a cluster's status. Pure.
+//! Decides from a cluster's status which nodes are safe to remove, and how to recover from a lost quorum. No I/O.
 
 use fleet::wording::plural;
 use proto::api::{Cluster, ClusterGroup, ClusterNode, ClusterRegion};
@@ -7,7 +7,7 @@ use tonic::Status;
 
 use super::status::has_quorum;
 
-/// What to do about groups without a quorum. Without the control group no command can change the cluster.
+/// How to restore lost quorums. The control group comes first, because no command can change the cluster without it.
 pub(super) fn advice(cluster: &Cluster) -> Vec<String> {
     if cluster
         .groups
@@ -51,7 +51,7 @@ pub(super) fn check_removal(cluster: &Cluster, id: u64) -> Result<(), String> {
     };
     for group in cluster.groups.iter().skip(1) {
         let may_hold = match group.replicas.as_slice() {
-            // No replica is reachable to name the others.
+            // All replicas are unreachable, so the members are unknown. Any unreachable node of the region may be one.
             [] => !node.answers && stores(node, group),
             replicas => replicas.iter().any(|replica| replica.node == id),
         };
@@ -78,7 +78,7 @@ pub(super) fn check_removal(cluster: &Cluster, id: u64) -> Result<(), String> {
     Ok(())
 }
 
-/// The region with this name, if it may be abandoned. None: it was abandoned already.
+/// Looks up a region and checks that it may be abandoned. `None` if it already is.
 pub(super) fn lost_region<'a>(
     cluster: &Cluster,
     layout: &'a Layout,
@@ -103,7 +103,7 @@ mod tests {
 
     use super::*;
 
-    /// Node 1 in eu is the control group. Nodes 2 to 4 in ap vote in one partition, and node 5 has just joined there.
+    /// Node 1, in eu, is the only control voter. In ap, nodes 2 to 4 vote in one partition and node 5 has just joined.
     fn cluster(down: &[u64]) -> Cluster {
         let node = |id| ClusterNode {
             id,

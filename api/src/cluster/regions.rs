@@ -1,4 +1,4 @@
-//! The part of a cluster's status that is about regions and zones. Pure.
+//! Adds regions and zones to a cluster's status, with warnings about replica placement. No I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,11 +6,11 @@ use fleet::wording::plural;
 use node::cluster::plan;
 use node::group_of;
 use proto::api::{Cluster, ClusterGroup, ClusterRegion};
-use state::layout::{REGIONS_MAX, Region, partition_name};
+use state::layout::{Layout, REGIONS_MAX, Region, partition_name};
 
 use super::status::has_quorum;
 
-/// Adds regions, zones and their problems to a status whose groups are in order of their IDs.
+/// `cluster.groups` must be sorted by group ID.
 pub(super) fn describe(cluster: &mut Cluster, state: &plan::Cluster) {
     for node in &mut cluster.nodes {
         let placement = state.placements.get(&node.id);
@@ -56,31 +56,35 @@ pub(super) fn describe(cluster: &mut Cluster, state: &plan::Cluster) {
     cluster.abandoned_groups = partitions.map(partition_name).collect();
     if under_replicated > 0 {
         cluster.waits_for.push(format!(
-            "{} to have more voters, in order to survive the loss of a disk: `muster cluster apply`",
+            "{} to get enough voters to survive the loss of a disk: run `muster cluster apply`",
             plural(under_replicated as u64, "group")
         ));
     }
+    describe_missing_regions(cluster, &state.layout);
+    cluster.remarks.extend(remarks(state));
+}
+
+/// Reports the regions that nodes or gateways were started with, but that do not exist.
+fn describe_missing_regions(cluster: &mut Cluster, layout: &Layout) {
+    let abandoned = layout.abandoned();
     let nodes = cluster
         .nodes
         .iter()
         .filter(|n| !n.leaves && !n.control_only);
     let named = nodes.map(|node| &node.region);
-    // A gateway that outlives its region is idle, and the cluster is complete without it.
+    // A leftover gateway of an abandoned region gets a remark, but does not make the cluster unhealthy.
     let gateways = cluster.gateways.iter().map(|gateway| &gateway.region);
     let (idle, served): (BTreeSet<_>, BTreeSet<_>) = gateways.partition(|name| {
-        state.layout.region(name).is_none() && abandoned.iter().any(|region| region.name == **name)
+        layout.region(name).is_none() && abandoned.iter().any(|region| region.name == **name)
     });
     cluster.remarks.extend(idle.into_iter().map(|name| {
         format!("region {name} was abandoned, so its gateways refuse agents: stop them, or start new nodes with `--region {name}` and run `muster cluster apply`")
     }));
     let named = named.chain(served);
-    let missing: BTreeSet<&String> = named
-        .filter(|name| state.layout.region(name).is_none())
-        .collect();
+    let missing: BTreeSet<&String> = named.filter(|name| layout.region(name).is_none()).collect();
     cluster.waits_for.extend(missing.into_iter().map(|name| {
         format!("region {name} to be created: start its nodes with `--region {name}`, then `muster cluster apply`")
     }));
-    cluster.remarks.extend(remarks(state));
 }
 
 fn lacks_voters(group: Option<&ClusterGroup>, nodes: usize, wanted: usize) -> bool {
@@ -94,7 +98,7 @@ fn storing(state: &plan::Cluster, region: &str) -> impl Iterator<Item = u64> {
     nodes.filter(move |node| state.region_of(*node) == region && state.stores_partitions(*node))
 }
 
-/// Failures that the placement would not survive, and options that have no effect.
+/// Warns about failures that the current placement would not survive, and about flags that have no effect.
 pub(super) fn remarks(state: &plan::Cluster) -> Vec<String> {
     let regions = state.layout.regions();
     let mut remarks = Vec::new();
@@ -107,7 +111,7 @@ pub(super) fn remarks(state: &plan::Cluster) -> Vec<String> {
             )
         }));
         let nodes = storing(state, &region.name).count();
-        // A cluster of fewer than three nodes has a remark of its own.
+        // `size_warning` already covers a cluster of fewer than three nodes.
         if nodes < region.replication_factor && state.staying().count() >= 3 {
             remarks.push(format!(
                 "region {} has {} for partitions, fewer than its replication factor of {}: add nodes, then `muster cluster apply`",
@@ -161,7 +165,7 @@ fn ignored_options(state: &plan::Cluster, region: &Region) -> Option<String> {
     ))
 }
 
-/// Nodes of a region that is yet to be created, which disagree on a setting that cannot be changed afterwards.
+/// Warns if the nodes of a region that does not exist yet disagree on a setting that is fixed at its creation.
 fn conflicting_options(state: &plan::Cluster) -> Vec<String> {
     let mut given: BTreeMap<(&str, &str), BTreeSet<u32>> = BTreeMap::new();
     for node in state.staying() {
@@ -220,7 +224,7 @@ mod tests {
 
     use super::*;
 
-    /// Nodes with these options, whose control group has one voter.
+    /// The status of a cluster with one node per placement, and a single control voter.
     fn status(placements: &[Placement]) -> Cluster {
         let (mut cluster, mut state) = (Cluster::default(), plan::Cluster::default());
         let partition = plan::GroupState {
@@ -259,7 +263,7 @@ mod tests {
         assert_eq!(
             waits_for(3),
             [
-                "1 group to have more voters, in order to survive the loss of a disk: `muster cluster apply`"
+                "1 group to get enough voters to survive the loss of a disk: run `muster cluster apply`"
             ]
         );
         assert_eq!(waits_for(2), Vec::<String>::new(), "there are no others");

@@ -1,4 +1,6 @@
-//! Is the cluster healthy, and what does it wait for: a function of what its nodes say.
+//! Builds a cluster's status, including its problems, from what each node reports. No I/O.
+//!
+//! Clients print the problems under the heading "the cluster waits for", so each one completes that sentence.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,77 +8,26 @@ use node::cluster::members::Found;
 use proto::api::{Cluster, ClusterGateway, ClusterGroup, ClusterNode, ClusterReplica};
 use proto::cluster::{GatewayDescription, GroupDescription, Voters};
 
-/// A replica that is so many entries behind is catching up.
-const BEHIND: u64 = 10_000;
+/// A replica that lags by more entries than this is reported as catching up.
+const LAG_ENTRIES_MAX: u64 = 10_000;
 
-/// The cluster of this name, with its groups by number.
-pub(super) fn view(name: String, found: &[Found], names: &BTreeMap<u32, &str>) -> Cluster {
-    let groups = names
-        .iter()
-        .map(|(id, name)| group(*id, name, found))
-        .collect::<Vec<_>>();
-    let node = |node: &Found| ClusterNode {
-        id: node.id,
-        address: node.address.clone(),
-        answers: node.says.is_some(),
-        version: node
-            .says
-            .as_ref()
-            .map(|says| says.version.clone())
-            .unwrap_or_default(),
-        commit: node
-            .says
-            .as_ref()
-            .map(|says| says.commit.clone())
-            .unwrap_or_default(),
-        running_ms: node.says.as_ref().map_or(0, |says| says.running_ms),
-        leaves: node.leaves,
-        slow: node.says.as_ref().is_some_and(|says| says.slow),
-        leads: count(&groups, |group| group.leader == node.id),
-        replicas: count(&groups, |group| {
-            group.replicas.iter().any(|r| r.node == node.id)
-        }),
-        ..ClusterNode::default()
-    };
-    let nodes: Vec<_> = found.iter().map(node).collect();
-    let mut waits_for: Vec<String> = nodes.iter().filter(|n| !n.answers).map(silent).collect();
-    let slow = nodes.iter().filter(|node| node.slow);
-    waits_for.extend(slow.map(|node| {
-        format!(
-            "the disk of node {}, whose fsyncs take more than a second: leadership moves to nodes with faster disks",
-            node.id
-        )
-    }));
-    let leaving = nodes.iter().filter(|node| node.leaves && node.replicas > 0);
-    waits_for.extend(leaving.map(|node| {
-        format!(
-            "node {}, which was removed, to hand over its replicas: `muster cluster apply`",
-            node.id
-        )
-    }));
-    waits_for.extend(groups.iter().filter_map(lacks));
-    waits_for.extend(unreached(found));
-    let stopped = found.iter().flat_map(|node| {
-        node.says
-            .iter()
-            .flat_map(|says| &says.groups)
-            .map(|g| (node.id, g))
-    });
-    waits_for.extend(
-        stopped
-            .filter(|(_, g)| !g.stopped.is_empty())
-            .map(|(id, group)| {
-                let name = names.get(&group.group).copied().unwrap_or("");
-                format!(
-                    "node {id} to be restarted: its replica of {name} has stopped: {}",
-                    group.stopped
-                )
-            }),
-    );
-    waits_for.extend(groups.iter().flat_map(differs));
-    waits_for.extend(groups.iter().filter_map(dispute));
+/// `names` maps group IDs to group names.
+pub(super) fn view(name: String, found: &[Found], names: &BTreeMap<u32, String>) -> Cluster {
+    let groups = names.iter().map(|(id, name)| group(*id, name, found));
+    let groups: Vec<_> = groups.collect();
+    let nodes: Vec<_> = found.iter().map(|found| node(found, &groups)).collect();
     let gateways = gateways(found);
-    waits_for.extend(gateways.iter().flat_map(|gateway| misses(gateway, found)));
+    let mut waits_for = node_problems(&nodes);
+    waits_for.extend(groups.iter().filter_map(group_problem));
+    waits_for.extend(disconnected_pairs(found));
+    waits_for.extend(stopped_replicas(found, names));
+    waits_for.extend(groups.iter().flat_map(diverged_replicas));
+    waits_for.extend(groups.iter().filter_map(disputed_replicas));
+    waits_for.extend(
+        gateways
+            .iter()
+            .flat_map(|gateway| gateway_problems(gateway, found)),
+    );
     Cluster {
         name,
         nodes,
@@ -87,37 +38,87 @@ pub(super) fn view(name: String, found: &[Found], names: &BTreeMap<u32, &str>) -
     }
 }
 
-/// Nodes that answer here, and not each other: it looks as if a node could be spared, and none can.
-fn unreached(found: &[Found]) -> Vec<String> {
-    let answers = |id: &&u64| found.iter().any(|n| n.id == **id && n.says.is_some());
-    let mut pairs = BTreeSet::new();
-    for says in found.iter().filter_map(|node| node.says.as_ref()) {
-        let unheard = says.groups.iter().flat_map(|group| &group.unheard);
-        let pair = |other: &u64| (says.node.min(*other), says.node.max(*other));
-        pairs.extend(unheard.filter(answers).map(pair));
+fn node(found: &Found, groups: &[ClusterGroup]) -> ClusterNode {
+    let (id, report) = (found.id, found.says.clone().unwrap_or_default());
+    ClusterNode {
+        id,
+        address: found.address.clone(),
+        answers: found.says.is_some(),
+        version: report.version,
+        commit: report.commit,
+        running_ms: report.running_ms,
+        leaves: found.leaves,
+        slow: report.slow,
+        leads: count(groups, |group| group.leader == id),
+        replicas: count(groups, |group| group.replicas.iter().any(|r| r.node == id)),
+        ..ClusterNode::default()
     }
-    let told = pairs.into_iter().map(|(one, other)| {
-        format!("nodes {one} and {other} to reach each other: check the network between them, and stop no other node until then")
-    });
-    told.collect()
 }
 
-/// Those that any node has a stream of, by name.
+fn node_problems(nodes: &[ClusterNode]) -> Vec<String> {
+    let unreachable = nodes.iter().filter(|node| !node.answers).map(|node| {
+        let ClusterNode { id, address, .. } = node;
+        format!("node {id} at {address}, which does not answer: restart it, or check the network")
+    });
+    let slow = nodes.iter().filter(|node| node.slow).map(|ClusterNode { id, .. }| {
+        format!("the disk of node {id}, whose fsyncs take more than a second: leadership moves to nodes with faster disks")
+    });
+    let leaving = nodes.iter().filter(|node| node.leaves && node.replicas > 0);
+    let leaving = leaving.map(|ClusterNode { id, .. }| {
+        format!(
+            "node {id}, which was removed, to hand over its replicas: run `muster cluster apply`"
+        )
+    });
+    unreachable.chain(slow).chain(leaving).collect()
+}
+
+fn stopped_replicas(found: &[Found], names: &BTreeMap<u32, String>) -> Vec<String> {
+    let mut problems = Vec::new();
+    for Found { id, says, .. } in found {
+        let groups = says.iter().flat_map(|report| &report.groups);
+        for group in groups.filter(|group| !group.stopped.is_empty()) {
+            let name = names.get(&group.group).map_or("", String::as_str);
+            problems.push(format!(
+                "node {id} to be restarted: its replica of {name} has stopped ({})",
+                group.stopped
+            ));
+        }
+    }
+    problems
+}
+
+/// Reports pairs of nodes that this node can reach, but that cannot reach each other. The cluster then looks as if it
+/// could lose a node, when it cannot.
+fn disconnected_pairs(found: &[Found]) -> Vec<String> {
+    let answers = |id: &&u64| found.iter().any(|n| n.id == **id && n.says.is_some());
+    let mut pairs = BTreeSet::new();
+    for report in found.iter().filter_map(|node| node.says.as_ref()) {
+        let unheard = report.groups.iter().flat_map(|group| &group.unheard);
+        let pair = |other: &u64| (report.node.min(*other), report.node.max(*other));
+        pairs.extend(unheard.filter(answers).map(pair));
+    }
+    let problems = pairs.into_iter().map(|(one, other)| {
+        format!("nodes {one} and {other} to reach each other: check the network between them, and stop no other node until then")
+    });
+    problems.collect()
+}
+
+/// The gateways that are connected to any node, sorted by name.
 fn gateways(found: &[Found]) -> Vec<ClusterGateway> {
     let mut gateways: BTreeMap<&str, ClusterGateway> = BTreeMap::new();
-    for says in found.iter().filter_map(|node| node.says.as_ref()) {
+    for report in found.iter().filter_map(|node| node.says.as_ref()) {
         for GatewayDescription {
             name,
             address,
             by,
             region,
-        } in &says.gateways
+        } in &report.gateways
         {
             let gateway = gateways.entry(name).or_default();
             gateway.name.clone_from(name);
             gateway.region.clone_from(region);
-            gateway.nodes.push(says.node);
-            // Otherwise it is the address of who passes it on.
+            gateway.nodes.push(report.node);
+            // A relayed stream has the address of the relaying node, not of the gateway.
             if *by == 0 {
                 gateway.address.clone_from(address);
             }
@@ -126,46 +127,48 @@ fn gateways(found: &[Found]) -> Vec<ClusterGateway> {
     gateways.into_values().collect()
 }
 
-/// Nodes that a gateway reaches only by way of another one, or not at all.
-fn misses(gateway: &ClusterGateway, found: &[Found]) -> Vec<String> {
-    let who = match gateway.address.as_str() {
+/// Reports the nodes that a gateway reaches only through another node, or not at all.
+fn gateway_problems(gateway: &ClusterGateway, found: &[Found]) -> Vec<String> {
+    let label = match gateway.address.as_str() {
         "" => gateway.name.clone(),
         address => format!("{} at {address}", gateway.name),
     };
     let staying = found.iter().filter(|node| !node.leaves);
     let missed = staying.filter_map(|node| {
-        let says = node.says.as_ref()?;
-        let how = match says.gateways.iter().find(|one| one.name == gateway.name) {
+        let report = node.says.as_ref()?;
+        let how = match report.gateways.iter().find(|one| one.name == gateway.name) {
             Some(GatewayDescription { by: 0, .. }) => return None,
-            Some(GatewayDescription { by, .. }) => format!(" itself, instead of through node {by}"),
-            None if says.names_gateways => {
-                ", which it needs for the groups that node leads".to_owned()
+            Some(GatewayDescription { by, .. }) => {
+                format!(" directly, instead of through node {by}")
+            }
+            None if report.names_gateways => {
+                ", without which it cannot use the groups led there".to_owned()
             }
             None => return None,
         };
         Some(format!(
-            "{who} to reach node {}{how}: check the network between them",
+            "{label} to reach node {}{how}: check the network between them",
             node.id
         ))
     });
     missed.collect()
 }
 
-/// What is to be done about replicas that are not what they should be.
-fn differs(group: &ClusterGroup) -> impl Iterator<Item = String> {
+/// Reports the replicas whose data differs from the majority's.
+fn diverged_replicas(group: &ClusterGroup) -> impl Iterator<Item = String> {
     group.differs.iter().map(|node| {
         let name = &group.name;
         format!(
-            "node {node} to be replaced: its replica of {name} differs from the others; `muster cluster remove {node}`, and join a new one"
+            "node {node} to be replaced: its replica of {name} differs from the others. Run `muster cluster remove {node}`, then join a new node"
         )
     })
 }
 
-/// Nobody is to be replaced for it: that may be the only good copy.
-fn dispute(group: &ClusterGroup) -> Option<String> {
+/// Reports replicas that differ with no majority. None should be replaced, because it may be the only correct copy.
+fn disputed_replicas(group: &ClusterGroup) -> Option<String> {
     let nodes: Vec<String> = group.disputed.iter().map(u64::to_string).collect();
     (!nodes.is_empty()).then(|| format!(
-            "a majority to say which replica of {} is right (in doubt: node {}): remove none of them, and bring all its nodes back; if they all differ, restore a backup",
+            "a majority to say which replica of {} is right (in doubt: node {}): bring all the group's nodes back and remove none. If every replica differs, restore a backup",
             group.name, nodes.join(", ")
     ))
 }
@@ -175,47 +178,35 @@ fn count(groups: &[ClusterGroup], is: impl Fn(&ClusterGroup) -> bool) -> u32 {
 }
 
 fn group(id: u32, name: &str, found: &[Found]) -> ClusterGroup {
-    let mut said: Vec<(u64, &GroupDescription)> = Vec::new();
-    for node in found {
-        let groups = node.says.iter().flat_map(|says| &says.groups);
-        said.extend(
-            groups
-                .filter(|group| group.group == id)
-                .map(|group| (node.id, group)),
-        );
-    }
-    // The word of the highest term counts; in it, of who knows the leader.
-    let newest = said
+    let reports: Vec<(u64, &GroupDescription)> = found
         .iter()
-        .map(|(_, group)| *group)
-        .max_by_key(|group| (group.term, group.leader != 0));
-    let Some(newest) = newest else {
+        .filter_map(|node| {
+            let mut groups = node.says.as_ref()?.groups.iter();
+            Some((node.id, groups.find(|group| group.group == id)?))
+        })
+        .collect();
+    let all = || reports.iter().map(|(_, group)| *group);
+    // Trust the report with the highest term, and within that term one that knows the leader.
+    let Some(newest) = all().max_by_key(|group| (group.term, group.leader != 0)) else {
         return ClusterGroup {
             name: name.to_owned(),
             ..ClusterGroup::default()
         };
     };
-    let last_log = said
-        .iter()
-        .map(|(_, group)| group.last_log)
-        .max()
-        .unwrap_or(0);
+    let last_log = all().map(|group| group.last_log).max().unwrap_or(0);
     let replica = |node: &u64, votes: bool| {
-        let says = said
-            .iter()
-            .find(|(id, _)| id == node)
-            .map(|(_, group)| *group);
-        let applied = says.map_or(0, |group| group.applied);
+        let report = reports.iter().find(|(id, _)| id == node);
+        let applied = report.map_or(0, |(_, group)| group.applied);
         ClusterReplica {
             node: *node,
             votes,
-            answers: says.is_some(),
+            answers: report.is_some(),
             applied,
             behind: last_log.saturating_sub(applied),
         }
     };
-    // Who follows a leader that has died may name it until there is another one.
-    let leads = said.iter().find(|(node, group)| {
+    // Followers keep naming a dead leader until the next election, so only the leader's own report counts.
+    let leads = reports.iter().find(|(node, group)| {
         *node == newest.leader && group.leader == *node && group.term == newest.term
     });
     let leads = leads.map(|(_, group)| *group);
@@ -242,20 +233,14 @@ fn half(joint: Option<&Voters>) -> Vec<u64> {
     joint.map(|half| half.nodes.clone()).unwrap_or_default()
 }
 
-fn silent(node: &ClusterNode) -> String {
-    format!(
-        "node {} at {}, which does not answer",
-        node.id, node.address
-    )
-}
-
 /// Whether enough of a group's voters are reachable for it to have a leader.
 pub(super) fn has_quorum(group: &ClusterGroup) -> bool {
-    !group.replicas.is_empty() && lacking_voters(group).is_none()
+    !group.replicas.is_empty() && missing_quorum(group).is_none()
 }
 
-/// The number of voters and of reachable voters, if those are no majority.
-fn lacking_voters(group: &ClusterGroup) -> Option<(usize, usize)> {
+/// If the reachable voters are not a majority, returns the numbers of all voters and of reachable ones. During a
+/// membership change, both the old and the new voters need a majority.
+fn missing_quorum(group: &ClusterGroup) -> Option<(usize, usize)> {
     let all: Vec<u64> = group
         .replicas
         .iter()
@@ -270,19 +255,18 @@ fn lacking_voters(group: &ClusterGroup) -> Option<(usize, usize)> {
     let mut counts = halves
         .into_iter()
         .map(|voters| (voters.len(), voters.iter().filter(answers).count()));
-    counts.find(|(voters, answer)| *voters > 0 && *answer <= voters / 2)
+    counts.find(|(voters, reachable)| *voters > 0 && *reachable <= voters / 2)
 }
 
-/// What a group waits for.
-fn lacks(group: &ClusterGroup) -> Option<String> {
+/// A group's most serious problem, if it has any.
+fn group_problem(group: &ClusterGroup) -> Option<String> {
     if group.replicas.is_empty() {
         return Some(format!("{} to have a reachable replica", group.name));
     }
-    if let Some((voters, answer)) = lacking_voters(group) {
+    if let Some((voters, reachable)) = missing_quorum(group) {
+        let (name, quorum) = (&group.name, voters / 2 + 1);
         return Some(format!(
-            "{} to have {} of its {voters} voters, of which {answer} are reachable: it accepts no writes until then",
-            group.name,
-            voters / 2 + 1
+            "{name} to regain its quorum: {reachable} of {voters} voters reachable, {quorum} needed. It accepts no writes until then"
         ));
     }
     if group.leader == 0 {
@@ -302,11 +286,12 @@ fn lacks(group: &ClusterGroup) -> Option<String> {
     let behind = group
         .replicas
         .iter()
-        .filter(|r| r.answers && r.behind > BEHIND);
+        .filter(|r| r.answers && r.behind > LAG_ENTRIES_MAX);
     let behind: Vec<String> = behind
-        .map(|r| format!("node {} ({} entries)", r.node, r.behind))
+        .map(|r| format!("node {} ({} entries behind)", r.node, r.behind))
         .collect();
-    (!behind.is_empty()).then(|| format!("{} to be caught up by {}", group.name, behind.join(", ")))
+    let (name, nodes) = (&group.name, behind.join(", "));
+    (!behind.is_empty()).then(|| format!("replicas of {name} to catch up: {nodes}"))
 }
 
 #[cfg(test)]
@@ -315,7 +300,7 @@ mod tests {
 
     use super::*;
 
-    fn says(node: u64, leader: u64, term: u64, applied: u64) -> Found {
+    fn reporting(node: u64, leader: u64, term: u64, applied: u64) -> Found {
         let group = GroupDescription {
             leader,
             term,
@@ -336,20 +321,28 @@ mod tests {
         }
     }
 
-    fn silent(node: u64) -> Found {
+    fn unreachable_node(node: u64) -> Found {
         Found {
             says: None,
-            ..says(node, 0, 0, 0)
+            ..reporting(node, 0, 0, 0)
         }
     }
 
     fn of(found: &[Found]) -> Cluster {
-        view("prod".into(), found, &BTreeMap::from([(0, "control")]))
+        view(
+            "prod".into(),
+            found,
+            &BTreeMap::from([(0, "control".into())]),
+        )
     }
 
     #[test]
-    fn a_cluster_with_everybody_there_waits_for_nothing() {
-        let cluster = of(&[says(1, 2, 7, 50), says(2, 2, 7, 51), says(3, 2, 7, 51)]);
+    fn a_healthy_cluster_waits_for_nothing() {
+        let cluster = of(&[
+            reporting(1, 2, 7, 50),
+            reporting(2, 2, 7, 51),
+            reporting(3, 2, 7, 51),
+        ]);
         assert_eq!(cluster.waits_for, Vec::<String>::new());
         let group = &cluster.groups[0];
         assert_eq!((group.leader, group.last_log), (2, 51));
@@ -359,7 +352,7 @@ mod tests {
 
     #[test]
     fn a_gateway_that_reaches_a_node_only_through_another_one_is_named_with_both() {
-        let mut found = [says(1, 2, 7, 50), says(2, 2, 7, 50), says(3, 2, 7, 50)];
+        let mut found = [1, 2, 3].map(|node| reporting(node, 2, 7, 50));
         let gateway = |address: &str, by| GatewayDescription {
             name: "gateway-7".to_owned(),
             address: address.to_owned(),
@@ -374,20 +367,20 @@ mod tests {
         for (node, gateway) in found.iter_mut().zip(seen) {
             node.says.as_mut().unwrap().gateways = vec![gateway];
         }
-        let waits = "gateway-7 at 10.0.0.7 to reach node 2 itself, instead of through node 1: check the network between them";
+        let waits = "gateway-7 at 10.0.0.7 to reach node 2 directly, instead of through node 1: check the network between them";
         assert_eq!(of(&found).waits_for, [waits]);
     }
 
     #[test]
-    fn a_gateway_is_listed_with_the_nodes_that_it_reaches_and_missed_by_those_that_would_name_it() {
-        let mut found = [says(1, 2, 7, 50), says(2, 2, 7, 50), says(3, 2, 7, 50)];
+    fn a_gateway_is_listed_with_the_nodes_it_reaches_and_those_it_misses() {
+        let mut found = [1, 2, 3].map(|node| reporting(node, 2, 7, 50));
         let (name, address) = ("gateway-7".to_owned(), "10.0.0.7".to_owned());
         found[0].says.as_mut().unwrap().gateways = vec![GatewayDescription {
             name: name.clone(),
             address: address.clone(),
             ..GatewayDescription::default()
         }];
-        // The third is of an older version.
+        // Node 3 runs an older version, which does not report its gateways.
         found[1].says.as_mut().unwrap().names_gateways = true;
         let cluster = of(&found);
         let nodes = vec![1];
@@ -400,15 +393,15 @@ mod tests {
                 region: String::new(),
             }]
         );
-        let waits = "gateway-7 at 10.0.0.7 to reach node 2, which it needs for the groups that node leads: check the network between them";
+        let waits = "gateway-7 at 10.0.0.7 to reach node 2, without which it cannot use the groups led there: check the network between them";
         assert_eq!(cluster.waits_for, [waits]);
     }
 
     #[test]
     fn a_replica_that_differs_is_named_with_what_to_do() {
-        let mut found = [says(1, 1, 7, 50), says(2, 1, 7, 50), says(3, 1, 7, 50)];
-        if let Some(says) = &mut found[0].says {
-            says.groups[0].differs = vec![2];
+        let mut found = [1, 2, 3].map(|node| reporting(node, 1, 7, 50));
+        if let Some(report) = &mut found[0].says {
+            report.groups[0].differs = vec![2];
         }
         let waits_for = of(&found).waits_for;
         assert!(
@@ -418,16 +411,24 @@ mod tests {
     }
 
     #[test]
-    fn without_a_majority_nothing_changes_whoever_is_held_for_the_leader() {
-        // The one that is left was led by a node that has died, or leads those that are gone.
+    fn a_lost_quorum_is_reported_whichever_node_was_leader() {
+        // The surviving node either followed a leader that has died, or was the leader itself.
         for left in [2, 1] {
-            let cluster = of(&[says(1, left, 7, 50), silent(2), silent(3)]);
+            let cluster = of(&[
+                reporting(1, left, 7, 50),
+                unreachable_node(2),
+                unreachable_node(3),
+            ]);
             assert_eq!(
                 cluster.waits_for.last().unwrap(),
-                "control to have 2 of its 3 voters, of which 1 are reachable: it accepts no writes until then"
+                "control to regain its quorum: 1 of 3 voters reachable, 2 needed. It accepts no writes until then"
             );
         }
-        let cluster = of(&[says(1, 2, 7, 50), silent(2), says(3, 2, 7, 50)]);
+        let cluster = of(&[
+            reporting(1, 2, 7, 50),
+            unreachable_node(2),
+            reporting(3, 2, 7, 50),
+        ]);
         assert_eq!(
             cluster.waits_for.last().unwrap(),
             "control to elect a leader, or to reach its current leader"
@@ -440,8 +441,8 @@ mod tests {
             nodes: nodes.to_vec(),
         };
         let grows = |node| {
-            let mut found = says(node, 2, 7, 50);
-            for group in found.says.iter_mut().flat_map(|says| &mut says.groups) {
+            let mut found = reporting(node, 2, 7, 50);
+            for group in found.says.iter_mut().flat_map(|report| &mut report.groups) {
                 group.joint = vec![half(&[1]), half(&[1, 2, 3])];
             }
             found
@@ -449,32 +450,36 @@ mod tests {
         let cluster = of(&[grows(1), grows(2), grows(3)]);
         let waits = "control to finish changing its voters to nodes 1, 2, 3 (no action needed)";
         assert_eq!(cluster.waits_for, [waits]);
-        // Two of three are there, and the one that voted before is not.
-        let cluster = of(&[silent(1), grows(2), grows(3)]);
+        // Two of the three new voters are up, but the only old voter is down.
+        let cluster = of(&[unreachable_node(1), grows(2), grows(3)]);
         assert_eq!(
             cluster.waits_for.last().unwrap(),
-            "control to have 1 of its 1 voters, of which 0 are reachable: it accepts no writes until then"
+            "control to regain its quorum: 0 of 1 voters reachable, 1 needed. It accepts no writes until then"
         );
     }
 
     #[test]
-    fn what_is_missing_is_named_with_what_it_keeps_from_happening() {
-        let cluster = of(&[says(1, 0, 8, 50_000), silent(2), says(3, 2, 7, 10)]);
+    fn unreachable_nodes_elections_and_lagging_replicas_are_reported() {
+        let cluster = of(&[
+            reporting(1, 0, 8, 50_000),
+            unreachable_node(2),
+            reporting(3, 2, 7, 10),
+        ]);
         assert_eq!(
             cluster.waits_for,
             [
-                "node 2 at 127.0.0.1:2, which does not answer",
+                "node 2 at 127.0.0.1:2, which does not answer: restart it, or check the network",
                 "control to elect a leader, or to reach its current leader",
             ]
         );
         let cluster = of(&[
-            says(1, 1, 8, 50_000),
-            says(2, 1, 8, 50_000),
-            says(3, 1, 8, 10),
+            reporting(1, 1, 8, 50_000),
+            reporting(2, 1, 8, 50_000),
+            reporting(3, 1, 8, 10),
         ]);
         assert_eq!(
             cluster.waits_for,
-            ["control to be caught up by node 3 (49990 entries)"]
+            ["replicas of control to catch up: node 3 (49990 entries behind)"]
         );
     }
 }

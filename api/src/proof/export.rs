@@ -62,7 +62,7 @@ impl Export {
             .boxed())
     }
 
-    /// The line of one agent, with the path that proves it.
+    /// Exports only one agent's line, with the Merkle path that proves that it belongs to the certificate.
     pub(super) fn excerpt(mut self, agent: &str) -> Result<File, Status> {
         let uid = agent.parse::<Uid>().ok().map(|uid| uid.to_string());
         let (mut leaves, mut found) = (Vec::new(), Vec::new());

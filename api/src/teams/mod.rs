@@ -1,7 +1,7 @@
-//! Chooses the role under which a call runs, and keeps a team's roles to that team's objects.
+//! Chooses the role under which a call runs, and limits a team's roles to that team's objects.
 //!
-//! Handlers check the role. Teams are checked here, before the handler, by the table in `rules`. A method without a team
-//! rule is refused to team roles, so a new RPC is closed until it gets one.
+//! Handlers check only the role. Team limits are checked here, before the handler, using the table in `rules`. A method
+//! without a rule is refused to team roles, so a new RPC is denied by default.
 
 mod rules;
 mod scope;
@@ -17,11 +17,10 @@ pub(super) use scope::{
     team_of,
 };
 
-/// The outcome of [`Api::authorize`].
 pub struct Authorized {
     /// The caller, with the role and teams of this call.
     pub actor: Actor,
-    /// The request message to run instead, narrowed to the team's agents.
+    /// A replacement for the request message, narrowed to the team's agents.
     pub message: Option<Vec<u8>>,
 }
 
@@ -33,7 +32,8 @@ pub fn reads_message(actor: &Actor, method: &str) -> bool {
 }
 
 impl Api {
-    /// Decides how `method` runs for this caller. `message` may be empty unless [`reads_message`].
+    /// Chooses the role and teams for this call, or refuses it. `message` may be empty unless [`reads_message`] is
+    /// true.
     pub fn authorize(
         &self,
         caller: &Actor,
@@ -55,7 +55,8 @@ impl Api {
         match rule {
             Rule::Enrolment => return Ok(run(caller.role, Some(Teams::new()), None)),
             Rule::FleetOnly => {}
-            // A higher team role goes first: a viewer of the fleet still sees the secrets of the family that they edit.
+            // Try team roles that outrank the fleet-wide one first, so that a fleet viewer who edits a team's family
+            // still sees its secrets.
             Rule::Object(check) => {
                 let higher = team_roles.iter();
                 for (role, team) in higher.filter(|(role, _)| Some(*role) > fleet_role) {
@@ -66,7 +67,7 @@ impl Api {
                     }
                 }
             }
-            // These span teams, so they run with the lowest role that the caller has in any of them.
+            // These calls can span teams, so they run with the lowest of the caller's team roles.
             Rule::Shared | Rule::InHandler | Rule::Selection(_) => {
                 let lowest = team_roles.iter().map(|(role, _)| *role).min();
                 if let Some(role) = lowest.filter(|_| fleet_role.is_none()) {

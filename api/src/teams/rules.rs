@@ -8,20 +8,20 @@ use tonic::Status;
 
 use super::scope::Scope;
 
-/// Checks a request message, and returns the one to run.
+/// Checks an encoded request against the caller's teams, and returns it, narrowed if necessary.
 pub(super) type Check = fn(&Scope<'_>, &[u8]) -> Result<Vec<u8>, Status>;
 
 #[derive(Clone, Copy)]
 pub(super) enum Rule {
-    /// Refused to a team's role.
+    /// Refused to any role that is limited to a team.
     FleetOnly,
-    /// Reads what all teams share.
+    /// Reads data that all teams share.
     Shared,
-    /// Names one team's object.
+    /// Acts on one object, which must belong to the caller's team.
     Object(Check),
     /// Selects agents, and is narrowed to those of the caller's teams.
     Selection(Check),
-    /// The handler keeps to `Actor::teams`.
+    /// The handler itself limits the call to `Actor::teams`.
     InHandler,
     /// The handler accepts only enrolment tokens, which have no role.
     Enrolment,
@@ -48,14 +48,14 @@ macro_rules! rule {
     };
 }
 
-/// A message with `selector`.
+/// The rule for a request with a `selector` field.
 macro_rules! selects {
     ($message:ident) => {
         rule!(Selection, $message, |s, r| s.narrow(&mut r.selector))
     };
 }
 
-/// A message with `uids` or `selector`.
+/// The rule for a request with `uids` and `selector` fields.
 macro_rules! chooses {
     ($message:ident) => {
         rule!(Selection, $message, |s, r| s
@@ -63,21 +63,21 @@ macro_rules! chooses {
     };
 }
 
-/// A message whose field names an agent, a family or a rollout.
+/// The rule for a request in which `$field` names an agent or a rollout.
 macro_rules! names {
     ($message:ident, $kind:ident, $field:ident) => {
         rule!(Object, $message, |s, r| s.$kind(&mut r.$field))
     };
 }
 
-/// A message with `family` and `revision`.
+/// The rule for a request with `family` and `revision` fields.
 macro_rules! revision {
     ($message:ident) => {
         rule!(Object, $message, |s, r| s.revision(&r.family, r.revision))
     };
 }
 
-/// None: the method is unknown.
+/// Returns `None` for an unknown method.
 #[rustfmt::skip]
 pub(super) fn of(method: &str) -> Option<(Act, Rule)> {
     use Act::*;
@@ -87,29 +87,10 @@ pub(super) fn of(method: &str) -> Option<(Act, Rule)> {
         "GetCaller" | "ListPlans" | "GetSigningKey" => (Read, Shared),
         "ListFamilies" | "ListRollouts" | "WatchRollouts" | "ListFreezes" | "ListPins" => (Read, InHandler),
 
-        "ListAgents" => (Read, rule!(Selection, ListAgentsRequest, |s, r| s.listed_agents(r))),
-        "GroupAgents" => (Read, selects!(GroupAgentsRequest)),
-        "ListAttributeKeys" => (Read, selects!(ListAttributeKeysRequest)),
-        "ListErrors" => (Read, selects!(ListErrorsRequest)),
-        "ListTopAgents" => (Read, selects!(ListTopAgentsRequest)),
-        "ListOutliers" => (Read, selects!(ListOutliersRequest)),
-        "BatchGetAgentUsage" => (Read, rule!(Selection, BatchGetAgentUsageRequest, |s, r| s.agents(&mut r.uids))),
-        "GetAgent" => (Read, rule!(Object, GetAgentRequest, |s, r| s.explained_agent(r))),
-        "AgentHistory" => (Read, names!(AgentHistoryRequest, agent, uid)),
-        "GetAgentUsage" => (Read, names!(GetAgentUsageRequest, agent, uid)),
-        "ImportFamily" => (Read, names!(ImportFamilyRequest, agent, agent)),
-        "LabelAgents" => (ManageAgents, rule!(Selection, LabelAgentsRequest, |s, r| s.labels(r))),
-        "RestartAgents" => (ManageAgents, chooses!(RestartAgentsRequest)),
-        "RetryAgents" => (ManageAgents, chooses!(RetryAgentsRequest)),
-        "ResolveOwner" => (ManageAgents, chooses!(ResolveOwnerRequest)),
-        "ForgetAgent" => (ManageAgents, names!(ForgetAgentRequest, agent, uid)),
-        "ForgetAgents" => (ManageAgents, rule!(Selection, ForgetAgentsRequest, |s, r| s.forgotten(r))),
-        "StopCollectors" => (StopCollectors, chooses!(StopCollectorsRequest)),
-
         "GetFamily" => (Read, rule!(Object, GetFamilyRequest, |s, r| s.revision(&r.name, r.revision))),
         "GetManifest" => (Read, rule!(Object, GetManifestRequest, |s, r| match &r.object {
             Some(Manifest::Family(name)) => s.revision(name, r.revision),
-            // Not under a team's role: a plan's webhook URLs can hold secrets of the fleet.
+            // Refused to team roles, because a plan's webhook URLs can hold fleet-wide secrets.
             _ => Err(s.refuse("a plan's manifest")),
         })),
         "DiffRevisions" => (Read, rule!(Object, DiffRevisionsRequest, |s, r| {
@@ -153,6 +134,32 @@ pub(super) fn of(method: &str) -> Option<(Act, Rule)> {
         "CreateToken" | "ListTokens" | "RotateToken" | "RevokeToken" | "RevokeCredential" | "SetSource"
         | "DeleteSource" | "RotateSigningKey" => (ManageTokens, FleetOnly),
         "ApplyPlan" | "RemoveNode" | "AbandonRegion" | "Backup" => (ManageCluster, FleetOnly),
+        _ => return of_agent_method(method),
+    })
+}
+
+#[rustfmt::skip]
+fn of_agent_method(method: &str) -> Option<(Act, Rule)> {
+    use Act::*;
+    Some(match method {
+        "ListAgents" => (Read, rule!(Selection, ListAgentsRequest, |s, r| s.listed_agents(r))),
+        "GroupAgents" => (Read, selects!(GroupAgentsRequest)),
+        "ListAttributeKeys" => (Read, selects!(ListAttributeKeysRequest)),
+        "ListErrors" => (Read, selects!(ListErrorsRequest)),
+        "ListTopAgents" => (Read, selects!(ListTopAgentsRequest)),
+        "ListOutliers" => (Read, selects!(ListOutliersRequest)),
+        "BatchGetAgentUsage" => (Read, rule!(Selection, BatchGetAgentUsageRequest, |s, r| s.agents(&mut r.uids))),
+        "GetAgent" => (Read, rule!(Object, GetAgentRequest, |s, r| s.explained_agent(r))),
+        "AgentHistory" => (Read, names!(AgentHistoryRequest, agent, uid)),
+        "GetAgentUsage" => (Read, names!(GetAgentUsageRequest, agent, uid)),
+        "ImportFamily" => (Read, names!(ImportFamilyRequest, agent, agent)),
+        "LabelAgents" => (ManageAgents, rule!(Selection, LabelAgentsRequest, |s, r| s.labels(r))),
+        "RestartAgents" => (ManageAgents, chooses!(RestartAgentsRequest)),
+        "RetryAgents" => (ManageAgents, chooses!(RetryAgentsRequest)),
+        "ResolveOwner" => (ManageAgents, chooses!(ResolveOwnerRequest)),
+        "ForgetAgent" => (ManageAgents, names!(ForgetAgentRequest, agent, uid)),
+        "ForgetAgents" => (ManageAgents, rule!(Selection, ForgetAgentsRequest, |s, r| s.forgotten(r))),
+        "StopCollectors" => (StopCollectors, chooses!(StopCollectorsRequest)),
         _ => return None,
     })
 }

@@ -1,7 +1,8 @@
 //! Which objects belong to a team.
 //!
-//! An agent belongs to the team in its trusted `team` label. A family belongs to the team in `metadata.owner`, as long as
-//! everything that it delivers is confined to that team's agents. A refusal does not say whether the object exists.
+//! An agent belongs to the team in its `team` label, which agents cannot set themselves. A family belongs to the team
+//! in `metadata.owner`, as long as its stable revision and open rollouts select only that team's agents. A refusal does
+//! not reveal whether the object exists.
 
 use fleet::governance::actor::Act;
 use fleet::governance::grants::{TEAM_LABEL, Teams, is_confined, team_term};
@@ -18,7 +19,7 @@ use crate::{Actor, Api, selector};
 
 type Checked = Result<(), Status>;
 
-/// The teams of one call.
+/// Checks a request against the teams to which the call is limited.
 pub(super) struct Scope<'a> {
     api: &'a Api,
     caller: &'a Actor,
@@ -34,7 +35,8 @@ fn refusal(caller: &Actor, teams: &Teams, what: &str) -> Status {
     ))
 }
 
-/// Also true of a revision that does not exist, since it delivers nothing. Revision 0 is none here.
+/// Whether a revision selects only agents of the family's team. True for 0 and for a missing revision, which select
+/// none.
 fn is_confined_revision(documents: &Documents, family: &store::Family, number: u64) -> bool {
     let confined =
         |role: &store::Role| is_confined(&Selector::from_stored(&role.selector), &family.owner);
@@ -54,12 +56,12 @@ fn owned<'d>(documents: &'d Documents, teams: &Teams, name: &str) -> Option<&'d 
     (teams.contains(&family.owner) && delivers_inside()).then_some(family)
 }
 
-/// Whether the family is one of these teams'. Without teams, the caller has the whole fleet.
+/// Whether the family belongs to one of these teams. `None` stands for a fleet-wide role, which covers every family.
 pub(crate) fn owns_family(documents: &Documents, teams: Option<&Teams>, name: &str) -> bool {
     teams.is_none_or(|teams| owned(documents, teams, name).is_some())
 }
 
-/// The team that a family belongs to; none: it is fleet-wide.
+/// The team that a family belongs to, or `None` if it is fleet-wide.
 pub(crate) fn team_of(documents: &Documents, name: &str) -> Option<String> {
     let owner = &documents.families.get(name)?.value.owner;
     owned(documents, &Teams::from([owner.clone()]), name).map(|_| owner.clone())
@@ -72,7 +74,7 @@ fn owns_revision(documents: &Documents, teams: &Teams, name: &str, number: u64) 
     })
 }
 
-/// Refuses a team's role a revision that is not the team's. Revision 0 is the latest.
+/// Refuses the call if it is limited to teams that do not own this revision. Revision 0 means the latest.
 pub(crate) fn check_revision(
     documents: &Documents,
     caller: &Actor,
@@ -89,7 +91,8 @@ pub(crate) fn check_revision(
     }
 }
 
-/// Whether any role of the caller may read the secrets of this revision. A team's agent can run another team's config.
+/// Whether any of the caller's roles may read this revision's secrets. Access to an agent is not enough, because it may
+/// run another team's config.
 pub(crate) fn reads_secrets_of(
     documents: &Documents,
     caller: &Actor,
@@ -102,7 +105,8 @@ pub(crate) fn reads_secrets_of(
         || owns_revision(documents, &teams, name, number)
 }
 
-/// As [`owns_family`]. A rollout from before the family was confined, or of a deleted namesake, is not the team's.
+/// As [`owns_family`]. Excludes rollouts from before the family was limited to the team, and those of a deleted family
+/// of the same name.
 pub(crate) fn owns_rollout(
     documents: &Documents,
     teams: Option<&Teams>,
@@ -117,7 +121,7 @@ pub(crate) fn owns_rollout(
     })
 }
 
-/// Whether the freeze stops any family of these teams.
+/// Whether the freeze applies to any family of these teams.
 pub(crate) fn covers_freeze(
     documents: &Documents,
     teams: Option<&Teams>,
@@ -127,7 +131,7 @@ pub(crate) fn covers_freeze(
     freeze.families.is_empty() || families.any(|name| owns_family(documents, teams, name))
 }
 
-/// A team's role applies only its own families, and only through a source that has nothing else to prune.
+/// A team's role may apply only that team's families. The source must hold nothing else, because an apply can prune it.
 pub(crate) fn check_apply(
     documents: &Documents,
     caller: &Actor,
@@ -219,7 +223,7 @@ impl<'a> Scope<'a> {
         self.require("rollout", id, |documents| {
             match documents.find_rollout(id) {
                 Some(rollout) => owns_rollout(documents, Some(self.teams), &rollout.value),
-                // The handler says that the team's family has no rollout yet.
+                // The ID may name the team's family, which has no rollout yet. The handler reports that.
                 None => owned(documents, self.teams, id).is_some(),
             }
         })
@@ -283,10 +287,10 @@ impl<'a> Scope<'a> {
         self.narrow_given(&mut request.selector)
     }
 
-    /// Adds the teams' term to a selector in which empty means all agents.
+    /// Restricts a selector to the teams' agents. An empty selector becomes all of those agents.
     pub fn narrow(&self, text: &mut String) -> Checked {
         let term = team_term(self.teams.iter().map(String::as_str));
-        // From the parsed form, so that an unclosed quote cannot swallow the term.
+        // Append to the parsed selector, so that an unclosed quote in the input cannot swallow the restriction.
         *text = match selector(text)?.filter(|parsed| !parsed.is_all()) {
             Some(parsed) => format!("{parsed}, {term}"),
             None => term,
@@ -294,7 +298,7 @@ impl<'a> Scope<'a> {
         Ok(())
     }
 
-    /// As [`Scope::narrow`], where empty means no agents.
+    /// As [`Scope::narrow`], but an empty selector stays empty, for requests in which it selects nothing.
     fn narrow_given(&self, text: &mut String) -> Checked {
         match text.trim().is_empty() {
             true => Ok(()),
@@ -302,7 +306,8 @@ impl<'a> Scope<'a> {
         }
     }
 
-    /// Replaces names and prefixes with uids, so that the handler finds the agents that were checked.
+    /// Checks that the agents belong to the teams. Replaces their names with uids, so that the handler acts on exactly
+    /// the agents that were checked.
     pub fn agents(&self, names: &mut [String]) -> Checked {
         if names.is_empty() {
             return Ok(());
@@ -314,7 +319,7 @@ impl<'a> Scope<'a> {
         let found = self.api.chosen(names, "");
         let found = found.map_err(|status| match status.code() {
             Code::NotFound => refuse(names),
-            // The usual message lists uids, which may be another team's.
+            // The usual message lists uids, which may belong to another team.
             Code::FailedPrecondition => {
                 Status::failed_precondition("a name matches several agents: use a UID")
             }

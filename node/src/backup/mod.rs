@@ -1,7 +1,7 @@
 //! Makes and restores backups in the format of [`formats::backup`].
 //!
-//! `send` streams one from a running node, `offline` reads a stopped node, and `restore` makes a new cluster. The control
-//! group is read last, so it is at least as recent as the inventory groups.
+//! `send` streams a backup from a running node, `offline` reads one from a stopped node, and `restore` creates a new
+//! cluster from one. The control group is read last, so it is at least as recent as the partitions.
 
 mod offline;
 mod restore;
@@ -17,57 +17,37 @@ pub use restore::{Restored, restore};
 
 use crate::store::{StartError, group_of};
 
-/// Why a backup is not made, read or restored.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error(transparent)]
     File(#[from] formats::backup::Error),
     #[error("{} is not empty: restore into an empty directory", dir.display())]
-    NotEmpty {
-        /// Which.
-        dir: PathBuf,
-    },
-    /// No node has stored anything in it.
+    NotEmpty { dir: PathBuf },
     #[error("{} has no replica of the control group: give the --data-dir of a node or server", dir.display())]
-    NoData {
-        /// Which.
-        dir: PathBuf,
-    },
-    /// A stopped node's data does not open.
+    NoData { dir: PathBuf },
+    /// The data directory of a stopped node cannot be opened.
     #[error(transparent)]
     Source(StartError),
-    /// The directory.
     #[error("{} cannot be written", dir.display())]
     Directory {
-        /// Which.
         dir: PathBuf,
-        /// Why.
         #[source]
         source: std::io::Error,
     },
-    /// A group does not start from it.
     #[error("the restored cluster failed to start")]
     Start(#[source] StartError),
-    /// An audit chain.
     #[error("the audit log of group {group} does not verify: {why}")]
-    Audit {
-        /// Its name.
-        group: String,
-        /// What is wrong with it.
-        why: String,
-    },
-    /// The first entry of the new cluster.
+    Audit { group: String, why: String },
     #[error("the restored cluster failed to store its first entry")]
     Store(#[source] partition::ledger::ProposeError),
-    /// The new cluster's first snapshot could not be made.
     #[error("the restored control group cannot be written as a snapshot")]
     Snapshot(#[source] raft::SnapshotError),
-    /// It was restored too often to be told apart from its past.
+    /// Each restore increments a 16-bit counter that tells the new cluster apart from its predecessors.
     #[error("a cluster can be restored at most {} times", u16::MAX)]
     TooOften,
 }
 
-/// The part of a header that says which groups follow.
+/// Builds the part of a backup's header that says which groups it contains and which are missing.
 pub fn contents(layout: &Layout, is_missing: impl Fn(usize) -> bool) -> BackupHeader {
     let mut header = BackupHeader {
         version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -92,7 +72,7 @@ pub fn contents(layout: &Layout, is_missing: impl Fn(usize) -> bool) -> BackupHe
     header
 }
 
-/// What a backup lacks, for the audit log; empty if it is complete.
+/// Names the partitions that a backup lacks, for the audit log. Empty if it is complete.
 pub fn without(header: &BackupHeader) -> String {
     let names: Vec<&str> = header.missing.iter().map(|it| it.name.as_str()).collect();
     match names.is_empty() {

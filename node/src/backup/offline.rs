@@ -19,7 +19,7 @@ use super::restore::aside;
 use super::{Error, contents};
 use crate::cluster::Identity;
 use crate::ledger::Ledger;
-use crate::store::{Place, StartError, group_of, open, start_group};
+use crate::store::{GroupSettings, StartError, group_of, open, start_group};
 
 /// Writes a backup of the groups in `dir`, and returns the sink. The header names the partitions that the node lacks.
 ///
@@ -58,7 +58,7 @@ async fn write<W: Write + Send + 'static>(
             dir: dir.to_owned(),
         });
     };
-    let place = Place {
+    let settings = GroupSettings {
         node,
         group: GroupConfig {
             bootstrap: Bootstrap::Join,
@@ -67,7 +67,7 @@ async fn write<W: Write + Send + 'static>(
         leaders: None,
     };
     let control = Control::default();
-    let started = start_group(store, 0, "control", control.mirror(), &place).await;
+    let started = start_group(store, 0, "control", control.mirror(), &settings).await;
     let ledger = started.map_err(Error::Source)?;
     let written = async {
         let header = header(dir, store, &control, &ledger)?;
@@ -79,7 +79,7 @@ async fn write<W: Write + Send + 'static>(
                 id,
                 &group_name(id),
                 Index::default().mirror(),
-                &place,
+                &settings,
             )
             .await;
             let ledger = started.map_err(Error::Source)?;

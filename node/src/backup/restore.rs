@@ -21,7 +21,7 @@ use state::layout::{Layout, partition_name};
 use super::{Error, without};
 use crate::cluster::lost_members::{self, ByPartition, Remaining};
 use crate::ledger::Ledger;
-use crate::store::{Place, UNFINISHED, group_of, open_any, start_group};
+use crate::store::{GroupSettings, UNFINISHED, group_of, open_any, start_group};
 
 /// Who acts, in the audit log.
 const ACTOR: &str = "restore";
@@ -127,13 +127,13 @@ async fn begin(
     of: &BackupHeader,
     incarnation: u32,
 ) -> Result<Begun, Error> {
-    let place = Place {
+    let settings = GroupSettings {
         node,
         group: GroupConfig::default(),
         leaders: None,
     };
     let control = Control::default();
-    let started = start_group(store, 0, "control", control.mirror(), &place).await;
+    let started = start_group(store, 0, "control", control.mirror(), &settings).await;
     let ledger = started.map_err(Error::Start)?;
     let begun = async {
         check_audit(&ledger).await?;
@@ -145,7 +145,7 @@ async fn begin(
             let found = format!("{} groups, which is part of a region", of.groups);
             return Err(formats::backup::Error::Groups { found }.into());
         }
-        let (agents, remaining) = check_partitions(store, &layout, &place).await?;
+        let (agents, remaining) = check_partitions(store, &layout, &settings).await?;
         let identity = store::Identity {
             explicit_layout: layout.partitions().is_empty(),
             id: uuid::Uuid::new_v4().as_bytes().to_vec(),
@@ -181,13 +181,13 @@ async fn begin(
 async fn check_partitions(
     store: &Store,
     layout: &Layout,
-    place: &Place,
+    settings: &GroupSettings,
 ) -> Result<(u64, ByPartition), Error> {
     let (mut agents, mut remaining) = (0, ByPartition::new());
     for partition in layout.live_partitions() {
         let id = group_of(partition).0;
         let (name, index) = (partition_name(partition), Index::default());
-        let started = start_group(store, id, &name, index.mirror(), place).await;
+        let started = start_group(store, id, &name, index.mirror(), settings).await;
         let ledger = started.map_err(Error::Start)?;
         let checked = check_audit(&ledger).await;
         agents += index.read().rows.len() as u64;

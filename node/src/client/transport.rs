@@ -17,7 +17,7 @@ use tonic::Code;
 use super::Routes;
 use super::remote::{Call, Method, Remote};
 use crate::ledger::Replica;
-use crate::peers::{Cluster, rooms};
+use crate::peers::{Cluster, quotas};
 use crate::replicas::Replicas;
 use crate::store::group_of;
 
@@ -131,7 +131,7 @@ impl Transport for Peers {
         Box::pin(async move {
             let (cluster, leader) = self.leader(partition).await.ok_or(Uncounted::Unreachable)?;
             match cluster.hold_rooms(leader, group_of(partition), count).await {
-                Ok(held) => Ok(rooms::from_wire(held)),
+                Ok(held) => Ok(quotas::from_wire(held)),
                 Err(status) if status.code() == Code::Aborted => Err(Uncounted::Older),
                 Err(_) => Err(Uncounted::Unreachable),
             }
@@ -150,7 +150,7 @@ impl Transport for Peers {
             };
             let request = OpenRoomsRequest {
                 group: group_of(partition).0,
-                quotas: rooms::numbers(quotas),
+                quotas: quotas::numbers(quotas),
                 count,
                 ..OpenRoomsRequest::default()
             };

@@ -65,7 +65,7 @@ pub async fn compare(node: Arc<Node>) {
             continue;
         }
         let Some(shown) = compare_group(cluster, node.id(), &*group).await else {
-            tracing::debug!(group = id, "its replicas were not compared this time");
+            tracing::debug!(group = id, "skipped comparing the replicas of a group");
             continue;
         };
         match shown.differs.as_deref() {
@@ -77,15 +77,15 @@ pub async fn compare(node: Arc<Node>) {
                     group = id,
                     index = shown.index,
                     ?nodes,
-                    "replicas of a group differ: replace those of these nodes"
+                    "these nodes' replicas differ from the majority: replace the nodes"
                 );
             }
             None => {
-                tracing::error!(group = id, index = shown.index, nodes = ?shown.seen, "replicas of a group differ, and no majority says which is right: bring all of its nodes back");
+                tracing::error!(group = id, index = shown.index, nodes = ?shown.seen, "replicas of a group differ, and no majority agrees: bring all the group's nodes back");
             }
         }
         if let Err(error) = write_down(&node, id, &shown).await {
-            tracing::warn!(group = id, error = %chain(&error), "what a comparison has shown is written down after the next one");
+            tracing::warn!(group = id, error = %chain(&error), "cannot store the result of a replica comparison; will retry after the next one");
         }
     }
 }
@@ -183,7 +183,7 @@ async fn compare_group(cluster: &Cluster, own: NodeId, group: &dyn AnyGroup) -> 
         let others = futures::future::join_all(others);
         let (mine, others, ()) = futures::join!(group.digest_at(index), others, push);
         let unread = |node: u64, why: &dyn std::fmt::Display| {
-            tracing::warn!(group = described.group, node, %why, "a replica was not read to be compared: if it goes on, replace it");
+            tracing::warn!(group = described.group, node, %why, "cannot read a replica for comparison: if this persists, replace its node");
         };
         let mine = mine.inspect_err(|why| unread(own.0, why)).ok()?;
         let mut replicas = vec![(own.0, mine)];

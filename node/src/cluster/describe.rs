@@ -25,13 +25,13 @@ impl Node {
                     described
                 })
                 .collect(),
-            stops: self.stops.load(Ordering::Relaxed),
+            stops: self.is_stopping.load(Ordering::Relaxed),
             slow: self.disk_use().is_slow,
             gateways: self.gateways.describe(),
             names_gateways: true,
             supports_retention: true,
-            arranging: self.arranging.available_permits() == 0,
-            deaf: self.is_deaf(),
+            arranging: self.applying_plan.available_permits() == 0,
+            deaf: self.has_lost_control_leader(),
         }
     }
 }

@@ -25,7 +25,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::arrivals::{self, Arrivals};
 use super::members;
 use crate::local::Node;
-use crate::peers::{Cluster, MESSAGE_BYTES_MAX, Told, rooms};
+use crate::peers::{Cluster, LogOnce, MESSAGE_BYTES_MAX, quotas};
 
 /// A program that another node has stored arrives here within this, or the caller asks again.
 const PROGRAM: Duration = Duration::from_secs(2);
@@ -37,7 +37,7 @@ pub struct Door {
     fresh: bool,
     node: Arc<OnceLock<Arc<Node>>>,
     arrivals: Arc<Arrivals>,
-    refused: Arc<Told>,
+    refused: Arc<LogOnce>,
 }
 
 impl Door {
@@ -72,7 +72,7 @@ impl Door {
     /// Nothing but gateways may speak as one, and nodes `by` which they do: those have seen the gateway's certificate.
     pub fn admits_gateway(&self, peer: &tls::Peer, by: Option<NodeId>) -> bool {
         let Some(by) = by else {
-            return self.cluster.believes(peer, tls::Name::Gateway);
+            return self.cluster.accepts_identity(peer, tls::Name::Gateway);
         };
         let is_gone = |node: &Arc<Node>| {
             let documents = node.control.read();
@@ -81,7 +81,8 @@ impl Door {
                 .get(&by.0)
                 .is_some_and(|known| known.value.gone)
         };
-        self.cluster.believes(peer, tls::Name::Node(by.0)) && !self.node.get().is_some_and(is_gone)
+        self.cluster.accepts_identity(peer, tls::Name::Node(by.0))
+            && !self.node.get().is_some_and(is_gone)
     }
 
     /// As a gRPC service.
@@ -105,10 +106,11 @@ impl Door {
 
     fn check(&self, from: &Shown, caller: Option<&Caller>) -> Result<NodeId, Status> {
         let own = &self.cluster.config;
-        let caller = caller.ok_or_else(|| Status::invalid_argument("the caller is not named"))?;
+        let caller = caller
+            .ok_or_else(|| Status::invalid_argument("the request does not identify its caller"))?;
         if caller.cluster != own.name {
             return Err(Status::permission_denied(format!(
-                "this is {} of cluster `{}`, not of `{}`: look at the addresses and --cluster of both nodes",
+                "this is {} of cluster `{}`, not of `{}`: check the addresses and --cluster of both nodes",
                 own.node, own.name, caller.cluster
             )));
         }
@@ -118,19 +120,22 @@ impl Door {
         }
         if caller.to != 0 && caller.to != own.node.0 {
             return Err(Status::permission_denied(format!(
-                "this is {}, not n{}: the address has gone to another node",
+                "this is {}, not n{}: the address now belongs to a different node",
                 own.node, caller.to
             )));
         }
-        if !self.cluster.believes(&from.0, tls::Name::Node(caller.from)) {
+        if !self
+            .cluster
+            .accepts_identity(&from.0, tls::Name::Node(caller.from))
+        {
             let said = format!(
-                "the certificate that was shown is not that of node {}: issue one with `muster certs issue --node {}`",
+                "the client certificate does not belong to node {}: issue one with `muster certs issue --node {}`",
                 caller.from, caller.from
             );
             return Err(self.refuse(caller.from, said));
         }
         if !caller.cluster_id.is_empty() && caller.to == own.node.0 {
-            self.cluster.is_called.store(true, Ordering::Relaxed);
+            self.cluster.was_contacted.store(true, Ordering::Relaxed);
         }
         Ok(NodeId(caller.from))
     }
@@ -160,7 +165,7 @@ impl Door {
 
     /// A person should know, on either end.
     fn refuse(&self, node: u64, why: String) -> Status {
-        if self.refused.is_news(node, &why) {
+        if self.refused.is_new(node, &why) {
             tracing::warn!(refused = why, "a node is refused");
         }
         Status::permission_denied(why)
@@ -223,7 +228,7 @@ fn no_group() -> Status {
 }
 
 fn not_led(group: u32) -> Status {
-    Status::failed_precondition(format!("group {group} is not led here"))
+    Status::failed_precondition(format!("this node is not the leader of group {group}"))
 }
 
 #[tonic::async_trait]
@@ -248,14 +253,14 @@ impl Peer for Door {
             // Who has no number yet shows the certificate of the one it will have: nobody knows which.
             Some(caller) if caller.from == 0 && caller.cluster == self.cluster.config.name => {
                 understood(caller, self.cluster.config.node)?;
-                if !self.cluster.believes(&from.0, tls::Name::AnyNode) {
+                if !self.cluster.accepts_identity(&from.0, tls::Name::AnyNode) {
                     return Err(Status::permission_denied(
-                        "the certificate that was shown is not that of a node",
+                        "the client certificate does not belong to a node",
                     ));
                 }
                 self.node
                     .get()
-                    .ok_or_else(|| Status::unavailable("the node starts"))?
+                    .ok_or_else(|| Status::unavailable("the node is still starting"))?
             }
             // Of a disk that is another one, or a node that was removed, it is told what to do by who keeps the numbers.
             caller => {
@@ -263,7 +268,7 @@ impl Peer for Door {
                 self.node.get().ok_or_else(|| self.starts())?
             }
         };
-        let shows = |id| self.cluster.believes(&from.0, tls::Name::Node(id));
+        let shows = |id| self.cluster.accepts_identity(&from.0, tls::Name::Node(id));
         let certified = from.0.node_id(&self.cluster.config.name);
         let registered = members::register(node, request, certified, shows).await;
         registered.map(Response::new)
@@ -417,7 +422,9 @@ impl Peer for Door {
             }
         };
         if tokio::time::timeout(PROGRAM, arrived).await.is_err() {
-            return Err(Status::unavailable("the program has not arrived here yet"));
+            return Err(Status::unavailable(
+                "this node has not received the desired state yet",
+            ));
         }
         let raised = partition.raise_floor(request.epoch).await;
         raised.map_err(|error| Status::unavailable(chain(&error)))?;
@@ -434,7 +441,7 @@ impl Peer for Door {
         let counted = tokio::task::spawn_blocking(move || partition.hold_rooms(count)).await;
         let counted = counted.map_err(|error| Status::internal(error.to_string()))?;
         let counted = counted.map_err(|older| Status::aborted(older.to_string()))?;
-        Ok(Response::new(rooms::to_wire(&counted)))
+        Ok(Response::new(quotas::to_wire(&counted)))
     }
 
     async fn open_rooms(
@@ -443,7 +450,7 @@ impl Peer for Door {
     ) -> Result<Response<OpenRoomsReply>, Status> {
         let (from, request) = (Shown::of(&request), request.into_inner());
         let partition = self.led(&from, request.caller.as_ref(), request.group)?;
-        partition.open_rooms(request.count, &rooms::lanes(request.quotas));
+        partition.open_rooms(request.count, &quotas::lanes(request.quotas));
         Ok(Response::new(OpenRoomsReply {}))
     }
 }
@@ -455,7 +462,7 @@ fn appliable(caller: Option<&Caller>, entry: &[u8]) -> Result<(), Status> {
     };
     let from = NodeId(caller.map_or(0, |caller| caller.from));
     let why = chain(&why);
-    tracing::error!(%from, why, "an entry that another node proposes is refused");
+    tracing::error!(%from, why, "rejected an invalid entry that another node proposed");
     Err(Status::invalid_argument(format!("not proposed: {why}")))
 }
 
@@ -586,11 +593,11 @@ mod tests {
         assert_eq!(calls("prod", 1), Ok(NodeId(2)));
         assert_eq!(
             calls("test", 1).unwrap_err(),
-            "this is n1 of cluster `prod`, not of `test`: look at the addresses and --cluster of both nodes"
+            "this is n1 of cluster `prod`, not of `test`: check the addresses and --cluster of both nodes"
         );
         assert_eq!(
             calls("prod", 3).unwrap_err(),
-            "this is n1, not n3: the address has gone to another node"
+            "this is n1, not n3: the address now belongs to a different node"
         );
     }
 

@@ -8,7 +8,7 @@ use raft::NodeId;
 use tonic::Code;
 
 use super::members::lost_its_data;
-use crate::peers::{Cluster, Told};
+use crate::peers::{Cluster, LogOnce};
 
 /// Between two questions to founders that are not there yet.
 const AGAIN: Duration = Duration::from_millis(250);
@@ -28,11 +28,11 @@ pub async fn may_found(cluster: &Cluster) -> Result<(), String> {
     let mut others: BTreeSet<NodeId> = others.filter(|id| *id != own.node).collect();
     if others.is_empty() {
         tokio::time::sleep(CALLED).await;
-        if cluster.is_called.load(Ordering::Relaxed) {
+        if cluster.was_contacted.load(Ordering::Relaxed) {
             return Err(lost_its_data(own.node.0));
         }
     }
-    let (mut told, refusals) = (false, Told::default());
+    let (mut told, refusals) = (false, LogOnce::default());
     while !others.is_empty() {
         for id in others.clone() {
             let reply = match cluster.hello(id).await {
@@ -40,7 +40,7 @@ pub async fn may_found(cluster: &Cluster) -> Result<(), String> {
                 Err(status) => {
                     let why = status.message();
                     // It is there, and does not want to hear this one: nobody else would say so.
-                    if status.code() == Code::PermissionDenied && refusals.is_news(id.0, why) {
+                    if status.code() == Code::PermissionDenied && refusals.is_new(id.0, why) {
                         tracing::warn!(
                             refused = why,
                             "initial member {id} refused to bootstrap a cluster with this node"

@@ -3,32 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use proto::cluster::NodeDescription;
 use proto::cluster::change_request::Change;
 use tokio_util::sync::CancellationToken;
 
-use super::members::{find, state};
+use super::members::{find, state, why_unfit};
 use crate::local::Node;
 
 /// So often it is looked whether somebody else should lead.
 const LOOK: Duration = Duration::from_secs(1);
-
-/// Why a node that says this of itself should lead nothing; none: it may.
-pub(super) fn why_unfit(says: &NodeDescription) -> Option<&'static str> {
-    let differs = says
-        .groups
-        .iter()
-        .any(|group| group.differs.contains(&says.node));
-    let reasons = [
-        (says.slow, "fsyncs of the log take more than a second"),
-        (
-            says.deaf,
-            "this node does not reach who leads the control group",
-        ),
-        (differs, "a replica of this node differs from the others"),
-    ];
-    reasons.into_iter().find_map(|(is, why)| is.then_some(why))
-}
 
 /// Hands over what this node leads while it is unfit for that, and others are not.
 pub async fn spare_others(node: Arc<Node>, stop: CancellationToken) {
@@ -57,7 +39,7 @@ pub async fn spare_others(node: Arc<Node>, stop: CancellationToken) {
             tracing::warn!(
                 why,
                 groups = handed_over,
-                "others lead what this node has led"
+                "transferred leadership to other nodes"
             );
         }
     }
@@ -84,7 +66,7 @@ pub async fn hand_over(node: &Node, may_lead: impl Fn(u64) -> bool) -> usize {
         for to in voters.filter(|id| others.caught_up.contains(id)) {
             match group.change(Change::MoveLeader(*to)).await {
                 Ok(()) => return Some(()),
-                Err(why) => tracing::debug!(group = name, to, why, "it was not handed over"),
+                Err(why) => tracing::debug!(group = name, to, why, "cannot transfer leadership"),
             }
         }
         None

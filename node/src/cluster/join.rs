@@ -45,7 +45,7 @@ pub async fn join(
         if is_final || began.elapsed() > JOIN {
             return Err(why);
         }
-        tracing::warn!(why, "the cluster has not taken this node yet");
+        tracing::warn!(why, "cannot join the cluster yet; will retry");
         tokio::time::sleep(AGAIN).await;
     }
 }

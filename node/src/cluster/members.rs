@@ -18,7 +18,6 @@ use state::layout::Layout;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
-use super::handover::why_unfit;
 use super::plan::{self, GroupState, NodeState, Step};
 use crate::local::Node;
 
@@ -37,7 +36,7 @@ const TRIES: usize = 10;
 
 pub(super) fn lost_its_data(id: u64) -> String {
     format!(
-        "node {id} has had another data directory: what it had promised there is lost, so this number cannot be used again. Remove it with `muster cluster remove {id}`, and start this node with an empty data directory and --join instead of --id"
+        "node {id} has had another data directory: its Raft votes and log are lost, so this node ID cannot be reused. Remove it with `muster cluster remove {id}`, and start this node with an empty data directory and --join instead of --id"
     )
 }
 
@@ -137,7 +136,7 @@ pub async fn register(
         }
     }
     Err(Status::aborted(
-        "others register at the same time: try again",
+        "other nodes are registering at the same time: try again",
     ))
 }
 
@@ -173,7 +172,7 @@ fn check(id: u64, known: &ClusterNode, disk: &[u8]) -> Result<(), Status> {
     // A removed node that still has replicas may hold the only copy of a partition.
     if known.gone {
         return Err(Status::failed_precondition(format!(
-            "node {id} was removed from the cluster for good: give it an empty data directory and --join instead"
+            "node {id} was removed from the cluster permanently: start it with an empty data directory and --join instead"
         )));
     }
     if known.disk != disk {
@@ -202,7 +201,7 @@ fn reply(node: &Node, id: u64) -> RegisterReply {
 pub(super) fn heard(known: &ClusterNode, disk: &[u8]) -> Result<(), String> {
     if known.gone {
         return Err(format!(
-            "node {} was removed from the cluster for good, and nobody hears it any more: stop it. To use the machine again give it an empty data directory and --join",
+            "node {} was removed from the cluster permanently, and the other nodes refuse it: stop it. To reuse the machine, start it with an empty data directory and --join",
             known.id
         ));
     }
@@ -268,11 +267,11 @@ pub async fn follow_addresses(node: Arc<Node>, stop: CancellationToken) {
     loop {
         cluster.learn(&node.control.read());
         for (id, known) in &node.control.read().nodes {
-            let is_news = at_start.get(id) != Some(&known.version);
+            let is_new = at_start.get(id) != Some(&known.version);
             let address = &known.value.address;
             // Also of who leaves: until it has nothing more, it is asked, and hands over. Who was removed before it was ever
             // there has no address.
-            if is_news && !address.is_empty() {
+            if is_new && !address.is_empty() {
                 cluster.channels.set(NodeId(*id), address);
             }
         }
@@ -433,6 +432,20 @@ pub fn state(here: &Node, found: &[Found]) -> plan::Cluster {
     }
 }
 
+/// Why the node with this status should not lead any group, or `None` if it may.
+pub(super) fn why_unfit(status: &NodeDescription) -> Option<&'static str> {
+    let differs = status
+        .groups
+        .iter()
+        .any(|group| group.differs.contains(&status.node));
+    let reasons = [
+        (status.slow, "fsyncs of the log take more than a second"),
+        (status.deaf, "this node cannot reach the control leader"),
+        (differs, "a replica of this node differs from the others"),
+    ];
+    reasons.into_iter().find_map(|(is, why)| is.then_some(why))
+}
+
 // === steps ===
 
 /// Takes one step, and answers when it is done.
@@ -549,9 +562,12 @@ async fn shut_out(node: &Node, state: &plan::Cluster) {
             "no group has a replica there".to_owned(),
         )];
         match node.control_ledger.propose(entry(writes, acts)).await {
-            Ok(_) => tracing::info!(node = id, "it has left: it is not heard any more"),
+            Ok(_) => tracing::info!(
+                node = id,
+                "a removed node has left the cluster; its calls are now refused"
+            ),
             Err(error) => {
-                tracing::debug!(node = id, error = %chain(&error), "that it has left is written down later");
+                tracing::debug!(node = id, error = %chain(&error), "cannot record that a node has left; will retry");
             }
         }
     }
@@ -597,7 +613,7 @@ pub async fn keep(node: Arc<Node>, stop: CancellationToken) {
                     pause = LOOK;
                 }
             }
-            Err(why) => tracing::debug!(%step, why, "it is tried again"),
+            Err(why) => tracing::debug!(%step, why, "a placement step failed; will retry"),
         }
     }
 }
@@ -628,7 +644,7 @@ pub fn removal(
     };
     if known.gone {
         return Err(Status::failed_precondition(format!(
-            "node {id} has left the cluster already, and nobody hears it any more"
+            "node {id} has left the cluster already"
         )));
     }
     if known.removed {

@@ -2,6 +2,7 @@
 
 pub mod abandon;
 mod arrivals;
+mod bootstrap;
 pub(crate) mod compare;
 mod describe;
 mod door;
@@ -14,8 +15,10 @@ pub mod members;
 mod partition_service;
 mod placement;
 pub mod plan;
-pub(crate) mod regions;
+mod regions;
+mod topology;
 
+pub(crate) use bootstrap::bootstrap_regions;
 pub use door::Door;
 pub use founding::may_found;
 pub use identity::{Identity, IdentityError};

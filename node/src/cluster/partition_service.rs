@@ -1,4 +1,4 @@
-//! Serves this node's replicas to nodes that have none.
+//! Serves queries, commands and exports on this node's partition replicas to other nodes.
 
 use std::io::{BufWriter, Write};
 use std::sync::Arc;
@@ -19,18 +19,18 @@ use super::Door;
 use crate::ledger::Replica;
 use crate::local::Node;
 
-/// Bytes of data in one message.
-const CHUNK: usize = 256 << 10;
+const CHUNK_BYTES: usize = 256 << 10;
 
-/// The longest wait for the caller's desired state, and for a quorum to confirm the leader. After it a reply is stale.
-const CONFIRM: Duration = Duration::from_secs(1);
+/// How long a request waits for this node to catch up with the caller's desired state and to confirm its leadership.
+/// After that the reply is marked stale.
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The same for a leader that has had no quorum lately, so that it does not slow every read down.
-const CONFIRM_WITHOUT_LEASE: Duration = Duration::from_millis(400);
+/// A shorter wait for a leader that has had no quorum recently, so that it does not delay every read.
+const CONFIRM_TIMEOUT_WITHOUT_LEASE: Duration = Duration::from_millis(400);
 
-type Parts = BoxStream<'static, Result<PartitionReply, Status>>;
+type ReplyStream = BoxStream<'static, Result<PartitionReply, Status>>;
 
-/// The replica to use, and the header that says how current it is.
+/// Finds the replica for a request, and builds the reply header that says whether its data is current.
 async fn prepare(
     node: &Node,
     request: &PartitionRequest,
@@ -39,8 +39,9 @@ async fn prepare(
     let replica = client
         .local()
         .filter(|replica| request.allow_stale || replica.storage().leads());
-    let replica = replica
-        .ok_or_else(|| Status::failed_precondition(format!("{} is not led here", client.name())))?;
+    let replica = replica.ok_or_else(|| {
+        Status::failed_precondition(format!("this node is not the leader of {}", client.name()))
+    })?;
     let group = replica.storage().group().clone();
     let confirmed = async {
         let mut changes = node.control.changes();
@@ -49,13 +50,13 @@ async fn prepare(
         }
         group.linearize().await.ok()
     };
-    let patience = if replica.has_lease() {
-        CONFIRM
+    let timeout = if replica.has_lease() {
+        CONFIRM_TIMEOUT
     } else {
-        CONFIRM_WITHOUT_LEASE
+        CONFIRM_TIMEOUT_WITHOUT_LEASE
     };
     let applied = match replica.storage().leads() && !replica.lacks_quorum() {
-        true => tokio::time::timeout(patience, confirmed)
+        true => tokio::time::timeout(timeout, confirmed)
             .await
             .ok()
             .flatten(),
@@ -83,40 +84,43 @@ fn data(data: Bytes) -> PartitionReply {
     }
 }
 
-/// The header at once, and the task's result in pieces when it is there.
+/// Streams the header immediately, then the task's result in chunks.
 fn respond(
     header: PartitionReply,
     task: tokio::task::JoinHandle<Result<Vec<u8>, Status>>,
-) -> Response<Parts> {
-    let pieces = async move {
-        let pieces: Vec<_> = match task
+) -> Response<ReplyStream> {
+    let chunks = async move {
+        let chunks: Vec<_> = match task
             .await
             .unwrap_or_else(|error| Err(Status::internal(error.to_string())))
         {
             Ok(body) => {
                 let body = Bytes::from(body);
-                body.chunks(CHUNK)
-                    .map(|piece| Ok(data(body.slice_ref(piece))))
+                body.chunks(CHUNK_BYTES)
+                    .map(|chunk| Ok(data(body.slice_ref(chunk))))
                     .collect()
             }
             Err(status) => vec![Err(status)],
         };
-        futures::stream::iter(pieces)
+        futures::stream::iter(chunks)
     };
     Response::new(
         futures::stream::iter([Ok(header)])
-            .chain(futures::stream::once(pieces).flatten())
+            .chain(futures::stream::once(chunks).flatten())
             .boxed(),
     )
 }
 
 #[tonic::async_trait]
 impl PartitionService for Door {
-    type QueryStream = Parts;
-    type ChangeStream = Parts;
-    type ExportStream = Parts;
+    type QueryStream = ReplyStream;
+    type ChangeStream = ReplyStream;
+    type ExportStream = ReplyStream;
 
-    async fn query(&self, request: Request<PartitionRequest>) -> Result<Response<Parts>, Status> {
+    async fn query(
+        &self,
+        request: Request<PartitionRequest>,
+    ) -> Result<Response<ReplyStream>, Status> {
         let (node, request) = (self.admit(&request)?, request.into_inner());
         let handler = wire::handler(&request.query).ok_or_else(|| {
             Status::invalid_argument(format!(
@@ -141,23 +145,31 @@ impl PartitionService for Door {
         Ok(respond(header, tokio::task::spawn_blocking(run)))
     }
 
-    async fn change(&self, request: Request<PartitionRequest>) -> Result<Response<Parts>, Status> {
+    async fn change(
+        &self,
+        request: Request<PartitionRequest>,
+    ) -> Result<Response<ReplyStream>, Status> {
         let (node, request) = (self.admit(&request)?, request.into_inner());
         let (replica, header) = prepare(&node, &request).await?;
-        // A task, so that a broken connection does not stop a command halfway.
+        // Run in a separate task, so that a broken connection does not cancel the command halfway.
         let run = async move { run_command(&replica, &request.body).await };
         Ok(respond(header, tokio::spawn(run)))
     }
 
-    async fn export(&self, request: Request<PartitionRequest>) -> Result<Response<Parts>, Status> {
+    async fn export(
+        &self,
+        request: Request<PartitionRequest>,
+    ) -> Result<Response<ReplyStream>, Status> {
         let (node, request) = (self.admit(&request)?, request.into_inner());
         let (replica, header) = prepare(&node, &request).await?;
         if header.stale {
-            return Err(Status::failed_precondition("its leader is not confirmed"));
+            return Err(Status::failed_precondition(
+                "the partition's leader cannot reach a quorum",
+            ));
         }
         let (send, receive) = mpsc::channel(4);
         tokio::task::spawn_blocking(move || {
-            let mut sink = BufWriter::with_capacity(CHUNK, Pieces(send.clone()));
+            let mut sink = BufWriter::with_capacity(CHUNK_BYTES, ChunkWriter(send.clone()));
             let exported = replica
                 .storage()
                 .group()
@@ -175,15 +187,15 @@ impl PartitionService for Door {
     }
 }
 
-struct Pieces(Sender<Result<PartitionReply, Status>>);
+struct ChunkWriter(Sender<Result<PartitionReply, Status>>);
 
-impl Write for Pieces {
+impl Write for ChunkWriter {
     fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
-        let piece = &bytes[..bytes.len().min(CHUNK)];
+        let chunk = &bytes[..bytes.len().min(CHUNK_BYTES)];
         let sent = self
             .0
-            .blocking_send(Ok(data(Bytes::copy_from_slice(piece))));
-        sent.map(|()| piece.len())
+            .blocking_send(Ok(data(Bytes::copy_from_slice(chunk))));
+        sent.map(|()| chunk.len())
             .map_err(|_| std::io::ErrorKind::BrokenPipe.into())
     }
 

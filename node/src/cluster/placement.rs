@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use proto::store::Placement;
 use state::layout::{DEFAULT_PARTITIONS, DEFAULT_REPLICATION_FACTOR, REGIONS_MAX};
 
-use super::plan::Cluster;
+use super::topology::Cluster;
 
 /// Voters by group.
 pub type Voters = BTreeMap<u32, BTreeSet<u64>>;
@@ -263,7 +263,7 @@ fn swap(voters: &mut BTreeSet<u64>, load: &mut BTreeMap<u64, usize>, from: u64, 
 
 #[cfg(test)]
 mod tests {
-    use super::super::plan::{GroupState, NodeState};
+    use super::super::topology::{GroupState, NodeState};
     use super::*;
 
     /// Nodes from 1 on, as `region/zone`. Nodes 1 to 3 vote in the control group and in eight partitions.

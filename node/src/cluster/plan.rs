@@ -7,99 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use fleet::wording::plural;
-use proto::store::Placement;
-use state::layout::{Layout, group_name};
+use state::layout::group_name;
 
 use super::placement::{self, NewRegion, Voters};
-
-/// A node as the planner sees it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct NodeState {
-    /// It answers.
-    pub answers: bool,
-    /// It is to leave: nothing stays on it.
-    pub leaves: bool,
-    /// It is about to stop, for a restart say, its disk is slow, or it does not reach who leads the control group: it is given
-    /// no lead.
-    pub hands_over: bool,
-}
-
-/// A group as its leader sees it.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct GroupState {
-    /// Node id; none: nothing of it can be changed.
-    pub leader: Option<u64>,
-    /// Who votes; both the voters before and those after a change that was cut off.
-    pub voters: BTreeSet<u64>,
-    /// Whom such a change was to make voters. Until it is finished the ones before it have to agree, too, whatever has
-    /// become of them.
-    pub unfinished: Option<BTreeSet<u64>>,
-    /// Who has a replica without a vote.
-    pub learners: BTreeSet<u64>,
-    /// Learners that are not far behind: they can be given a vote.
-    pub caught_up: BTreeSet<u64>,
-}
-
-impl GroupState {
-    fn has(&self, node: u64) -> bool {
-        self.voters.contains(&node) || self.learners.contains(&node)
-    }
-}
-
-/// What is.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Cluster {
-    /// By id.
-    pub nodes: BTreeMap<u64, NodeState>,
-    /// By number; 0 is the control group.
-    pub groups: BTreeMap<u32, GroupState>,
-    /// By node ID. A node that is missing here has the defaults.
-    pub placements: BTreeMap<u64, Placement>,
-    pub layout: Layout,
-    /// Some node runs a version that cannot query remote partitions, so each control voter needs a replica of all of them.
-    pub replicate_all: bool,
-}
-
-impl Cluster {
-    /// The nodes that have not been removed.
-    pub fn staying(&self) -> impl Iterator<Item = u64> {
-        let staying = self.nodes.iter().filter(|(_, state)| !state.leaves);
-        staying.map(|(node, _)| *node)
-    }
-
-    pub fn responds(&self, node: u64) -> bool {
-        self.nodes.get(&node).is_some_and(|state| state.answers)
-    }
-
-    pub fn region_of(&self, node: u64) -> &str {
-        let named = self.placements.get(&node).map_or("", |p| &p.region);
-        self.layout.resolve(named)
-    }
-
-    pub fn stores_partitions(&self, node: u64) -> bool {
-        self.placements.get(&node).is_none_or(|p| !p.control_only)
-    }
-
-    /// Whether a node has a replica of a partition, or may have one of a partition whose members no leader can name.
-    fn may_hold_partitions(&self, node: u64) -> bool {
-        self.groups
-            .range(1..)
-            .any(|(group, state)| match state.leader {
-                Some(_) => state.has(node),
-                None => {
-                    let region = self.layout.region_of(*group as usize - 1);
-                    self.stores_partitions(node)
-                        && region.is_some_and(|region| region.name == self.region_of(node))
-                }
-            })
-    }
-
-    /// Is this node given leads, and does it keep them?
-    pub fn may_lead(&self, node: u64) -> bool {
-        let state = self.nodes.get(&node);
-        state.is_some_and(|state| state.answers && !state.leaves && !state.hands_over)
-    }
-}
+pub use super::topology::{Cluster, GroupState, NodeState};
 
 /// One step. Each leaves every group able to decide, as far as it was before.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -384,6 +295,8 @@ impl fmt::Display for Step {
 
 #[cfg(test)]
 mod tests {
+    use proto::store::Placement;
+
     use super::*;
 
     const HERE: NodeState = NodeState {

@@ -16,8 +16,7 @@ use prost::Message;
 use proto::store::{ActRecord, Entry, Outcome, outcome};
 use raft::{Fatal, Group, GroupId, NodeId, ReadError};
 
-use super::machine::{Machine, head_of, versioned};
-use super::prune::checkpoint;
+use super::machine::{Machine, checkpoint, head_of, versioned};
 
 type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 

@@ -4,13 +4,14 @@ use bytes::Buf;
 use fleet::audit;
 use fleet::digest::Digest;
 use prost::Message;
-use proto::store::{ActRecord, Entry, Outcome};
+use proto::store::{ActRecord, AuditCheckpoint, Entry, Outcome};
 use raft::{Batch, Fatal, StateMachine, View};
 use state::ledger::{Documents, Mirror, apply, table};
 
 const META_FLOOR: &[u8] = b"floor";
 const META_HEAD: &[u8] = b"head";
 const META_OUTCOMES: &[u8] = b"outcomes";
+pub(super) const CHECKPOINT_KEY: &[u8] = b"audit";
 
 /// Outcomes kept for repeated idempotency keys. At one change a second, a little under three hours.
 const OUTCOMES_KEPT: u64 = 10_000;
@@ -256,6 +257,22 @@ pub(super) fn stored_head(chain: &str, stored: Option<Vec<u8>>) -> Result<audit:
 
 pub(super) fn head_of(chain: &str, view: &View) -> Result<audit::Head, Fatal> {
     stored_head(chain, view.get(table::META, META_HEAD)?)
+}
+
+/// Where the audit chain starts after pruning, and the version of the document that records it (0 if never pruned).
+pub(super) fn checkpoint(chain: &str, view: &View) -> Result<(u64, audit::Head), Fatal> {
+    let Some(stored) = view.get(table::RETENTION, CHECKPOINT_KEY)? else {
+        return Ok((0, audit::Head::genesis(chain)));
+    };
+    let (version, value) = versioned(&stored)?;
+    let head = AuditCheckpoint::decode(value).ok().and_then(|stored| {
+        Some(audit::Head {
+            seq: stored.seq,
+            digest: Digest::from_slice(&stored.hash)?,
+        })
+    });
+    let head = head.ok_or_else(|| Fatal::new("the stored audit checkpoint is damaged"))?;
+    Ok((version, head))
 }
 
 #[cfg(test)]

@@ -3,17 +3,13 @@
 //! A prune is an ordinary entry of deletes, one document and one audit event, so every release applies it alike.
 
 use fleet::audit::{self, Broken, Head, Verifier};
-use fleet::digest::Digest;
 use partition::ledger::{Mirror, ProposeError, act, delete_any, entry, put, table};
-use prost::Message;
 use proto::store::{AuditCheckpoint, Entry};
 use raft::Fatal;
 
 use super::Ledger;
 use super::handle::audit_entry;
-use super::machine::{head_of, versioned};
-
-const CHECKPOINT_KEY: &[u8] = b"audit";
+use super::machine::{CHECKPOINT_KEY, checkpoint, head_of};
 
 /// Audit entries that one Raft entry removes: about 200 KiB.
 const BATCH: usize = 10_000;
@@ -31,22 +27,6 @@ pub enum PruneError {
     Task(#[from] tokio::task::JoinError),
     #[error("the audit log is broken and is kept as evidence; run `muster audit verify`")]
     Broken(#[from] Broken),
-}
-
-/// The last pruned entry, or the genesis, with the version of the document that holds it.
-pub(super) fn checkpoint(chain: &str, view: &raft::View) -> Result<(u64, Head), Fatal> {
-    let Some(stored) = view.get(table::RETENTION, CHECKPOINT_KEY)? else {
-        return Ok((0, Head::genesis(chain)));
-    };
-    let (version, value) = versioned(&stored)?;
-    let head = AuditCheckpoint::decode(value).ok().and_then(|stored| {
-        Some(Head {
-            seq: stored.seq,
-            digest: Digest::from_slice(&stored.hash)?,
-        })
-    });
-    let head = head.ok_or_else(|| Fatal::new("the stored audit checkpoint is damaged"))?;
-    Ok((version, head))
 }
 
 impl<M: Mirror> Ledger<M> {
@@ -123,6 +103,8 @@ fn is_recorded(chain: &str, view: &raft::View, checkpoint: Head) -> Result<bool,
 
 #[cfg(test)]
 mod tests {
+    use fleet::digest::Digest;
+    use prost::Message;
     use std::sync::Arc;
 
     use proto::store::Write;

@@ -14,7 +14,6 @@ use state::inventory::Index;
 use state::layout::{Layout, partition_name, stored_region};
 use tokio_util::sync::CancellationToken;
 
-use super::tasks;
 use crate::cluster::members::{Found, find};
 use crate::ledger::Replica;
 use crate::local::Node;
@@ -25,13 +24,13 @@ use crate::store::{StartError, group_of, start_group};
 const COLLECT_EVERY: Duration = Duration::from_secs(10);
 
 impl Node {
-    /// Reads the layout, and starts every replica that should run and does not.
+    /// Reloads the partition layout, starts the replicas that should run here, and erases those of abandoned regions.
     pub(super) async fn start_replicas(&self, store: &Store) -> Result<(), StartError> {
         let replicas = &self.replicas;
         let layout = Arc::new(Layout::of(&self.control.read(), replicas.standalone));
         let before = replicas.layout.swap(layout.clone());
         let requested = std::mem::take(&mut *lock(&replicas.requested));
-        // A partition that was considered before starts only on request.
+        // Consider each partition once, when it first appears. After that, start it only if a peer addresses it.
         let is_due = |at: &usize| !before.partitions().contains(at) || requested.contains(at);
         let missing = layout.live_partitions().filter(is_due);
         let missing = missing.filter(|partition| self.replica(*partition).is_none());
@@ -72,15 +71,15 @@ impl Node {
             source,
         })?;
         let initial = self.initial_voters(partition);
-        let mut place = self.replicas.place.clone();
-        place.group.bootstrap = match holding {
+        let mut settings = self.replicas.settings.clone();
+        settings.group.bootstrap = match holding {
             _ if self.cluster.is_none() => Bootstrap::Alone,
             Holding::Nothing if initial.contains(&self.id()) => Bootstrap::Voters(initial),
             Holding::Nothing | Holding::Trace if !requested => return Ok(()),
             _ => Bootstrap::Join,
         };
         let index = Index::default();
-        let ledger = start_group(store, id.0, &name, index.mirror(), &place).await?;
+        let ledger = start_group(store, id.0, &name, index.mirror(), &settings).await?;
         let replica = Arc::new(Partition::new(
             partition,
             Arc::new(ledger),
@@ -95,7 +94,7 @@ impl Node {
             partition::tasks::take_lead(&replica, leadership.term).await;
         }
         let stop = self.stop.child_token();
-        let tasks = tasks::of_replica(&replica, &stop);
+        let tasks = partition::tasks::of(&replica, &stop).into_iter().collect();
         lock(&self.replicas.tasks).insert(partition, (stop, tasks));
         self.replicas.running.rcu(|running| {
             let mut running = Running::clone(running);
@@ -128,7 +127,8 @@ impl Node {
         moved.retain(|replica| self.has_moved(replica, &found));
         for replica in moved {
             self.stop_replica(&replica).await;
-            // Asked again, now that the replica can no longer acknowledge anything: see `Store::erase`.
+            // Check again now that the replica cannot acknowledge writes, in case it was added back. See
+            // `Store::erase`.
             if !self.has_moved(&replica, &find(self).await) {
                 self.start_replica(store, replica.number(), true).await?;
                 continue;
@@ -144,7 +144,7 @@ impl Node {
         Ok(())
     }
 
-    /// Whether a leader of the replica's term, or a later one, does not list this node.
+    /// Whether the partition's leader, in this replica's term or a later one, no longer lists this node as a member.
     fn has_moved(&self, replica: &Partition, found: &[Found]) -> bool {
         let status = replica.storage().group().status();
         let mut nodes = found.iter().filter_map(|node| node.says.as_ref());
@@ -174,7 +174,7 @@ impl Node {
     }
 }
 
-/// Keeps the replicas in step with the layout and with their groups' members, until told to stop.
+/// Starts and erases replicas as the layout and group memberships change, until `stop` is cancelled.
 pub(super) async fn supervise(node: Arc<Node>, store: Store, stop: CancellationToken) {
     let mut changes = node.control.changes();
     let mut collect = tokio::time::interval(COLLECT_EVERY);

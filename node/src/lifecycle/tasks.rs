@@ -1,4 +1,4 @@
-//! What a node does all the time: confirms its leases, takes leads, looks after its agents, moves rollouts.
+//! A node's background tasks: lease renewal, cleanup, cluster membership and the rollout controller.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -7,122 +7,84 @@ use std::time::Duration;
 use control::controller::{Controller, inheritance};
 use partition::runtime::{Instant, every};
 use partition::tasks::RENEW;
-use partition::{Partition, chain, millis};
-use tokio::task::JoinSet;
+use partition::{chain, millis};
 use tokio_util::sync::CancellationToken;
 
 use super::replicas;
-use crate::cluster::{compare, handover, members, regions};
+use crate::cluster::{bootstrap_regions, compare, handover, members};
 use crate::local::Node;
+use crate::replicas::lock;
 use crate::{denials, idempotency};
 
-/// Partition leaders look for silent agents and late answers so often.
-const LOOK: Duration = Duration::from_secs(1);
+const TICK: Duration = Duration::from_secs(1);
+const PRUNE_EVERY: Duration = Duration::from_secs(600);
 
 impl Node {
-    pub(super) fn run(self: Arc<Self>, store: raft::Store) {
-        let mut tasks = self
-            .tasks
-            .lock()
-            .unwrap_or_else(std::sync::PoisonError::into_inner);
-        let stop = self.stop.clone();
-        tasks.spawn(every(
-            RENEW,
-            stop.clone(),
-            self.clone(),
-            |node| async move { node.confirm().await },
-        ));
-        tasks.spawn(every(
-            partition::clock::FOLLOW,
-            stop.clone(),
-            (),
-            |()| async { partition::clock::follow() },
-        ));
+    pub(super) fn spawn_tasks(self: Arc<Self>, store: raft::Store) {
+        let (node, stop) = (|| self.clone(), || self.stop.clone());
+        let mut tasks = lock(&self.tasks);
+        let renew = |node: Arc<Node>| async move { node.renew_leases().await };
+        tasks.spawn(every(RENEW, stop(), node(), renew));
+        let follow_clock = |()| async { partition::clock::follow() };
+        tasks.spawn(every(partition::clock::FOLLOW, stop(), (), follow_clock));
         if self.cluster.is_some() {
-            tasks.spawn(replicas::supervise(self.clone(), store, stop.clone()));
-            tasks.spawn(regions::bootstrap(self.clone(), stop.clone()));
+            tasks.spawn(replicas::supervise(node(), store, stop()));
+            tasks.spawn(bootstrap_regions(node(), stop()));
         }
-        tasks.spawn(every(LOOK, stop.clone(), self.clone(), |node| async move {
-            let (partitions, leads) = (node.hosted(), node.leads());
-            let is_queried = node.routes.is_queried();
-            let maintain = move || {
-                partitions.iter().for_each(|partition| {
-                    partition.maintain_catalog(leads || is_queried && partition.leads())
-                })
-            };
-            if let Err(error) = tokio::task::spawn_blocking(maintain).await {
-                tracing::warn!(%error, "the agent catalog was not updated");
-            }
-        }));
-        tasks.spawn(name_anew(self.clone(), stop.clone()));
-        tasks.spawn(every(Duration::from_secs(600), stop.clone(), self.clone(), |node| async move {
-            for partition in node.hosted().iter() {
-                partition.forget_gone();
-                if partition.leads() && let Err(error) = partition.prune().await {
-                    tracing::warn!(partition = partition.ledger.name(), error = %chain(&error), "what is past its time was not removed; it is tried again");
-                }
-            }
-        }));
+        tasks.spawn(every(TICK, stop(), node(), update_catalogs));
+        tasks.spawn(resend_pending(node(), stop()));
+        tasks.spawn(every(PRUNE_EVERY, stop(), node(), prune_partitions));
         tasks.spawn(every(
             denials::WINDOW,
-            stop.clone(),
-            self.clone(),
+            stop(),
+            node(),
             Node::summarise_denials,
         ));
-        tasks.spawn(every(
-            idempotency::PRUNE_EVERY,
-            stop.clone(),
-            self.clone(),
-            idempotency::prune,
-        ));
+        tasks.spawn(every(PRUNE_EVERY, stop(), node(), idempotency::prune));
         if let Some(keep) = self.keep_absent {
-            let pause = (keep / 10).clamp(LOOK, Duration::from_secs(60));
-            tasks.spawn(every(
-                pause,
-                stop.clone(),
-                self.clone(),
-                move |node| async move {
-                    for partition in node.hosted().iter().filter(|partition| partition.leads()) {
-                        partition.expire(keep).await;
-                    }
-                },
-            ));
+            let period = (keep / 10).clamp(TICK, Duration::from_secs(60));
+            tasks.spawn(every(period, stop(), node(), move |node| async move {
+                for partition in node.hosted().iter().filter(|partition| partition.leads()) {
+                    partition.expire(keep).await;
+                }
+            }));
         }
-        tasks.spawn(follow_program(self.clone(), stop.clone()));
-        tasks.spawn(members::follow_addresses(self.clone(), stop.clone()));
-        tasks.spawn(members::keep(self.clone(), stop.clone()));
-        tasks.spawn(handover::spare_others(self.clone(), stop.clone()));
+        tasks.spawn(follow_desired_state(node(), stop()));
+        tasks.spawn(members::follow_addresses(node(), stop()));
+        tasks.spawn(members::keep(node(), stop()));
+        tasks.spawn(handover::spare_others(node(), stop()));
         let compare = self.cluster.as_ref().map(|c| c.config.compare_every);
-        if let Some(pause) = compare.filter(|pause| !pause.is_zero()) {
-            tasks.spawn(every(pause, stop.clone(), self.clone(), compare::compare));
+        if let Some(period) = compare.filter(|period| !period.is_zero()) {
+            tasks.spawn(every(period, stop(), node(), compare::compare));
         }
-        tasks.spawn(inheritance::run(self.context.clone(), stop.clone()));
-        tasks.spawn(crate::notifications::run(self.clone(), stop.clone()));
-        let retention = crate::retention::run(self.clone(), self.retention, stop.clone());
-        tasks.spawn(retention);
-        let controller = Controller::new(self.context.clone());
+        tasks.spawn(inheritance::run(self.context.clone(), stop()));
+        tasks.spawn(crate::notifications::run(node(), stop()));
+        tasks.spawn(crate::retention::run(node(), self.retention, stop()));
+        let (controller, stop) = (Controller::new(self.context.clone()), stop());
         tasks.spawn(async move { controller.run(stop).await });
     }
 
-    /// Confirms the program with the control group, and the lead with each group that is led here, by linearizable
-    /// reads; the lease counts from when the first was sent.
-    pub(super) async fn confirm(&self) {
+    /// Renews the leases under which this node's partition leaders may offer configs.
+    ///
+    /// Linearizable reads confirm that the desired state is current, and that this node still leads each partition. A
+    /// lease counts from before the first read was sent.
+    pub(super) async fn renew_leases(&self) {
         let sent = Instant::now();
         if let Err(error) = self.control_ledger.sync().await {
             let now_ms = millis(sent.duration_since(self.started)).max(1);
-            let begins = self.unconfirmed_ms.compare_exchange(
+            let first_failure = self.sync_failing_since_ms.compare_exchange(
                 0,
                 now_ms,
                 Ordering::Relaxed,
                 Ordering::Relaxed,
             );
-            if begins.is_ok() {
-                tracing::warn!(error = %chain(&error), "the program was not confirmed: no offers for now");
+            if first_failure.is_ok() {
+                tracing::warn!(error = %chain(&error), "cannot reach the control leader; this node offers no configs until it can");
             }
             return;
         }
-        if self.unconfirmed_ms.swap(0, Ordering::Relaxed) != 0 {
-            tracing::info!("the program is confirmed again");
+        if self.sync_failing_since_ms.swap(0, Ordering::Relaxed) != 0 {
+            tracing::info!("reached the control leader again; config offers resume");
         }
         let partitions = self.hosted();
         let confirm = partitions
@@ -132,12 +94,31 @@ impl Node {
     }
 }
 
-/// Starts the tasks of one replica.
-pub(super) fn of_replica(partition: &Arc<Partition>, stop: &CancellationToken) -> JoinSet<()> {
-    partition::tasks::of(partition, stop).into_iter().collect()
+async fn update_catalogs(node: Arc<Node>) {
+    let (partitions, leads) = (node.hosted(), node.leads());
+    let is_queried = node.routes.is_queried();
+    let update = move || {
+        for partition in partitions {
+            partition.maintain_catalog(leads || is_queried && partition.leads());
+        }
+    };
+    if let Err(error) = tokio::task::spawn_blocking(update).await {
+        tracing::warn!(%error, "the agent catalog was not updated");
+    }
 }
 
-async fn follow_program(node: Arc<Node>, stop: CancellationToken) {
+async fn prune_partitions(node: Arc<Node>) {
+    for partition in node.hosted() {
+        partition.forget_gone();
+        if partition.leads()
+            && let Err(error) = partition.prune().await
+        {
+            tracing::warn!(partition = partition.ledger.name(), error = %chain(&error), "cannot remove expired data; will retry");
+        }
+    }
+}
+
+async fn follow_desired_state(node: Arc<Node>, stop: CancellationToken) {
     let mut changes = node.control.changes();
     while let Some(Ok(())) = stop.run_until_cancelled(changes.changed()).await {
         for partition in node.hosted().iter() {
@@ -146,22 +127,22 @@ async fn follow_program(node: Arc<Node>, stop: CancellationToken) {
     }
 }
 
-/// Names what is pending whenever some gateway does not know it: a look at every agent, so not more often than each
-/// second, and away from what may not wait.
-async fn name_anew(node: Arc<Node>, stop: CancellationToken) {
+/// On request, tells the gateways again which agents have pending work. This scans every agent, so it runs on a
+/// blocking thread and at most once a second.
+async fn resend_pending(node: Arc<Node>, stop: CancellationToken) {
     while stop
-        .run_until_cancelled(node.unnamed.notified())
+        .run_until_cancelled(node.resend_requested.notified())
         .await
         .is_some()
     {
         for partition in node.hosted().iter().filter(|p| p.leads()) {
             let partition = partition.clone();
-            let named =
+            let notified =
                 tokio::task::spawn_blocking(move || partition.notify_pending(&partition.program()));
-            if let Err(error) = named.await {
-                tracing::warn!(%error, "what is pending was not named");
+            if let Err(error) = notified.await {
+                tracing::warn!(%error, "cannot notify gateways of agents with pending work");
             }
         }
-        let _stops = stop.run_until_cancelled(tokio::time::sleep(LOOK)).await;
+        let _cancelled = stop.run_until_cancelled(tokio::time::sleep(TICK)).await;
     }
 }

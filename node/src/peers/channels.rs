@@ -1,6 +1,6 @@
-//! Connections to the other nodes: made when they are first used, again after they broke.
+//! gRPC connections to the other nodes, opened on first use and reopened after a failure.
 //!
-//! Snapshots and queries each have their own, so that heartbeats never stand behind them.
+//! Snapshots and queries each use a separate connection, so that they never delay Raft heartbeats.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -9,35 +9,32 @@ use std::time::{Duration, Instant};
 use raft::NodeId;
 use tonic::transport::{Channel, Endpoint};
 
-/// A node that does not accept within this is not there.
-const CONNECT: Duration = Duration::from_secs(1);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Silent for so long, a connection is tried by a ping, and given up when that is not answered.
-const PING: Duration = Duration::from_secs(2);
-const PONG: Duration = Duration::from_secs(3);
+/// An idle connection is pinged at this interval, and closed if the ping times out.
+const PING_INTERVAL: Duration = Duration::from_secs(2);
+const PING_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Connections are made anew after this, with up to a quarter more by chance, so that both ends show their certificates
-/// again. What is under way on the old one comes to its end there. Well before the other end asks for it: then a call could
-/// meet a connection that is closed just now.
-const RENEW: Duration = Duration::from_secs(3600);
+/// Connections are replaced at this age, plus up to 25% jitter, so that certificates are checked again. Calls in
+/// progress finish on the old connection. This is well below the server's own age limit, which could close a connection
+/// just as a call starts.
+const AGE_MAX: Duration = Duration::from_secs(3600);
 
-/// To every node that is known.
 pub struct Channels {
-    nodes: Mutex<BTreeMap<NodeId, Node>>,
-    /// None: connections are not encrypted.
+    nodes: Mutex<BTreeMap<NodeId, Peer>>,
+    /// `None` disables TLS.
     certificates: Option<Arc<tls::Mutual>>,
 }
 
-struct Node {
+struct Peer {
     address: String,
     calls: Channel,
     snapshots: Channel,
     queries: Channel,
-    renew: Instant,
+    expires: Instant,
 }
 
 impl Channels {
-    /// To nobody yet.
     pub fn new(certificates: Option<Arc<tls::Mutual>>) -> Self {
         Channels {
             nodes: Mutex::default(),
@@ -45,11 +42,11 @@ impl Channels {
         }
     }
 
-    fn nodes(&self) -> MutexGuard<'_, BTreeMap<NodeId, Node>> {
+    fn nodes(&self) -> MutexGuard<'_, BTreeMap<NodeId, Peer>> {
         self.nodes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A node is at this address from now on. An address that makes no sense is nobody's.
+    /// Sets a node's address. An invalid address is logged and ignored.
     pub fn set(&self, node: NodeId, address: &str) {
         let mut nodes = self.nodes();
         if nodes
@@ -58,69 +55,68 @@ impl Channels {
         {
             return;
         }
-        let Some(made) = self.make(node, address) else {
-            tracing::error!(%node, address, "this address cannot be used: the node is not reached");
+        let Some(peer) = self.connect(node, address) else {
+            tracing::error!(%node, address, "ignoring an invalid node address");
             return;
         };
-        nodes.insert(node, made);
+        nodes.insert(node, peer);
     }
 
-    fn make(&self, node: NodeId, address: &str) -> Option<Node> {
-        Some(Node {
+    fn connect(&self, node: NodeId, address: &str) -> Option<Peer> {
+        Some(Peer {
             address: address.to_owned(),
             calls: self.channel(node, address)?,
             snapshots: self.channel(node, address)?,
             queries: self.channel(node, address)?,
-            renew: Instant::now() + RENEW.mul_f64(rand::random_range(1.0..1.25)),
+            expires: Instant::now() + AGE_MAX.mul_f64(rand::random_range(1.0..1.25)),
         })
     }
 
-    /// For everything but snapshots and queries.
+    /// The connection for Raft messages and other small calls.
     pub fn calls(&self, node: NodeId) -> Option<Channel> {
         self.current(node, |node| node.calls.clone())
     }
 
-    /// For queries, whose replies can be large.
+    /// The connection for queries, whose replies can be large.
     pub fn queries(&self, node: NodeId) -> Option<Channel> {
         self.current(node, |node| node.queries.clone())
     }
 
-    /// For snapshots.
     pub fn snapshots(&self, node: NodeId) -> Option<Channel> {
         self.current(node, |node| node.snapshots.clone())
     }
 
-    /// One of its own, for what is passed on to a node for somebody else: it may last, and must not get in the way of heartbeats.
+    /// Opens a dedicated connection for relaying another process's stream, which may be long-lived and must not delay
+    /// heartbeats.
     pub fn alone(&self, node: NodeId) -> Option<Channel> {
         let address = self.nodes().get(&node)?.address.clone();
         self.channel(node, &address)
     }
 
-    fn current(&self, id: NodeId, take: impl Fn(&Node) -> Channel) -> Option<Channel> {
+    fn current(&self, id: NodeId, take: impl Fn(&Peer) -> Channel) -> Option<Channel> {
         let mut nodes = self.nodes();
         let node = nodes.get_mut(&id)?;
-        if Instant::now() >= node.renew
-            && let Some(made) = self.make(id, &node.address)
+        if Instant::now() >= node.expires
+            && let Some(peer) = self.connect(id, &node.address)
         {
-            *node = made;
+            *node = peer;
         }
         Some(take(node))
     }
 
-    /// Where each node is.
     pub fn addresses(&self) -> BTreeMap<NodeId, String> {
         let nodes = self.nodes();
-        let address = |(id, node): (&NodeId, &Node)| (*id, node.address.clone());
+        let address = |(id, node): (&NodeId, &Peer)| (*id, node.address.clone());
         nodes.iter().map(address).collect()
     }
 
     fn channel(&self, node: NodeId, address: &str) -> Option<Channel> {
         let endpoint = Endpoint::from_shared(format!("http://{address}")).ok()?;
         let endpoint = endpoint
-            .connect_timeout(CONNECT)
+            .connect_timeout(CONNECT_TIMEOUT)
             .tcp_nodelay(true)
-            .http2_keep_alive_interval(PING)
-            .keep_alive_timeout(PONG)
+            .http2_keep_alive_interval(PING_INTERVAL)
+            .keep_alive_timeout(PING_TIMEOUT)
             .keep_alive_while_idle(true);
         match &self.certificates {
             None => Some(endpoint.connect_lazy()),
@@ -141,12 +137,12 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn connections_are_made_anew_after_a_while_and_not_for_each_call() {
+    async fn connections_are_reused_until_they_reach_their_maximum_age() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let channels = Channels::new(None);
         channels.set(NodeId(2), &address);
-        // Nobody answers: it is enough to see who connects.
+        // The listener never responds. The test only counts connections.
         let call = async || {
             let mut client = PeerClient::new(channels.calls(NodeId(2)).unwrap());
             let called = client.describe(DescribeRequest::default());
@@ -156,12 +152,15 @@ mod tests {
         call().await;
         let _first = connects().await.unwrap().unwrap();
         call().await;
-        assert!(connects().await.is_err(), "it stands");
-        channels.nodes().get_mut(&NodeId(2)).unwrap().renew = Instant::now();
+        assert!(connects().await.is_err(), "the connection is reused");
+        channels.nodes().get_mut(&NodeId(2)).unwrap().expires = Instant::now();
         call().await;
         let _second = connects().await.unwrap().unwrap();
         call().await;
-        assert!(connects().await.is_err(), "it stands for as long again");
+        assert!(
+            connects().await.is_err(),
+            "the new connection is reused too"
+        );
     }
 
     #[tokio::test]
@@ -176,7 +175,7 @@ mod tests {
             let called = client.describe(DescribeRequest::default());
             let _unanswered = tokio::time::timeout(Duration::from_millis(300), called).await;
             let accepted = tokio::time::timeout(Duration::from_millis(300), listener.accept());
-            connections.push(accepted.await.expect("one of its own").unwrap());
+            connections.push(accepted.await.expect("a separate connection").unwrap());
         }
     }
 }

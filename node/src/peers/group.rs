@@ -1,4 +1,4 @@
-//! A group, whatever it keeps: what other nodes may ask of it.
+//! One interface to the control group and the partitions' groups, for the code that serves other nodes.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,40 +12,39 @@ use raft::{
     StateMachine,
 };
 
-/// A member that lacks fewer entries has nearly everything: a second of a busy group.
-const NEARLY: u64 = 5_000;
+/// A member that lags by fewer entries counts as caught up. A busy group writes this many in about a second.
+const LAG_ENTRIES_MAX: u64 = 5_000;
 
-/// A member that has not answered its leader for so long is not reached by it: longer than one message may take.
-const UNHEARD: Duration = Duration::from_secs(3);
+/// A member that has not responded to its leader for this long counts as unreachable. It exceeds the message timeout.
+const UNREACHABLE_AFTER: Duration = Duration::from_secs(3);
 
-/// An index that is not reached so soon is not waited for.
-const REACHED: Duration = Duration::from_secs(10);
+/// How long `digest_at` waits for the replica to reach the requested index.
+const DIGEST_WAIT: Duration = Duration::from_secs(10);
 
-/// A group behind one face.
+/// A Raft group with its state machine type erased.
 #[tonic::async_trait]
 pub trait AnyGroup: Incoming {
-    /// As other nodes are told.
+    /// The status that is reported to other nodes.
     fn describe(&self) -> GroupDescription;
 
-    /// Where it stands on this node.
     fn status(&self) -> GroupStatus;
 
-    /// How far its members have followed, if it is led here.
+    /// Each member's replication progress, or `None` if this node is not the leader.
     fn progress(&self) -> Option<Vec<Progress>>;
 
-    /// What it has counted.
     fn counts(&self) -> GroupCounts;
 
-    /// Proposes if it is led here: the machine's answer, and what is applied by then.
+    /// On the leader, commits an entry and returns the state machine's response and the applied index.
     async fn propose(&self, entry: Bytes) -> Result<(Vec<u8>, u64), ProposeError>;
 
-    /// A linearizable read if it is led here.
+    /// On the leader, confirms leadership and returns the index for a linearizable read.
     async fn linearize(&self) -> Result<u64, ReadError>;
 
-    /// Changes its members if it is led here; in words, why not.
+    /// On the leader, changes the membership or transfers leadership.
     async fn change(&self, change: Change) -> Result<(), String>;
 
-    /// The digest of what is applied here at this index; none: it was passed, or is not reached soon.
+    /// A hash of this replica's state at a log index. `None` if it is already past that index, or does not reach it in
+    /// time.
     async fn digest_at(&self, index: u64) -> Result<Option<[u8; 32]>, Fatal>;
 }
 
@@ -54,12 +53,13 @@ impl<M: StateMachine> AnyGroup for Group<M> {
     fn describe(&self) -> GroupDescription {
         let status = Group::status(self);
         let progress = Group::progress(self).unwrap_or_default();
-        // What is young is short, and who has nothing of it lacks all the same.
-        let has_some = |member: &&Progress| member.matched.is_some();
-        let caught_up = progress.iter().filter(has_some);
-        let caught_up = caught_up.filter(|member| member.behind < NEARLY);
-        let is_unheard = |member: &&Progress| member.heard.is_none_or(|ago| ago > UNHEARD);
-        let unheard = progress.iter().filter(is_unheard);
+        // In a new group the log is so short that even an empty replica would seem caught up.
+        let has_entries = |member: &&Progress| member.matched.is_some();
+        let caught_up = progress.iter().filter(has_entries);
+        let caught_up = caught_up.filter(|member| member.behind < LAG_ENTRIES_MAX);
+        let is_unreachable =
+            |member: &&Progress| member.heard.is_none_or(|ago| ago > UNREACHABLE_AFTER);
+        let unheard = progress.iter().filter(is_unreachable);
         GroupDescription {
             group: status.group.0,
             leader: status.leadership.leader.map_or(0, |leader| leader.0),
@@ -74,7 +74,7 @@ impl<M: StateMachine> AnyGroup for Group<M> {
             same_at: 0,
             differs: vec![],
             disputed: vec![],
-            joint: status.joint.iter().map(|half| names(half)).collect(),
+            joint: status.joint.iter().map(|half| to_voters(half)).collect(),
         }
     }
 
@@ -91,8 +91,8 @@ impl<M: StateMachine> AnyGroup for Group<M> {
     }
 
     async fn propose(&self, entry: Bytes) -> Result<(Vec<u8>, u64), ProposeError> {
-        let answer = Group::propose(self, entry).await?;
-        Ok((answer, Group::status(self).applied.unwrap_or(0)))
+        let response = Group::propose(self, entry).await?;
+        Ok((response, Group::status(self).applied.unwrap_or(0)))
     }
 
     async fn linearize(&self) -> Result<u64, ReadError> {
@@ -116,17 +116,16 @@ impl<M: StateMachine> AnyGroup for Group<M> {
     }
 
     async fn digest_at(&self, index: u64) -> Result<Option<[u8; 32]>, Fatal> {
-        let digest = Group::digest_at(self, index, REACHED).await?;
+        let digest = Group::digest_at(self, index, DIGEST_WAIT).await?;
         Ok(digest.map(|digest| digest.hash))
     }
 }
 
-fn names(half: &[NodeId]) -> Voters {
+fn to_voters(half: &[NodeId]) -> Voters {
     let nodes = half.iter().map(|node| node.0).collect();
     Voters { nodes }
 }
 
-/// A group behind one face.
 pub fn any<M: StateMachine>(group: &Group<M>) -> Arc<dyn AnyGroup> {
     Arc::new(group.clone())
 }

@@ -5,9 +5,9 @@
 
 mod channels;
 pub(crate) mod group;
+pub(crate) mod quotas;
 pub(crate) mod raft;
 mod remote;
-pub(crate) mod rooms;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
@@ -19,31 +19,31 @@ use partition::control::Documents;
 use proto::cluster::Caller;
 use proto::cluster_id::ClusterId;
 
-pub use self::raft::Wires;
+pub use self::raft::RaftTransport;
 pub use channels::Channels;
 
 /// Fits a Raft append of 1 MiB or one entry of 4 MiB, with their envelopes.
 pub const MESSAGE_BYTES_MAX: usize = 16 << 20;
 
-/// Of a snapshot above 1 GiB, 16 s of sending, only the rest is sent when its stream broke: below it is sent anew.
+/// A snapshot above this size, about 16 s of sending, resumes after a broken stream. A smaller one starts again.
 pub const RESUME_ABOVE: u64 = 1 << 30;
 
-/// Where this node stands.
+/// This node's identity and cluster settings.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Of the cluster: nodes of another name are refused.
+    /// The cluster's name. Nodes with a different one are refused.
     pub name: String,
-    /// This node. An id is one disk's for good.
+    /// A node ID is tied to one data directory and is never reused.
     pub node: NodeId,
     /// `host:port` where other nodes and gateways reach this one.
     pub address: String,
-    /// The nodes that found the cluster, the same on each of them. A node that has joined has none.
+    /// The initial members and their addresses, identical on each of them. Empty on a node that joined later.
     pub founders: BTreeMap<NodeId, String>,
-    /// Drawn when this node's data directory was made.
+    /// A random ID generated with the data directory, by which peers detect that it was wiped.
     pub disk: [u8; 16],
-    /// How often the replicas of each group that is led here are compared.
+    /// How often this node checks that the replicas of the groups it leads hold the same data.
     pub compare_every: Duration,
-    /// A snapshot of more bytes that broke off is gone on with: [`RESUME_ABOVE`].
+    /// The snapshot size in bytes above which a broken transfer resumes. Normally [`RESUME_ABOVE`].
     pub resume_above: u64,
     /// This node was started with `--require-tokens`.
     pub requires_tokens: bool,
@@ -51,27 +51,25 @@ pub struct Config {
     pub placement: proto::store::Placement,
 }
 
-/// This node, and the way to the others.
+/// This node's identity in the cluster, and its connections to the other nodes.
 pub struct Cluster {
-    /// Where this node stands.
     pub config: Config,
-    /// Where the others are.
     pub channels: Channels,
-    /// As the documents say it; a cluster never gets another one.
+    /// Read from the control group, and never changes afterwards.
     id: OnceLock<ClusterId>,
-    /// Has a node called this one by its number that is of a cluster which runs already?
-    pub(crate) is_called: AtomicBool,
-    /// What other nodes have refused this one for.
-    pub(crate) refusals: Told,
-    /// How fast snapshots leave this node.
-    pace: raft::Pace,
-    /// Do the processes of this cluster show certificates?
+    /// Whether a member of an already running cluster has called this node by its node ID.
+    pub(crate) was_contacted: AtomicBool,
+    /// The reasons for which other nodes have refused this one.
+    pub(crate) refusals: LogOnce,
+    /// Limits the rate at which this node sends snapshots.
+    limiter: raft::RateLimiter,
+    /// Whether the cluster uses mutual TLS.
     pub(crate) secured: bool,
 }
 
 impl Cluster {
-    /// Knows the founders and `known`; others become known by the control group's documents. Without certificates everybody who
-    /// reaches a node is believed.
+    /// Starts with the addresses of the initial members and of `known`, and learns others from the control group.
+    /// Without certificates, peers are not authenticated.
     pub fn new(
         config: Config,
         known: &BTreeMap<NodeId, String>,
@@ -86,32 +84,32 @@ impl Cluster {
             config,
             channels,
             id: OnceLock::new(),
-            is_called: AtomicBool::new(false),
-            refusals: Told::default(),
-            pace: raft::Pace::default(),
+            was_contacted: AtomicBool::new(false),
+            refusals: LogOnce::default(),
+            limiter: raft::RateLimiter::default(),
             secured,
         }
     }
 
-    /// Which cluster of its name this is; none before the documents say it.
+    /// Tells apart clusters of the same name. `None` until the control group has stored it.
     pub fn id(&self) -> Option<ClusterId> {
         self.id.get().copied()
     }
 
-    /// The documents may say by now which cluster this is.
+    /// Caches the cluster ID once the control group has stored it.
     pub(crate) fn learn(&self, documents: &Documents) {
         if let Some(id) = documents.cluster_id() {
-            // It is told again at each change, and is the same each time.
+            // Later calls fail to set it, which is harmless because the ID never changes.
             let _known = self.id.set(id);
         }
     }
 
-    /// May the other end of a connection speak under this name?
-    pub fn believes(&self, peer: &tls::Peer, name: tls::Name) -> bool {
+    /// Whether the peer's certificate proves this identity. Always true without TLS.
+    pub fn accepts_identity(&self, peer: &tls::Peer, name: tls::Name) -> bool {
         !self.secured || peer.is(name, &self.config.name)
     }
 
-    /// This node, as it presents itself to another one.
+    /// The identification that this node sends with each call to a peer.
     pub(crate) fn caller(&self, to: NodeId) -> Option<Caller> {
         let id = self.id();
         Some(Caller {
@@ -127,22 +125,22 @@ impl Cluster {
     }
 }
 
-/// What was said about nodes, so that what goes on being so is logged once. Numbers of nodes are the other end's word, so
-/// there is a limit.
+/// Remembers the last message logged about each node, so that a lasting problem is logged once. Peers choose the node
+/// IDs that they claim, so the size is limited.
 #[derive(Default)]
-pub(crate) struct Told(Mutex<BTreeMap<u64, String>>);
+pub(crate) struct LogOnce(Mutex<BTreeMap<u64, String>>);
 
-const TOLD_MAX: usize = 64;
+const LOGGED_NODES_MAX: usize = 64;
 
-impl Told {
-    pub(crate) fn is_news(&self, node: u64, what: &str) -> bool {
-        let mut told = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if told.get(&node).is_some_and(|last| last == what)
-            || (told.len() >= TOLD_MAX && !told.contains_key(&node))
+impl LogOnce {
+    pub(crate) fn is_new(&self, node: u64, message: &str) -> bool {
+        let mut logged = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if logged.get(&node).is_some_and(|last| last == message)
+            || (logged.len() >= LOGGED_NODES_MAX && !logged.contains_key(&node))
         {
             return false;
         }
-        told.insert(node, what.to_owned());
+        logged.insert(node, message.to_owned());
         true
     }
 }
@@ -152,11 +150,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_goes_on_being_so_is_told_once_and_numbers_are_not_kept_without_end() {
-        let told = Told::default();
-        assert!(told.is_news(1, "a") && !told.is_news(1, "a"));
-        assert!(told.is_news(1, "b") && told.is_news(2, "b"));
-        let news = (0..10_000).filter(|node| told.is_news(*node, "c"));
-        assert_eq!(news.count(), TOLD_MAX);
+    fn a_repeated_message_is_logged_once_and_memory_is_bounded() {
+        let logged = LogOnce::default();
+        assert!(logged.is_new(1, "a") && !logged.is_new(1, "a"));
+        assert!(logged.is_new(1, "b") && logged.is_new(2, "b"));
+        let new = (0..10_000).filter(|node| logged.is_new(*node, "c"));
+        assert_eq!(new.count(), LOGGED_NODES_MAX);
     }
 }

@@ -1,4 +1,4 @@
-//! What replicas say to each other, over gRPC.
+//! Carries Raft messages and snapshots between nodes over gRPC.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -19,48 +19,45 @@ use super::{Cluster, MESSAGE_BYTES_MAX};
 
 type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
-/// Bytes of a snapshot in one message.
-const PART: usize = 256 << 10;
+const PART_BYTES: usize = 256 << 10;
 
-/// Parts under way.
+/// The most snapshot parts that may be queued for sending.
 const WINDOW: usize = 4;
 
-/// A snapshot of which nothing was taken for so long is given up.
-const STALL: Duration = Duration::from_secs(10);
+/// A snapshot transfer that makes no progress for this long is abandoned.
+const STALL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Who receives snapshots says within this how much of one has arrived.
-const ASK: Duration = Duration::from_secs(10);
+/// How long to wait for the receiver to say how much of a snapshot it already has.
+const RESUME_QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Bytes at the end of a snapshot that are the digest of all before.
-const DIGEST: usize = 32;
+/// A snapshot file ends with a checksum of this length.
+const DIGEST_BYTES: usize = 32;
 
-/// Bytes of snapshots a second from this node, all together, so that appends and agents come first.
-const RATE: u64 = 64 << 20;
+/// Limits all snapshot transfers from this node together, leaving bandwidth for replication and agents.
+const BYTES_PER_SECOND: u64 = 64 << 20;
 
-/// When parts of snapshots are sent, over all streams of this node. Nothing is made up for: after a stall it goes on at the
-/// same rate.
-pub(crate) struct Pace(Mutex<Instant>);
+/// Spaces out snapshot parts across all of this node's transfers. Idle time does not allow a later burst.
+pub(crate) struct RateLimiter(Mutex<Instant>);
 
-impl Default for Pace {
+impl Default for RateLimiter {
     fn default() -> Self {
-        Pace(Mutex::new(Instant::now()))
+        RateLimiter(Mutex::new(Instant::now()))
     }
 }
 
-impl Pace {
-    /// The next part that is asked for goes then.
-    fn turn(&self, now: Instant) -> Instant {
+impl RateLimiter {
+    /// Reserves the next slot, and returns the time at which that part may be sent.
+    fn reserve(&self, now: Instant) -> Instant {
         let mut free = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let turn = now.max(*free);
-        *free = turn + Duration::from_micros(PART as u64 * 1_000_000 / RATE);
-        turn
+        let slot = now.max(*free);
+        *free = slot + Duration::from_micros(PART_BYTES as u64 * 1_000_000 / BYTES_PER_SECOND);
+        slot
     }
 }
 
-/// The way of this node's groups to their replicas.
-pub struct Wires(pub Arc<Cluster>);
+pub struct RaftTransport(pub Arc<Cluster>);
 
-impl Peers for Wires {
+impl Peers for RaftTransport {
     fn call(
         &self,
         to: NodeId,
@@ -75,9 +72,9 @@ impl Peers for Wires {
             let mut client = client(channel.ok_or(PeerError::Unreachable(to))?);
             let mut request = tonic::Request::new(message);
             request.set_timeout(timeout);
-            let answer = client.raft(request).await;
-            let answer = answer.inspect_err(|status| cluster.was_refused(to, status));
-            Ok(answer.map_err(failed(to))?.into_inner().message)
+            let response = client.raft(request).await;
+            let response = response.inspect_err(|status| cluster.log_refusal(to, status));
+            Ok(response.map_err(failed(to))?.into_inner().message)
         })
     }
 
@@ -110,23 +107,24 @@ impl Peers for Wires {
                 if let Err(stalled) = send(&cluster, snapshot, first, parts).await {
                     return stalled;
                 }
-                // What the other end makes of it is its answer.
+                // Everything is sent. Give the receiver time to install the snapshot and respond.
                 tokio::time::sleep(timeout).await;
                 Status::deadline_exceeded(
-                    "it has all of the snapshot, and does not say what became of it",
+                    "the node received the whole snapshot but did not confirm installing it",
                 )
             };
-            let answer = tokio::select! {
-                answer = client.snapshot(ReceiverStream::new(stream)) => answer,
+            let response = tokio::select! {
+                response = client.snapshot(ReceiverStream::new(stream)) => response,
                 stalled = sending => Err(stalled),
             };
-            let answer = answer.inspect_err(|status| cluster.was_not_taken(group, to, status));
-            Ok(answer.map_err(failed(to))?.into_inner().message)
+            let response =
+                response.inspect_err(|status| cluster.log_rejected_snapshot(group, to, status));
+            Ok(response.map_err(failed(to))?.into_inner().message)
         })
     }
 }
 
-impl Wires {
+impl RaftTransport {
     fn message(&self, to: NodeId, group: GroupId, message: Bytes) -> RaftMessage {
         RaftMessage {
             caller: self.0.caller(to),
@@ -137,19 +135,19 @@ impl Wires {
 }
 
 impl Cluster {
-    /// Whoever does not want to hear this node has a reason that a person should read.
-    fn was_refused(&self, by: NodeId, status: &Status) {
-        let said = status.message();
-        if status.code() == Code::PermissionDenied && self.refusals.is_news(by.0, said) {
-            tracing::warn!(%by, why = said, "another node refuses this one");
+    /// Logs a peer's refusal once, because it needs an operator's attention.
+    fn log_refusal(&self, by: NodeId, status: &Status) {
+        let message = status.message();
+        if status.code() == Code::PermissionDenied && self.refusals.is_new(by.0, message) {
+            tracing::warn!(%by, why = message, "another node refuses this one");
         }
     }
 
-    /// It is sent again, for ever: a person should know why, e.g. that the disk there is full.
-    fn was_not_taken(&self, group: GroupId, by: NodeId, status: &Status) {
-        let said = status.message();
-        if status.code() != Code::Unavailable && self.refusals.is_news(by.0, said) {
-            tracing::warn!(%group, %by, why = said, "another node does not take a snapshot");
+    /// Logs a rejected snapshot once. It is retried forever, so an operator needs the cause, such as a full disk.
+    fn log_rejected_snapshot(&self, group: GroupId, by: NodeId, status: &Status) {
+        let message = status.message();
+        if status.code() != Code::Unavailable && self.refusals.is_new(by.0, message) {
+            tracing::warn!(%group, %by, why = message, "another node rejected a snapshot");
         }
     }
 }
@@ -181,13 +179,13 @@ fn unreadable(to: NodeId) -> impl Fn(std::io::Error) -> PeerError {
     }
 }
 
-/// By its length and the digest at its end.
+/// Identifies a snapshot by its length and its trailing checksum.
 async fn name(snapshot: &SnapshotFile) -> std::io::Result<SnapshotName> {
     let file = snapshot.clone();
     let reading = tokio::task::spawn_blocking(move || {
         let length = file.bytes();
-        let mut digest = vec![0; DIGEST];
-        let read = file.read_at(&mut digest, length.saturating_sub(DIGEST as u64))?;
+        let mut digest = vec![0; DIGEST_BYTES];
+        let read = file.read_at(&mut digest, length.saturating_sub(DIGEST_BYTES as u64))?;
         digest.truncate(read);
         Ok(SnapshotName {
             length,
@@ -197,7 +195,7 @@ async fn name(snapshot: &SnapshotFile) -> std::io::Result<SnapshotName> {
     reading.await?
 }
 
-/// How much of it is there already. A node that does not know the question gets the whole.
+/// Asks how many bytes of the snapshot the receiver already has. An older node without this RPC gets all of it.
 async fn arrived(
     client: &mut PeerClient<Channel>,
     announced: &RaftMessage,
@@ -208,7 +206,7 @@ async fn arrived(
         group: announced.group,
         snapshot: Some(name.clone()),
     });
-    request.set_timeout(ASK);
+    request.set_timeout(RESUME_QUERY_TIMEOUT);
     match client.arrived(request).await {
         Ok(reply) => Ok(reply.into_inner().bytes.min(name.length)),
         Err(status) if status.code() == Code::Unimplemented => Ok(0),
@@ -216,8 +214,8 @@ async fn arrived(
     }
 }
 
-/// Hands the first part over and what follows on its offset, at no more than [`RATE`]. An error when nobody takes them: the
-/// other end may live, with a disk that does not.
+/// Sends `first`, then the rest of the file from its offset, within the rate limit. Fails if the receiver stops
+/// reading, which can happen when its disk hangs while its process lives.
 async fn send(
     cluster: &Cluster,
     snapshot: SnapshotFile,
@@ -227,20 +225,20 @@ async fn send(
     let mut offset = first.offset;
     let mut part = first;
     loop {
-        tokio::time::sleep_until(cluster.pace.turn(Instant::now())).await;
-        match tokio::time::timeout(STALL, parts.send(part)).await {
+        tokio::time::sleep_until(cluster.limiter.reserve(Instant::now())).await;
+        match tokio::time::timeout(STALL_TIMEOUT, parts.send(part)).await {
             Ok(Ok(())) => {}
-            // The call has ended, and who made it knows why.
+            // The RPC has ended, and the caller has its result.
             Ok(Err(_)) => return Ok(()),
             Err(_) => {
                 return Err(Status::deadline_exceeded(format!(
-                    "nothing of the snapshot is taken any more after {offset} bytes"
+                    "the node stopped reading the snapshot after {offset} bytes"
                 )));
             }
         }
         let file = snapshot.clone();
         let read = tokio::task::spawn_blocking(move || {
-            let mut buffer = vec![0; PART];
+            let mut buffer = vec![0; PART_BYTES];
             let read = file.read_at(&mut buffer, offset)?;
             buffer.truncate(read);
             Ok::<_, std::io::Error>(buffer)
@@ -254,7 +252,7 @@ async fn send(
                     ..SnapshotPart::default()
                 };
             }
-            // A stream that ends early does not verify at the other end.
+            // Ending the stream is enough: the receiver rejects a truncated snapshot by its checksum.
             Ok(Err(error)) => {
                 tracing::error!(%error, "a snapshot cannot be read");
                 return Ok(());
@@ -269,24 +267,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_streams_of_a_node_keep_to_one_rate_and_make_up_for_no_stall() {
-        let (pace, begin) = (Pace::default(), Instant::now());
+    fn transfers_share_one_rate_and_do_not_burst_after_a_stall() {
+        let (limiter, begin) = (RateLimiter::default(), Instant::now());
         let second = |from: Instant| {
             let mut parts = 0;
-            // Whoever asks: each stream asks for its next part when it has sent the one before.
-            while pace.turn(from) < from + Duration::from_secs(1) {
+            // The limiter is shared, so it does not matter which transfer asks.
+            while limiter.reserve(from) < from + Duration::from_secs(1) {
                 parts += 1;
             }
-            parts * PART as u64
+            parts * PART_BYTES as u64
         };
-        let part = PART as u64;
-        assert!(second(begin).abs_diff(RATE) <= part);
+        let part = PART_BYTES as u64;
+        assert!(second(begin).abs_diff(BYTES_PER_SECOND) <= part);
         let after_a_stall = begin + Duration::from_secs(11);
         assert_eq!(
-            pace.turn(after_a_stall),
+            limiter.reserve(after_a_stall),
             after_a_stall,
-            "nobody was before it"
+            "the first part after a stall is not delayed"
         );
-        assert!(second(after_a_stall).abs_diff(RATE) <= 2 * part);
+        assert!(second(after_a_stall).abs_diff(BYTES_PER_SECOND) <= 2 * part);
     }
 }

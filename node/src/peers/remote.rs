@@ -1,4 +1,4 @@
-//! What this node asks of leaders on other nodes.
+//! Calls from this node to other nodes, mostly to the leaders of Raft groups.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -23,54 +23,61 @@ use crate::ledger::{Leaders, Proposed};
 
 type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
-/// Longer than a group takes to say that it does not know.
-const PROPOSE: Duration = Duration::from_secs(11);
-const READ: Duration = Duration::from_secs(2);
-/// A floor is raised after the grants that are out have run out.
-const FLOOR: Duration = Duration::from_secs(8);
-/// Longer than a replica waits for an index, and reads all of its state.
-const DIGEST: Duration = Duration::from_secs(60);
-const ROOMS: Duration = Duration::from_secs(1);
-const CHANGE: Duration = Duration::from_secs(30);
-const DESCRIBE: Duration = Duration::from_secs(1);
+/// Exceeds the leader's own timeout for a proposal, so that its response arrives first.
+const PROPOSE_TIMEOUT: Duration = Duration::from_secs(11);
+const READ_TIMEOUT: Duration = Duration::from_secs(2);
+/// Fencing first waits for outstanding permissions to offer a config to expire.
+const FENCE_TIMEOUT: Duration = Duration::from_secs(8);
+/// Covers waiting for the log index and then hashing the replica's whole state.
+const DIGEST_TIMEOUT: Duration = Duration::from_secs(60);
+const QUOTA_TIMEOUT: Duration = Duration::from_secs(1);
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(30);
+const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Cluster {
     fn client(&self, to: NodeId) -> Option<PeerClient<Channel>> {
         self.channels.calls(to).map(client)
     }
 
-    /// What a node remembers of this one.
+    /// Asks a peer what it has on record about this node.
     pub async fn hello(&self, to: NodeId) -> Result<HelloReply, Status> {
         let mut client = self.client(to).ok_or_else(|| unreachable(to))?;
         let request = HelloRequest {
             caller: self.caller(to),
         };
-        Ok(client.hello(within(DESCRIBE, request)).await?.into_inner())
+        Ok(client
+            .hello(with_timeout(DESCRIBE_TIMEOUT, request))
+            .await?
+            .into_inner())
     }
 
-    /// Has the leader of a group change its members.
+    /// Asks a group's leader to change the group's membership.
     pub async fn change(&self, to: NodeId, request: ChangeRequest) -> Result<(), Status> {
         let mut client = self.client(to).ok_or_else(|| unreachable(to))?;
         let request = ChangeRequest {
             caller: self.caller(to),
             ..request
         };
-        client.change(within(CHANGE, request)).await.map(|_| ())
+        client
+            .change(with_timeout(CHANGE_TIMEOUT, request))
+            .await
+            .map(|_| ())
     }
 
-    /// Where a node and its groups stand.
+    /// Fetches the status of a node and its Raft groups.
     pub async fn describe(&self, to: NodeId) -> Result<NodeDescription, Status> {
         let mut client = self.client(to).ok_or_else(|| unreachable(to))?;
         let request = DescribeRequest {
             caller: self.caller(to),
         };
-        // Also while it is being connected to, which the call's own limit leaves out: people wait for who is there.
-        let described = tokio::time::timeout(DESCRIBE, client.describe(request)).await;
+        // A gRPC deadline does not cover connecting, and an operator may be waiting for the cluster's status.
+        let described = tokio::time::timeout(DESCRIBE_TIMEOUT, client.describe(request)).await;
         let described = described.map_err(|_| Status::deadline_exceeded("it does not answer"))?;
         Ok(described?.into_inner())
     }
 
-    /// The digest of a replica on another node, where the log has this index; none: it was passed, or is not reached soon.
+    /// A hash of a remote replica's state at a log index. `None` if it is already past that index, or does not reach it
+    /// in time.
     pub async fn digest(
         &self,
         to: NodeId,
@@ -83,11 +90,14 @@ impl Cluster {
             group: group.0,
             index,
         };
-        let reply = client.digest(within(DIGEST, request)).await?.into_inner();
+        let reply = client
+            .digest(with_timeout(DIGEST_TIMEOUT, request))
+            .await?
+            .into_inner();
         Ok(reply.hash.as_ref().try_into().ok())
     }
 
-    /// Has the partition's leader offer nothing older than this program.
+    /// Fences a partition: its leader stops offering configs from any desired state older than `epoch`.
     pub async fn raise_floor(&self, to: NodeId, group: GroupId, epoch: u64) -> Result<(), Status> {
         let mut client = self.client(to).ok_or_else(|| unreachable(to))?;
         let request = RaiseFloorRequest {
@@ -95,10 +105,14 @@ impl Cluster {
             group: group.0,
             epoch,
         };
-        client.raise_floor(within(FLOOR, request)).await.map(|_| ())
+        client
+            .raise_floor(with_timeout(FENCE_TIMEOUT, request))
+            .await
+            .map(|_| ())
     }
 
-    /// Has the partition's leader count, and grant nothing until its rooms are opened. `Aborted`: it has begun a newer count.
+    /// Asks a partition's leader to count its agents, and to start no more updates until it gets new quotas. Fails with
+    /// `Aborted` if a newer count has begun.
     pub async fn hold_rooms(
         &self,
         to: NodeId,
@@ -111,18 +125,23 @@ impl Cluster {
             group: group.0,
             count: count.0,
         };
-        let held = client.hold_rooms(within(ROOMS, request)).await?;
+        let held = client
+            .hold_rooms(with_timeout(QUOTA_TIMEOUT, request))
+            .await?;
         Ok(held.into_inner())
     }
 
-    /// Gives the partition's leader its quotas.
+    /// Gives a partition's leader new quotas, which say how many agents it may start to update.
     pub async fn open_rooms(&self, to: NodeId, request: OpenRoomsRequest) -> Result<(), Status> {
         let mut client = self.client(to).ok_or_else(|| unreachable(to))?;
         let request = OpenRoomsRequest {
             caller: self.caller(to),
             ..request
         };
-        client.open_rooms(within(ROOMS, request)).await.map(|_| ())
+        client
+            .open_rooms(with_timeout(QUOTA_TIMEOUT, request))
+            .await
+            .map(|_| ())
     }
 }
 
@@ -140,11 +159,11 @@ impl Leaders for Cluster {
         };
         let client = self.client(leader);
         Box::pin(async move {
-            let nowhere = raft::ProposeError::NotLeader { leader: None };
+            let no_leader = raft::ProposeError::NotLeader { leader: None };
             let Some(mut client) = client else {
-                return Err(nowhere);
+                return Err(no_leader);
             };
-            match client.propose(within(PROPOSE, request)).await {
+            match client.propose(with_timeout(PROPOSE_TIMEOUT, request)).await {
                 Ok(reply) => {
                     let reply = reply.into_inner();
                     Ok(Proposed {
@@ -152,11 +171,11 @@ impl Leaders for Cluster {
                         applied: reply.applied,
                     })
                 }
-                Err(status) if status.code() == Code::FailedPrecondition => Err(nowhere),
-                // Also a connection that broke: it may have arrived.
+                Err(status) if status.code() == Code::FailedPrecondition => Err(no_leader),
+                // The outcome is unknown: even over a broken connection, the entry may have arrived.
                 Err(status) => {
                     if status.code() == Code::InvalidArgument {
-                        tracing::error!(%leader, why = status.message(), "an entry is refused");
+                        tracing::error!(%leader, why = status.message(), "the leader rejected a proposed entry as invalid");
                     }
                     Err(raft::ProposeError::Unknown)
                 }
@@ -171,11 +190,11 @@ impl Leaders for Cluster {
         };
         let client = self.client(leader);
         Box::pin(async move {
-            let nowhere = ReadError::NotLeader { leader: None };
+            let no_leader = ReadError::NotLeader { leader: None };
             let Some(mut client) = client else {
-                return Err(nowhere);
+                return Err(no_leader);
             };
-            match client.read_index(within(READ, request)).await {
+            match client.read_index(with_timeout(READ_TIMEOUT, request)).await {
                 Ok(reply) => {
                     let reply = reply.into_inner();
                     Ok(ReadMark {
@@ -183,19 +202,19 @@ impl Leaders for Cluster {
                         looked_ms: reply.looked_ms,
                     })
                 }
-                Err(status) if status.code() == Code::FailedPrecondition => Err(nowhere),
+                Err(status) if status.code() == Code::FailedPrecondition => Err(no_leader),
                 Err(_) => Err(ReadError::Timeout),
             }
         })
     }
 }
 
-fn within<T>(time: Duration, message: T) -> tonic::Request<T> {
+fn with_timeout<T>(time: Duration, message: T) -> tonic::Request<T> {
     let mut request = tonic::Request::new(message);
     request.set_timeout(time);
     request
 }
 
 fn unreachable(node: NodeId) -> Status {
-    Status::unavailable(format!("{node} is not known"))
+    Status::unavailable(format!("the address of {node} is not known"))
 }

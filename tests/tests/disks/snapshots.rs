@@ -59,7 +59,7 @@ async fn a_snapshot_that_finds_no_room_on_its_way_in_is_said_by_who_sends_it_and
         let logs = (1..=NODES).map(|id| scene.cluster.log(&node(id)));
         let logs: Vec<String> = logs.collect();
         let mut lines = logs.iter().flat_map(|log| log.lines());
-        let said = ["does not take a snapshot", "cannot be stored"];
+        let said = ["rejected a snapshot", "cannot be stored"];
         let line = lines.find(|line| said.iter().all(|part| line.contains(part)));
         holds(line.is_some(), &logs)
     })

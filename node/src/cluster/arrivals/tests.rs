@@ -19,7 +19,7 @@ use tokio_stream::wrappers::TcpListenerStream;
 use tonic::{Request, Response, Streaming};
 
 use super::*;
-use crate::peers::{Cluster, Config, Wires};
+use crate::peers::{Cluster, Config, RaftTransport};
 
 const GROUP: GroupId = GroupId(3);
 
@@ -337,7 +337,7 @@ impl Line {
 /// A sender, a line that is cut in the middle of a snapshot, and a receiver behind it.
 struct Scene {
     _dir: TempDir,
-    wires: Wires,
+    wires: RaftTransport,
     line: Arc<Line>,
     stuck: Arc<AtomicBool>,
     offsets: Arc<Mutex<Vec<u64>>>,
@@ -383,7 +383,7 @@ impl Scene {
         };
         Scene {
             _dir: dir,
-            wires: Wires(Arc::new(Cluster::new(config, &BTreeMap::new(), None))),
+            wires: RaftTransport(Arc::new(Cluster::new(config, &BTreeMap::new(), None))),
             line,
             stuck,
             offsets,
@@ -459,7 +459,7 @@ async fn a_snapshot_that_nobody_takes_is_given_up_before_its_time_is_over() {
     scene.stuck.store(true, Ordering::SeqCst);
     let given_up = scene.send().await.unwrap_err();
     assert!(
-        given_up.to_string().contains("is taken any more"),
+        given_up.to_string().contains("stopped reading"),
         "{given_up}"
     );
     scene.stuck.store(false, Ordering::SeqCst);

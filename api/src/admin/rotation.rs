@@ -9,8 +9,9 @@ use state::control::operators::note_rotation;
 use state::control::tokens::{self, RETIRED_MAX};
 use tonic::Status;
 
-use super::admin::{REPEATED_MS, new_secret, token_view};
-use super::{Api, broken};
+use super::tokens::{RETRY_WINDOW_MS, new_secret, token_view};
+use crate::Api;
+use crate::errors::not_found;
 
 const DEFAULT_OVERLAP_S: u64 = 24 * 3600;
 
@@ -22,20 +23,13 @@ impl Api {
     ) -> Result<RotateTokenResponse, Status> {
         let name = request.name.as_str();
         let key = once("token.rotate", name, &request.idempotency_key);
-        let is_retry = self
-            .node
-            .control_ledger
-            .has_done(&key)
-            .map_err(|error| broken(&error))?;
+        let is_retry = self.was_committed(&key)?;
         let secret = new_secret();
         let hash = proto::token::secret_hash(&secret);
-        // A retry has to store its new secret, which the ledger would skip under the same key.
+        // A retry must store its new secret, so it omits the key: storage would skip a write with a key it has seen.
         let stored = self.decide(if is_retry { "" } else { &key }, |documents| {
-            let found = documents.tokens.get(name).ok_or_else(|| {
-                Status::not_found(format!(
-                    "there is no token `{name}`: list them with `muster tokens list`"
-                ))
-            })?;
+            let found = documents.tokens.get(name);
+            let found = found.ok_or_else(|| not_found("token", name, "tokens list"))?;
             let token = rotated(&found.value, request, &hash, is_retry)?;
             let mut token = taken_over(token, request, actor)?;
             note_rotation(&mut token, actor, now_ms());
@@ -44,13 +38,8 @@ impl Api {
                 request.overlap_s.unwrap_or(DEFAULT_OVERLAP_S)
             );
             let event = act(actor, "token.rotate", format!("token/{name}"), detail);
-            Ok((
-                Some(entry(
-                    vec![put(table::TOKEN, name, found.version, &token)],
-                    vec![event],
-                )),
-                (),
-            ))
+            let write = put(table::TOKEN, name, found.version, &token);
+            Ok((Some(entry(vec![write], vec![event])), ()))
         });
         stored.await?;
         let documents = self.node.control.read();
@@ -70,7 +59,7 @@ impl Api {
     }
 }
 
-/// A person who rotates another's operator token holds its secret, so the token acts as that person from then on.
+/// A signed-in user who rotates someone else's operator token learns its secret, so the token then acts as that user.
 fn taken_over(
     token: store::Token,
     request: &RotateTokenRequest,
@@ -108,13 +97,13 @@ fn rotated(
     }
     if is_retry {
         if token.rotated_once != request.idempotency_key
-            || now_ms() >= token.rotated_ms + REPEATED_MS
+            || now_ms() >= token.rotated_ms + RETRY_WINDOW_MS
         {
             return Err(refused(
                 "was already rotated with this idempotency key: use a new key",
             ));
         }
-        // The caller never received the first attempt's secret, so that one needs no overlap.
+        // The caller never received the first attempt's secret, so it need not stay valid.
         return Ok(store::Token {
             secret_hash: hash.to_vec(),
             ..token.clone()

@@ -1,7 +1,7 @@
-//! What ran on an agent at a time: its recorded transitions, played up to then.
+//! Reconstructs what an agent ran at a past time by replaying its history of transitions.
 //!
-//! What no transition before that time tells is told by those after it: where all of them are kept, what they have not
-//! changed was the same then as now. What is older than what is kept is said to be so, never guessed.
+//! If the earlier transitions have been pruned, the gaps are filled from the later ones and the current record:
+//! whatever has not changed since was the same then. Anything else is reported as unknown, never guessed.
 
 mod catalog;
 mod queries;
@@ -19,10 +19,9 @@ use queries::{ForgottenNamed, Key, Replay, Select};
 use state::inventory::state;
 use tonic::{Code, Status};
 
-use super::show::link_word;
+use super::show::link_name;
 use crate::{Api, selector};
 
-/// Agents in one answer.
 const AGENTS_MAX: usize = 1000;
 
 const NOT_REGISTERED: &str = "not registered yet";
@@ -30,19 +29,19 @@ const TOO_OLD: &str = "older than what is kept";
 const FORGOTTEN: &str = "forgotten";
 const DRIFT_OVER: &str = "drift over";
 
-/// An agent as its record has it now.
+/// The parts of an agent's current record that a replay needs.
 #[derive(Clone, Debug, Default)]
-struct Present {
+struct Current {
     first_seen_ms: u64,
     link: String,
     health: String,
-    ran: Ran,
+    offer: Offer,
 }
 
-/// An authorised offer and where it stood; empty: nothing was ever offered.
+/// A config that was offered to an agent, and the state of that offer. Empty if nothing was ever offered.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Ran {
-    /// As transitions have it: the first twelve digits.
+struct Offer {
+    /// The first twelve hex digits, which is all that transitions record.
     hash: String,
     family: String,
     role: String,
@@ -56,30 +55,28 @@ enum Change {
     Registered,
     Link,
     Health,
-    /// Something else was delivered.
-    Delivery(Ran),
-    /// What was delivered moved on.
+    /// A different config was offered or adopted.
+    Delivery(Offer),
+    /// The current offer changed state, for example from `applying` to `applied`.
     State,
-    /// A person lets what failed be offered again.
+    /// An operator allowed a failed config to be offered again.
     Retry,
     Forgotten,
     Other,
 }
 
-/// What transitions tell; none: they do not.
+/// The state rebuilt from the transitions so far. A field is `None` until some transition sets it.
 #[derive(Default)]
-struct Told {
+struct Replayed {
     link: Option<String>,
     health: Option<String>,
-    ran: Option<Ran>,
-    /// What was applied before that.
-    applied: Option<Ran>,
-    /// State of an offer whose own transition is not kept, and since when.
+    offer: Option<Offer>,
+    /// The last config that was applied before `offer`.
+    applied: Option<Offer>,
+    /// The state of an offer, and its time, if the transition that made the offer has been pruned.
     state: Option<(String, u64)>,
     forgotten: bool,
 }
-
-// === impl Change ===
 
 impl Change {
     fn of(transition: &Transition) -> Self {
@@ -87,8 +84,12 @@ impl Change {
             "connected" if transition.from.is_empty() => Change::Registered,
             "connected" | "lost" | "left" => Change::Link,
             "healthy" | "unhealthy" => Change::Health,
-            "offered" => Ran::parse(transition, "offered").map_or(Change::Other, Change::Delivery),
-            "adopted" => Ran::parse(transition, "applied").map_or(Change::Other, Change::Delivery),
+            "offered" => {
+                Offer::parse(transition, "offered").map_or(Change::Other, Change::Delivery)
+            }
+            "adopted" => {
+                Offer::parse(transition, "applied").map_or(Change::Other, Change::Delivery)
+            }
             "applying"
             | "applied"
             | "failed"
@@ -97,7 +98,7 @@ impl Change {
             | "withdrawn"
             | "drifted"
             | DRIFT_OVER => Change::State,
-            "config kept" => Change::Delivery(Ran::default()),
+            "config kept" => Change::Delivery(Offer::default()),
             "retry ordered" => Change::Retry,
             FORGOTTEN => Change::Forgotten,
             _ => Change::Other,
@@ -105,16 +106,14 @@ impl Change {
     }
 }
 
-// === impl Ran ===
-
-impl Ran {
-    /// From `HASH family/role rN`, with or without more behind it.
+impl Offer {
+    /// Parses a transition's detail, which starts with `HASH family/role rN`.
     fn parse(transition: &Transition, state: &str) -> Option<Self> {
         let mut words = transition.detail.split_whitespace();
         let hash = words.next()?.to_owned();
         let (family, role) = words.next()?.split_once('/')?;
         let revision = words.next()?.trim_end_matches(',').strip_prefix('r')?;
-        Some(Ran {
+        Some(Offer {
             hash,
             family: family.to_owned(),
             role: role.to_owned(),
@@ -123,14 +122,12 @@ impl Ran {
             since_ms: transition.at_ms,
         })
     }
-}
 
-impl Ran {
     fn is_applied(&self) -> bool {
         self.state == "applied"
     }
 
-    /// As people name it; a baseline has no revision.
+    /// Revision 0 is the family's baseline config.
     fn name(&self) -> String {
         match self.revision {
             0 => format!("{}/{} baseline", self.family, self.role),
@@ -139,26 +136,24 @@ impl Ran {
     }
 }
 
-// === impl Told ===
-
-impl Told {
-    fn take(&mut self, transition: &Transition) {
+impl Replayed {
+    fn apply(&mut self, transition: &Transition) {
         let kind = || transition.kind.clone();
         match Change::of(transition) {
             Change::Registered => {
                 self.link = Some(kind());
-                // Its health is written down before it.
+                // A new agent's first health transition is recorded before this one, so keep it.
                 self.health.get_or_insert_default();
-                self.ran = Some(Ran::default());
+                self.offer = Some(Offer::default());
                 self.applied = None;
                 self.state = None;
                 self.forgotten = false;
             }
             Change::Link => self.link = Some(kind()),
             Change::Health => self.health = Some(kind()),
-            Change::Delivery(ran) => {
-                let before = self.ran.replace(ran);
-                self.applied = before.filter(Ran::is_applied).or(self.applied.take());
+            Change::Delivery(offer) => {
+                let before = self.offer.replace(offer);
+                self.applied = before.filter(Offer::is_applied).or(self.applied.take());
                 self.state = None;
             }
             Change::State => {
@@ -166,109 +161,113 @@ impl Told {
                     DRIFT_OVER => "applied",
                     state => state,
                 };
-                self.moves(state.to_owned(), transition.at_ms);
+                self.set_state(state.to_owned(), transition.at_ms);
             }
             Change::Retry => {
-                let ran = self.ran.as_ref().map(|ran| &ran.state);
-                let state = ran.or(self.state.as_ref().map(|(state, _)| state));
+                let offer = self.offer.as_ref().map(|offer| &offer.state);
+                let state = offer.or(self.state.as_ref().map(|(state, _)| state));
                 let failed = ["failed", "rolled back by the agent", "no answer"];
                 if state.is_some_and(|state| failed.contains(&state.as_str())) {
-                    self.moves("withdrawn".to_owned(), transition.at_ms);
+                    self.set_state("withdrawn".to_owned(), transition.at_ms);
                 }
             }
             Change::Forgotten => {
-                *self = Told {
+                *self = Replayed {
                     forgotten: true,
-                    ..Told::default()
+                    ..Replayed::default()
                 }
             }
             Change::Other => {}
         }
     }
 
-    fn moves(&mut self, state: String, since_ms: u64) {
-        match &mut self.ran {
-            Some(ran) => (ran.state, ran.since_ms) = (state, since_ms),
+    fn set_state(&mut self, state: String, since_ms: u64) {
+        match &mut self.offer {
+            Some(offer) => (offer.state, offer.since_ms) = (state, since_ms),
             None => self.state = Some((state, since_ms)),
         }
     }
 
-    /// What is not told yet, from what is now and from every transition since.
-    fn complete(&mut self, after: &[&Transition], now: &Present) {
+    /// Fills the fields that are still unknown from the later transitions, or from the current record if none changed
+    /// them.
+    fn complete(&mut self, after: &[&Transition], now: &Current) {
         let first = |is: fn(&Change) -> bool| after.iter().find(|t| is(&Change::of(t)));
-        let was = |transition: &&Transition| Some(transition.from.clone());
-        let was_told = |transition| was(transition).filter(|from| !from.is_empty());
+        let previous = |transition: &&Transition| Some(transition.from.clone());
+        let previous_if_known = |transition| previous(transition).filter(|from| !from.is_empty());
         if self.link.is_none() {
             let next = first(|change| matches!(change, Change::Link));
-            self.link = next.map_or_else(|| Some(now.link.clone()), was_told);
+            self.link = next.map_or_else(|| Some(now.link.clone()), previous_if_known);
         }
         if self.health.is_none() {
             let next = first(|change| matches!(change, Change::Health));
-            self.health = next.map_or_else(|| Some(now.health.clone()), was);
+            self.health = next.map_or_else(|| Some(now.health.clone()), previous);
         }
         let same = first(|change| matches!(change, Change::Delivery(_))).is_none();
-        if self.ran.is_none() && same {
+        if self.offer.is_none() && same {
             let next = first(|change| matches!(change, Change::State | Change::Retry));
             let before = next.map(|next| (next.from.clone(), 0));
-            let mut ran = now.ran.clone();
+            let mut offer = now.offer.clone();
             if let Some(then) = self.state.take().or(before) {
-                (ran.state, ran.since_ms) = then;
+                (offer.state, offer.since_ms) = then;
             }
-            self.ran = Some(ran);
+            self.offer = Some(offer);
         }
     }
 }
 
-/// The agent at this time, without its names. `history` is what is kept, oldest first: the newest part of it, and all
-/// since `kept_from_ms`. `now` is its record; none: it was forgotten.
-fn replay(history: &[Transition], now: Option<&Present>, kept_from_ms: u64, at_ms: u64) -> AgentAt {
+/// The agent's state at `at_ms`, without its uid and name.
+///
+/// `history` is oldest first, and complete from `kept_from_ms` on. `now` is `None` if the agent has been forgotten.
+fn replay(history: &[Transition], now: Option<&Current>, kept_from_ms: u64, at_ms: u64) -> AgentAt {
     let (before, after): (Vec<&Transition>, Vec<&Transition>) =
         history.iter().partition(|t| t.at_ms <= at_ms);
-    let mut told = Told::default();
-    before.iter().for_each(|transition| told.take(transition));
-    if told.forgotten {
-        return noted(FORGOTTEN);
+    let mut replayed = Replayed::default();
+    before
+        .iter()
+        .for_each(|transition| replayed.apply(transition));
+    if replayed.forgotten {
+        return with_note(FORGOTTEN);
     }
     let record = now.filter(|now| now.first_seen_ms <= at_ms);
     if before.is_empty() && record.is_none() {
         let mut changes = after.iter().map(|transition| Change::of(transition));
         let first = changes.find(|change| !matches!(change, Change::Health | Change::Other));
         let joins_later = now.is_some() || matches!(first, Some(Change::Registered));
-        return noted(if joins_later { NOT_REGISTERED } else { TOO_OLD });
+        return with_note(if joins_later { NOT_REGISTERED } else { TOO_OLD });
     }
-    let all_after = !before.is_empty() || at_ms >= kept_from_ms;
-    if let Some(record) = record.filter(|_| all_after) {
-        told.complete(&after, record);
+    let has_all_later = !before.is_empty() || at_ms >= kept_from_ms;
+    if let Some(record) = record.filter(|_| has_all_later) {
+        replayed.complete(&after, record);
     }
-    let known = told.link.is_some() && told.ran.is_some();
-    let (state, since_ms) = told.state.unwrap_or_default();
-    let unnamed = Ran {
+    let known = replayed.link.is_some() && replayed.offer.is_some();
+    let (state, since_ms) = replayed.state.unwrap_or_default();
+    let without_config = Offer {
         state,
         since_ms,
-        ..Ran::default()
+        ..Offer::default()
     };
-    let mut ran = told.ran.unwrap_or(unnamed);
-    let before = told
+    let mut offer = replayed.offer.unwrap_or(without_config);
+    let before = replayed
         .applied
-        .filter(|applied| !ran.is_applied() && applied.hash != ran.hash);
-    if ran.state == "applied" && ran.hash == stop_delivery().to_string() {
-        ran.state = "stopped".to_owned();
+        .filter(|applied| !offer.is_applied() && applied.hash != offer.hash);
+    if offer.state == "applied" && offer.hash == stop_delivery().to_string() {
+        offer.state = "stopped".to_owned();
     }
     AgentAt {
-        link: told.link.unwrap_or_default(),
-        health: told.health.unwrap_or_default(),
-        delivery_hash: ran.hash,
-        family: ran.family,
-        role: ran.role,
-        revision: ran.revision,
-        state: ran.state,
-        since_ms: ran.since_ms,
-        ran: before.as_ref().map(Ran::name).unwrap_or_default(),
-        ..noted(if known { "" } else { TOO_OLD })
+        link: replayed.link.unwrap_or_default(),
+        health: replayed.health.unwrap_or_default(),
+        delivery_hash: offer.hash,
+        family: offer.family,
+        role: offer.role,
+        revision: offer.revision,
+        state: offer.state,
+        since_ms: offer.since_ms,
+        ran: before.as_ref().map(Offer::name).unwrap_or_default(),
+        ..with_note(if known { "" } else { TOO_OLD })
     }
 }
 
-fn check_number(agents: usize) -> Result<(), Status> {
+fn check_count(agents: usize) -> Result<(), Status> {
     if agents <= AGENTS_MAX {
         return Ok(());
     }
@@ -277,36 +276,34 @@ fn check_number(agents: usize) -> Result<(), Status> {
     )))
 }
 
-fn noted(note: &str) -> AgentAt {
+fn with_note(note: &str) -> AgentAt {
     AgentAt {
         note: note.to_owned(),
         ..AgentAt::default()
     }
 }
 
-// === impl Present ===
-
-impl Present {
+impl Current {
     fn of(agent: &store::Agent) -> Self {
-        let health = agent.health.as_ref();
-        Present {
+        let (health, delivery) = (agent.health.as_ref(), agent.delivery.as_ref());
+        Current {
             first_seen_ms: agent.first_seen_ms,
-            link: link_word(agent.link()).to_owned(),
-            health: health.map_or("", |h| health_word(h.healthy)).to_owned(),
-            ran: agent.delivery.as_ref().map(ran).unwrap_or_default(),
+            link: link_name(agent.link()).to_owned(),
+            health: health.map_or("", |h| health_name(h.healthy)).to_owned(),
+            offer: delivery.map(stored_delivery).unwrap_or_default(),
         }
     }
 }
 
-fn health_word(healthy: bool) -> &'static str {
+fn health_name(healthy: bool) -> &'static str {
     match healthy {
         true => "healthy",
         false => "unhealthy",
     }
 }
 
-fn ran(delivery: &store::Delivery) -> Ran {
-    Ran {
+fn stored_delivery(delivery: &store::Delivery) -> Offer {
+    Offer {
         hash: partition::control::digest(&delivery.hash).to_string(),
         family: delivery.family.clone(),
         role: delivery.role.clone(),
@@ -316,11 +313,9 @@ fn ran(delivery: &store::Delivery) -> Ran {
     }
 }
 
-// === impl Api ===
-
 impl Api {
-    /// What ran on the named agents at a time; a time to come is now. Reads each agent's history.
-    pub(super) fn moment(
+    /// Replays the history of each requested agent. A time in the future means now.
+    pub(super) fn replay_agents(
         &self,
         request: &api::AgentsAtRequest,
     ) -> Result<api::AgentsAtResponse, Status> {
@@ -330,13 +325,13 @@ impl Api {
             ));
         }
         let at_ms = request.at_ms.min(now_ms());
-        // Before names are looked up: each is looked for among all agents.
-        check_number(request.uids.len())?;
+        // Check the limit first, because resolving each name scans the whole fleet.
+        check_count(request.uids.len())?;
         let uids = match request.uids.as_slice() {
             [] => self.selected(&request.selector, at_ms)?,
             names => self.named(names)?,
         };
-        check_number(uids.len())?;
+        check_count(uids.len())?;
         let named = !request.uids.is_empty();
         let mut agents = Vec::with_capacity(uids.len());
         for ((_, uid), mut entries) in uids.iter().zip(self.entries_at(&uids, &[at_ms])?) {
@@ -347,7 +342,7 @@ impl Api {
                         "there is no agent {uid}, and no history of one is kept"
                     )));
                 }
-                // Forgotten since it was chosen.
+                // The agent was forgotten after the selector matched it.
                 None => {}
             }
         }
@@ -355,8 +350,8 @@ impl Api {
         Ok(api::AgentsAtResponse { at_ms, agents })
     }
 
-    /// Agents by their labels of now, and those that were forgotten since `at_ms` by what they had last. An empty selector
-    /// takes all.
+    /// Matches the selector against current labels, and against the last labels of agents forgotten since `at_ms`. An
+    /// empty selector matches all.
     fn selected(&self, text: &str, at_ms: u64) -> Result<Vec<Located>, Status> {
         let (first, total) = self.select(&Select {
             selector: selector(text)?,
@@ -364,12 +359,11 @@ impl Api {
             after: None,
             limit: AGENTS_MAX,
         })?;
-        check_number(total)?;
+        check_count(total)?;
         Ok(first.into_iter().map(|((_, uid), at)| (at, uid)).collect())
     }
 
-    /// As [`Api::find`] finds them, and those of the same names that were forgotten: a host may have come back as another
-    /// agent.
+    /// As [`Api::find`], plus forgotten agents of the same names, because a host may have returned with a new uid.
     fn named(&self, names: &[String]) -> Result<Vec<Located>, Status> {
         let (mut known, mut partitions) = (BTreeSet::new(), BTreeMap::<Uid, usize>::new());
         let replies = self
@@ -391,15 +385,11 @@ impl Api {
         Ok(partitions.into_iter().map(|(uid, at)| (at, uid)).collect())
     }
 
-    /// The first agents of the whole fleet with their partitions, and the number of all that match.
+    /// Merges the partitions' replies: the first `limit` agents, each with its partition, and the number of matches.
     fn select(&self, query: &Select) -> Result<(Vec<(Key, usize)>, usize), Status> {
         let (mut first, mut total) = (Vec::new(), 0);
-        for (at, reply) in self
-            .node
-            .complete(|| self.node.gather_each(query))?
-            .into_iter()
-            .enumerate()
-        {
+        let replies = self.node.complete(|| self.node.gather_each(query))?;
+        for (at, reply) in replies.into_iter().enumerate() {
             let (keys, matching) = reply.transpose()?.unwrap_or_default();
             first.extend(keys.into_iter().map(|key| (key, at)));
             total += matching;
@@ -409,27 +399,19 @@ impl Api {
         Ok((first, total))
     }
 
-    /// Each agent at each of these times. Empty: neither a record nor a history of it is kept.
+    /// For each agent, one entry per time, or none at all if it has neither a record nor a history.
     fn entries_at(
         &self,
         agents: &[Located],
         times_ms: &[u64],
     ) -> Result<Vec<Vec<api::CatalogEntry>>, Status> {
-        let query = |(at, uid): &Located| {
-            (
-                *at,
-                Replay {
-                    uid: *uid,
-                    times_ms: times_ms.to_vec(),
-                },
-            )
+        let query = |&(at, uid): &Located| {
+            let times_ms = times_ms.to_vec();
+            (at, Replay { uid, times_ms })
         };
         let queries: Vec<_> = agents.iter().map(query).collect();
-        let replies = self
-            .node
-            .complete(|| self.node.scatter(&queries))?
-            .into_iter()
-            .flatten();
+        let replies = self.node.complete(|| self.node.scatter(&queries))?;
+        let replies = replies.into_iter().flatten();
         replies
             .map(|reply| Ok(reply?.into_iter().map(|entry| entry.0).collect()))
             .collect()

@@ -1,4 +1,4 @@
-//! Issues and revokes the credentials of single agents.
+//! Issues and revokes per-agent credentials, which derive from an enrolment token.
 
 use partition::client::agents::GetRecord;
 use partition::ledger::{act, entry, put, table};
@@ -8,10 +8,11 @@ use state::control::tokens;
 use state::ledger::unchanged;
 use tonic::Status;
 
-use super::{Api, not_stored, short};
+use crate::errors::no_agent;
+use crate::{Api, short};
 
 impl Api {
-    /// `token` is the caller's name.
+    /// `token` is the name of the enrolment token that the caller authenticated with.
     pub(super) async fn issue_credential(
         &self,
         token: &str,
@@ -37,9 +38,8 @@ impl Api {
         let object = format!("credential/{}", credential.name());
         let detail = format!("host {:?}", request.host);
         let event = act(token, "credential.issue", object, detail);
-        let ledger = &self.node.control_ledger;
-        let audited = ledger.propose(entry(vec![still_valid], vec![event])).await;
-        audited.map_err(|error| not_stored(&error))?;
+        self.commit_audited(String::new(), vec![still_valid], event)
+            .await?;
         Ok(api::EnrollResponse {
             credential: credential.name(),
             secret,
@@ -99,8 +99,7 @@ impl Api {
     fn credential_of(&self, agent: &str) -> Result<String, Status> {
         let (partition, uid) = self.find(agent)?;
         let stored = self.node.client(partition).query(&GetRecord(uid))??;
-        let (_, record) =
-            stored.ok_or_else(|| Status::not_found(format!("there is no agent {uid}")))?;
+        let (_, record) = stored.ok_or_else(|| no_agent(uid))?;
         match Credential::named(&record.token) {
             Some(_) => Ok(record.token),
             None => Err(Status::failed_precondition(format!(

@@ -1,4 +1,4 @@
-//! What the catalog reads from each partition.
+//! The partition queries that a replay needs.
 
 use std::collections::{BTreeSet, BinaryHeap};
 
@@ -12,12 +12,12 @@ use proto::uid::Uid;
 use proto::wire::Encoded;
 use state::inventory::{Interner, Row};
 
-use super::{FORGOTTEN, NOT_REGISTERED, Present, TOO_OLD, replay};
+use super::{Current, FORGOTTEN, NOT_REGISTERED, TOO_OLD, replay};
 
-/// Name and uid: the order of the catalog.
+/// Agents are listed by name, then by uid.
 pub(super) type Key = (String, Uid);
 
-/// The first agents after a key, including forgotten ones, and the number of all that match after it.
+/// Finds the first `limit` matching agents after a key, including forgotten ones, and counts all matches after it.
 #[derive(serde::Serialize, serde::Deserialize)]
 pub(super) struct Select {
     pub selector: Option<Selector>,
@@ -34,21 +34,14 @@ impl Query for Select {
     fn run(&self, partition: &Partition) -> Self::Reply {
         let (mut first, mut total) = (BinaryHeap::<Key>::new(), 0);
         let mut consider = |row: &Row| {
-            if row.alias
-                || self
-                    .selector
-                    .as_ref()
-                    .is_some_and(|selector| !selector.matches(row))
-            {
+            let selector = self.selector.as_ref();
+            if row.alias || selector.is_some_and(|selector| !selector.matches(row)) {
                 return;
             }
             let name = row.name_text();
             let precedes = |key: &Key| (key.0.as_str(), key.1) <= (&*name, row.uid);
-            if self
-                .after
-                .as_ref()
-                .is_some_and(|after| (&*name, row.uid) <= (after.0.as_str(), after.1))
-            {
+            let is_listed = |last: &Key| (&*name, row.uid) <= (last.0.as_str(), last.1);
+            if self.after.as_ref().is_some_and(is_listed) {
                 return;
             }
             total += 1;
@@ -59,18 +52,15 @@ impl Query for Select {
                 first.pop();
             }
         };
-        partition
-            .index()
-            .read()
-            .rows
-            .values()
-            .for_each(&mut consider);
+        for row in partition.index().read().rows.values() {
+            consider(row);
+        }
         each_forgotten(partition, self.forgotten_after_ms, consider)?;
         Ok((first.into_vec(), total))
     }
 }
 
-/// Forgotten agents that had one of these names.
+/// Finds forgotten agents that had one of these names.
 #[derive(serde::Serialize, serde::Deserialize)]
 pub(super) struct ForgottenNamed(pub BTreeSet<String>);
 
@@ -90,7 +80,7 @@ impl Query for ForgottenNamed {
     }
 }
 
-/// Visits the agents that were forgotten after this time and have not come back.
+/// Visits the agents that were forgotten after this time and have not registered again.
 fn each_forgotten(
     partition: &Partition,
     after_ms: u64,
@@ -110,7 +100,7 @@ fn each_forgotten(
     Ok(())
 }
 
-/// One agent at each of these times, or nothing if neither its record nor its history is kept.
+/// Replays one agent at each of these times. The reply is empty if it has neither a record nor a history.
 #[derive(serde::Serialize, serde::Deserialize)]
 pub(super) struct Replay {
     pub uid: Uid,
@@ -132,7 +122,7 @@ impl Query for Replay {
         if record.is_none() && history.is_empty() {
             return Ok(Vec::new());
         }
-        let now = record.as_ref().map(|(_, agent)| Present::of(agent));
+        let now = record.as_ref().map(|(_, agent)| Current::of(agent));
         let last = match record {
             Some(record) => Some(record),
             None => view.get(table::TOMBSTONE, uid.as_bytes())?,
@@ -164,16 +154,13 @@ impl Query for Replay {
     }
 }
 
-/// The collector's version at a time. `last` is the version in its record or tombstone.
+/// The collector's version at `at_ms`. `last` is the most recent version known.
 fn version_at<'a>(history: &'a [Transition], last: Option<&'a str>, at_ms: u64) -> Option<&'a str> {
     let (before, after) = history.split_at(history.partition_point(|t| t.at_ms <= at_ms));
-    // An agent that registers again may have any version, and no transition records the change.
+    // A forgotten agent can return with another version, and no transition records that change.
     let relevant = |t: &&Transition| t.kind == "version changed" || t.kind == FORGOTTEN;
-    if let Some(change) = before
-        .iter()
-        .rfind(relevant)
-        .filter(|t| t.kind != FORGOTTEN)
-    {
+    let latest = before.iter().rfind(relevant);
+    if let Some(change) = latest.filter(|t| t.kind != FORGOTTEN) {
         return Some(&change.to);
     }
     match after.iter().find(relevant) {

@@ -1,4 +1,4 @@
-//! Rooms and quotas as they travel between nodes.
+//! Converts rollout quotas, and the agent counts that they are computed from, to and from their protobuf form.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,6 @@ use partition::room::Lane;
 use partition::{Counted, Occupancy};
 use proto::cluster::{self, Held, LaneNumber};
 
-/// What a leader has counted.
 pub fn to_wire(counted: &Counted) -> Held {
     let domain = |(name, domain): (&String, &Domain)| cluster::Domain {
         name: name.clone(),
@@ -23,7 +22,7 @@ pub fn to_wire(counted: &Counted) -> Held {
     }
 }
 
-/// What another node's leader has counted. Whom it would name, it keeps to itself.
+/// Only counts are sent between nodes, so the lists of waiting agents are empty.
 pub fn from_wire(held: Held) -> Counted {
     let domain = |domain: cluster::Domain| {
         let counted = Domain {
@@ -44,12 +43,10 @@ pub fn from_wire(held: Held) -> Counted {
     }
 }
 
-/// By lane.
 pub fn numbers(lanes: &BTreeMap<Lane, u64>) -> Vec<LaneNumber> {
     lanes.iter().map(|(lane, n)| number(lane, *n)).collect()
 }
 
-/// By lane.
 pub fn lanes(numbers: Vec<LaneNumber>) -> BTreeMap<Lane, u64> {
     let lane = |number: LaneNumber| {
         let lane = number.lane.unwrap_or_default();

@@ -1,4 +1,4 @@
-//! The catalog at a past time and the difference between two times, in pages.
+//! Pages through the fleet as it was at a past time, or through the changes between two times.
 
 use partition::Partition;
 use partition::client::Query;
@@ -8,25 +8,40 @@ use proto::uid::Uid;
 use tonic::Status;
 
 use super::queries::{Key, Select};
-use crate::cursor::{self, Cursor, PAGE_MAX, Position};
+use crate::cursor::{self, Cursor, Position};
 use crate::details::bad_field;
 use crate::{Api, selector};
 
-const PAGE_DEFAULT: usize = 100;
-/// Histories that one call reads.
+/// The most agent histories that one call reads. The page may then be short.
 const EXAMINED_MAX: usize = 10_000;
 
-/// Histories that are read in one round trip.
+/// The most agents replayed in one round trip.
 const REPLAY_BATCH: usize = 1_000;
 
-/// One page of a walk through the catalog.
-struct Walk<'a> {
+/// A request for one page, common to listing and diffing.
+struct PageRequest<'a> {
     list: &'a str,
     selector: &'a str,
-    /// Ascending. A time in the future means now.
+    /// In ascending order. A time in the future means now.
     times_ms: Vec<u64>,
     page_size: u32,
     page_token: &'a str,
+}
+
+impl PageRequest<'_> {
+    /// The times to replay, and the last agent of the previous page. The token carries the times, so that "now" is the
+    /// same on every page.
+    fn resume(&self, cursor: &Cursor) -> Result<(Vec<u64>, Option<Key>), Status> {
+        let Some(position) = cursor.position(self.page_token)? else {
+            let times_ms = self.times_ms.iter().map(|at_ms| now_ms().min(*at_ms));
+            return Ok((times_ms.collect(), None));
+        };
+        let key = position.text.zip(Uid::from_wire(&position.uid).ok());
+        if key.is_none() || position.numbers.len() != self.times_ms.len() {
+            return Err(cursor::invalid(self.page_token));
+        }
+        Ok((position.numbers, key))
+    }
 }
 
 struct Page<T> {
@@ -53,14 +68,14 @@ impl Api {
         &self,
         request: &api::ListCatalogRequest,
     ) -> Result<api::ListCatalogResponse, Status> {
-        let walk = Walk {
+        let paging = PageRequest {
             list: "catalog",
             selector: &request.selector,
             times_ms: vec![required("at_ms", request.at_ms)?],
             page_size: request.page_size,
             page_token: &request.page_token,
         };
-        let page = self.walk(&walk, |mut entries| {
+        let page = self.replay_page(&paging, |mut entries| {
             let listed =
                 |entry: &CatalogEntry| request.include_unregistered || !is_unregistered(entry);
             entries.pop().filter(listed)
@@ -78,23 +93,22 @@ impl Api {
         request: &api::DiffCatalogRequest,
     ) -> Result<api::DiffCatalogResponse, Status> {
         let from_ms = required("from_ms", request.from_ms)?;
-        let to_ms = if request.to_ms == 0 {
-            u64::MAX
-        } else {
-            request.to_ms
+        let to_ms = match request.to_ms {
+            0 => u64::MAX,
+            to_ms => to_ms,
         };
         if to_ms < from_ms {
             let message = "the first time is later than the second: swap them".to_owned();
             return Err(bad_field("to_ms", "INVALID_TIME_RANGE", message));
         }
-        let walk = Walk {
+        let paging = PageRequest {
             list: "catalog changes",
             selector: &request.selector,
             times_ms: vec![from_ms, to_ms],
             page_size: request.page_size,
             page_token: &request.page_token,
         };
-        let page = self.walk(&walk, |entries| {
+        let page = self.replay_page(&paging, |entries| {
             let [before, after] = <[CatalogEntry; 2]>::try_from(entries).ok()?;
             let kinds = changes(&before, &after);
             (!kinds.is_empty()).then(|| api::CatalogChange {
@@ -112,38 +126,22 @@ impl Api {
         })
     }
 
-    /// Replays agents in order until `item` has filled the page, or [`EXAMINED_MAX`] have been read.
-    fn walk<T>(
+    /// Replays agents in name order until `item` has filled the page, or [`EXAMINED_MAX`] histories have been read.
+    fn replay_page<T>(
         &self,
-        walk: &Walk<'_>,
+        paging: &PageRequest<'_>,
         item: impl Fn(Vec<CatalogEntry>) -> Option<T>,
     ) -> Result<Page<T>, Status> {
-        let selector = selector(walk.selector)?;
-        let cursor = Cursor::new(&[walk.list, walk.selector, &format!("{:?}", walk.times_ms)]);
-        // The token carries the times, so that "now" is the same on every page.
-        let (times_ms, mut after): (Vec<u64>, Option<Key>) =
-            match cursor.position(walk.page_token)? {
-                None => (
-                    walk.times_ms
-                        .iter()
-                        .map(|at_ms| now_ms().min(*at_ms))
-                        .collect(),
-                    None,
-                ),
-                Some(position) => {
-                    let key = position.text.zip(Uid::from_wire(&position.uid).ok());
-                    if key.is_none() || position.numbers.len() != walk.times_ms.len() {
-                        return Err(cursor::invalid(walk.page_token));
-                    }
-                    (position.numbers, key)
-                }
-            };
-        let size = match walk.page_size as usize {
-            0 => PAGE_DEFAULT,
-            size => size.min(PAGE_MAX),
-        };
+        let selector = selector(paging.selector)?;
+        let cursor = Cursor::new(&[
+            paging.list,
+            paging.selector,
+            &format!("{:?}", paging.times_ms),
+        ]);
+        let (times_ms, mut after) = paging.resume(&cursor)?;
+        let size = cursor::page_size(paging.page_size);
         let (mut items, mut remaining) = (Vec::new(), 0);
-        // The first batch usually fills a page of the catalog, and costs far less to select.
+        // Try a small batch first: it usually fills the page, and is much cheaper to select.
         for limit in [size, EXAMINED_MAX - size] {
             let keys;
             (keys, remaining) = self.select(&Select {
@@ -214,27 +212,19 @@ fn changes(before: &CatalogEntry, after: &CatalogEntry) -> Vec<CatalogChangeKind
         (Some(_), None) => return vec![CatalogChangeKind::Removed],
         (Some(old), Some(new)) => (old, new),
     };
-    let config = |agent: &api::AgentAt| {
-        (
-            agent.family.clone(),
-            agent.role.clone(),
-            agent.revision,
-            agent.delivery_hash.clone(),
-        )
-    };
-    let known_and_different =
-        |old: &str, new: &str| !old.is_empty() && !new.is_empty() && old != new;
+    let is_same_config = (&old.family, &old.role, old.revision)
+        == (&new.family, &new.role, new.revision)
+        && old.delivery_hash == new.delivery_hash;
+    // An empty value is unknown, which is not a change.
+    let differ = |old: &str, new: &str| !old.is_empty() && !new.is_empty() && old != new;
     let differences = [
-        (CatalogChangeKind::Config, config(old) != config(new)),
+        (CatalogChangeKind::Config, !is_same_config),
         (CatalogChangeKind::State, old.state != new.state),
         (
             CatalogChangeKind::Version,
-            known_and_different(&before.version, &after.version),
+            differ(&before.version, &after.version),
         ),
-        (
-            CatalogChangeKind::Health,
-            known_and_different(&old.health, &new.health),
-        ),
+        (CatalogChangeKind::Health, differ(&old.health, &new.health)),
         (CatalogChangeKind::Connection, old.link != new.link),
     ];
     differences

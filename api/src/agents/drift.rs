@@ -1,4 +1,4 @@
-//! The drift of one agent in full: which keys differ, where they come from, and what follows.
+//! Explains one agent's drift: how it differs from what was delivered, and what Muster does about that.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,14 +18,13 @@ use state::inventory::{Delivery, Row};
 
 use crate::Api;
 
-/// Other revisions in which a value that was not delivered is looked for, newest first.
-const ORIGINS: usize = 8;
+/// How many recent revisions are searched for the origin of an unexpected config value.
+const ORIGIN_REVISIONS_MAX: usize = 8;
 
-/// Revisions of a family that are looked through, newest first, for what an agent says it runs.
-const REVISIONS: usize = 100;
+/// How many recent revisions are searched for the config hash that an agent reports.
+const HASH_REVISIONS_MAX: usize = 100;
 
 impl Api {
-    /// Every drift of an agent that reports this effective config.
     pub(super) fn drift(
         &self,
         row: &Row,
@@ -45,17 +44,17 @@ impl Api {
             ..seen.subject(desired)
         });
         let policy = norms.policy(row);
-        let told = |drift: &Drift| api::Drift {
+        let describe = |drift: &Drift| api::Drift {
             kind: drift.kind().to_owned(),
             drift_kind: control::typed::drift_kind(drift.kind()).into(),
             text: text(drift),
             differences: differences(drift),
             answer: seen.answer(drift, desired, policy).to_string(),
         };
-        found.iter().map(told).collect()
+        found.iter().map(describe).collect()
     }
 
-    /// Conditions for what the host adds to the config, and for attributes that were not stored.
+    /// Warns about config that the host adds locally, and about attributes that were dropped for exceeding the limit.
     pub(super) fn report_conditions(
         &self,
         row: &Row,
@@ -81,7 +80,7 @@ impl Api {
         conditions
     }
 
-    /// What it runs against what it applied, both redacted; none: one of them is not known.
+    /// Compares the config that the agent runs with the one it applied, both redacted. `None` if either is unknown.
     fn content(&self, row: &Row, effective: &[api::ConfigFile]) -> Option<Content> {
         let applied = |d: &&Delivery| d.state == State::Applied;
         let delivery = row.delivery.as_deref().filter(applied)?;
@@ -99,17 +98,20 @@ impl Api {
             content(&delivered, &effective, layers).ignoring(|| unstable_keys(&files))
         };
         let found = compare(&[]);
-        // Where it comes from is looked for where there is something.
+        // Loading other revisions is expensive, so look for a difference's origin only if there is one.
         Some(match found.is_drift() {
-            true => compare(&self.others(delivery)),
+            true => compare(&self.other_revisions(delivery)),
             false => found,
         })
     }
 
-    /// What other revisions deliver to the same role, redacted, the newest last.
-    fn others(&self, delivery: &Delivery) -> Vec<Layer> {
-        let others = self.newest(&delivery.family, ORIGINS + 1).into_iter();
-        let others = others.filter(|revision| revision.number != delivery.revision);
+    /// The redacted configs of the same role in other recent revisions, oldest first.
+    fn other_revisions(&self, delivery: &Delivery) -> Vec<Layer> {
+        let other_revisions = self
+            .newest_revisions(&delivery.family, ORIGIN_REVISIONS_MAX + 1)
+            .into_iter();
+        let other_revisions =
+            other_revisions.filter(|revision| revision.number != delivery.revision);
         let layer = |revision: Arc<store::Revision>| {
             let role = revision.roles.iter().find(|r| r.name == *delivery.role)?;
             Some(Layer {
@@ -117,26 +119,30 @@ impl Api {
                 document: redact(&merged_config(&config_map(&role.config))?),
             })
         };
-        let mut layers: Vec<Layer> = others.take(ORIGINS).filter_map(layer).collect();
+        let mut layers: Vec<Layer> = other_revisions
+            .take(ORIGIN_REVISIONS_MAX)
+            .filter_map(layer)
+            .collect();
         layers.reverse();
         layers
     }
 
-    /// So many revisions of a family, newest first.
-    fn newest(&self, family: &str, revisions: usize) -> Vec<Arc<store::Revision>> {
+    fn newest_revisions(&self, family: &str, revisions: usize) -> Vec<Arc<store::Revision>> {
         let documents = self.node.control.read();
         let all = (family.to_owned(), 0)..=(family.to_owned(), u64::MAX);
-        let newest = documents.revisions.range(all).rev().take(revisions);
-        newest.map(|(_, revision)| revision.value.clone()).collect()
+        let newest_revisions = documents.revisions.range(all).rev().take(revisions);
+        newest_revisions
+            .map(|(_, revision)| revision.value.clone())
+            .collect()
     }
 
-    /// The revision of its family in which its role has what it says it runs.
+    /// Finds the revision whose config for the agent's role has the hash that the agent reports.
     fn reported_revision(&self, row: &Row) -> Option<RevisionNumber> {
         let (hash, _) = row.reported?;
         let (family, role) = row.owner()?;
-        let revisions = self.newest(family, REVISIONS);
-        let has_it = |revision: &&Arc<store::Revision>| delivers(revision, role, hash);
-        let found = revisions.iter().find(has_it);
+        let revisions = self.newest_revisions(family, HASH_REVISIONS_MAX);
+        let has_hash = |revision: &&Arc<store::Revision>| delivers(revision, role, hash);
+        let found = revisions.iter().find(has_hash);
         found.map(|revision| RevisionNumber(revision.number))
     }
 }
@@ -146,11 +152,11 @@ fn delivers(revision: &store::Revision, role: &str, hash: Digest) -> bool {
     role.is_some_and(|role| delivery_hash(&config_map(&role.config)) == hash)
 }
 
-/// What an agent reports to run as one document; none: some of it was not kept, or is no YAML.
+/// Merges an agent's reported config files into one document. `None` if any was not stored or is not valid YAML.
 fn merged(effective: &[api::ConfigFile]) -> Option<Value> {
     let effective = formats::import::in_effect(effective);
-    let is_lacking = |file: &api::ConfigFile| !file.note.is_empty() || file.body.trim().is_empty();
-    if effective.is_empty() || effective.iter().any(is_lacking) {
+    let is_missing = |file: &api::ConfigFile| !file.note.is_empty() || file.body.trim().is_empty();
+    if effective.is_empty() || effective.iter().any(is_missing) {
         return None;
     }
     let parse = |file: &api::ConfigFile| {
@@ -161,7 +167,7 @@ fn merged(effective: &[api::ConfigFile]) -> Option<Value> {
     fleet::merge::merge(&files?).ok()
 }
 
-/// In one line, without its kind.
+/// A one-line summary, without the `kind: ` prefix.
 fn text(drift: &Drift) -> String {
     match drift {
         Drift::Content(differences) if differences.len() > 1 => {
@@ -207,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn one_key_is_told_in_the_line_and_many_are_counted() {
+    fn one_differing_key_is_named_and_several_are_counted() {
         let one = found(
             "exporters: {otlp: {endpoint: a}}",
             "exporters: {otlp: {endpoint: b}}",
@@ -228,13 +234,13 @@ mod tests {
     }
 
     #[test]
-    fn a_secret_that_was_delivered_is_not_told() {
+    fn a_delivered_secret_is_not_revealed() {
         let secret = found(
             "exporters: {otlp: {headers: {api-key: s3cr3t-value-42}}}",
             "exporters: {otlp: {headers: {api-key: plain}, endpoint: x}}",
         );
-        let told = format!("{} {:?}", text(&secret), differences(&secret));
-        assert!(!told.contains("s3cr3t"), "{told}");
+        let shown = format!("{} {:?}", text(&secret), differences(&secret));
+        assert!(!shown.contains("s3cr3t"), "{shown}");
     }
 
     #[test]

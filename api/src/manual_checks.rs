@@ -1,4 +1,4 @@
-//! Answers of persons to checks that ask them.
+//! Records an operator's pass or fail for a manual check in a rollout's gate.
 
 use control::controller::verbs::done_to;
 use fleet::governance::grants::is_same_person;
@@ -12,19 +12,19 @@ use super::rollouts::unknown;
 use super::second_operator::{check_independent, with_caveat};
 use super::{Api, broken, not_stored, short};
 
-/// Tries against the controller, which writes an open rollout every few seconds.
-const TRIES: usize = 10;
+/// The controller updates an open rollout every few seconds, so a write can conflict and is retried.
+const ATTEMPTS_MAX: usize = 10;
 
-/// A wave that asks somebody.
+/// A manual check that one wave is waiting for.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Asked {
+struct PendingCheck {
     role: String,
     wave: u32,
     who: String,
 }
 
 impl Api {
-    /// Stores the answer and says of which rollout. The last answer counts.
+    /// Stores the answer, replacing any earlier one, and returns the rollout's ID.
     pub(super) async fn answer(
         &self,
         actor: &str,
@@ -32,9 +32,9 @@ impl Api {
     ) -> Result<String, Status> {
         short("reason", &request.reason)?;
         let ledger = &self.node.control_ledger;
-        let mut tries = 0;
+        let mut attempts = 0;
         loop {
-            tries += 1;
+            attempts += 1;
             let (version, mut stored, rollout) = {
                 let documents = self.node.control.read();
                 let found = documents.find_rollout(&request.id);
@@ -52,21 +52,21 @@ impl Api {
             if let Some(id) = done.map_err(|error| broken(&error))? {
                 return Ok(id);
             }
-            let asked = chosen(&stored, &rollout, &request.check)?;
+            let waiting = find_checks(&stored, &rollout, &request.check)?;
             if is_same_person(&stored.actor, actor) && !request.fail {
                 return Err(Status::failed_precondition(format!(
                     "{actor} started rollout {}: another operator must approve this manual check",
                     stored.id
                 )));
             }
-            let mut detail = said(&asked[0], request);
+            let mut detail = audit_detail(&waiting[0], request);
             if !request.fail {
                 let (documents, starter) = (self.node.control.read(), stored.actor.as_str());
                 let what = format!("pass this manual check of rollout {}", stored.id);
                 let caveat = check_independent(&documents, actor, [starter], &what)?;
                 detail = with_caveat(detail, &caveat);
             }
-            answer(&mut stored, &asked, actor, request);
+            record_answer(&mut stored, &waiting, actor, request);
             let object = format!("rollout/{}", stored.id);
             let change = store::Entry {
                 idempotency_key: key,
@@ -77,15 +77,19 @@ impl Api {
             };
             match ledger.propose(change).await {
                 Ok(_) => return Ok(stored.id),
-                Err(ProposeError::Conflict(_)) if tries < TRIES => {}
+                Err(ProposeError::Conflict(_)) if attempts < ATTEMPTS_MAX => {}
                 Err(error) => return Err(not_stored(&error)),
             }
         }
     }
 }
 
-/// The waves that an answer is for: those of one role that ask the same person.
-fn chosen(stored: &store::Rollout, rollout: &Rollout, check: &str) -> Result<Vec<Asked>, Status> {
+/// Finds the pending checks that `check` names. They may span waves, but must share one role and one approver.
+fn find_checks(
+    stored: &store::Rollout,
+    rollout: &Rollout,
+    check: &str,
+) -> Result<Vec<PendingCheck>, Status> {
     let id = &stored.id;
     if !rollout.state.takes_answers() {
         return Err(Status::failed_precondition(format!(
@@ -93,23 +97,25 @@ fn chosen(stored: &store::Rollout, rollout: &Rollout, check: &str) -> Result<Vec
             rollout_state(stored.state()).name()
         )));
     }
-    let all = asked(rollout);
+    let all = pending_checks(rollout);
     if all.is_empty() {
         return Err(Status::failed_precondition(format!(
             "rollout {id} has no pending manual check: `muster rollout get {id}` shows what it waits for"
         )));
     }
-    let means = |asked: &&Asked| {
-        check.is_empty() || check == asked.who || check == format!("{}/{}", asked.role, asked.who)
+    let is_named = |waiting: &&PendingCheck| {
+        check.is_empty()
+            || check == waiting.who
+            || check == format!("{}/{}", waiting.role, waiting.who)
     };
-    let found: Vec<Asked> = all.iter().filter(means).cloned().collect();
+    let found: Vec<PendingCheck> = all.iter().filter(is_named).cloned().collect();
     let Some(first) = found.first() else {
         return Err(Status::not_found(format!(
             "rollout {id} has no pending manual check `{check}`: it is waiting for {}",
             names(&all)
         )));
     };
-    let same = |asked: &Asked| asked.role == first.role && asked.who == first.who;
+    let same = |waiting: &PendingCheck| waiting.role == first.role && waiting.who == first.who;
     match found.iter().all(same) {
         true => Ok(found),
         false => Err(Status::failed_precondition(format!(
@@ -119,8 +125,8 @@ fn chosen(stored: &store::Rollout, rollout: &Rollout, check: &str) -> Result<Vec
     }
 }
 
-/// Everybody whose answer a gate needs now.
-fn asked(rollout: &Rollout) -> Vec<Asked> {
+/// All manual checks that the rollout's gates are waiting for.
+fn pending_checks(rollout: &Rollout) -> Vec<PendingCheck> {
     let waves = rollout
         .roles
         .iter()
@@ -128,7 +134,7 @@ fn asked(rollout: &Rollout) -> Vec<Asked> {
     let of_wave = waves.flat_map(|(role, wave)| {
         let checks = rollout.wave(role, wave).gate.checks.into_iter();
         checks.filter_map(move |spec| match spec.check {
-            Check::Person(who) => Some(Asked {
+            Check::Person(who) => Some(PendingCheck {
                 role: role.name.clone(),
                 wave,
                 who,
@@ -139,37 +145,36 @@ fn asked(rollout: &Rollout) -> Vec<Asked> {
     of_wave.collect()
 }
 
-/// `agent/platform, gateway/platform`.
-fn names(asked: &[Asked]) -> String {
-    let mut names: Vec<String> = asked
+/// Formats checks as `role/approver`, for example `agent/platform, gateway/platform`.
+fn names(waiting: &[PendingCheck]) -> String {
+    let mut names: Vec<String> = waiting
         .iter()
-        .map(|asked| format!("{}/{}", asked.role, asked.who))
+        .map(|waiting| format!("{}/{}", waiting.role, waiting.who))
         .collect();
     names.dedup();
     names.join(", ")
 }
 
-/// One line for the audit chain.
-fn said(asked: &Asked, request: &api::AnswerCheckRequest) -> String {
-    let Asked { role, wave, who } = asked;
-    let word = if request.fail { "fail" } else { "pass" };
+fn audit_detail(waiting: &PendingCheck, request: &api::AnswerCheckRequest) -> String {
+    let PendingCheck { role, wave, who } = waiting;
+    let verdict = if request.fail { "fail" } else { "pass" };
     let why = match request.reason.as_str() {
         "" => String::new(),
         reason => format!(": {reason}"),
     };
-    format!("{role} wave {}, for {who}: {word}{why}", wave + 1)
+    format!("{role} wave {}, for {who}: {verdict}{why}", wave + 1)
 }
 
-fn answer(
+fn record_answer(
     stored: &mut store::Rollout,
-    asked: &[Asked],
+    waiting: &[PendingCheck],
     actor: &str,
     request: &api::AnswerCheckRequest,
 ) {
-    for Asked { role, wave, who } in asked {
+    for PendingCheck { role, wave, who } in waiting {
         stored
             .answers
-            .retain(|said| (&said.role, said.wave, &said.who) != (role, *wave, who));
+            .retain(|old| (&old.role, old.wave, &old.who) != (role, *wave, who));
         stored.answers.push(store::PersonAnswer {
             role: role.clone(),
             wave: *wave,
@@ -191,7 +196,7 @@ mod tests {
 
     use super::*;
 
-    /// Two waves that ask these persons, in each of these roles, with so many waves open.
+    /// A rollout of two waves, each with a manual check per person. `roles` gives each role's number of open waves.
     fn rollout(state: State, roles: &[(&str, u32)], persons: &[&str]) -> Rollout {
         let person = |who: &&str| CheckSpec::gate(Check::Person((*who).to_owned()));
         let gate = Gate {
@@ -231,50 +236,50 @@ mod tests {
     }
 
     fn refusal(rollout: &Rollout, check: &str) -> String {
-        let refused = chosen(&stored(rollout.state), rollout, check).unwrap_err();
+        let refused = find_checks(&stored(rollout.state), rollout, check).unwrap_err();
         refused.message().to_owned()
     }
 
     #[test]
-    fn the_only_one_who_is_asked_needs_no_name() {
+    fn a_single_pending_check_needs_no_name() {
         let rollout = rollout(State::Running, &[("agent", 2)], &["platform"]);
-        let only = Asked {
+        let only = PendingCheck {
             role: "agent".into(),
             wave: 1,
             who: "platform".into(),
         };
         for check in ["", "platform", "agent/platform"] {
             assert_eq!(
-                chosen(&stored(State::Running), &rollout, check).unwrap(),
+                find_checks(&stored(State::Running), &rollout, check).unwrap(),
                 std::slice::from_ref(&only)
             );
         }
     }
 
     #[test]
-    fn who_is_not_asked_is_told_who_is() {
+    fn an_unknown_check_is_refused_with_the_pending_ones() {
         let running = rollout(State::Running, &[("agent", 1)], &["platform"]);
         assert_eq!(
             refusal(&running, "sec"),
             "rollout ro-1 has no pending manual check `sec`: it is waiting for agent/platform"
         );
-        let nobody = rollout(State::Running, &[("agent", 0)], &["platform"]);
-        assert!(refusal(&nobody, "").contains("ro-1 has no pending manual check"));
+        let unopened = rollout(State::Running, &[("agent", 0)], &["platform"]);
+        assert!(refusal(&unopened, "").contains("ro-1 has no pending manual check"));
         let halted = rollout(State::Halted, &[("agent", 1)], &["platform"]);
         assert!(refusal(&halted, "").contains("is halted and has no pending manual check"));
     }
 
     #[test]
-    fn who_is_asked_may_answer_while_the_rollout_is_paused_for_want_of_it() {
+    fn a_check_can_be_answered_while_the_rollout_is_paused() {
         let paused = rollout(State::Paused, &[("agent", 1)], &["platform"]);
         for check in ["", "platform"] {
-            let found = chosen(&stored(State::Paused), &paused, check).unwrap();
+            let found = find_checks(&stored(State::Paused), &paused, check).unwrap();
             assert_eq!(found[0].who, "platform");
         }
     }
 
     #[test]
-    fn several_who_are_asked_are_named() {
+    fn an_ambiguous_check_is_refused_with_the_candidates() {
         let two = rollout(State::Running, &[("agent", 1)], &["platform", "security"]);
         assert_eq!(
             refusal(&two, ""),
@@ -283,7 +288,7 @@ mod tests {
         let roles = [("gateway", 1), ("agent", 1)];
         let twice = rollout(State::Running, &roles, &["platform"]);
         assert!(refusal(&twice, "platform").contains("gateway/platform, agent/platform"));
-        let found = chosen(&stored(State::Running), &twice, "agent/platform").unwrap();
+        let found = find_checks(&stored(State::Running), &twice, "agent/platform").unwrap();
         assert_eq!(found[0].role, "agent");
     }
 
@@ -291,14 +296,14 @@ mod tests {
     fn waves_that_continue_another_rollout_are_answered_together() {
         let mut continued = rollout(State::Running, &[("agent", 3)], &["platform"]);
         continued.roles[0].continue_at = 3;
-        let found = chosen(&stored(State::Running), &continued, "").unwrap();
-        let waves: Vec<u32> = found.iter().map(|asked| asked.wave).collect();
+        let found = find_checks(&stored(State::Running), &continued, "").unwrap();
+        let waves: Vec<u32> = found.iter().map(|waiting| waiting.wave).collect();
         assert_eq!(waves, [1, 2]);
     }
 
     #[test]
-    fn the_last_answer_counts_and_stands_in_words_in_the_audit_log() {
-        let asked = [Asked {
+    fn the_last_answer_wins_and_is_described_in_the_audit_log() {
+        let waiting = [PendingCheck {
             role: "agent".into(),
             wave: 1,
             who: "platform".into(),
@@ -309,14 +314,14 @@ mod tests {
             ..api::AnswerCheckRequest::default()
         };
         let mut stored = stored(State::Running);
-        answer(&mut stored, &asked, "ana", &no);
+        record_answer(&mut stored, &waiting, "ana", &no);
         assert_eq!(
-            said(&asked[0], &no),
+            audit_detail(&waiting[0], &no),
             "agent wave 2, for platform: fail: latency doubled"
         );
-        answer(
+        record_answer(
             &mut stored,
-            &asked,
+            &waiting,
             "ben",
             &api::AnswerCheckRequest::default(),
         );
