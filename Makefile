@@ -16,7 +16,7 @@ RELEASED := 66291bb 4d866a5
 # The one server that every test suite runs.
 TEST_SERVER = $(or $(MUSTER_BIN),$(CARGO_TARGET_DIR)/testing/muster)
 
-.PHONY: help setup build test-server release release-lite run install dist image docs test test-full test-dist interop polling newest-supervisor upgrade console examples kubernetes lint simulate coverage fuzz bench
+.PHONY: help setup build test-server release release-lite run install install-client dist image docs test test-full test-dist interop polling newest-supervisor upgrade console examples kubernetes lint simulate coverage fuzz bench
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{ printf "  make %-17s %s\n", $$1, $$2 }'
@@ -43,6 +43,10 @@ run: build ## run `muster demo`: a server, 50 simulated agents and three rollout
 install: release-lite ## install binaries, completions and man pages in PREFIX (~/.local, or /usr/local for root)
 	@scripts/install "$(CARGO_TARGET_DIR)/release-lite" "$(DESTDIR)$(PREFIX:~/%=$(HOME)/%)"
 	@echo "Installed muster and muster-loadtest in $(DESTDIR)$(PREFIX)/bin; make sure that it is in your PATH."
+
+install-client: ## install only the operator commands; needs no RocksDB, C++ compiler or Node.js
+	@cargo build --locked --profile release-lite -p muster --no-default-features
+	@install -D "$(CARGO_TARGET_DIR)/release-lite/muster" "$(DESTDIR)$(PREFIX:~/%=$(HOME)/%)/bin/muster"
 
 dist: release ## write a tarball, a .deb and their checksums to dist/
 	@scripts/setup dist

@@ -97,32 +97,47 @@ pub(crate) async fn collect(
 
 /// Bounds what parsing this JSON text can allocate. The parser judges its syntax.
 pub(crate) fn check_json(mut rest: &[u8]) -> Result<(), Status> {
-    let (mut values, mut previous) = (0, &[][..]);
+    let (mut values, mut previous, mut in_files) = (0, &[][..], false);
     while let [byte, tail @ ..] = rest {
         rest = tail;
         match byte {
-            b',' | b'[' | b'{' => count(&mut values, 1)?,
+            b',' | b'[' => count(&mut values, 1)?,
+            b'{' => {
+                in_files = previous == b"files";
+                count(&mut values, 1)?;
+            }
+            b'}' => in_files = false,
             b'"' => {
-                let mut escaped = false;
-                let end = rest.iter().position(|byte| {
-                    let ends = *byte == b'"' && !escaped;
-                    escaped = *byte == b'\\' && !escaped;
-                    ends
-                });
-                let (text, tail) = rest.split_at(end.unwrap_or(rest.len()));
-                // The parser quotes a string of the wrong type in full. Only a host list can be this long.
-                if text.len() > BYTES_MAX && previous != b"content" {
+                let (text, characters) = json_string(rest);
+                // The parser quotes a string of the wrong type in full, at up to six times its size.
+                let is_file = in_files || matches!(previous, b"yaml" | b"content");
+                if characters > TEXT_BYTES_MAX && !is_file {
                     return Err(Status::out_of_range(format!(
-                        "the request has a string of more than {} MiB: split it",
-                        BYTES_MAX >> 20
+                        "the request has a string of {} bytes, but the limit is {} KiB: shorten it",
+                        text.len(),
+                        TEXT_BYTES_MAX >> 10
                     )));
                 }
-                (previous, rest) = (text, tail.get(1..).unwrap_or_default());
+                (previous, rest) = (text, rest.get(text.len() + 1..).unwrap_or_default());
             }
             _ => {}
         }
     }
     Ok(())
+}
+
+/// The text up to the closing quote, and its length if each escape counts as one byte.
+fn json_string(rest: &[u8]) -> (&[u8], usize) {
+    let (mut end, mut length) = (0, 0);
+    loop {
+        end += match rest.get(end..).unwrap_or_default() {
+            [] | [b'"', ..] => return (&rest[..end.min(rest.len())], length),
+            [b'\\', b'u', ..] => 6,
+            [b'\\', ..] => 2,
+            _ => 1,
+        };
+        length += 1;
+    }
 }
 
 fn check_message(
@@ -232,6 +247,17 @@ mod tests {
         let commas = ",".repeat(VALUES_MAX);
         assert!(check_json(format!(r#"["\"{commas}"]"#).as_bytes()).is_ok());
         assert!(check_json(format!(r#"["\\"{commas}]"#).as_bytes()).is_err());
+    }
+
+    #[test]
+    fn only_json_files_may_be_long() {
+        let long = "x".repeat(TEXT_BYTES_MAX + 1);
+        let passes = |json: &str| check_json(json.replace("LONG", &long).as_bytes()).is_ok();
+        assert!(passes(r#"{"yaml":"LONG","files":{"a":"LONG","b":"LONG"}}"#));
+        assert!(passes(r#"{"hosts":{"content":"LONG"}}"#));
+        assert!(!passes(r#"{"files":{},"dryRun":"LONG"}"#));
+        let escaped = format!(r#""{}""#, r"\u0041".repeat(TEXT_BYTES_MAX));
+        assert!(passes(&escaped));
     }
 
     proptest! {

@@ -199,7 +199,7 @@ fn requests_are_bounded_in_every_encoding() {
         "a string for a flag",
         (Form::Json, APPLY),
         body.as_bytes(),
-        "invalid type",
+        "the limit is 128 KiB",
     );
     let list = (Form::Json, "AgentService/ListAgents");
     let selector = |bytes| json!({"selector": fill("é,", bytes)}).to_string();
