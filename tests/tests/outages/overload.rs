@@ -14,16 +14,17 @@ use system_tests::wait::{SOON, eventually, holds};
 const AGENTS: usize = 4_000;
 const INTERVAL: Duration = Duration::from_secs(3);
 const OVERLOAD: Duration = Duration::from_secs(300);
-const PERIOD_US: u64 = 100_000;
+/// Long enough that a busy machine does not overshoot it many times over.
+const SLICE: Duration = Duration::from_millis(5);
 
-/// Lets a process run for only a part of each period, as a container's CPU limit does, until `running_us` is dropped.
-fn throttle(process: u32, running_us: &Arc<AtomicU64>) {
-    let running_us = Arc::downgrade(running_us);
+/// Stops a process after each slice of time, as a container's CPU limit does, until `stopped_us` is dropped.
+fn throttle(process: u32, stopped_us: &Arc<AtomicU64>) {
+    let stopped_us = Arc::downgrade(stopped_us);
     std::thread::spawn(move || {
-        while let Some(us) = running_us.upgrade().map(|us| us.load(Ordering::Relaxed)) {
-            std::thread::sleep(Duration::from_micros(us));
+        while let Some(us) = stopped_us.upgrade().map(|us| us.load(Ordering::Relaxed)) {
+            std::thread::sleep(SLICE);
             signal(process, Signal::STOP);
-            std::thread::sleep(Duration::from_micros(PERIOD_US - us));
+            std::thread::sleep(Duration::from_micros(us));
             signal(process, Signal::CONT);
         }
     });
@@ -59,18 +60,18 @@ async fn slow_twice_the_check_ins_for_five_minutes_lose_no_agent_and_halt_no_rol
 
     // The limit follows the load, so that the server answers half of what the agents would send.
     let demand = AGENTS as f64 / INTERVAL.as_secs_f64();
-    let running_us = Arc::new(AtomicU64::new(PERIOD_US / 10));
-    throttle(server.pid(), &running_us);
+    let stopped_us = Arc::new(AtomicU64::new(100_000));
+    throttle(server.pid(), &stopped_us);
     let (began, first) = (Instant::now(), fleet.stats().check_ins);
     while began.elapsed() < OVERLOAD {
         let before = fleet.stats().check_ins;
         tokio::time::sleep(INTERVAL).await;
         let share = (fleet.stats().check_ins - before) as f64 / AGENTS as f64;
-        let next = running_us.load(Ordering::Relaxed) as f64 * (0.5 / share).clamp(0.8, 1.25);
-        running_us.store((next as u64).clamp(200, PERIOD_US), Ordering::Relaxed);
+        let next = stopped_us.load(Ordering::Relaxed) as f64 * (share / 0.5).clamp(0.8, 1.25);
+        stopped_us.store((next as u64).clamp(1_000, 1_000_000), Ordering::Relaxed);
     }
     let answered = (fleet.stats().check_ins - first) as f64 / began.elapsed().as_secs_f64();
-    drop(running_us);
+    drop(stopped_us);
     println!("answered {answered:.0} of {demand:.0} check-ins a second");
     assert!(answered < 0.55 * demand, "the server was not overloaded");
 
