@@ -13,6 +13,7 @@ mod checks;
 mod complete;
 mod gate;
 mod go_back;
+mod hash;
 mod in_step;
 mod pinned;
 mod plan;

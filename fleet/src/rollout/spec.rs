@@ -2,7 +2,6 @@
 
 use super::checks::{Check, CheckSpec};
 use super::gate::{Cause, Gate};
-use crate::digest::Digest;
 use crate::offer::Failure;
 use crate::program::Scope;
 use crate::selector::Selector;
@@ -225,17 +224,6 @@ impl PlanSpec {
         }
         errors
     }
-
-    /// What approvals are bound to: everything that decides how the rollout goes, and not the plan's name.
-    pub fn hash(&self) -> Digest {
-        let mut parts: Vec<String> = vec![format!(
-            "{:?} {} {}",
-            self.on_stop, self.interleave, self.urgent
-        )];
-        parts.extend(self.waves.iter().map(WaveSpec::canonical));
-        let parts: Vec<&[u8]> = parts.iter().map(String::as_bytes).collect();
-        Digest::of("muster.plan.v1", &parts)
-    }
 }
 
 // === impl WaveSpec ===
@@ -298,32 +286,6 @@ impl WaveSpec {
                 soak_s: self.soak_ms / 1000,
             });
         }
-    }
-
-    /// Destructured, so that a new field cannot be left out of the hash.
-    fn canonical(&self) -> String {
-        let WaveSpec {
-            size,
-            selector,
-            zone,
-            soak_ms,
-            max_in_flight,
-            max_unreachable,
-            unreachable_ms,
-            deadline_ms,
-            gate,
-        } = self;
-        let selector = selector.as_ref().map(Selector::to_string);
-        let Gate {
-            success,
-            max_failures,
-            min_sample,
-            checks,
-        } = gate;
-        format!(
-            "{size:?} {selector:?} {zone:?} {soak_ms} {max_in_flight} {max_unreachable:?} {unreachable_ms} {deadline_ms:?} \
-             {success} {max_failures:?} {min_sample} {checks:?}"
-        )
     }
 }
 
@@ -443,8 +405,7 @@ mod tests {
         assert_ne!(plan.hash(), other.hash());
     }
 
-    /// Approvals are bound to it: a line is never edited, a change is a new domain beside this one. It hashes what `Debug`
-    /// says, so a renamed variant shows here.
+    /// Stored approvals hold these hashes, so never edit one.
     #[test]
     fn the_plan_hash_is_frozen() {
         let checks = [
