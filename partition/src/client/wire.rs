@@ -1,5 +1,9 @@
 //! How queries and replies are encoded, and how a node finds the code for a query's name.
 
+// Not `cfg(test)`: the test is in a crate that sees every query. A feature would compile this crate and its dependents twice.
+#[cfg(debug_assertions)]
+pub mod testing;
+
 use std::io::Read;
 
 use crate::ledger::Fatal;
@@ -24,6 +28,19 @@ pub trait Named {
 pub struct Handler {
     pub name: &'static str,
     pub run: fn(&Partition, &[u8]) -> Result<Vec<u8>, Status>,
+    #[cfg(debug_assertions)]
+    pub schema: fn() -> testing::Schema,
+}
+
+impl Handler {
+    pub const fn of<Q: Query>() -> Self {
+        Handler {
+            name: Q::NAME,
+            run: run::<Q>,
+            #[cfg(debug_assertions)]
+            schema: testing::schema::<Q>,
+        }
+    }
 }
 
 inventory::collect!(Handler);
@@ -36,22 +53,21 @@ macro_rules! register {
             const NAME: &'static str = $name;
         }
 
-        $crate::client::wire::submit!($crate::client::wire::Handler {
-            name: $name,
-            run: $crate::client::wire::run::<$query>,
-        });
+        $crate::client::wire::submit!($crate::client::wire::Handler::of::<$query>());
     };
 }
 #[doc(hidden)]
 pub use inventory::submit;
 
-pub fn handler(name: &str) -> Option<&'static Handler> {
-    inventory::iter::<Handler>
-        .into_iter()
-        .find(|handler| handler.name == name)
+pub fn handlers() -> impl Iterator<Item = &'static Handler> {
+    inventory::iter::<Handler>.into_iter()
 }
 
-pub fn run<Q: Query>(partition: &Partition, body: &[u8]) -> Result<Vec<u8>, Status> {
+pub fn handler(name: &str) -> Option<&'static Handler> {
+    handlers().find(|handler| handler.name == name)
+}
+
+fn run<Q: Query>(partition: &Partition, body: &[u8]) -> Result<Vec<u8>, Status> {
     let queries: Vec<Q> = decode(body)?;
     let replies: Vec<Q::Reply> = queries.iter().map(|query| query.run(partition)).collect();
     encode(&replies)
@@ -123,24 +139,11 @@ impl From<StoreError> for Status {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::{BTreeMap, BTreeSet};
+    use std::collections::BTreeMap;
 
     use fleet::selector::Selector;
 
     use super::*;
-
-    #[test]
-    fn query_names_are_unique() {
-        let mut names = BTreeSet::new();
-        for handler in inventory::iter::<Handler> {
-            assert!(
-                names.insert(handler.name),
-                "{} is registered twice",
-                handler.name
-            );
-        }
-        assert!(handler("info").is_some());
-    }
 
     #[test]
     fn a_selector_matches_the_same_agents_after_a_round_trip() {
