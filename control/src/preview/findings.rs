@@ -1,0 +1,146 @@
+//! A preview's warnings and policy checks.
+
+use std::collections::BTreeSet;
+
+use fleet::family::Role;
+use fleet::program::OwnerChange;
+use fleet::rollout::{Check, PlanSpec};
+use fleet::validate::Policy;
+use fleet::wording::plural;
+use manifest::settings_change;
+use partition::client::Query;
+use partition::control::{Settings, is_draft, policy};
+use partition::{Candidate, Partition};
+use proto::api::{Finding, PreviewResponse};
+use proto::uid::Uid;
+
+use super::{Inputs, settings, telemetry};
+use crate::checks::{self, warning};
+use crate::{drift, typed};
+
+impl Inputs<'_> {
+    /// Adds the changed settings, the members' collector versions, and warnings about both and about the plan.
+    pub(super) fn check_revision(&self, plan: &PlanSpec, shown: &mut PreviewResponse) {
+        let (cx, family, new) = (self.cx, &self.request.family, &self.new_settings);
+        settings::describe(&self.documents, &self.revision, shown);
+        let uids = |partition: &Vec<Candidate>| {
+            let members = partition.iter().filter(|c| c.role.is_some());
+            members.map(|c| c.uid).collect()
+        };
+        let members: Vec<BTreeSet<Uid>> = self.candidates.iter().map(uids).collect();
+        let versions = drift::versions(cx, &members);
+        shown.versions = versions.to_string();
+        shown.version_counts = typed::versions(&versions);
+
+        let (findings, own_metrics) = (&mut shown.findings, new.telemetry.as_deref());
+        findings.extend(self.unreported_components());
+        findings.extend(drift::outside(cx, family, &new.versions, &members));
+        findings.extend(self.changed_settings());
+        findings.extend(self.impossible_checks(plan));
+        findings.extend(telemetry::warning_for(cx, own_metrics, plan, &members));
+        findings.extend(self.refusing_members());
+    }
+
+    /// Repeats the checks that depend on which agents exist, and returns the errors among the findings.
+    pub(super) fn check_policies(&self, shown: &mut PreviewResponse) -> Vec<String> {
+        // A draft's stored findings already include these checks, so its errors are not reported twice.
+        if is_draft(&self.revision) {
+            shown.findings.extend(checks::found(&self.revision));
+            return vec![];
+        }
+        let policies = self.revision.policies.iter().filter_map(policy);
+        let conditional: Vec<Policy> = policies.filter(|p| p.only.is_some()).collect();
+        if conditional.is_empty() {
+            return vec![];
+        }
+        let census = checks::census(self.cx, &self.roles, &conditional);
+        let findings = checks::conditional(&self.roles, &census);
+        let errors = checks::errors(&self.request.family, &findings);
+        shown.findings.extend(findings);
+        errors
+    }
+
+    /// Warns when a return to an earlier revision has no role for some of the family's agents.
+    pub(super) fn unmatched_agents(&self) -> Option<Finding> {
+        if !self.request.back {
+            return None;
+        }
+        let query = WithoutRole(self.request.family.clone(), self.roles.clone());
+        let agents: usize = self.cx.gather(&query).sum();
+        let message = format!(
+            "no role of revision {} matches {}, which will keep what they run: stop them (`muster agents stop`), or \
+             apply a revision that has a role for them",
+            self.revision.number,
+            plural(agents as u64, "agent")
+        );
+        (agents > 0).then(|| warning("", message))
+    }
+
+    fn unreported_components(&self) -> Option<Finding> {
+        let agents = self.unknown_builds;
+        let message = format!(
+            "{agents} agents do not report their components: whether they can run this is unknown"
+        );
+        (agents > 0).then(|| warning("", message))
+    }
+
+    fn changed_settings(&self) -> Option<Finding> {
+        // A family that requires approvals never moves agents automatically, whatever its settings say.
+        let needs_approvals =
+            self.revision.approvals > 0 || self.documents.asked_for(&self.request.family) > 0;
+        let effective = |settings: &Settings| match needs_approvals {
+            true => Settings {
+                owner_change: OwnerChange::Ask,
+                ..settings.clone()
+            },
+            false => settings.clone(),
+        };
+        let (current, new) = (&self.current_settings, &self.new_settings);
+        let change = settings_change(&effective(current), &effective(new));
+        let message = format!("once it is complete, the family has {change}");
+        (!change.is_empty()).then(|| warning("", message))
+    }
+
+    /// One warning for each distinct check that this server cannot run.
+    fn impossible_checks(&self, plan: &PlanSpec) -> Vec<Finding> {
+        let checks = plan.waves.iter().flat_map(|wave| &wave.gate.checks);
+        let checks = checks.filter(|spec| !spec.observe);
+        let message = |check: &Check| {
+            let why = self.cx.asker.cannot_ask(check)?;
+            Some(format!(
+                "check {check} of the plan never passes here: {why}"
+            ))
+        };
+        let messages: BTreeSet<String> = checks.filter_map(|spec| message(&spec.check)).collect();
+        messages.into_iter().map(|it| warning("", it)).collect()
+    }
+
+    fn refusing_members(&self) -> Option<Finding> {
+        let refusing = self.all_candidates().filter(|c| c.refuses && c.reachable);
+        let members = refusing.count() as u64;
+        let message = format!(
+            "{} failed with this config before, and will not be offered it again: `muster agents retry` has them try",
+            plural(members, "member")
+        );
+        (members > 0).then(|| warning("", message))
+    }
+}
+
+/// Counts the agents of a family that match none of these roles.
+#[derive(serde::Serialize, serde::Deserialize)]
+struct WithoutRole(String, Vec<Role>);
+
+partition::client::register!(WithoutRole, "without_role");
+
+impl Query for WithoutRole {
+    type Reply = usize;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        let columns = partition.index().read();
+        let rows = columns.rows.values().filter(|row| {
+            let owned = row.owner().is_some_and(|(owner, _)| owner == self.0);
+            owned && !self.1.iter().any(|role| role.selector.matches(*row))
+        });
+        rows.count()
+    }
+}

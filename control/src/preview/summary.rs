@@ -1,0 +1,148 @@
+//! A preview's roles, waves, exclusions and totals.
+
+use std::collections::BTreeMap;
+
+use fleet::membership::reach_limit;
+use fleet::rollout::{PlanSpec, WaveSpec};
+use fleet::waves::Size;
+use manifest::{duration_text, size_text};
+use partition::Candidate;
+use partition::client::agents::GetRow;
+use proto::api;
+
+use super::{Assignment, EXAMPLES, Inputs, baseline, located, members};
+use crate::typed;
+
+/// More role conflicts than this would not help an operator to find the overlapping selectors.
+const CONFLICTS_SHOWN: usize = 20;
+
+impl Inputs<'_> {
+    pub(super) fn summarise(
+        &self,
+        plan: &PlanSpec,
+        assignment: &Assignment,
+        shown: &mut api::PreviewResponse,
+    ) {
+        // Roles are shown in rollout order, but indexed in the revision's order.
+        let index = |name: &str| self.roles.iter().position(|role| role.name == name);
+        let indexes = assignment.rollout.roles.iter().flat_map(|r| index(&r.name));
+        shown.roles = indexes.map(|i| self.role(i, plan, assignment)).collect();
+        shown.left_out = self.left_out();
+        let conflict = |c: &Candidate| {
+            let roles = c.conflict.as_ref()?.join(" and ");
+            Some(format!("{} matches {roles}", c.uid))
+        };
+        let conflicts = self.all_candidates().filter_map(conflict);
+        shown.conflicts = conflicts.take(CONFLICTS_SHOWN).collect();
+
+        let count = |is: fn(&&Candidate) -> bool| self.all_candidates().filter(is).count() as u64;
+        shown.members = count(|c| c.role.is_some());
+        shown.changed = count(|c| c.role.is_some() && !c.unchanged && !c.pinned);
+        shown.absent = count(|c| c.absent_from.is_some());
+        shown.owned = count(|c| c.owned && c.reachable);
+        shown.reach_limit = reach_limit(shown.owned);
+    }
+
+    fn role(&self, index: usize, plan: &PlanSpec, assignment: &Assignment) -> api::RolePreview {
+        let (role, assigned) = (&self.roles[index], &assignment.roles[index]);
+        let members = || members(&self.candidates, index);
+        let mut waves = Vec::new();
+        let mut start = 0;
+        for (number, (end, spec)) in (0..).zip(assigned.ends.iter().zip(&assigned.specs)) {
+            let in_wave =
+                |c: &&Candidate| !c.unchanged && assignment.placed.get(&c.uid) == Some(&number);
+            let examples = members().filter(in_wave).take(EXAMPLES);
+            waves.push(api::WavePreview {
+                agents: end - start,
+                examples: examples.map(|c| c.uid.to_string()).collect(),
+                ..planned_wave(plan, *spec as usize, number == 0)
+            });
+            start = *end;
+        }
+        api::RolePreview {
+            role: role.name.clone(),
+            selector: role.selector.to_string(),
+            matched: members().count() as u64,
+            baseline_agents: baseline::agents(members()),
+            default_baseline: role.baseline.is_empty(),
+            why: self.explain_match(index).unwrap_or_default(),
+            waves,
+        }
+    }
+
+    /// Shows why the role's selector matches one of its members.
+    fn explain_match(&self, role: usize) -> Option<String> {
+        let (partition, member) = located(&self.candidates, role).next()?;
+        let row = self
+            .cx
+            .client(partition)
+            .query(&GetRow(member.uid))
+            .ok()??;
+        let explanation = self.roles[role].selector.explain(&row);
+        Some(format!("{}: {explanation}", row.name()))
+    }
+
+    /// The agents that the rollout would not update, grouped by reason.
+    fn left_out(&self) -> Vec<api::LeftOut> {
+        const PINNED: &str = "pins hold them where they are: see `muster pin list`";
+        let mut groups: BTreeMap<&str, api::LeftOut> = BTreeMap::new();
+        for candidate in self.all_candidates() {
+            let pinned = (candidate.pinned && !candidate.unchanged).then_some(PINNED);
+            let Some(why) = candidate.left_out.as_deref().or(pinned) else {
+                continue;
+            };
+            let group = groups.entry(why).or_insert_with(|| api::LeftOut {
+                why: why.to_owned(),
+                ..api::LeftOut::default()
+            });
+            group.agents += 1;
+            if group.examples.len() < EXAMPLES {
+                group.examples.push(candidate.uid.to_string());
+            }
+        }
+        groups.into_values().collect()
+    }
+}
+
+/// The size and gate of the plan's wave at `index`. An index past the end is the implicit wave for all remaining members,
+/// which uses the last wave's gate.
+fn planned_wave(plan: &PlanSpec, index: usize, first: bool) -> api::WavePreview {
+    let mut shown = api::WavePreview::default();
+    let explicit = plan.waves.get(index);
+    if let Some(wave) = explicit.or(plan.waves.last()) {
+        let mut spec = typed::wave(wave, first);
+        match explicit {
+            Some(_) => shown.size = size_text(wave.size),
+            None => (spec.size, spec.selector, spec.zone) = Default::default(),
+        }
+        shown.gate = gate_text(wave, first);
+        shown.spec = Some(spec);
+    }
+    shown
+}
+
+/// Describes a wave's gate. The `first` wave has a stricter default failure limit.
+pub fn gate_text(wave: &WaveSpec, first: bool) -> String {
+    let failures = match wave.gate.max_failures {
+        None if first => "1 failure".to_owned(),
+        None => "1% failures".to_owned(),
+        Some(Size::Count(1)) => "1 failure".to_owned(),
+        Some(size) => format!("{} failures", size_text(size)),
+    };
+    let external = wave
+        .gate
+        .checks
+        .iter()
+        .filter(|spec| spec.check.is_external());
+    let external: String = external
+        .map(|spec| match spec.observe {
+            false => format!(", {} passes", spec.check),
+            true => format!(", {} is shown", spec.check),
+        })
+        .collect();
+    format!(
+        "{}% converged for {}{external}, stop at {failures}",
+        f64::from(wave.gate.success) / 1000.0,
+        duration_text(wave.soak_ms)
+    )
+}

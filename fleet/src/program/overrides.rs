@@ -1,0 +1,236 @@
+//! Ownership overrides: an operator's decision that an agent stays with its owner, or moves to the family that claims it.
+//!
+//! An override is stored with the current epoch. It takes priority over every rollout that was open by then, whether or not
+//! the agent's wave had started, but not over later rollouts.
+
+use std::fmt;
+
+use super::{Claim, Owner, Place, Program, Whose};
+
+/// A change to an agent's override, before it is stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Word<'a> {
+    /// The agent keeps its owner, which cancels the `instead_of` move.
+    Stays {
+        with: Owner<'a>,
+        instead_of: Option<PendingMove<'a>>,
+    },
+    /// The agent moves to the family and role that claim it.
+    Goes { to: Owner<'a> },
+    /// The override for `earlier` is deleted, so the move that it cancelled `resumes`.
+    Removed {
+        earlier: Owner<'a>,
+        resumes: Option<PendingMove<'a>>,
+    },
+}
+
+/// A change of owner that a rollout can still make.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PendingMove<'a> {
+    /// The rollout takes the agent over when its wave opens.
+    Takeover { rollout: &'a str, to: Owner<'a> },
+    /// The rollout has taken the agent over, and a rollback would return it.
+    Return { rollout: &'a str, to: Owner<'a> },
+}
+
+/// Why an override is refused.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Unsaid {
+    #[error("agent has no owner; it joins a matching family automatically")]
+    Unowned,
+    #[error(
+        "{0} owns and still matches the agent, and no open rollout takes it over: there is nothing to resolve"
+    )]
+    Uncontested(String),
+    #[error(
+        "{owner} owns the agent, and {pending}: there is nothing to resolve; pass --keep to keep the current owner"
+    )]
+    AlreadyPending { owner: String, pending: String },
+    #[error(
+        "no family matches the agent: change its labels, or pass --keep to keep the current owner"
+    )]
+    Unclaimed,
+    #[error(
+        "agent matches roles {roles} of family {family}: make their selectors mutually exclusive"
+    )]
+    Ambiguous { family: String, roles: String },
+    /// The override would have no effect. `why` gives the cause and the fix.
+    #[error("agent cannot move to {to}: {why}")]
+    Blocked { to: String, why: String },
+}
+
+/// Turns an operator's request to `keep` an agent's owner, or else to release the agent, into a change of its override.
+/// `claims` and `places` are all of the agent's claims and assignments in this snapshot.
+pub fn say<'a>(
+    keep: bool,
+    ownership: Whose<'a>,
+    claims: &[Claim<'a>],
+    places: &[Place<'a>],
+    program: &'a Program,
+) -> Result<Word<'a>, Unsaid> {
+    let owner = ownership.owner.ok_or(Unsaid::Unowned)?;
+    let pending = PendingMove::of(owner, places, program);
+    match keep {
+        true => keep_owner(owner, ownership.granted, claims.first(), pending),
+        false => release(owner, ownership.granted, claims.first(), pending),
+    }
+}
+
+fn keep_owner<'a>(
+    owner: Owner<'a>,
+    granted: Option<Owner<'a>>,
+    winner: Option<&Claim<'a>>,
+    pending: Option<PendingMove<'a>>,
+) -> Result<Word<'a>, Unsaid> {
+    if pending.is_some() || winner.and_then(Claim::only) != Some(owner) {
+        return Ok(Word::Stays {
+            with: owner,
+            instead_of: pending,
+        });
+    }
+    // Nothing competes for the agent, but an obsolete override to move it can still be deleted.
+    let obsolete = granted.filter(|granted| *granted != owner);
+    let earlier = obsolete.ok_or_else(|| Unsaid::Uncontested(path(owner)))?;
+    let resumes = None;
+    Ok(Word::Removed { earlier, resumes })
+}
+
+fn release<'a>(
+    owner: Owner<'a>,
+    granted: Option<Owner<'a>>,
+    winner: Option<&Claim<'a>>,
+    pending: Option<PendingMove<'a>>,
+) -> Result<Word<'a>, Unsaid> {
+    let claimed_by = winner.and_then(Claim::only);
+    let rival = claimed_by.filter(|to| *to != owner);
+    if granted == Some(owner) && (pending.is_some() || rival.is_none()) {
+        return Ok(Word::Removed {
+            earlier: owner,
+            resumes: pending,
+        });
+    }
+    let winner = winner.ok_or(Unsaid::Unclaimed)?;
+    let to = claimed_by.ok_or_else(|| Unsaid::Ambiguous {
+        family: winner.family.to_owned(),
+        roles: winner.roles.join(" and "),
+    })?;
+    match pending {
+        // An override must not move the agent ahead of the wave or rollback that would move it anyway.
+        Some(pending) if to == owner || to == pending.to() => Err(Unsaid::AlreadyPending {
+            owner: path(owner),
+            pending: pending.to_string(),
+        }),
+        _ if to == owner => Err(Unsaid::Uncontested(path(owner))),
+        _ => Ok(Word::Goes { to }),
+    }
+}
+
+fn path((family, role): Owner<'_>) -> String {
+    format!("{family}/{role}")
+}
+
+// === impl Word ===
+
+impl<'a> Word<'a> {
+    /// The value to store as [`super::Subject::kept_from`]: every other family that claims the agent or is part of a takeover
+    /// of it. If there is none the list holds one empty name, because an empty list would cover all future claims.
+    pub fn kept_from(
+        &self,
+        claims: &[Claim<'a>],
+        places: &[Place<'a>],
+        program: &'a Program,
+    ) -> Vec<&'a str> {
+        let Word::Stays { with, .. } = *self else {
+            return vec![];
+        };
+        let mut families: Vec<&str> = claims.iter().map(|claim| claim.family).collect();
+        for place in places {
+            let rollout = program.rollout(place.rollout);
+            families.extend(rollout.map(|(family, _)| family.name.as_str()));
+            families.extend(place.taken_from.map(|(family, _)| family));
+        }
+        families.retain(|family| *family != with.0);
+        families.sort_unstable();
+        families.dedup();
+        if families.is_empty() {
+            families.push("");
+        }
+        families
+    }
+
+    /// The value to store as [`Whose::granted`].
+    pub fn granted(&self) -> Option<Owner<'a>> {
+        match *self {
+            Word::Stays { with, .. } => Some(with),
+            Word::Goes { to } => Some(to),
+            Word::Removed { .. } => None,
+        }
+    }
+}
+
+impl fmt::Display for Word<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match *self {
+            Word::Stays { with, instead_of } => {
+                write!(f, "stays with {}", path(with))?;
+                let Some(cancelled) = instead_of else {
+                    return Ok(());
+                };
+                let to = path(cancelled.to());
+                match cancelled {
+                    PendingMove::Takeover { rollout, .. } => {
+                        write!(f, "; rollout {rollout} does not take it over to {to}")
+                    }
+                    PendingMove::Return { rollout, .. } => {
+                        write!(f, "; a rollback of {rollout} does not give it back to {to}")
+                    }
+                }
+            }
+            Word::Goes { to } => write!(f, "goes to {}", path(to)),
+            Word::Removed { earlier, resumes } => {
+                write!(f, "ownership override for {} is removed", path(earlier))?;
+                resumes.map_or(Ok(()), |pending| write!(f, "; {pending}"))
+            }
+        }
+    }
+}
+
+// === impl PendingMove ===
+
+impl<'a> PendingMove<'a> {
+    /// If the agent has both kinds, the takeover is returned.
+    fn of(owner: Owner<'a>, places: &[Place<'a>], program: &'a Program) -> Option<Self> {
+        let moves = places.iter().filter_map(|place| {
+            let (family, state) = program.rollout(place.rollout)?;
+            let (from, to) = (place.taken_from?, (family.name.as_str(), place.role));
+            let rollout = place.rollout;
+            if from == owner {
+                let is_advancing = !state.returning && state.roll_back.is_none();
+                is_advancing.then_some(PendingMove::Takeover { rollout, to })
+            } else {
+                (to == owner).then_some(PendingMove::Return { rollout, to: from })
+            }
+        });
+        moves.min_by_key(|pending| matches!(pending, PendingMove::Return { .. }))
+    }
+
+    fn to(&self) -> Owner<'a> {
+        match *self {
+            PendingMove::Takeover { to, .. } | PendingMove::Return { to, .. } => to,
+        }
+    }
+}
+
+impl fmt::Display for PendingMove<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let to = path(self.to());
+        match self {
+            PendingMove::Takeover { rollout, .. } => {
+                write!(f, "rollout {rollout} takes it over to {to} with its wave")
+            }
+            PendingMove::Return { rollout, .. } => {
+                write!(f, "a rollback of {rollout} gives it back to {to}")
+            }
+        }
+    }
+}

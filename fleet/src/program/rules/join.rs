@@ -1,0 +1,161 @@
+//! Chooses the revision for an agent that gets its config outside any wave, once its family and role are known.
+
+use super::{Case, first_match};
+use crate::governance::pin;
+use crate::program::{
+    Condition, Desired, Owner, ProgramFamily, ProgramPin, ProgramRole, ProgramRollout, Reason,
+    RevisionNumber, Subject,
+};
+use crate::selector::Facts;
+
+struct Joiner<'c, 'a, F> {
+    agent: &'c Subject<'a, F>,
+    family: &'a ProgramFamily,
+    role: &'a str,
+    /// The name of `role` in the target of the family's rollout.
+    target_role: &'a str,
+}
+
+struct Choice<'a> {
+    revision: RevisionNumber,
+    role: &'a ProgramRole,
+    offerable: bool,
+}
+
+impl<'a, F: Facts> Case<'_, 'a, F> {
+    pub(super) fn join(
+        &self,
+        owner: Owner<'a>,
+        mut conditions: Vec<Condition>,
+    ) -> Desired<&'a str> {
+        let agent = self.agent;
+        let joiner = self.program.family(owner.0).map(|family| Joiner {
+            agent,
+            family,
+            role: owner.1,
+            target_role: family.name_in_target(owner.1, agent.facts),
+        });
+        let choice = joiner.as_ref().and_then(|it| it.choose(&self.program.pins));
+        let Some((joiner, choice)) = joiner.zip(choice) else {
+            let reason = agent.owner.map_or(Reason::Unassigned, |_| Reason::Kept);
+            return self.unchanged(reason, conditions);
+        };
+        // No gate watches this agent, so nothing would roll back a config that it cannot run.
+        if let Some(condition) = agent.missing_components(owner.0, choice.role) {
+            conditions.insert(0, condition);
+            return self.unchanged(Reason::Kept, conditions);
+        }
+        let rollout = joiner.rollout_without_agent();
+        if let Some(rollout) = rollout.filter(|r| !r.returning && joiner.is_late(r)) {
+            let rollout = rollout.id.clone();
+            conditions.push(Condition::Late { rollout });
+        }
+        Desired {
+            owner: Some((owner.0, &choice.role.name)),
+            revision: Some(choice.revision),
+            delivery: Some(choice.role.delivery),
+            offerable: choice.offerable,
+            reason: Reason::Stable,
+            conditions,
+        }
+    }
+}
+
+impl<'a, F: Facts> Joiner<'_, 'a, F> {
+    /// `None` if the family has no config for the agent.
+    fn choose(&self, pins: &[ProgramPin]) -> Option<Choice<'a>> {
+        first_match![
+            // A new agent that matches a pin gets the pinned revision.
+            self.pinned(pins),
+            // An agent that has the target of a paused rollout keeps it until a rollback reaches its role.
+            self.paused_target(),
+            // An agent gets a rollout's target once the last wave of its role has passed.
+            self.passed_target(),
+            // Any other agent gets the stable revision, or its replacement after `muster rollout back`.
+            self.stable(),
+        ]
+    }
+
+    fn pinned(&self, pins: &[ProgramPin]) -> Option<Choice<'a>> {
+        let agent = Some(self.agent).filter(|agent| agent.owner.is_none())?;
+        self.at(pin::of(pins, &self.family.name, &agent.uid, agent.facts)?.revision)
+    }
+
+    fn paused_target(&self) -> Option<Choice<'a>> {
+        let rollout = self.followed_rollout().filter(|r| !r.running)?;
+        let mut target = self.at(rollout.to)?;
+        target.offerable = false;
+        let keeps = self.agent.runs(target.role)
+            && self.agent.is_owned_by(&self.family.name)
+            && !rollout.rollback_has_reached(self.target_role);
+        keeps.then_some(target)
+    }
+
+    /// If other roles already depend on the target, this applies even while the rollout is paused.
+    fn passed_target(&self) -> Option<Choice<'a>> {
+        let rollout = self.followed_rollout()?;
+        let target = self.at(rollout.to)?;
+        let role_has_passed = rollout.running && rollout.done.contains(self.target_role)
+            || rollout.is_depended_on(self.target_role);
+        let all_have_passed = rollout.running && rollout.passed;
+        (all_have_passed || role_has_passed && self.agent.matches(target.role)).then_some(target)
+    }
+
+    fn stable(&self) -> Option<Choice<'a>> {
+        let stable = || self.at(self.family.stable?);
+        let rollout = self.family.rollout.as_ref();
+        let Some(replacement) = rollout.and_then(|r| r.stable_replacement(self.target_role)) else {
+            return stable();
+        };
+        if self.agent.was_stopped() || self.agent.revision == Some(replacement) {
+            return self.at(replacement).or_else(stable);
+        }
+        // An agent that ran the stable revision before the rollout stays on it, because only a wave may update it.
+        let runs_stable = || stable().is_some_and(|stable| self.agent.runs(stable.role));
+        match self.rollout_without_agent() {
+            Some(rollout) if self.is_late(rollout) || !runs_stable() => self
+                .at(replacement)
+                .filter(|it| self.agent.matches(it.role)),
+            _ => stable(),
+        }
+    }
+
+    fn at(&self, revision: RevisionNumber) -> Option<Choice<'a>> {
+        let (agent, family) = (self.agent, self.family);
+        // An agent that is in its role despite its labels, as after an override, must not be matched to another role.
+        let is_fixed = |same: &&ProgramRole| match family.claiming_revision() {
+            Some(current) => family
+                .role(current, self.role)
+                .is_some_and(|r| !agent.matches(r)),
+            None => agent.runs(same),
+        };
+        let same = family.role(revision, self.role).filter(is_fixed);
+        Some(Choice {
+            revision,
+            role: same.or_else(|| family.counterpart(revision, self.role, agent.facts))?,
+            offerable: true,
+        })
+    }
+
+    /// The family's rollout, unless the agent is on its member list.
+    fn rollout_without_agent(&self) -> Option<&'a ProgramRollout> {
+        let rollout = self.family.rollout.as_ref()?;
+        let place = self.agent.place;
+        let is_member = place.is_some_and(|place| place.rollout == rollout.id);
+        (!is_member).then_some(rollout)
+    }
+
+    /// The rollout whose target the agent can get without a wave. A member qualifies only if it has no config yet.
+    fn followed_rollout(&self) -> Option<&'a ProgramRollout> {
+        match self.agent.owner {
+            None => self.family.rollout.as_ref(),
+            Some(_) => self.rollout_without_agent(),
+        }
+    }
+
+    /// Whether the agent is joining the family now, or joined it after the rollout opened.
+    fn is_late(&self, rollout: &ProgramRollout) -> bool {
+        let joined = self.agent.owned_since;
+        !self.agent.is_owned_by(&self.family.name) || joined.is_none_or(|at| at >= rollout.opened)
+    }
+}
