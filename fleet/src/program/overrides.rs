@@ -129,8 +129,6 @@ fn path((family, role): Owner<'_>) -> String {
     format!("{family}/{role}")
 }
 
-// === impl Word ===
-
 impl<'a> Word<'a> {
     /// The value to store as [`super::Subject::kept_from`]: every other family that claims the agent or is part of a takeover
     /// of it. If there is none the list holds one empty name, because an empty list would cover all future claims.
@@ -194,8 +192,6 @@ impl fmt::Display for Word<'_> {
         }
     }
 }
-
-// === impl PendingMove ===
 
 impl<'a> PendingMove<'a> {
     /// If the agent has both kinds, the takeover is returned.

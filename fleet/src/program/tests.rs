@@ -1,12 +1,20 @@
 //! What an agent should run, case by case.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
 use super::*;
 use proptest::prelude::*;
 
+use crate::components::{Available, Used};
+use crate::digest::Digest;
 use crate::family::stop_delivery;
+use crate::selector::Selector;
 
+pub(super) mod comparison;
 mod moves;
-mod words;
+mod oracle;
+mod overrides;
 
 type Labels = BTreeMap<String, String>;
 
@@ -24,7 +32,7 @@ fn role(name: &str, selector: &str, delivery: &str) -> ProgramRole {
     }
 }
 
-/// Revision 1 is stable, revision 2 the target of whoever opens a rollout.
+/// Revision 1 is stable, and revision 2 is the target of [`rollout`].
 fn family(name: &str, precedence: i64, selector: &str) -> ProgramFamily {
     let delivery = |revision: u64| format!("{name} {revision}");
     let revisions = [1, 2].map(|n| {
@@ -118,12 +126,15 @@ fn an_unowned_agent_joins_at_stable_and_an_unclaimed_one_is_unassigned() {
         (Some(hash("web 1")), true)
     );
     let db = labels("app=db");
-    let nobody = desired(&subject(&db, None), &program);
-    assert_eq!((nobody.reason, nobody.delivery), (Reason::Unassigned, None));
+    let unclaimed = desired(&subject(&db, None), &program);
+    assert_eq!(
+        (unclaimed.reason, unclaimed.delivery),
+        (Reason::Unassigned, None)
+    );
 }
 
 #[test]
-fn the_higher_precedence_counts_and_the_other_is_shadowed() {
+fn the_higher_precedence_wins_and_the_other_is_shadowed() {
     let program = program(vec![family("web", 2, "app = web"), family("all", 1, "app")]);
     let web = labels("app=web");
     let joins = desired(&subject(&web, None), &program);
@@ -133,7 +144,7 @@ fn the_higher_precedence_counts_and_the_other_is_shadowed() {
 }
 
 #[test]
-fn relabelling_never_pushes_until_somebody_or_both_policies_say_so() {
+fn relabelling_moves_an_agent_only_with_an_override_or_two_auto_policies() {
     let mut families = vec![family("web", 2, "app = web"), family("db", 1, "app = db")];
     let db = labels("app=db");
     let moved = subject(&db, Some("web"));
@@ -157,17 +168,17 @@ fn relabelling_never_pushes_until_somebody_or_both_policies_say_so() {
         (kept.delivery, kept.conditions.len()),
         (Some(hash("web 1")), 0)
     );
-    // That yet another family claims it nobody has answered.
+    // The override does not cover a claim by a third family.
     let mut three = families.clone();
     three.insert(0, family("ops", 3, "app = db"));
     let asked = desired(&stays, &program(three));
     let claimed_by = Some("ops/agent".to_owned());
-    // Nor does it where that was not noted: by an older version, say.
-    let unnoted = Subject {
+    // An override from an older version names no families, and still applies.
+    let legacy = Subject {
         kept_from: &[],
         ..stays
     };
-    assert_eq!(desired(&unnoted, &program(families.clone())), kept);
+    assert_eq!(desired(&legacy, &program(families.clone())), kept);
     assert_eq!(asked.delivery, None);
     assert!(
         asked
@@ -192,7 +203,7 @@ fn losing_its_owner_leaves_the_last_config_running() {
 }
 
 #[test]
-fn a_family_without_a_stable_revision_claims_nobody_and_holds_nobody() {
+fn a_family_without_a_stable_revision_claims_no_agents() {
     let inactive = || ProgramFamily {
         stable: None,
         owner_change: OwnerChange::Auto,
@@ -213,7 +224,7 @@ fn a_family_without_a_stable_revision_claims_nobody_and_holds_nobody() {
         matches!(&claimed.conditions[..], [Condition::OwnerChanging { claimed_by: Some(by) }] if by == "other/agent"),
         "{claimed:?}"
     );
-    assert_eq!(claimed.delivery, None, "a person decides");
+    assert_eq!(claimed.delivery, None, "an operator decides");
 }
 
 #[test]
@@ -249,12 +260,12 @@ fn a_member_that_comes_to_match_two_roles_before_its_wave_keeps_what_it_runs() {
         "{:?}",
         kept.conditions
     );
-    // What it was offered is not taken back by a label.
-    let touched = Subject {
+    // Relabelling does not withdraw an offer.
+    let offered = Subject {
         delivered_in: "ro-1",
         ..member
     };
-    assert_eq!(desired(&touched, &program).delivery, Some(hash("web 2")));
+    assert_eq!(desired(&offered, &program).delivery, Some(hash("web 2")));
 }
 
 #[test]
@@ -314,7 +325,7 @@ fn late_joiners_get_stable_until_the_last_wave_has_passed() {
     };
     let now = desired(&joined, &program(vec![web.clone()]));
     assert_eq!(now.delivery, Some(hash("web 2")));
-    // Its collector was stopped when the list was made, say: it has not joined since, and gets the same.
+    // An older agent that is not a member, for example because it was stopped, gets the target too but is not late.
     let left_out = subject(&facts, Some("web"));
     let follows = desired(&left_out, &program(vec![web]));
     assert_eq!(
@@ -372,7 +383,7 @@ fn a_rollback_gives_a_taken_agent_back_to_its_family() {
 }
 
 #[test]
-fn a_takeover_offers_across_families_and_a_list_without_one_does_not() {
+fn a_rollout_takes_an_agent_from_another_family_only_if_listed_as_a_takeover() {
     let (mut web, db) = (family("web", 2, "app = web"), family("db", 1, "app"));
     web.rollout = Some(rollout());
     let program = program(vec![web, db]);
@@ -392,7 +403,7 @@ fn a_takeover_offers_across_families_and_a_list_without_one_does_not() {
     assert_eq!(desired(&taken, &program).delivery, Some(hash("web 2")));
 }
 
-/// A pin that holds whoever has an `app` at this revision of family web.
+/// Pins every agent of family web that has an `app` label.
 fn selecting(revision: u64) -> ProgramPin {
     ProgramPin {
         family: "web".into(),
@@ -402,7 +413,7 @@ fn selecting(revision: u64) -> ProgramPin {
 }
 
 #[test]
-fn a_pin_holds_a_selection_and_brings_a_named_agent() {
+fn only_a_pin_on_one_agent_offers_its_revision() {
     let mut web = family("web", 1, "app = web");
     web.rollout = Some(rollout());
     let mut program = program(vec![web]);
@@ -415,14 +426,14 @@ fn a_pin_holds_a_selection_and_brings_a_named_agent() {
     let held = desired(&member, &program);
     assert_eq!((held.reason, held.offerable), (Reason::Pinned, false));
     assert_eq!(held.delivery, Some(hash("web 1")));
-    // What the rollout had brought it before, its gate judges.
-    let touched = Subject {
+    // A member that was updated before the pin stays in its wave.
+    let offered = Subject {
         delivery: Some(hash("web 2")),
         delivered_in: "ro-1",
         ..member
     };
     assert!(matches!(
-        desired(&touched, &program).reason,
+        desired(&offered, &program).reason,
         Reason::Wave { .. }
     ));
     program.pins.push(ProgramPin {
@@ -433,7 +444,7 @@ fn a_pin_holds_a_selection_and_brings_a_named_agent() {
 }
 
 #[test]
-fn a_rollout_to_where_a_pin_holds_a_selection_brings_it_there() {
+fn a_wave_may_deliver_the_revision_of_a_selector_pin() {
     let mut web = family("web", 1, "app = web");
     web.rollout = Some(rollout());
     let mut program = program(vec![web]);
@@ -448,7 +459,7 @@ fn a_rollout_to_where_a_pin_holds_a_selection_brings_it_there() {
 }
 
 #[test]
-fn a_new_agent_in_a_selection_that_a_pin_holds_joins_at_its_revision() {
+fn a_new_agent_that_matches_a_pin_joins_at_the_pinned_revision() {
     let mut web = family("web", 1, "app = web");
     web.stable = Some(RevisionNumber(2));
     let mut program = program(vec![web]);
@@ -464,7 +475,7 @@ fn a_new_agent_in_a_selection_that_a_pin_holds_joins_at_its_revision() {
 }
 
 #[test]
-fn whom_a_pin_lets_go_during_a_rollout_waits_for_the_next_one() {
+fn an_agent_whose_pin_ends_during_a_rollout_waits_for_the_next_one() {
     let mut web = family("web", 1, "app = web");
     web.rollout = Some(rollout());
     let mut program = program(vec![web]);
@@ -482,10 +493,12 @@ fn whom_a_pin_lets_go_during_a_rollout_waits_for_the_next_one() {
     assert_eq!((waits.reason, waits.offerable), (Reason::Pinned, false));
     let rollout = program.families[0].rollout.as_mut().unwrap();
     rollout.opened = Epoch(12);
-    assert!(desired(&member, &program).offerable, "its wave has it");
+    assert!(
+        desired(&member, &program).offerable,
+        "a later rollout updates it"
+    );
 }
 
-/// A family whose rollout is over: it was rolled back.
 fn rolled_back() -> ProgramFamily {
     ProgramFamily {
         rollout: Some(ProgramRollout {
@@ -503,7 +516,7 @@ fn rolled_back() -> ProgramFamily {
 }
 
 #[test]
-fn who_a_rolled_back_rollout_did_not_touch_is_governed_by_it_no_more() {
+fn a_rollback_releases_members_that_were_offered_nothing() {
     let program = program(vec![rolled_back()]);
     let facts = labels("role=web");
     let stopped_once = Subject {
@@ -536,7 +549,7 @@ fn who_a_rolled_back_rollout_did_not_touch_is_governed_by_it_no_more() {
         left.conditions[..],
         [Condition::LeftBehind { .. }]
     ));
-    // Also where this rollout would not have changed what that one has brought.
+    // It is left behind even if the superseded rollout delivered the same config as the target.
     let with_target = Subject {
         delivery: Some(hash("web 2")),
         ..left_by_another
@@ -547,7 +560,7 @@ fn who_a_rolled_back_rollout_did_not_touch_is_governed_by_it_no_more() {
         left.conditions[..],
         [Condition::LeftBehind { .. }]
     ));
-    // Of another role, which this rollout would have changed: it has what that gets.
+    // A member that the rollout would have moved from another role is not left behind.
     let of_another_role = Subject {
         owner: Some(("web", "gateway")),
         place: Some(Place {
@@ -560,7 +573,7 @@ fn who_a_rolled_back_rollout_did_not_touch_is_governed_by_it_no_more() {
 }
 
 #[test]
-fn a_stop_that_is_taken_back_ends_also_behind_a_wave_that_has_not_begun() {
+fn a_member_is_started_again_before_its_wave_opens() {
     let mut web = family("web", 1, "role = web");
     web.rollout = Some(ProgramRollout {
         running: false,
@@ -586,14 +599,14 @@ fn a_stop_that_is_taken_back_ends_also_behind_a_wave_that_has_not_begun() {
 }
 
 #[test]
-fn who_is_only_held_by_a_pin_goes_back_with_the_rollback() {
+fn a_rollback_overrules_a_selector_pin_but_not_a_pin_on_one_agent() {
     let pin = |target| ProgramPin {
         family: "web".into(),
         target,
         revision: RevisionNumber(1),
     };
     let facts = labels("role=web");
-    let touched = Subject {
+    let offered = Subject {
         delivery: Some(hash("web 2")),
         delivered_in: "ro-1",
         place: place(0),
@@ -603,10 +616,10 @@ fn who_is_only_held_by_a_pin_goes_back_with_the_rollback() {
     program.pins = vec![pin(PinTarget::Selected(
         Selector::parse("role = web").unwrap(),
     ))];
-    let wants = desired(&touched, &program);
+    let wants = desired(&offered, &program);
     assert!(matches!(wants.reason, Reason::RolledBack { .. }) && wants.offerable);
     program.pins = vec![pin(PinTarget::Agent([1; 16]))];
-    assert_eq!(desired(&touched, &program).reason, Reason::Pinned);
+    assert_eq!(desired(&offered, &program).reason, Reason::Pinned);
 }
 
 /// Its config uses the processor `redaction`.
@@ -619,7 +632,7 @@ fn redacting(role: &mut ProgramRole) {
 }
 
 #[test]
-fn who_lacks_a_component_of_what_its_role_gets_keeps_what_it_runs_under_that_name() {
+fn an_agent_that_lacks_a_component_keeps_its_config() {
     let lacks = Available::from_report([("processors", "batch")]);
     let has = Available::from_report([("processors", "batch"), ("processors", "redaction")]);
     let silent = Available::from_report([("receivers", "otlp")]);
@@ -648,7 +661,7 @@ fn who_lacks_a_component_of_what_its_role_gets_keeps_what_it_runs_under_that_nam
             "{owner:?}"
         );
         assert_eq!(wants.conditions, kept);
-        // Who says nothing of its processors may have them.
+        // An agent that does not report its processors is assumed to have them.
         for unknown in [None, Some(&silent), Some(&has)] {
             let wants = with(unknown, owner, "web 0");
             assert_eq!(
@@ -665,7 +678,7 @@ fn who_lacks_a_component_of_what_its_role_gets_keeps_what_it_runs_under_that_nam
 }
 
 #[test]
-fn who_lacks_a_component_is_given_it_neither_by_a_wave_nor_after_the_last_one() {
+fn missing_components_block_the_target_but_not_a_rollback() {
     let lacks = Available::from_report([("processors", "batch")]);
     let facts = labels("app=web");
     let mut web = family("web", 1, "app = web");
@@ -688,25 +701,24 @@ fn who_lacks_a_component_is_given_it_neither_by_a_wave_nor_after_the_last_one() 
         let wants = with(owner, place);
         assert_eq!((wants.delivery, wants.offerable), (None, false));
         let lacks = |c: &Condition| matches!(c, Condition::LacksComponents { .. });
-        // Who is given nothing has not joined late, either.
+        // An agent that is offered nothing is not a late joiner.
         assert!(matches!(&wants.conditions[..], [one] if lacks(one)));
     }
-    // Before its wave nothing is asked of it.
+    // Components are not checked before the member's wave opens.
     let waits = with(Some("web"), place(3));
     assert!(matches!(waits.reason, Reason::Waiting { .. }));
-    // Its config can be given back to it all the same.
     let mut back = program;
     back.families[0] = rolled_back();
     let target = back.families[0].revisions.get_mut(&RevisionNumber(1));
     redacting(&mut target.unwrap()[0]);
-    let touched = Subject {
+    let offered = Subject {
         components: Some(&lacks),
         delivery: Some(hash("web 2")),
         delivered_in: "ro-1",
         place: place(0),
         ..subject(&facts, Some("web"))
     };
-    let wants = desired(&touched, &back);
+    let wants = desired(&offered, &back);
     assert!(matches!(wants.reason, Reason::RolledBack { .. }) && wants.offerable);
 }
 
@@ -787,7 +799,7 @@ fn any_case() -> impl Strategy<Value = Case> {
 
 proptest! {
     #[test]
-    fn whatever_the_case_nobody_is_offered_what_is_not_theirs_now(case in any_case()) {
+    fn no_agent_is_offered_a_config_early_or_from_another_family(case in any_case()) {
         let mut web = family("web", 2, "app = web");
         web.rollout.clone_from(&case.rollout);
         let program = program(vec![web, family("base", 1, "app in (base, web)")]);
@@ -800,13 +812,13 @@ proptest! {
         };
         let wanted = desired(&subject, &program);
         prop_assert_eq!(&wanted, &desired(&subject, &program));
-        prop_assert_ne!(wanted.delivery, Some(stop_delivery()), "nobody ordered a stop");
+        prop_assert_ne!(wanted.delivery, Some(stop_delivery()), "no stop was ordered");
         let offered = wanted.delivery.filter(|_| wanted.offerable);
         let at = subject.place.as_ref().zip(case.rollout.as_ref());
         if offered == Some(hash("web 2")) {
             let (place, rollout) = at.map_or((None, case.rollout.as_ref()), |(p, r)| (Some(p), Some(r)));
             let moves = rollout.is_some_and(|r| r.running);
-            prop_assert!(moves, "a rollout that stands still offers its target");
+            prop_assert!(moves, "a paused rollout offers its target");
             let open = place.is_none_or(|p| rollout.is_some_and(|r| r.is_open(p)));
             prop_assert!(open || rollout.is_some_and(|r| r.passed), "before its wave");
         }

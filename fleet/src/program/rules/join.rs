@@ -112,27 +112,25 @@ impl<'a, F: Facts> Joiner<'_, 'a, F> {
         }
         // An agent that ran the stable revision before the rollout stays on it, because only a wave may update it.
         let runs_stable = || stable().is_some_and(|stable| self.agent.runs(stable.role));
-        match self.rollout_without_agent() {
-            Some(rollout) if self.is_late(rollout) || !runs_stable() => self
-                .at(replacement)
-                .filter(|it| self.agent.matches(it.role)),
-            _ => stable(),
+        let rollout = self.followed_rollout();
+        if rollout.is_none_or(|rollout| !self.is_late(rollout) && runs_stable()) {
+            return stable();
         }
+        let choice = self.at(replacement)?;
+        self.agent.matches(choice.role).then_some(choice)
     }
 
     fn at(&self, revision: RevisionNumber) -> Option<Choice<'a>> {
-        let (agent, family) = (self.agent, self.family);
+        let (agent, family, name) = (self.agent, self.family, self.role);
         // An agent that is in its role despite its labels, as after an override, must not be matched to another role.
         let is_fixed = |same: &&ProgramRole| match family.claiming_revision() {
-            Some(current) => family
-                .role(current, self.role)
-                .is_some_and(|r| !agent.matches(r)),
+            Some(now) => family.role(now, name).is_some_and(|r| !agent.matches(r)),
             None => agent.runs(same),
         };
-        let same = family.role(revision, self.role).filter(is_fixed);
+        let same = family.role(revision, name).filter(is_fixed);
         Some(Choice {
             revision,
-            role: same.or_else(|| family.counterpart(revision, self.role, agent.facts))?,
+            role: same.or_else(|| family.counterpart(revision, name, agent.facts))?,
             offerable: true,
         })
     }

@@ -1,23 +1,15 @@
 //! Rules for pinned agents. Only pins of the agent's own family apply.
 
-use super::Case;
+use super::{Case, Outcome};
 use crate::governance::pin;
 use crate::program::{Desired, Lapsed, PinTarget, Placed, ProgramPin, Reason};
 use crate::selector::Facts;
 
 impl<'a, F: Facts> Case<'_, 'a, F> {
     /// `as_member` runs the member rules, which can overrule a selector pin.
-    pub fn pinned(
-        &self,
-        as_member: impl FnOnce() -> Option<Desired<&'a str>>,
-    ) -> Option<Desired<&'a str>> {
-        let (family, _) = self.agent.owner?;
-        let pin = pin::of(
-            &self.program.pins,
-            family,
-            &self.agent.uid,
-            self.agent.facts,
-        )?;
+    pub fn pinned(&self, as_member: impl Fn() -> Outcome<'a>) -> Outcome<'a> {
+        let agent = self.agent;
+        let pin = pin::of(&self.program.pins, agent.owner?.0, &agent.uid, agent.facts)?;
         self.apply_pin(pin, as_member)
     }
 
@@ -25,8 +17,8 @@ impl<'a, F: Facts> Case<'_, 'a, F> {
     pub fn pin_expired(
         &self,
         placed: Option<&Placed<'a>>,
-        as_member: impl FnOnce() -> Option<Desired<&'a str>>,
-    ) -> Option<Desired<&'a str>> {
+        as_member: impl Fn() -> Outcome<'a>,
+    ) -> Outcome<'a> {
         let (rollout, target) = placed.map(|placed| (placed.rollout, placed.target))?;
         let expired = self.expired_pin()?;
         let is_updated = self.agent.delivered_in == rollout.id || self.agent.runs(target);
@@ -47,11 +39,7 @@ impl<'a, F: Facts> Case<'_, 'a, F> {
         })
     }
 
-    fn apply_pin(
-        &self,
-        pin: &ProgramPin,
-        as_member: impl FnOnce() -> Option<Desired<&'a str>>,
-    ) -> Option<Desired<&'a str>> {
+    fn apply_pin(&self, pin: &ProgramPin, as_member: impl Fn() -> Outcome<'a>) -> Outcome<'a> {
         let pinned = self.at_pinned_revision(pin)?;
         if pinned.offerable {
             return Some(pinned);
@@ -69,7 +57,7 @@ impl<'a, F: Facts> Case<'_, 'a, F> {
         Some(unpinned.filter(overrules_pin).unwrap_or(pinned))
     }
 
-    fn at_pinned_revision(&self, pin: &ProgramPin) -> Option<Desired<&'a str>> {
+    fn at_pinned_revision(&self, pin: &ProgramPin) -> Outcome<'a> {
         let (family, name) = self.agent.owner?;
         let revisions = self.program.family(family)?;
         // The role may have had another name in the pinned revision.

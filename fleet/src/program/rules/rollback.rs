@@ -3,10 +3,10 @@
 //! Each gives an agent what it would have without the rollout. If that is nothing, the agent gets its role's baseline,
 //! because an empty config would stop the collector.
 
-use super::{Case, Claims, Member};
+use super::{Case, Claims, Member, Outcome};
 use crate::digest::Digest;
 use crate::program::{
-    Claim, Desired, Owner, ProgramFamily, ProgramRole, Reason, RevisionNumber, Scope, Subject,
+    Desired, Owner, ProgramFamily, ProgramRole, Reason, RevisionNumber, Scope, Subject,
 };
 use crate::selector::Facts;
 
@@ -19,7 +19,7 @@ struct Destination<'a> {
 
 impl<'a, F: Facts> Member<'_, 'a, F> {
     /// If the member's wave is open, the new target replaces the bad config anyway.
-    pub fn missed_rollback(&self) -> Option<Desired<&'a str>> {
+    pub fn missed_rollback(&self) -> Outcome<'a> {
         if self.was_offered() || self.is_wave_offering() {
             return None;
         }
@@ -30,9 +30,8 @@ impl<'a, F: Facts> Member<'_, 'a, F> {
     /// members the stable revision at once.
     pub fn is_released(&self) -> bool {
         if self.is_rollback_due() {
-            let has_arrived =
-                |to: Destination<'_>| to.is_reached(self.agent) && !self.avoids_stable(&to);
-            return self.rollout.ended && has_arrived(self.destination());
+            let last = self.rollout.ended.then(|| self.destination());
+            return last.is_some_and(|to| to.is_reached(self.agent) && !self.avoids_stable(&to));
         }
         self.is_skipped()
             && !self.joined_superseded_rollout()
@@ -41,7 +40,7 @@ impl<'a, F: Facts> Member<'_, 'a, F> {
                 || self.missed_stable())
     }
 
-    pub fn rollback(&self) -> Option<Desired<&'a str>> {
+    pub fn rollback(&self) -> Outcome<'a> {
         let destination = self.is_rollback_due().then(|| self.destination())?;
         let mut decision = destination.decision(&self.rollout.id);
         if self.avoids_stable(&destination) {
@@ -65,11 +64,9 @@ impl<'a, F: Facts> Member<'_, 'a, F> {
     /// The revision to roll back to, if it is not the stable one.
     fn rollback_revision(&self) -> Option<RevisionNumber> {
         let in_target = |(_, name)| self.family.role(self.rollout.to, name);
-        let role = self.taken_from.and_then(in_target);
-        let kept = self
-            .rollout
-            .kept
-            .get(&role.unwrap_or(self.wave.target).name);
+        let old_role = self.taken_from.and_then(in_target);
+        let role = old_role.unwrap_or(self.wave.target);
+        let kept = self.rollout.kept.get(&role.name);
         kept.copied().or(self.rollout.way_back)
     }
 
@@ -92,8 +89,7 @@ impl<'a, F: Facts> Member<'_, 'a, F> {
         let revision = self.rollback_revision().or(stable)?;
         let had_old_role = self.taken_from.is_some() || !self.joined_by_new_selector();
         // A member that was already rolled back into another role stays there, even if it is relabelled afterwards.
-        let has_moved =
-            |owner: &Owner<'_>| owner.0 == family.name && owner.1 != self.wave.target.name;
+        let has_moved = |owner: &Owner<'_>| owner.0 == family.name && *owner != self.listed_as();
         let role = (family.role(revision, old_role).filter(|_| had_old_role))
             .or_else(|| family.role(revision, agent.owner.filter(has_moved)?.1))
             .or_else(|| family.only_role(revision, agent.facts))?;
@@ -103,7 +99,7 @@ impl<'a, F: Facts> Member<'_, 'a, F> {
 
 impl<'a, F: Facts> Claims<'_, 'a, F> {
     /// A late joiner that its role still claims needs no rule: it gets the stable revision like any other agent.
-    pub fn late_rollback(&self) -> Option<Desired<&'a str>> {
+    pub fn late_rollback(&self) -> Outcome<'a> {
         let agent = self.agent;
         let (_, name) = agent.owner.filter(|owner| self.winner != Some(*owner))?;
         let family = self.owning_family()?;
@@ -116,9 +112,8 @@ impl<'a, F: Facts> Claims<'_, 'a, F> {
         let target = family.role(rollout.to, name)?;
         let previous = rollout.from.and_then(|from| family.role(from, name));
         // If the selector did not change, the agent would have joined this role without the rollout too.
-        let would_have_joined =
-            |r: &&ProgramRole| r.selector == target.selector || agent.matches(r);
-        let destination = match rollout.from.zip(previous.filter(would_have_joined)) {
+        let would_join = |r: &&ProgramRole| r.selector == target.selector || agent.matches(r);
+        let destination = match rollout.from.zip(previous.filter(would_join)) {
             Some((from, role)) => Destination::config(family, from, role),
             None => Destination::baseline(family, target),
         };
@@ -138,7 +133,7 @@ impl<'a, F: Facts> Claims<'_, 'a, F> {
 
 impl<'a, F: Facts> Case<'_, 'a, F> {
     /// `taken_from` is the agent's previous owner according to the current rollout's member list.
-    pub fn missed_rollback(&self, taken_from: Option<Owner<'a>>) -> Option<Desired<&'a str>> {
+    pub fn missed_rollback(&self, taken_from: Option<Owner<'a>>) -> Outcome<'a> {
         let (agent, owner) = (self.agent, self.agent.owner?);
         let family = self.program.family(owner.0)?;
         let undone = family.undone(agent.delivered_in, agent.revision)?;
@@ -147,12 +142,7 @@ impl<'a, F: Facts> Case<'_, 'a, F> {
         }
         let other_family = taken_from.filter(|from| from.0 != owner.0);
         let previous_owner = if agent.joined_since(undone.since) {
-            other_family.or_else(|| {
-                self.program
-                    .claims(agent.facts)
-                    .first()
-                    .and_then(Claim::only)
-            })
+            other_family.or_else(|| self.winning_claim())
         } else if other_family.is_none() && family.stable == Some(undone.to) {
             return None; // The agent runs the stable revision, so there is nothing to undo.
         } else {
@@ -165,22 +155,15 @@ impl<'a, F: Facts> Case<'_, 'a, F> {
             let role = role.or_else(|| family.only_role(revision, agent.facts))?;
             Some(Destination::config(family, revision, role))
         });
-        let baseline = || {
-            Some(Destination::baseline(
-                family,
-                family.role(undone.to, owner.1)?,
-            ))
-        };
-        let destination = config.or_else(baseline)?;
+        let role = family.role(undone.to, owner.1);
+        let destination = config.or(role.map(|role| Destination::baseline(family, role)))?;
         (!destination.is_reached(agent)).then(|| destination.decision(agent.delivered_in))
     }
 
     /// Returns an agent to the family that it was taken from, which may have changed its roles since.
     fn return_to(&self, family: &'a ProgramFamily, name: &str) -> Option<Destination<'a>> {
         let revision = self.return_revision(family, name)?;
-        let revisions = family.revisions.keys().rev();
-        let mut history = revisions.filter_map(|at| Some((*at, family.role(*at, name)?)));
-        let last_match = history.clone().find(|(_, role)| self.agent.matches(role));
+        let last_match = family.history(name).find(|(_, r)| self.agent.matches(r));
         // An agent that matches no version of its role was relabelled, which does not move it to another role.
         let same = family.role(revision, name);
         let current = same
@@ -188,7 +171,8 @@ impl<'a, F: Facts> Case<'_, 'a, F> {
             .or_else(|| family.only_role(revision, self.agent.facts));
         // If no current role fits, an outdated config of its old role is still better than a baseline.
         let current = current.map(|role| (revision, role));
-        let (revision, role) = current.or(last_match).or_else(|| history.next())?;
+        let newest = || family.history(name).next();
+        let (revision, role) = current.or(last_match).or_else(newest)?;
         Some(Destination::config(family, revision, role))
     }
 
@@ -197,14 +181,8 @@ impl<'a, F: Facts> Case<'_, 'a, F> {
         let Some(rollout) = &family.rollout else {
             return family.stable;
         };
-        let mut history = family
-            .revisions
-            .keys()
-            .filter_map(|at| family.role(*at, name));
-        let is_relabelled = family
-            .stable
-            .is_some_and(|at| family.role(at, name).is_some())
-            && !history.any(|role| self.agent.matches(role));
+        let is_relabelled = family.stable.and_then(|at| family.role(at, name)).is_some()
+            && !family.history(name).any(|(_, r)| self.agent.matches(r));
         // A relabelled agent returns to its old role, and no wave of that role would have updated it.
         let name = match is_relabelled {
             true => name,
@@ -217,8 +195,6 @@ impl<'a, F: Facts> Case<'_, 'a, F> {
         replacement.or(family.stable).or(rollout.from)
     }
 }
-
-// === impl Destination ===
 
 impl<'a> Destination<'a> {
     fn config(family: &'a ProgramFamily, revision: RevisionNumber, role: &'a ProgramRole) -> Self {

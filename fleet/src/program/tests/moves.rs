@@ -1,4 +1,4 @@
-//! Agents that go from one owner to another, and back.
+//! Takeovers, role changes and rollbacks.
 
 use super::*;
 
@@ -28,7 +28,7 @@ fn returning(stable: Option<u64>) -> ProgramFamily {
 }
 
 #[test]
-fn on_two_lists_the_owner_decides_until_the_wave_that_takes_it_over_is_open() {
+fn the_owners_rollout_applies_until_the_takeover_wave_opens() {
     let (mut web, mut db) = (family("web", 2, "app = web"), family("db", 1, "app"));
     let places = |program: &Program, owner| {
         let of_db = Place {
@@ -36,11 +36,11 @@ fn on_two_lists_the_owner_decides_until_the_wave_that_takes_it_over_is_open() {
             ..place(0).unwrap()
         };
         let places = [taken(("db", "agent")).unwrap(), of_db];
-        let whose = Whose {
+        let ownership = Whose {
             owner,
             ..Whose::default()
         };
-        let place = program.place_that_counts(whose, &places);
+        let place = program.place_that_counts(ownership, &places);
         place.map(|place| place.rollout)
     };
     db.rollout = Some(ProgramRollout {
@@ -56,13 +56,13 @@ fn on_two_lists_the_owner_decides_until_the_wave_that_takes_it_over_is_open() {
     web.rollout.as_mut().unwrap().open_waves.clear();
     let waits = program(vec![web.clone(), db.clone()]);
     assert_eq!(places(&waits, of_db), Some("ro-2"));
-    // Where its owner has no rollout, the family's stable revision decides until then.
+    // If the owner has no rollout, no assignment applies until then.
     db.rollout = None;
     assert_eq!(places(&program(vec![web, db]), of_db), None);
 }
 
 #[test]
-fn who_a_person_lets_go_does_not_wait_for_the_rollout_of_the_family_it_leaves() {
+fn an_override_moves_an_agent_without_waiting_for_its_old_familys_rollout() {
     let (mut web, db) = (family("web", 2, "app = web"), family("db", 1, "app = db"));
     web.rollout = Some(rollout());
     let program = program(vec![web, db]);
@@ -77,7 +77,7 @@ fn who_a_person_lets_go_does_not_wait_for_the_rollout_of_the_family_it_leaves() 
         ..member
     };
     assert_eq!(desired(&granted, &program).delivery, Some(hash("db 1")));
-    // Relabelled back: nobody else claims it any more, and what was said about that is void.
+    // The override has no effect once the other family stops claiming the agent.
     let facts = labels("app=web");
     let back = Subject {
         facts: &facts,
@@ -87,7 +87,7 @@ fn who_a_person_lets_go_does_not_wait_for_the_rollout_of_the_family_it_leaves() 
 }
 
 #[test]
-fn a_list_moves_nobody_out_of_the_role_that_a_person_has_said_since() {
+fn a_rollout_does_not_change_a_role_that_a_newer_override_chose() {
     let mut web = family("web", 2, "app = web");
     web.rollout = Some(rollout());
     for roles in web.revisions.values_mut() {
@@ -103,7 +103,7 @@ fn a_list_moves_nobody_out_of_the_role_that_a_person_has_said_since() {
     };
     let found = desired(&moved, &program);
     assert_eq!((found.reason, found.delivery), (Reason::Kept, None));
-    // What a rollout that was replaced has made of it does not count.
+    // Without an override, the member list decides the role.
     let listed = Subject {
         resolved: None,
         ..moved
@@ -112,7 +112,7 @@ fn a_list_moves_nobody_out_of_the_role_that_a_person_has_said_since() {
 }
 
 #[test]
-fn a_rollout_that_stands_still_takes_nothing_back_from_who_came_late() {
+fn late_joiners_keep_the_target_of_a_paused_rollout() {
     let mut web = family("web", 1, "app = web");
     web.rollout = Some(ProgramRollout {
         passed: true,
@@ -127,12 +127,12 @@ fn a_rollout_that_stands_still_takes_nothing_back_from_who_came_late() {
     let runs = desired(&late, &program(vec![web.clone()]));
     assert_eq!((runs.delivery, runs.offerable), (Some(hash("web 2")), true));
     web.rollout.as_mut().unwrap().running = false;
-    let stands = desired(&late, &program(vec![web.clone()]));
+    let paused = desired(&late, &program(vec![web.clone()]));
     assert_eq!(
-        (stands.delivery, stands.offerable),
+        (paused.delivery, paused.offerable),
         (Some(hash("web 2")), false)
     );
-    // On the way back others may rely on its role until that has its turn.
+    // Other roles may depend on the target until the rollback reaches this one.
     let rollout = web.rollout.as_mut().unwrap();
     rollout.returning = true;
     rollout.roll_back = Some(RollBack {
@@ -141,7 +141,7 @@ fn a_rollout_that_stands_still_takes_nothing_back_from_who_came_late() {
         halted: false,
     });
     let waits = desired(&late, &program(vec![web.clone()]));
-    assert_eq!((waits.delivery, waits.offerable), (stands.delivery, false));
+    assert_eq!((waits.delivery, waits.offerable), (paused.delivery, false));
     let rollout = web.rollout.as_mut().unwrap();
     rollout.roll_back.as_mut().unwrap().open_roles = vec!["agent".into()];
     let back = desired(&late, &program(vec![web]));
@@ -171,7 +171,7 @@ fn a_rollback_gives_an_agent_back_to_the_role_that_it_had() {
     assert_eq!(first.delivery, Some(hash("baseline")));
 }
 
-/// Revision 1 is for production only; revision 2 is for everybody who says what it runs.
+/// Revision 1 selects `env = prod`, and revision 2 selects `app = web`.
 fn widened(stable: Option<u64>) -> Program {
     let mut web = returning(stable);
     web.revisions.insert(
@@ -182,34 +182,34 @@ fn widened(stable: Option<u64>) -> Program {
 }
 
 #[test]
-fn whom_only_the_new_selector_has_brought_gets_the_baseline_back_and_not_a_config_of_others() {
+fn an_agent_that_only_the_new_selector_matches_is_rolled_back_to_the_baseline() {
     let back = |facts: &str, owned_since| {
         let facts = labels(facts);
-        let touched = Subject {
+        let offered = Subject {
             place: place(0),
             delivered_in: "ro-1",
             delivery: Some(hash("web 2")),
             owned_since: Some(Epoch(owned_since)),
             ..subject(&facts, Some("web"))
         };
-        let back = desired(&touched, &widened(Some(1)));
+        let back = desired(&offered, &widened(Some(1)));
         assert!(back.offerable);
         (back.revision.map(|r| r.0), back.delivery.unwrap())
     };
     assert_eq!(back("app=web", 12), (None, hash("baseline")));
-    // By a rollout that this one has replaced.
+    // The same applies if it joined during a superseded rollout.
     let replaced = |since| {
         let mut program = widened(Some(1));
         program.families[0].rollout.as_mut().unwrap().since = Epoch(since);
         let facts = labels("app=web");
-        let touched = Subject {
+        let offered = Subject {
             place: place(0),
             delivered_in: "ro-1",
             delivery: Some(hash("web 2")),
             owned_since: Some(Epoch(8)),
             ..subject(&facts, Some("web"))
         };
-        desired(&touched, &program).delivery
+        desired(&offered, &program).delivery
     };
     assert_eq!(replaced(7), Some(hash("baseline")));
     assert_eq!(replaced(9), Some(hash("web 1")));
@@ -219,7 +219,7 @@ fn whom_only_the_new_selector_has_brought_gets_the_baseline_back_and_not_a_confi
 }
 
 #[test]
-fn who_came_late_to_a_target_that_is_taken_back_does_not_keep_it() {
+fn a_late_joiner_is_rolled_back() {
     let facts = labels("app=web");
     let late = Subject {
         owned_since: Some(Epoch(12)),
@@ -237,17 +237,17 @@ fn who_came_late_to_a_target_that_is_taken_back_does_not_keep_it() {
             delivered_in: "ro-1",
             ..late
         };
-        // Also where it was not written yet.
+        // The decision stays the same after the offer, which may not have been sent yet.
         let stays = desired(&returned, &widened(stable));
         assert_eq!(stays.delivery, Some(hash("baseline")));
     }
-    // Without that rollout it would have been somebody else's.
+    // Without the rollout it would have joined family db.
     let mut others = widened(Some(1));
     others.families.push(family("db", 1, "app"));
     let back = desired(&late, &others);
     assert_eq!(back.owner, Some(("db".into(), "agent".into())));
     assert_eq!(back.delivery, Some(hash("db 1")));
-    // A person has said that it stays.
+    // An override keeps it where it is.
     let settled = Subject {
         resolved: Some(Epoch(13)),
         ..late
@@ -256,7 +256,7 @@ fn who_came_late_to_a_target_that_is_taken_back_does_not_keep_it() {
 }
 
 #[test]
-fn who_came_late_and_was_relabelled_goes_back_with_its_family_and_not_to_who_claims_it_now() {
+fn a_relabelled_late_joiner_is_rolled_back_within_its_family() {
     let back = |facts: &str, web: ProgramFamily| {
         let facts = labels(facts);
         let late = Subject {
@@ -268,9 +268,9 @@ fn who_came_late_and_was_relabelled_goes_back_with_its_family_and_not_to_who_cla
         assert_eq!(desired.owner, Some(("web".into(), "agent".into())));
         desired.delivery
     };
-    // The role selects whom it did before: it would have come to what that got.
+    // The selector is unchanged, so the agent would have joined at revision 1.
     assert_eq!(back("app=db", returning(Some(1))), Some(hash("web 1")));
-    // Only the new selector had brought it, and that does not match it any more.
+    // It joined through the new selector, which no longer matches it.
     let mut narrowed = returning(Some(1));
     let prod = role("agent", "env = prod", "web 1");
     narrowed.revisions.insert(RevisionNumber(1), vec![prod]);
@@ -278,7 +278,7 @@ fn who_came_late_and_was_relabelled_goes_back_with_its_family_and_not_to_who_cla
 }
 
 #[test]
-fn who_has_missed_that_its_role_was_renamed_or_split_follows_and_who_was_relabelled_does_not() {
+fn an_agent_follows_a_role_split_that_it_missed_but_not_a_relabelling() {
     // Revision 1 has agents only, revision 2 has gateways, too: it is stable now.
     let mut web = family("web", 1, "app");
     let narrow = role("agent", "app = web", "web 2");
@@ -297,15 +297,11 @@ fn who_has_missed_that_its_role_was_renamed_or_split_follows_and_who_was_relabel
         (desired.owner.unwrap().1, desired.delivery)
     };
     assert_eq!(next("web 1"), ("gateway".into(), Some(hash("web gw"))));
-    assert_eq!(
-        next("web 2"),
-        ("agent".into(), None),
-        "a person has to say so"
-    );
+    assert_eq!(next("web 2"), ("agent".into(), None), "an operator decides");
 }
 
 #[test]
-fn a_pin_brings_a_named_agent_also_where_its_role_had_another_name() {
+fn a_pin_finds_a_role_that_had_another_name() {
     let mut web = family("web", 1, "app");
     web.revisions
         .insert(RevisionNumber(2), vec![role("node", "app", "web 2")]);
@@ -331,12 +327,12 @@ fn a_pin_brings_a_named_agent_also_where_its_role_had_another_name() {
 }
 
 #[test]
-fn who_joins_after_a_rollback_keeps_what_the_rollout_had_not_changed() {
+fn an_agent_that_joins_after_a_rollback_keeps_a_config_that_the_rollout_did_not_change() {
     let mut program = widened(Some(1));
     let web = &mut program.families[0];
     let roles = web.revisions.get_mut(&RevisionNumber(1)).unwrap();
     roles[0].delivery = hash("web 2");
-    // It has come to stable revision 1, and was relabelled then.
+    // It joined at stable revision 1, and was then relabelled.
     let facts = labels("app=web");
     let joined = Subject {
         owned_since: Some(Epoch(12)),
@@ -348,7 +344,7 @@ fn who_joins_after_a_rollback_keeps_what_the_rollout_had_not_changed() {
 }
 
 #[test]
-fn whom_a_replaced_rollout_has_brought_is_not_sent_the_revision_before_while_it_waits() {
+fn a_late_joiner_of_a_superseded_rollout_is_offered_nothing_before_its_wave() {
     let mut program = widened(Some(1));
     let rollout = program.families[0].rollout.as_mut().unwrap();
     (rollout.since, rollout.running, rollout.returning) = (Epoch(7), true, false);
@@ -369,7 +365,7 @@ fn whom_a_replaced_rollout_has_brought_is_not_sent_the_revision_before_while_it_
 }
 
 #[test]
-fn who_is_back_after_a_rollback_that_is_over_is_claimed_like_any_other() {
+fn a_finished_rollback_releases_the_members_that_it_has_restored() {
     let facts = labels("app=db");
     let after = |ended, delivery, policy| {
         let (mut web, mut db) = (returning(Some(1)), family("db", 1, "app"));
@@ -396,7 +392,7 @@ fn who_is_back_after_a_rollback_that_is_over_is_claimed_like_any_other() {
 }
 
 #[test]
-fn who_claims_a_member_of_a_rollout_beside_its_owner_is_told() {
+fn other_claims_on_a_member_are_reported() {
     let program = program(vec![
         family("top", 3, "app = top"),
         family("web", 2, "app"),
@@ -417,7 +413,7 @@ fn who_claims_a_member_of_a_rollout_beside_its_owner_is_told() {
 }
 
 #[test]
-fn who_was_taken_over_and_stopped_goes_back_when_it_is_started() {
+fn a_stopped_takeover_returns_to_its_family_when_it_is_started() {
     let program = program(vec![returning(None), family("db", 1, "app")]);
     let facts = labels("app=web");
     let started = Subject {
@@ -430,8 +426,8 @@ fn who_was_taken_over_and_stopped_goes_back_when_it_is_started() {
     assert_eq!((back.delivery, back.offerable), (Some(hash("db 1")), true));
 }
 
-/// Taken over from family db by rollout `ro-1`, which was opened by program 10; a person has spoken then.
-fn spoken(facts: &Labels, resolved: u64) -> Subject<'_, Labels> {
+/// Taken over from family db by rollout `ro-1`, which opened at epoch 10, and overridden at epoch `resolved`.
+fn overridden(facts: &Labels, resolved: u64) -> Subject<'_, Labels> {
     Subject {
         place: taken(("db", "agent")),
         delivered_in: "ro-1",
@@ -442,35 +438,35 @@ fn spoken(facts: &Labels, resolved: u64) -> Subject<'_, Labels> {
 }
 
 #[test]
-fn a_rollback_leaves_an_agent_where_a_person_has_put_it_since_the_list() {
+fn a_rollback_respects_a_newer_override() {
     let facts = labels("app=web");
     let back = |subject: &Subject<'_, Labels>, stable| {
         let program = program(vec![returning(stable), family("db", 1, "app")]);
         let found = desired(subject, &program);
         (found.owner.unwrap().0, found.delivery.unwrap())
     };
-    let before = spoken(&facts, 9);
+    let before = overridden(&facts, 9);
     assert_eq!(back(&before, Some(1)), ("db".into(), hash("db 1")));
-    // Let go to the family, or kept by it: it goes back to what that gave before, or to the role's baseline.
-    let let_go = spoken(&facts, 10);
+    // Whether the override moved it here or kept it here, it is rolled back within this family.
+    let moved = overridden(&facts, 10);
     let kept = Subject {
         granted: Some(("web", "agent")),
-        ..let_go
+        ..moved
     };
-    for stays in [&let_go, &kept] {
+    for stays in [&moved, &kept] {
         assert_eq!(back(stays, Some(1)), ("web".into(), hash("web 1")));
         assert_eq!(back(stays, None), ("web".into(), hash("baseline")));
     }
-    // Told to go elsewhere, and still here: nobody has put it here.
+    // An override for a third family does not keep it here.
     let leaves = Subject {
         granted: Some(("other", "agent")),
-        ..let_go
+        ..moved
     };
     assert_eq!(back(&leaves, Some(1)), ("db".into(), hash("db 1")));
 }
 
 #[test]
-fn a_list_takes_nobody_over_whom_a_person_has_said_since_to_stay() {
+fn a_newer_override_blocks_a_takeover() {
     let (mut web, mut db) = (family("web", 2, "app = web"), family("db", 1, "app"));
     web.rollout = Some(rollout());
     db.rollout = Some(ProgramRollout {
@@ -500,13 +496,13 @@ fn a_list_takes_nobody_over_whom_a_person_has_said_since_to_stay() {
     assert_eq!(wanted(9, stays), Some(hash("web 2")));
     assert_eq!(wanted(10, stays), Some(hash("db 2")));
     assert_eq!(wanted(10, None), Some(hash("db 2")));
-    // Its wave has not waited for the word to be carried out.
+    // An override that agrees with the takeover does not block it.
     let goes = Some(("web", "agent"));
     assert_eq!(wanted(9, goes), wanted(10, goes));
 }
 
 #[test]
-fn who_slept_through_a_rollback_gets_back_what_it_had_before_the_next_wave() {
+fn a_member_that_missed_a_rollback_is_rolled_back_before_its_next_wave() {
     let mut web = family("web", 1, "app = web");
     web.rollout = Some(ProgramRollout {
         id: "ro-2".into(),
@@ -519,7 +515,7 @@ fn who_slept_through_a_rollback_gets_back_what_it_had_before_the_next_wave() {
         since: Epoch(5),
     }];
     let facts = labels("app=web");
-    let slept = Subject {
+    let offline = Subject {
         delivery: Some(hash("web 3")),
         revision: Some(RevisionNumber(3)),
         delivered_in: "ro-1",
@@ -529,12 +525,12 @@ fn who_slept_through_a_rollback_gets_back_what_it_had_before_the_next_wave() {
         }),
         ..subject(&facts, Some("web"))
     };
-    let back = desired(&slept, &program(vec![web.clone()]));
+    let back = desired(&offline, &program(vec![web.clone()]));
     assert_eq!((back.delivery, back.offerable), (Some(hash("web 1")), true));
-    // Who was replaced by another rollout keeps what that has brought until its wave.
+    // If that rollout was superseded instead, the member keeps its config until its wave.
     web.undone.clear();
     web.unfinished = vec!["ro-1".into()];
-    let waits = desired(&slept, &program(vec![web]));
+    let waits = desired(&offline, &program(vec![web]));
     assert_eq!(
         (waits.delivery, waits.offerable),
         (Some(hash("web 1")), false)
@@ -568,7 +564,7 @@ fn an_agent_goes_back_to_the_role_that_matches_it_now_where_its_own_is_gone() {
         taken_back("app=web,disk=1"),
         ("node".into(), hash("as node"))
     );
-    // None matches it: it has the last config of its role again, and not an empty one.
+    // If no role matches, it gets the last config of its old role instead of a baseline.
     assert_eq!(taken_back("app=web"), ("agent".into(), hash("db 1")));
 }
 
@@ -587,7 +583,7 @@ fn a_takeover_goes_on_where_the_other_family_has_renamed_the_role() {
         desired(&member("node"), &both).delivery,
         Some(hash("web 2"))
     );
-    // Its rollout is about to rename it, and has come to this agent.
+    // The rollout that renames the role is still open, but has updated this agent.
     let mut soaking = renamed("db", 1, "disk");
     soaking.stable = Some(RevisionNumber(1));
     let both = program(vec![web.clone(), soaking]);
@@ -595,7 +591,7 @@ fn a_takeover_goes_on_where_the_other_family_has_renamed_the_role() {
         desired(&member("node"), &both).delivery,
         Some(hash("web 2"))
     );
-    // There still is such a role: somebody has moved it to another one since.
+    // The old role still exists, so the agent was moved out of it and the takeover is void.
     let mut db = family("db", 1, "disk");
     for roles in db.revisions.values_mut() {
         roles.push(role("other", "tape", "db other"));
@@ -605,7 +601,7 @@ fn a_takeover_goes_on_where_the_other_family_has_renamed_the_role() {
 }
 
 #[test]
-fn who_was_nobodys_when_it_was_listed_runs_what_is_stable_until_its_wave() {
+fn an_unowned_member_gets_the_stable_revision_until_its_wave() {
     let mut web = family("web", 1, "app = web");
     web.rollout = Some(ProgramRollout {
         open_waves: BTreeMap::new(),
@@ -621,7 +617,7 @@ fn who_was_nobodys_when_it_was_listed_runs_what_is_stable_until_its_wave() {
         (joins.delivery, joins.offerable),
         (Some(hash("web 1")), true)
     );
-    assert_eq!(joins.conditions, [], "it is on the list, and not late");
+    assert_eq!(joins.conditions, [], "a member is not late");
 }
 
 #[test]
@@ -641,7 +637,7 @@ fn a_new_host_waits_for_the_family_that_lists_it_and_goes_back_to_the_role_that_
     assert_eq!(
         desired(&listed, &both).delivery,
         None,
-        "db has it until then"
+        "it does not join db meanwhile"
     );
     // It joined as `misc`, and its wave has made it an `agent`.
     let mut split = returning(Some(1));
@@ -650,14 +646,14 @@ fn a_new_host_waits_for_the_family_that_lists_it_and_goes_back_to_the_role_that_
         role("misc", "app", "misc 1"),
     ];
     split.revisions.insert(RevisionNumber(1), before);
-    let touched = Subject {
+    let offered = Subject {
         place: place(0),
         delivered_in: "ro-1",
         delivery: Some(hash("web 2")),
         owned_since: Some(Epoch(12)),
         ..subject(&facts, Some("web"))
     };
-    let back = desired(&touched, &program(vec![split]));
+    let back = desired(&offered, &program(vec![split]));
     assert_eq!(back.owner, Some(("web".into(), "misc".into())));
     assert_eq!(back.delivery, Some(hash("misc 1")));
 }

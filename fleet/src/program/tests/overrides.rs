@@ -1,4 +1,4 @@
-//! What a person may say of whose an agent is, when, and what holds then.
+//! Which ownership overrides are accepted, and what they do.
 
 use super::*;
 use crate::program::overrides::{PendingMove, Unsaid, Word, say};
@@ -6,8 +6,7 @@ use crate::program::overrides::{PendingMove, Unsaid, Word, say};
 const DB: (&str, &str) = ("db", "agent");
 const WEB: (&str, &str) = ("web", "agent");
 
-/// Family db has an agent that a rollout of family web, which has no stable revision yet, takes over from it; so many
-/// waves of that are open.
+/// The first rollout of family web takes an agent over from family db, with this many waves open.
 fn takeover(open: u32) -> Program {
     let (mut web, db) = (family("web", 2, "app = web"), family("db", 1, "app"));
     web.stable = None;
@@ -32,44 +31,44 @@ fn taken() -> Place<'static> {
     }
 }
 
-/// As the record of an agent keeps what was said of it.
+/// The override in an agent's record.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-struct Said {
+struct Stored {
     granted: Option<(&'static str, &'static str)>,
     resolved: Option<Epoch>,
 }
 
-/// Owned by this family; the word that is stored, and its text.
-fn said(
+/// Returns the override to store, and its description.
+fn resolve(
     program: &Program,
     owner: (&'static str, &'static str),
-    before: Said,
+    before: Stored,
     facts: &str,
     places: &[Place<'static>],
     keep: bool,
-) -> Result<(Said, String), Unsaid> {
+) -> Result<(Stored, String), Unsaid> {
     let facts = labels(facts);
-    let whose = Whose {
+    let ownership = Whose {
         owner: Some(owner),
         granted: before.granted,
         resolved: before.resolved,
     };
-    let word = say(keep, whose, &program.claims(&facts), places, program)?;
+    let change = say(keep, ownership, &program.claims(&facts), places, program)?;
     let known = |granted| [DB, WEB].into_iter().find(|known| *known == granted);
-    let granted = word.granted().and_then(known);
-    let said = Said {
+    let granted = change.granted().and_then(known);
+    let stored = Stored {
         granted,
         resolved: granted.map(|_| program.epoch),
     };
-    Ok((said, word.to_string()))
+    Ok((stored, change.to_string()))
 }
 
-/// What the agent, owned by db, should run by this program.
-fn wanted(program: &Program, said: Said) -> Option<Digest> {
+/// What an agent of family db should run.
+fn wanted(program: &Program, stored: Stored) -> Option<Digest> {
     let facts = labels("app=web");
     let agent = Subject {
-        granted: said.granted,
-        resolved: said.resolved,
+        granted: stored.granted,
+        resolved: stored.resolved,
         ..subject(&facts, Some("db"))
     };
     let place = program.place_that_counts(agent.whose(), &[taken()]);
@@ -77,11 +76,11 @@ fn wanted(program: &Program, said: Said) -> Option<Digest> {
 }
 
 #[test]
-fn keep_can_be_said_before_the_wave_that_takes_an_agent_over_is_open_and_holds_then() {
+fn keeping_an_agent_before_its_takeover_wave_blocks_the_takeover() {
     let (before, after) = (takeover(0), takeover(1));
-    let nothing = Said::default();
+    let nothing = Stored::default();
     assert_eq!(wanted(&after, nothing), Some(hash("web 2")));
-    let (kept, text) = said(&before, DB, nothing, "app=web", &[taken()], true).unwrap();
+    let (kept, text) = resolve(&before, DB, nothing, "app=web", &[taken()], true).unwrap();
     assert_eq!(
         text,
         "stays with db/agent; rollout ro-1 does not take it over to web/agent"
@@ -89,98 +88,98 @@ fn keep_can_be_said_before_the_wave_that_takes_an_agent_over_is_open_and_holds_t
     for program in [&before, &after] {
         assert_eq!(wanted(program, kept), Some(hash("db 1")));
     }
-    // Taken back, before the wave or after: it is the list's again.
+    // Removing the override restores the takeover, before or after the wave opens.
     for program in [&before, &after] {
-        let (back, text) = said(program, DB, kept, "app=web", &[taken()], false).unwrap();
+        let (back, text) = resolve(program, DB, kept, "app=web", &[taken()], false).unwrap();
         assert_eq!(
             text,
             "ownership override for db/agent is removed; rollout ro-1 takes it over to web/agent with its wave"
         );
         assert_eq!(wanted(&after, back), Some(hash("web 2")));
-        let again = said(program, DB, back, "app=web", &[taken()], true).unwrap();
+        let again = resolve(program, DB, back, "app=web", &[taken()], true).unwrap();
         assert_eq!(wanted(&after, again.0), Some(hash("db 1")));
     }
 }
 
 #[test]
-fn a_word_that_is_taken_back_leaves_an_agent_to_the_rollback_that_gives_it_back() {
+fn removing_an_override_lets_a_rollback_return_the_agent() {
     let program = takeover(1);
-    let nothing = Said::default();
-    let (kept, text) = said(&program, WEB, nothing, "app=web", &[taken()], true).unwrap();
+    let nothing = Stored::default();
+    let (kept, text) = resolve(&program, WEB, nothing, "app=web", &[taken()], true).unwrap();
     assert_eq!(
         text,
         "stays with web/agent; a rollback of ro-1 does not give it back to db/agent"
     );
-    let whose = |said: Said| Whose {
+    let ownership = |stored: Stored| Whose {
         owner: Some(WEB),
-        granted: said.granted,
-        resolved: said.resolved,
+        granted: stored.granted,
+        resolved: stored.resolved,
     };
     let (_, rollout) = program.rollout("ro-1").unwrap();
-    assert!(whose(kept).blocks_return(rollout, WEB));
-    let (back, text) = said(&program, WEB, kept, "app=web", &[taken()], false).unwrap();
+    assert!(ownership(kept).blocks_return(rollout, WEB));
+    let (back, text) = resolve(&program, WEB, kept, "app=web", &[taken()], false).unwrap();
     assert!(
         text.ends_with("; a rollback of ro-1 gives it back to db/agent"),
         "{text}"
     );
-    assert!(!whose(back).blocks_return(rollout, WEB));
+    assert!(!ownership(back).blocks_return(rollout, WEB));
 }
 
 #[test]
-fn where_no_list_has_it_an_agent_that_was_kept_goes_to_who_claims_it_at_once() {
+fn a_released_agent_outside_any_rollout_moves_at_once() {
     let program = program(vec![family("web", 2, "app = web"), family("db", 1, "app")]);
-    let nothing = Said::default();
-    let (kept, text) = said(&program, DB, nothing, "app=web", &[], true).unwrap();
+    let nothing = Stored::default();
+    let (kept, text) = resolve(&program, DB, nothing, "app=web", &[], true).unwrap();
     assert_eq!(
         (kept.granted, text.as_str()),
         (Some(DB), "stays with db/agent")
     );
-    let (goes, text) = said(&program, DB, kept, "app=web", &[], false).unwrap();
+    let (goes, text) = resolve(&program, DB, kept, "app=web", &[], false).unwrap();
     assert_eq!(
         (goes.granted, text.as_str()),
         (Some(WEB), "goes to web/agent")
     );
-    // And the other way round, while it has not gone yet.
-    let (kept, _) = said(&program, DB, goes, "app=web", &[], true).unwrap();
+    // It can be kept again until it has moved.
+    let (kept, _) = resolve(&program, DB, goes, "app=web", &[], true).unwrap();
     assert_eq!(kept.granted, Some(DB));
 }
 
 #[test]
-fn what_was_said_of_an_agent_that_only_its_owner_claims_any_more_is_taken_back() {
+fn an_obsolete_override_is_removed() {
     let program = program(vec![family("web", 2, "app = web"), family("db", 1, "app")]);
-    let goes = Said {
+    let goes = Stored {
         granted: Some(WEB),
         resolved: Some(Epoch(3)),
     };
-    let stays = Said {
+    let stays = Stored {
         granted: Some(DB),
         ..goes
     };
     for (before, keep, earlier) in [(goes, true, "web/agent"), (stays, false, "db/agent")] {
-        let (after, text) = said(&program, DB, before, "app=db", &[], keep).unwrap();
+        let (after, text) = resolve(&program, DB, before, "app=db", &[], keep).unwrap();
         assert_eq!((after.granted, after.resolved), (None, None));
         assert_eq!(text, format!("ownership override for {earlier} is removed"));
     }
 }
 
 #[test]
-fn nobody_goes_before_its_wave_or_a_rollback_for_having_it_said_twice() {
-    // Both families have a stable revision, so that both claim it; the list of web's rollout takes it over.
+fn releasing_twice_does_not_move_an_agent_ahead_of_its_wave_or_rollback() {
+    // Both families have a stable revision, so both claim the agent.
     let mut program = takeover(0);
     web(&mut program).stable = Some(RevisionNumber(1));
-    let (kept, _) = said(&program, DB, Said::default(), "app=web", &[taken()], true).unwrap();
-    let (back, _) = said(&program, DB, kept, "app=web", &[taken()], false).unwrap();
+    let (kept, _) = resolve(&program, DB, Stored::default(), "app=web", &[taken()], true).unwrap();
+    let (back, _) = resolve(&program, DB, kept, "app=web", &[taken()], false).unwrap();
     assert_eq!(back.granted, None);
-    let agreed = said(&program, DB, back, "app=web", &[taken()], false);
+    let refused = resolve(&program, DB, back, "app=web", &[taken()], false);
     assert!(
-        matches!(agreed, Err(Unsaid::AlreadyPending { .. })),
-        "{agreed:?}"
+        matches!(refused, Err(Unsaid::AlreadyPending { .. })),
+        "{refused:?}"
     );
-    // A canary that was taken over from who claims it still: the rollback gives it back, and nothing else.
-    let canary = said(
+    // Only a rollback returns a canary to the family that still claims it.
+    let canary = resolve(
         &takeover(1),
         WEB,
-        Said::default(),
+        Stored::default(),
         "app=web",
         &[taken()],
         false,
@@ -192,13 +191,14 @@ fn nobody_goes_before_its_wave_or_a_rollback_for_having_it_said_twice() {
 }
 
 #[test]
-fn a_rollout_that_has_gone_back_takes_nobody_over_and_holds_nobody_up() {
+fn a_rolled_back_takeover_does_not_delay_an_override() {
     let mut program = takeover(1);
     web(&mut program).stable = Some(RevisionNumber(1));
     web(&mut program).rollout.as_mut().unwrap().returning = true;
-    let (kept, text) = said(&program, DB, Said::default(), "app=web", &[taken()], true).unwrap();
+    let (kept, text) =
+        resolve(&program, DB, Stored::default(), "app=web", &[taken()], true).unwrap();
     assert_eq!(text, "stays with db/agent");
-    let (goes, text) = said(&program, DB, kept, "app=web", &[taken()], false).unwrap();
+    let (goes, text) = resolve(&program, DB, kept, "app=web", &[taken()], false).unwrap();
     assert_eq!(
         (goes.granted, text.as_str()),
         (Some(WEB), "goes to web/agent")
@@ -206,22 +206,29 @@ fn a_rollout_that_has_gone_back_takes_nobody_over_and_holds_nobody_up() {
 }
 
 #[test]
-fn a_list_that_has_an_agent_from_somebody_else_contests_nothing() {
+fn a_takeover_from_another_owner_is_not_a_pending_move() {
     let program = takeover(0);
     let elsewhere = Place {
         taken_from: Some(("gone", "agent")),
         ..taken()
     };
-    let nothing = said(&program, DB, Said::default(), "app=web", &[elsewhere], true);
+    let nothing = resolve(
+        &program,
+        DB,
+        Stored::default(),
+        "app=web",
+        &[elsewhere],
+        true,
+    );
     assert_eq!(nothing, Err(Unsaid::Uncontested("db/agent".into())));
 }
 
 #[test]
-fn who_can_say_nothing_is_told_why_and_the_way_out() {
+fn refusals_give_the_cause_and_the_fix() {
     let program = takeover(0);
     let why = |facts, places: &[Place<'static>], keep| {
-        let said = said(&program, DB, Said::default(), facts, places, keep);
-        said.err().unwrap().to_string()
+        let stored = resolve(&program, DB, Stored::default(), facts, places, keep);
+        stored.err().unwrap().to_string()
     };
     assert_eq!(
         why("app=web", &[], true),
@@ -235,27 +242,27 @@ fn who_can_say_nothing_is_told_why_and_the_way_out() {
         why("env=lab", &[], false),
         "no family matches the agent: change its labels, or pass --keep to keep the current owner"
     );
-    let nobodys = say(true, Whose::default(), &[], &[], &program);
+    let unowned = say(true, Whose::default(), &[], &[], &program);
     assert_eq!(
-        nobodys.unwrap_err().to_string(),
+        unowned.unwrap_err().to_string(),
         "agent has no owner; it joins a matching family automatically"
     );
     let two = [Claim {
         family: "web",
         roles: vec!["agent", "gateway"],
     }];
-    let whose = Whose {
+    let ownership = Whose {
         owner: Some(DB),
         ..Whose::default()
     };
     assert_eq!(
-        say(false, whose, &two, &[], &program)
+        say(false, ownership, &two, &[], &program)
             .unwrap_err()
             .to_string(),
         "agent matches roles agent and gateway of family web: make their selectors mutually exclusive"
     );
     assert_eq!(
-        say(true, whose, &two, &[taken()], &program).unwrap(),
+        say(true, ownership, &two, &[taken()], &program).unwrap(),
         Word::Stays {
             with: DB,
             instead_of: Some(PendingMove::Takeover {

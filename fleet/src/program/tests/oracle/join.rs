@@ -1,5 +1,3 @@
-//! Who is on no list of its family's rollout, since it is new, say: what is stable, or what the rest of its role has.
-
 use super::desired::kept;
 use super::{
     Condition, Desired, Program, ProgramFamily, ProgramRole, ProgramRollout, Reason,
@@ -7,10 +5,8 @@ use super::{
 };
 use crate::family::stop_delivery;
 use crate::governance::pin;
+use crate::program::tests::comparison::probe;
 use crate::selector::Facts;
-
-/// In a role of its owner, or of who claims it: at the stable revision. Who comes while a rollout is open is late, and gets
-/// the target once the last wave has passed.
 pub(super) fn join<'a, F: Facts>(
     subject: &Subject<'a, F>,
     program: &'a Program,
@@ -26,13 +22,13 @@ pub(super) fn join<'a, F: Facts>(
         };
         return kept(subject, reason, conditions);
     };
-    // No wave and no gate would see it fail.
     if let Some(components) = subject.lacks(joins.role) {
         conditions.insert(0, lacking(family, components));
         return kept(subject, Reason::Kept, conditions);
     }
-    let late = unlisted(subject, found)
-        .filter(|rollout| !rollout.returning && is_new(subject, found, rollout));
+    let late = unlisted(subject, found).filter(|rollout| {
+        probe(221, !rollout.returning) && probe(222, is_new(subject, found, rollout))
+    });
     conditions.extend(late.map(|rollout| Condition::Late {
         rollout: rollout.id.clone(),
     }));
@@ -45,17 +41,13 @@ pub(super) fn join<'a, F: Facts>(
         conditions,
     }
 }
-
-/// What one gets that is on no list.
 struct Joins<'p> {
     revision: RevisionNumber,
     role: &'p ProgramRole,
-    /// It has that already, as the target of a rollout that does not move.
     stands: bool,
 }
 
 impl<'p> Joins<'p> {
-    /// None: the family has nothing for it now.
     fn of<F: Facts>(
         subject: &Subject<'_, F>,
         program: &Program,
@@ -63,13 +55,14 @@ impl<'p> Joins<'p> {
         role: &str,
     ) -> Option<Self> {
         let facts = subject.facts;
-        // Some are in their role in spite of their labels, by a person's word, say.
         let now = family.joins_at().and_then(|now| family.role(now, role));
-        let by_name = now.is_some_and(|now| !now.selector.matches(facts));
+        let by_name = now.is_some_and(|now| probe(223, !now.selector.matches(facts)));
         let at = |revision| {
-            // Where nothing is stable, who has what its role has there is in it, too.
             let has = |role: &&ProgramRole| subject.delivery == Some(role.delivery);
-            let is_in = |role: &&ProgramRole| by_name || family.joins_at().is_none() && has(role);
+            let is_in = |role: &&ProgramRole| {
+                probe(224, by_name)
+                    || probe(225, family.joins_at().is_none()) && probe(226, has(role))
+            };
             let same = family.role(revision, role).filter(is_in);
             let role = same.or_else(|| family.counterpart(revision, role, facts))?;
             Some(Joins {
@@ -78,76 +71,75 @@ impl<'p> Joins<'p> {
                 stands: false,
             })
         };
-        // Who is new is held like all others that a pin selects.
         let pins = subject.owner.is_none().then_some(&program.pins);
         let pin = pins.and_then(|pins| pin::of(pins, &family.name, &subject.uid, facts));
         if let Some(held) = pin.and_then(|pin| at(pin.revision)) {
             return Some(held);
         }
-        // Who is nobody's and listed waits for its wave like who is new.
-        let nobodys = family.rollout.as_ref().filter(|_| subject.owner.is_none());
+        let nobodys = family
+            .rollout
+            .as_ref()
+            .filter(|_| probe(227, subject.owner.is_none()));
         let unlisted = nobodys.or_else(|| unlisted(subject, family));
         let here = family.in_rollout(role, facts);
         if let Some(rollout) = unlisted
             && let Some(target) = at(rollout.to)
         {
-            // A rollout that stands still takes nothing back from those that came after its last wave, either. One that goes
-            // back does when it is their role's turn: others may still rely on it.
             let has_target = subject.delivery == Some(target.role.delivery);
-            let stands = !rollout.running && !rollout.has_turned(here);
-            if stands && has_target && owns(subject, family) {
+            let stands = probe(228, !rollout.running) && probe(229, !rollout.has_turned(here));
+            if probe(230, stands) && probe(231, has_target) && probe(232, owns(subject, family)) {
                 return Some(Joins { stands, ..target });
             }
-            // Who relies on its role sends what only the new revision takes.
-            let is_done = rollout.running && rollout.done.contains(here);
-            let is_in_use = rollout.in_use.contains(here) && !rollout.has_turned(here);
-            let follows = (is_done || is_in_use) && target.role.selector.matches(facts);
-            if follows || rollout.passed && rollout.running {
+            let is_done = probe(233, rollout.running) && probe(234, rollout.done.contains(here));
+            let is_in_use =
+                probe(235, rollout.in_use.contains(here)) && probe(236, !rollout.has_turned(here));
+            let follows = probe(237, (probe(238, is_done) || probe(239, is_in_use)))
+                && probe(240, target.role.selector.matches(facts));
+            if probe(241, follows) || probe(242, rollout.passed) && probe(243, rollout.running) {
                 return Some(target);
             }
         }
-        // What a person has sent the family away from is given to nobody who comes, or is started again.
         let led = family.rollout.as_ref().and_then(|r| r.leads_to(here));
         if let Some(led) = led {
             let restarts = subject.delivery == Some(stop_delivery());
-            if restarts || subject.revision == Some(led) {
+            if probe(244, restarts) || probe(245, subject.revision == Some(led)) {
                 return at(led).or_else(|| at(family.stable?));
             }
-            // Who has been left out keeps what is stable, as long as nobody comes to it.
-            let is_late = unlisted.is_some_and(|rollout| is_new(subject, family, rollout));
+            let is_late =
+                unlisted.is_some_and(|rollout| probe(246, is_new(subject, family, rollout)));
             let stable = || family.stable.and_then(at);
-            let runs_stable =
-                || stable().is_some_and(|stable| subject.delivery == Some(stable.role.delivery));
-            if is_late || unlisted.is_some() && !runs_stable() {
-                // It may have no role there.
-                return at(led).filter(|led| led.role.selector.matches(facts));
+            let runs_stable = || {
+                stable().is_some_and(|stable| {
+                    probe(247, subject.delivery == Some(stable.role.delivery))
+                })
+            };
+            if probe(248, is_late) || probe(249, unlisted.is_some()) && probe(250, !runs_stable()) {
+                return at(led).filter(|led| probe(251, led.role.selector.matches(facts)));
             }
         }
         at(family.stable?)
     }
 }
-
-/// The rollout of this family on whose list it is not: it is new, or was stopped or had another label when that was made.
 fn unlisted<'p, F>(
     subject: &Subject<'_, F>,
     family: &'p ProgramFamily,
 ) -> Option<&'p ProgramRollout> {
     let listed = subject.place.map(|place| place.rollout);
     let rollout = family.rollout.as_ref();
-    rollout.filter(|rollout| listed != Some(rollout.id.as_str()))
+    rollout.filter(|rollout| probe(252, listed != Some(rollout.id.as_str())))
 }
-
-/// Has it come to the family since the rollout was opened, or does it come now?
 fn is_new<F>(subject: &Subject<'_, F>, family: &ProgramFamily, rollout: &ProgramRollout) -> bool {
-    let since = subject.owned_since.filter(|_| owns(subject, family));
-    since.is_none_or(|since| since >= rollout.opened)
+    let since = subject
+        .owned_since
+        .filter(|_| probe(253, owns(subject, family)));
+    since.is_none_or(|since| probe(254, since >= rollout.opened))
 }
 
 fn owns<F>(subject: &Subject<'_, F>, family: &ProgramFamily) -> bool {
-    subject.owner.is_some_and(|(owner, _)| owner == family.name)
+    subject
+        .owner
+        .is_some_and(|(owner, _)| probe(255, owner == family.name))
 }
-
-/// Since its build could not run what it would get.
 pub(super) fn lacking(family: &str, components: String) -> Condition {
     Condition::LacksComponents {
         family: family.to_owned(),

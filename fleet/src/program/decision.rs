@@ -1,0 +1,122 @@
+//! The result of the rules. Nodes exchange these types, so field and variant names are part of the wire format.
+
+use serde::{Deserialize, Serialize};
+
+use super::RevisionNumber;
+use crate::digest::Digest;
+
+/// What an agent should run, and why. `S` is `&str` in the result of [`super::desired_borrowed`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Desired<S = String> {
+    /// Family and role, or `None` for an unassigned agent.
+    pub owner: Option<(S, S)>,
+    /// `None` if `delivery` does not come from a revision, as with a baseline.
+    pub revision: Option<RevisionNumber>,
+    /// Hash of the config map. `None` leaves the agent on its current config.
+    pub delivery: Option<Digest>,
+    /// If false, `delivery` is only shown and compared, and must not be sent: for example while a rollout is paused.
+    pub offerable: bool,
+    pub reason: Reason<S>,
+    pub conditions: Vec<Condition>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Reason<S = String> {
+    /// No family claims the agent.
+    Unassigned,
+    /// It gets its family's config outside any wave, normally from the stable revision.
+    Stable,
+    /// Its wave is open, or it already runs the rollout's target.
+    Wave { rollout: S },
+    /// It is a member, but its wave is not open or the rollout is not running.
+    Waiting { rollout: S },
+    /// The rollout that gave it its config was rolled back.
+    RolledBack { rollout: S },
+    /// A pin applies, or ended during the open rollout.
+    Pinned,
+    /// An operator has ordered its collector to stop. Nothing else results in an empty config.
+    Stopped,
+    /// It keeps its current config, and a condition usually says why.
+    Kept,
+}
+
+/// Something about an agent that an operator should know.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Condition {
+    /// This family matches the agent too, but has a lower precedence.
+    Shadowed { family: String },
+    /// Another family or role now has the winning claim, or none does. The agent has not moved yet.
+    OwnerChanging { claimed_by: Option<String> },
+    /// It matches several roles of one family.
+    AmbiguousRole { family: String, roles: Vec<String> },
+    /// It joined the family after this rollout opened, so it is not counted in any wave.
+    Late { rollout: String },
+    /// It stopped matching its role before this rollout offered it anything.
+    Relabelled { rollout: String },
+    /// It runs a config from a superseded rollout or an ended pin, and keeps that until another rollout updates it.
+    LeftBehind {
+        family: String,
+        /// `None` if the family has no stable revision, or an operator has declared it bad.
+        stable: Option<RevisionNumber>,
+    },
+    /// Its role's config is withheld, because its collector build lacks these components.
+    LacksComponents { family: String, components: String },
+}
+
+impl Desired<&str> {
+    /// Copies the borrowed names.
+    pub fn named(&self) -> Desired {
+        let reason = match self.reason {
+            Reason::Unassigned => Reason::Unassigned,
+            Reason::Stable => Reason::Stable,
+            Reason::Wave { rollout: id } => Reason::Wave { rollout: id.into() },
+            Reason::Waiting { rollout: id } => Reason::Waiting { rollout: id.into() },
+            Reason::RolledBack { rollout: id } => Reason::RolledBack { rollout: id.into() },
+            Reason::Pinned => Reason::Pinned,
+            Reason::Stopped => Reason::Stopped,
+            Reason::Kept => Reason::Kept,
+        };
+        let owner = self.owner;
+        Desired {
+            owner: owner.map(|(family, role)| (family.into(), role.into())),
+            revision: self.revision,
+            delivery: self.delivery,
+            offerable: self.offerable,
+            reason,
+            conditions: self.conditions.clone(),
+        }
+    }
+}
+
+impl Condition {
+    /// Every value of [`Condition::name`]. Filters and JSON output use them, so they must not change.
+    pub const NAMES: [&'static str; 7] = [
+        "shadowed",
+        "owner changing",
+        "ambiguous role",
+        "late",
+        "relabelled",
+        "left behind",
+        "lacks components",
+    ];
+
+    pub fn name(&self) -> &'static str {
+        let index = match self {
+            Condition::Shadowed { .. } => 0,
+            Condition::OwnerChanging { .. } => 1,
+            Condition::AmbiguousRole { .. } => 2,
+            Condition::Late { .. } => 3,
+            Condition::Relabelled { .. } => 4,
+            Condition::LeftBehind { .. } => 5,
+            Condition::LacksComponents { .. } => 6,
+        };
+        Self::NAMES[index]
+    }
+
+    pub(super) fn ambiguous_role(family: &str, roles: &[&str]) -> Self {
+        Condition::AmbiguousRole {
+            family: family.to_owned(),
+            roles: roles.iter().map(|role| (*role).to_owned()).collect(),
+        }
+    }
+}

@@ -1,0 +1,156 @@
+//! The desired-state snapshot that the control group publishes to every partition.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use super::{Claim, Owner, Place, ProgramFamily, ProgramRollout, Whose};
+use crate::digest::Digest;
+use crate::selector::{Facts, Selector};
+
+/// Enough for a thousand changes a second for 8,900 years.
+const COUNTER_BITS: u32 = 48;
+
+/// Everything that a partition needs to decide what its agents should run.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Program {
+    /// Offers carry the epoch and are fenced by it.
+    pub epoch: Epoch,
+    /// Highest precedence first.
+    pub families: Vec<ProgramFamily>,
+    /// Only pins that have not expired.
+    pub pins: Vec<ProgramPin>,
+    /// Selector pins that have ended since their family last completed a rollout. Their agents wait for the next rollout,
+    /// so that an expiry does not update them all at once, unattended.
+    pub lapsed: Vec<Lapsed>,
+    /// The keys of each config map that is meant for an opamp-bridge, by delivery hash.
+    pub resources: BTreeMap<Digest, BTreeSet<String>>,
+}
+
+/// The version of a snapshot. The upper 16 bits count restores from backup, so a restored cluster's epochs are higher than
+/// any that it used before.
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
+pub struct Epoch(pub u64);
+
+/// Counts from 1 within a family.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct RevisionNumber(pub u64);
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ProgramPin {
+    pub family: String,
+    pub target: PinTarget,
+    pub revision: RevisionNumber,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PinTarget {
+    /// One agent, by uid. It is offered the pinned revision.
+    Agent([u8; 16]),
+    /// Matching agents are only withheld other revisions, because moving many agents needs waves and gates.
+    Selected(Selector),
+}
+
+/// A selector pin that has expired or was removed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Lapsed {
+    pub pin: ProgramPin,
+    /// Agents that joined the family from this epoch on were never pinned.
+    pub ended: Epoch,
+}
+
+impl Program {
+    pub fn family(&self, name: &str) -> Option<&ProgramFamily> {
+        self.families.iter().find(|family| family.name == name)
+    }
+
+    pub fn rollout(&self, id: &str) -> Option<(&ProgramFamily, &ProgramRollout)> {
+        self.rollouts().find(|(_, rollout)| rollout.id == id)
+    }
+
+    fn rollouts(&self) -> impl Iterator<Item = (&ProgramFamily, &ProgramRollout)> {
+        let families = self.families.iter();
+        families.filter_map(|family| Some((family, family.rollout.as_ref()?)))
+    }
+
+    /// The families whose selectors match an agent, highest precedence first.
+    pub fn claims(&self, facts: &impl Facts) -> Vec<Claim<'_>> {
+        let families = self.families.iter();
+        families.filter_map(|family| family.claim(facts)).collect()
+    }
+
+    /// Whether both snapshots give every agent the same desired state, so that cached results stay valid. Many changes,
+    /// such as recording soak time, only raise the epoch.
+    pub fn decides_as(&self, other: &Program) -> bool {
+        self.epoch.incarnation() == other.epoch.incarnation()
+            && self.families == other.families
+            && self.pins == other.pins
+            && self.lapsed == other.lapsed
+    }
+
+    /// Picks the assignment that applies to an agent that is a member of several rollouts. A takeover applies once its wave
+    /// is open, unless an override blocks it. Until then the rollout of the agent's owner applies.
+    pub fn place_that_counts<'a>(
+        &self,
+        ownership: Whose<'_>,
+        places: &[Place<'a>],
+    ) -> Option<Place<'a>> {
+        let memberships = || {
+            self.rollouts().filter_map(|(family, rollout)| {
+                let place = places.iter().find(|place| place.rollout == rollout.id)?;
+                Some((family, rollout, place))
+            })
+        };
+        let owner = ownership.owner;
+        let takeover = memberships().find(|(family, rollout, place)| {
+            rollout.is_offering(place)
+                && owner.is_none_or(|owner| self.is_takeover(&family.name, place.taken_from, owner))
+                && !ownership.blocks_move(rollout, (&family.name, place.role))
+        });
+        let is_owner = |family: &ProgramFamily| owner.is_none_or(|owner| owner.0 == family.name);
+        let chosen = takeover.or_else(|| memberships().find(|(family, ..)| is_owner(family)));
+        chosen.map(|(.., place)| *place)
+    }
+
+    /// Whether a rollout of family `taker` that listed an agent as `taken_from` may take it from its current `owner`. The
+    /// two differ if the other family has renamed or split the role in the meantime, which must not cancel the takeover.
+    pub(super) fn is_takeover(
+        &self,
+        taker: &str,
+        taken_from: Option<Owner<'_>>,
+        owner: Owner<'_>,
+    ) -> bool {
+        let Some(from) = taken_from.filter(|from| from.0 == owner.0) else {
+            return false;
+        };
+        let was_renamed = |family: &ProgramFamily| {
+            let lacks_new_role = |stable| family.role(stable, owner.1).is_none();
+            family.has_removed(from.1) || family.stable.is_some_and(lacks_new_role)
+        };
+        from == owner || from.0 != taker && self.family(from.0).is_some_and(was_renamed)
+    }
+}
+
+impl Epoch {
+    pub fn new(incarnation: u16, counter: u64) -> Self {
+        Epoch(u64::from(incarnation) << COUNTER_BITS | counter & ((1 << COUNTER_BITS) - 1))
+    }
+
+    pub fn next(self) -> Self {
+        Epoch(self.0.saturating_add(1))
+    }
+
+    /// How often the cluster had been restored from a backup.
+    pub fn incarnation(self) -> u16 {
+        u16::try_from(self.0 >> COUNTER_BITS).unwrap_or(u16::MAX)
+    }
+}
+
+impl RevisionNumber {
+    /// Reads a stored number, where 0 means no revision.
+    pub fn stored(number: u64) -> Option<Self> {
+        (number != 0).then_some(RevisionNumber(number))
+    }
+}
