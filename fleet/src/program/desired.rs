@@ -55,14 +55,10 @@ fn member_rules<'a, F: Facts>(
 ) -> Outcome<'a> {
     // A member that missed an earlier rollback is rolled back without waiting for its wave.
     if let Some(decision) = member.missed_rollback() {
-        #[cfg(test)]
-        super::tests::comparison::hit("member.missed_rollback()", Some(()));
         return Some(decision);
     }
     // A member that a rollback has finished with, or has nothing to undo for, is treated as a non-member.
     if member.is_released() {
-        #[cfg(test)]
-        super::tests::comparison::hit("member.is_released()", Some(()));
         return None;
     }
     first_match![
@@ -106,9 +102,5 @@ fn ownership_rules<'a, F: Facts>(claims: &Claims<'_, 'a, F>) -> Desired<&'a str>
         claims.restarted(),
     ]
     // Any other agent keeps its owner and config until an operator decides.
-    .unwrap_or_else(|| {
-        #[cfg(test)]
-        super::tests::comparison::hit("claims.unresolved()", Some(()));
-        claims.unresolved()
-    })
+    .unwrap_or_else(|| claims.unresolved())
 }

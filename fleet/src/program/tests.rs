@@ -11,9 +11,7 @@ use crate::digest::Digest;
 use crate::family::stop_delivery;
 use crate::selector::Selector;
 
-pub(super) mod comparison;
 mod moves;
-mod oracle;
 mod overrides;
 
 type Labels = BTreeMap<String, String>;

@@ -15,15 +15,8 @@ use crate::family::stop_delivery;
 use crate::selector::Facts;
 
 /// Evaluates `Option`s in order, up to the first `Some`.
-#[cfg(not(test))]
 macro_rules! first_match {
     ($first:expr, $($rest:expr,)+) => { $first$(.or_else(|| $rest))+ };
-}
-#[cfg(test)]
-macro_rules! first_match {
-    ($($rule:expr,)+) => {
-        None$(.or_else(|| crate::program::tests::comparison::hit(stringify!($rule), $rule)))+
-    };
 }
 pub(super) use first_match;
 
