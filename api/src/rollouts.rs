@@ -108,6 +108,7 @@ impl Api {
             plan: plan.unwrap_or_default(),
             state: domain.state.name().to_owned(),
             cause: stored.cause.clone(),
+            causes: stored.reasons(),
             actor: stored.actor.clone(),
             waiting: waiting_reasons
                 .iter()

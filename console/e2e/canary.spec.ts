@@ -18,6 +18,8 @@ test('a bad canary is diagnosed and rolled back', async ({ page, server }) => {
   await card(page, 'Needs attention')
     .getByRole('link', { name: /logs r2 is halted/ })
     .click()
+  await expect(page.getByRole('alert').filter({ hasText: 'Halted' })).toContainText('1 agent rejected the new config')
+  await expect(button(page, 'Roll back now')).toBeVisible()
   await expect(card(page, 'Errors')).toContainText(ERROR)
   await expect(link(card(page, 'Progress'), '1 rejected')).toBeVisible()
   await expect(link(card(page, 'Progress'), '3 waiting')).toBeVisible()

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use fleet::reasons::AgentCondition;
 use fleet::versions::{self, Spread};
 use proto::api;
 use proto::uid::Uid;
@@ -160,18 +161,15 @@ fn findings(reasons: BTreeMap<String, (u64, String)>) -> Vec<api::Finding> {
 }
 
 /// The condition of an agent whose build nobody tried its revision with; none: it has been, or nobody knows.
-pub fn unvalidated(documents: &Documents, agent: &api::Agent) -> Option<String> {
+pub fn unvalidated(documents: &Documents, agent: &api::Agent) -> Option<AgentCondition> {
     let revision = &documents
         .revision(&agent.family, agent.revision)
         .filter(|_| agent.revision != 0)?
         .value;
     let validated: BTreeSet<String> = revision.versions.iter().cloned().collect();
-    versions::is_unvalidated(&agent.version, &validated).then(|| {
-        format!(
-            "unvalidated version: no agent of this build was there when revision {} was validated",
-            revision.number
-        )
-    })
+    let revision = revision.number;
+    versions::is_unvalidated(&agent.version, &validated)
+        .then_some(AgentCondition::UnvalidatedVersion { revision })
 }
 
 fn spread(tallies: &[Tally]) -> Spread {

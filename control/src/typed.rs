@@ -2,8 +2,9 @@
 
 use fleet::diff::{Change, Kind};
 use fleet::governance::actor::{Act, Role};
+use fleet::reasons::{Located, Waiting};
 use fleet::redact::redact_text;
-use fleet::rollout::{Answer, Check, CheckSpec, OnStop, State, Waiting, WaveSpec};
+use fleet::rollout::{Check, CheckSpec, OnStop, State, Verdict, WaveSpec};
 use fleet::versions::Spread;
 use fleet::waves::Size;
 use proto::{api, store};
@@ -103,10 +104,6 @@ fn size(size: Size) -> api::Size {
 
 /// Converts a wave. The default failure limit depends on whether it is the `first`.
 pub fn wave(wave: &WaveSpec, first: bool) -> api::WaveSpec {
-    let default_failures = match first {
-        true => Size::Count(1),
-        false => Size::Percent(1000),
-    };
     api::WaveSpec {
         size: Some(size(wave.size)),
         selector: wave
@@ -121,7 +118,7 @@ pub fn wave(wave: &WaveSpec, first: bool) -> api::WaveSpec {
         deadline_ms: wave.deadline_ms.unwrap_or(0),
         gate: Some(api::Gate {
             success_percent: f64::from(wave.gate.success) / PER_PERCENT,
-            max_failures: Some(size(wave.gate.max_failures.unwrap_or(default_failures))),
+            max_failures: Some(size(wave.gate.failure_limit(first))),
             min_sample: wave.gate.min_sample,
             checks: wave.gate.checks.iter().map(check).collect(),
         }),
@@ -149,73 +146,65 @@ pub fn check(spec: &CheckSpec) -> api::Check {
     }
 }
 
-/// Converts the result of a check.
-pub fn verdict(answer: Answer) -> api::Verdict {
-    let (outcome, reason) = match answer {
-        Answer::Pass => (api::Outcome::Pass, String::new()),
-        Answer::Fail(why) => (api::Outcome::Fail, why),
-        Answer::Inconclusive(why) => (api::Outcome::Inconclusive, why),
+/// Converts the result of a gate or a check.
+pub fn verdict(verdict: &Verdict) -> api::Verdict {
+    let (outcome, why) = match verdict {
+        Verdict::Pass => (api::Outcome::Pass, None),
+        Verdict::Fail(cause) => (api::Outcome::Fail, Some(api::Reason::new(cause))),
+        Verdict::Inconclusive(why) => (api::Outcome::Inconclusive, Some(api::Reason::new(why))),
     };
     api::Verdict {
         outcome: outcome.into(),
-        reason,
+        reason: why.iter().map(|why| why.message.as_str()).collect(),
+        why,
+    }
+}
+
+/// The released kind, which is coarser than the reason.
+pub fn waiting_kind(waiting: &Waiting) -> api::WaitingKind {
+    use api::WaitingKind as Kind;
+    match waiting {
+        Waiting::EarlierRole { .. } => Kind::Role,
+        Waiting::EarlierWave { .. } => Kind::Wave,
+        Waiting::Freeze { .. } => Kind::Freeze,
+        Waiting::Converging { .. } => Kind::Members,
+        Waiting::Quota { .. } => Kind::Quota,
+        Waiting::Unreachable { .. } => Kind::Unreachable,
+        Waiting::Soak { .. } => Kind::Soak,
+        Waiting::Remainder { .. } => Kind::Remainder,
+        Waiting::Rollback { .. } => Kind::Rollback,
+        Waiting::FailuresRemain { .. }
+        | Waiting::ManualApproval { .. }
+        | Waiting::Approvals { .. }
+        | Waiting::Decision
+        | Waiting::RollbackHalted
+        | Waiting::NotStarted => Kind::Operator,
+        _ => Kind::Evidence,
     }
 }
 
 /// Converts the reason for which a rollout waits.
-pub fn waiting(waiting: &Waiting) -> api::WaitingReason {
+pub fn waiting(waiting: &Located<Waiting>) -> api::WaitingReason {
     use api::WaitingKind as Kind;
-    let none = &String::new();
-    let (kind, role, wave, agents, left_ms) = match waiting {
-        Waiting::Role { role, .. } => (Kind::Role, role, None, 0, 0),
-        Waiting::Wave { role, wave, .. } => (Kind::Wave, role, Some(wave), 0, 0),
-        Waiting::Freeze { role, .. } => (Kind::Freeze, role, None, 0, 0),
-        Waiting::Members {
-            role,
-            wave,
-            converged,
-            needed,
-            ..
-        } => (
-            Kind::Members,
-            role,
-            Some(wave),
-            needed.saturating_sub(*converged),
-            0,
-        ),
-        Waiting::Room {
-            role,
-            wave,
-            members,
-        } => (Kind::Quota, role, Some(wave), *members, 0),
-        Waiting::Unreachable {
-            role,
-            wave,
-            members,
-            left_ms,
-        } => (Kind::Unreachable, role, Some(wave), *members, *left_ms),
-        Waiting::Soak {
-            role,
-            wave,
-            left_ms,
-        } => (Kind::Soak, role, Some(wave), 0, *left_ms),
-        // Only failed members are left, so the rollout will not finish by itself.
-        Waiting::Rest {
-            in_flight: 0,
-            failed,
-        } => (Kind::Operator, none, None, *failed, 0),
-        Waiting::Rest { in_flight, failed } => (Kind::Remainder, none, None, in_flight + failed, 0),
-        Waiting::Evidence { .. } => (Kind::Evidence, none, None, 0, 0),
-        Waiting::Returning { role, members } => (Kind::Rollback, role, None, *members, 0),
-        Waiting::Person { .. } => (Kind::Operator, none, None, 0, 0),
-    };
+    let (kind, why) = (
+        waiting_kind(&waiting.reason),
+        api::Reason::from(waiting.clone()),
+    );
     api::WaitingReason {
         kind: kind.into(),
         message: waiting.to_string(),
-        role: role.clone(),
-        wave: wave.map_or(0, |index| u64::from(*index) + 1),
-        agents,
-        left_ms,
+        role: why.role.clone(),
+        wave: why.wave.max(why.earlier_wave),
+        agents: match kind {
+            Kind::Members => why.needed.saturating_sub(why.done),
+            _ => why.agents + why.failed,
+        },
+        left_ms: if kind == Kind::Evidence {
+            0
+        } else {
+            why.duration_ms
+        },
+        why: Some(why),
     }
 }
 

@@ -12,9 +12,9 @@ mod resources;
 pub use flow::flow;
 pub use resources::resources;
 
+use crate::reasons::{Waiting, describe_samples};
 use crate::rollout::Answer;
 use crate::usage::Usage;
-use crate::wording::plural;
 
 /// Members of a wave that are sampled.
 pub const MEMBERS_MAX: usize = 64;
@@ -380,11 +380,10 @@ impl Wave {
         // The `converged` check waits for members that are not updated. A few stragglers hold nothing up.
         let comparable = tally.sampled() - tally.no_baseline;
         let waits = tally.collecting * 10 > comparable || tally.pending * 2 > comparable;
-        let words = tally.words(self.interval_ms.is_some());
-        let summary = match (waits, tally.passed + tally.failed) {
-            (true, _) => format!("waiting for own metrics: {words}"),
-            (false, 0) => format!("not verified: {words}"),
-            (false, _) => words,
+        let agents = (tally.pending + tally.collecting).into();
+        let summary = match waits {
+            true => Waiting::Metrics { agents }.to_string(),
+            false => describe_samples(&tally, self.interval_ms.is_some()),
         };
         Report {
             answer: if waits {
@@ -415,93 +414,13 @@ impl Tally {
             + self.no_baseline
             + self.no_samples
     }
-
-    fn words(&self, expects_samples: bool) -> String {
-        let no_samples = match expects_samples {
-            true => "without enough samples since the update",
-            false => "without samples, as the revision turns telemetry off",
-        };
-        let parts = [
-            (self.passed, "fine"),
-            (self.failed, "worse"),
-            (self.idle, "idle or without an exporter that sends data out"),
-            (self.pending, "not updated yet"),
-            (self.collecting, "still being measured"),
-            (self.no_baseline, "without a baseline"),
-            (self.no_samples, no_samples),
-        ];
-        let parts = parts.iter().filter(|(agents, _)| *agents > 0);
-        let parts: Vec<_> = parts
-            .map(|(agents, what)| format!("{agents} {what}"))
-            .collect();
-        match self.sampled() {
-            0 => "no member to sample".to_owned(),
-            sampled => format!(
-                "of {}, {}",
-                plural(sampled.into(), "sampled agent"),
-                parts.join(", ")
-            ),
-        }
-    }
 }
 
 impl Report {
-    /// For example "1 of 3 updated agents: no data arrives any more (20.0 accepted/s before, 0.0 accepted/s now)".
-    fn problem(&self, judged: u32) -> String {
-        let agents = format!(
-            "{} of {}",
-            self.tally.failed,
-            plural(judged.into(), "updated agent")
-        );
-        match self.examples.first() {
-            Some(example) if self.tally.failed > 1 => {
-                format!("{agents}, for example: {}", example.words())
-            }
-            Some(example) => format!("{agents}: {}", example.words()),
-            None => agents,
-        }
-    }
-
     fn with(mut self, answer: fn(String) -> Answer, summary: String) -> Report {
         self.answer = answer(summary.clone());
         self.summary = summary;
         self
-    }
-}
-
-impl Example {
-    fn words(&self) -> String {
-        let (what, figure): (&str, fn(&Mean) -> String) = match self.symptom {
-            Symptom::Failing => ("data is lost or refused", |m| {
-                format!("{:.1} failed/s", m.failed)
-            }),
-            Symptom::QueueGrowing => ("an exporter queue keeps growing", |m| {
-                format!(
-                    "{:.1}% full with {:.1} sent/s",
-                    m.queue_fill * 100.0,
-                    m.sent
-                )
-            }),
-            Symptom::Stalled => return "an exporter has data and sends none of it".to_owned(),
-            Symptom::Dropping => ("accepted data is not sent", |m| {
-                format!("{:.1} of {:.1} items/s", m.sent, m.accepted)
-            }),
-            Symptom::NoInput => ("no data arrives any more", |m| {
-                format!("{:.1} accepted/s", m.accepted)
-            }),
-            Symptom::Cpu => ("CPU use has grown", |m| format!("{:.2} cores", m.cpu_cores)),
-            Symptom::Memory => ("memory use has grown", |m| {
-                format!("{:.0} MiB", m.rss_bytes / f64::from(1 << 20))
-            }),
-        };
-        let before = self
-            .before
-            .map(|before| format!("{} before, ", figure(&before)));
-        format!(
-            "{what} ({}{} now)",
-            before.unwrap_or_default(),
-            figure(&self.after)
-        )
     }
 }
 

@@ -39,6 +39,7 @@ pub mod bucket;
 pub mod budget;
 pub mod churn;
 pub mod membership;
+pub mod reasons;
 pub mod rollout;
 pub mod waves;
 

@@ -117,7 +117,7 @@ pub struct Reach {
 pub enum TooFar {
     /// More agents than the limit.
     #[error(
-        "family {family} owns {owned} agents and this reaches {members}, more than {limit}: if that is meant, say --reach {members}"
+        "this rollout reaches {members} agents, above the limit of {limit} for family {family}, which owns {owned}: to confirm, start it with --reach {members}"
     )]
     Members {
         /// Family.
@@ -130,7 +130,9 @@ pub enum TooFar {
         limit: u64,
     },
     /// Agents of other families.
-    #[error("family {family} would take {taken}: if that is meant, say --reach {members}")]
+    #[error(
+        "family {family} would take {taken}: to confirm, start the rollout with --reach {members}"
+    )]
     Takeover {
         /// Family.
         family: String,
@@ -141,7 +143,7 @@ pub enum TooFar {
     },
     /// A number, but another one than the preview showed.
     #[error(
-        "--reach {given} is not what the preview of family {family} shows: it reaches {members} agents; look at it again and say --reach {members}"
+        "the preview of family {family} reaches {members} agents, not {given}: review it, then pass --reach {members}"
     )]
     OtherNumber {
         /// Family.
@@ -237,12 +239,12 @@ impl Exclusion {
     pub fn why(self) -> &'static str {
         match self {
             Exclusion::Duplicate => {
-                "two agents speak with its uid: give one of them a new uid, then retry it"
+                "another agent uses the same uid: give one of them a new uid, then retry it"
             }
-            Exclusion::Stopped => "its collector is stopped by order: start it again",
+            Exclusion::Stopped => "an operator stopped its collector: start it again",
             Exclusion::ReOwned => "another family or role owns it now",
             Exclusion::Relabelled => {
-                "it no longer matches its role: label it back, or let it go to who claims it"
+                "it no longer matches its role: restore its labels, or move it to the family that claims it"
             }
             Exclusion::AmbiguousRole => {
                 "it matches more than one role: make the selectors exclude each other"
@@ -369,11 +371,11 @@ mod tests {
         };
         assert_eq!(
             check_reach(&typo, None).unwrap_err().to_string(),
-            "family pii owns 12 agents and this reaches 9412, more than 112: if that is meant, say --reach 9412"
+            "this rollout reaches 9412 agents, above the limit of 112 for family pii, which owns 12: to confirm, start it with --reach 9412"
         );
         assert_eq!(
             check_reach(&typo, Some(9_000)).unwrap_err().to_string(),
-            "--reach 9000 is not what the preview of family pii shows: it reaches 9412 agents; look at it again and say --reach 9412"
+            "the preview of family pii reaches 9412 agents, not 9000: review it, then pass --reach 9412"
         );
         assert_eq!(check_reach(&typo, Some(9_412)), Ok(()));
         let takes = Reach {
@@ -383,7 +385,7 @@ mod tests {
         };
         assert_eq!(
             check_reach(&takes, None).unwrap_err().to_string(),
-            "family pii would take 3 agents from family web and 1 agent from family db: if that is meant, say --reach 20"
+            "family pii would take 3 agents from family web and 1 agent from family db: to confirm, start the rollout with --reach 20"
         );
         let small = Reach {
             takeovers: vec![],

@@ -52,8 +52,7 @@ pub enum NoWayBack {
     },
     /// Some are further back already.
     #[error(
-        "rollout {rollout} takes family {family} further back, to revision {open}: give its agents back what they had first, with `muster \
-         rollout rollback {rollout}`"
+        "rollout {rollout} is already returning family {family} to the older revision {open}: undo it first with `muster rollout rollback {rollout}`"
     )]
     Further {
         /// Family.
@@ -65,8 +64,7 @@ pub enum NoWayBack {
     },
     /// A person has led them further back, and that did not complete.
     #[error(
-        "agents of family {family} were brought back to revision {led}, so that revision {to} is a way forward for them: apply its content \
-         again, which makes it the newest, and start that"
+        "family {family} went back to revision {led}, so revision {to} is not an earlier one: apply its content again and start the new revision"
     )]
     Forward {
         /// Family.
@@ -88,7 +86,7 @@ pub enum NoWayBack {
     },
     /// It never was active.
     #[error(
-        "revision {to} of family {family} is {state} and never ran: going back is for revisions that were active"
+        "revision {to} of family {family} is {state} and never ran: choose a revision that was active"
     )]
     NeverRan {
         /// Family.
@@ -100,7 +98,7 @@ pub enum NoWayBack {
     },
     /// Nothing to go back from, and this never was active.
     #[error(
-        "family {family} has no stable revision, and revision {to} never was: start a rollout with `muster rollout start`, or roll an open one back with `muster rollout rollback {family}`"
+        "family {family} has no stable revision, and revision {to} never ran: start a rollout with `muster rollout start`, or roll an open one back with `muster rollout rollback {family}`"
     )]
     NothingStable {
         /// Family.
@@ -247,7 +245,7 @@ pub fn check_forward(
     (to, life): (RevisionNumber, Life),
 ) -> Result<(), NotForward> {
     let open = open.filter(|(_, open)| *open > to);
-    let open = open.map(|(id, open)| (open.0, format!("on its way by rollout {id}")));
+    let open = open.map(|(id, open)| (open.0, format!("being delivered by rollout {id}")));
     let stable = stable.filter(|stable| *stable > to);
     let stable = stable.map(|stable| (stable.0, "stable".to_owned()));
     let Some((newer, what)) = open.or(stable) else {
@@ -331,11 +329,11 @@ mod tests {
         assert_eq!((further(None, 3), further(None, 1)), (Ok(()), Ok(())));
         assert_eq!(
             further(None, 5).unwrap_err().to_string(),
-            "agents of family web were brought back to revision 3, so that revision 5 is a way forward for them: apply its content again, which makes it the newest, and start that"
+            "family web went back to revision 3, so revision 5 is not an earlier one: apply its content again and start the new revision"
         );
         assert_eq!(
             further(Some("ro-2"), 5).unwrap_err().to_string(),
-            "rollout ro-2 takes family web further back, to revision 3: give its agents back what they had first, with `muster rollout rollback ro-2`"
+            "rollout ro-2 is already returning family web to the older revision 3: undo it first with `muster rollout rollback ro-2`"
         );
         assert_eq!(
             said(6, Some(Life::Validated)),
@@ -343,7 +341,7 @@ mod tests {
         );
         for life in [Life::Draft, Life::Approved, Life::Rejected] {
             let expected = format!(
-                "revision 4 of family web is {} and never ran: going back is for revisions that were active",
+                "revision 4 of family web is {} and never ran: choose a revision that was active",
                 life.name()
             );
             assert_eq!(said(4, Some(life)), expected);
@@ -351,7 +349,7 @@ mod tests {
         let none = way_back("web", None, None, RevisionNumber(1), Some(Life::Draft));
         assert_eq!(
             none.unwrap_err().to_string(),
-            "family web has no stable revision, and revision 1 never was: start a rollout with `muster rollout start`, or roll an open one back with `muster rollout rollback web`"
+            "family web has no stable revision, and revision 1 never ran: start a rollout with `muster rollout start`, or roll an open one back with `muster rollout rollback web`"
         );
     }
 
@@ -399,7 +397,7 @@ mod tests {
         // Two syncs at a time: the older one comes last.
         assert_eq!(
             start(3, Some(5), 4, Life::Validated).unwrap_err(),
-            "revision 4 of family web is older than revision 5, which is on its way by rollout ro-1: apply its content again, which makes it the newest"
+            "revision 4 of family web is older than revision 5, which is being delivered by rollout ro-1: apply its content again, which makes it the newest"
         );
     }
 }

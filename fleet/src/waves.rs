@@ -68,7 +68,7 @@ pub enum Error {
         members: u64,
     },
     /// A percentage of zero or above 100.
-    #[error("wave {wave}: {} % is no share of a fleet: use more than 0 % and at most 100 %", f64::from(*percent) / 1000.0)]
+    #[error("wave {wave}: {} % is out of range: use more than 0 % and at most 100 %", f64::from(*percent) / 1000.0)]
     Percent {
         /// Number from 1.
         wave: usize,
@@ -88,7 +88,9 @@ pub enum Error {
         wave: usize,
     },
     /// A selector or zone that nobody is in.
-    #[error("wave {wave} is for {what}, and no member is: correct it, or leave the wave out")]
+    #[error(
+        "wave {wave} selects {what}, which matches no agent of the rollout: correct or remove the wave"
+    )]
     Nobody {
         /// Number from 1.
         wave: usize,
@@ -105,7 +107,7 @@ pub enum Error {
     },
     /// No wave takes anybody of the role, so that its first one would be everybody.
     #[error(
-        "no wave of the plan takes any of the role's {members} members, so that all would get it at once: begin the plan with a small wave for everybody, without selector and zone"
+        "no wave selects any of the role's {members} agents, so all would be updated at once: begin the plan with a small wave that has no selector or zone"
     )]
     NoCanary {
         /// Members of the role.

@@ -115,8 +115,8 @@ fn each_way_to_lose_data_fails_the_flow_check() {
     }
     assert_eq!(
         flow(&canary(WELL, &[FILTERED; 3])).summary,
-        "1 of 1 updated agent: accepted data is not sent (100.0 of 100.0 items/s before, 0.0 of 100.0 items/s now); \
-         control group: 0 of 3 agents not yet updated have such problems"
+        "Accepted data is not sent on 1 of 1 updated agent (100.0 of 100.0 items/s before, 0.0 of 100.0 items/s now). \
+         The same happens on 0 of 3 agents not yet updated"
     );
 }
 
@@ -154,7 +154,7 @@ fn what_a_debug_exporter_takes_has_not_left_the_collector() {
         let members = vec![member(only_debug, &[only_debug; 4]); members];
         let never_exported = flow(&wave(members, vec![peer(&[only_debug; 4])])).summary;
         assert!(
-            never_exported.starts_with("not verified"),
+            never_exported.ends_with("had no data to export") && !never_exported.contains(','),
             "{never_exported}"
         );
     }
@@ -245,7 +245,7 @@ fn missing_samples_delay_a_check_for_a_limited_time_and_are_named() {
     assert_eq!(report.answer, Answer::Pass);
     assert_eq!(
         report.summary,
-        "not verified: of 1 sampled agent, 1 without enough samples since the update"
+        "1 agent sent too few metrics after the update"
     );
     // A new controller may have lost the samples, so it waits again.
     assert!(waits(&flow(&Wave {

@@ -91,6 +91,7 @@ pub mod credential;
 mod enums;
 pub mod operator;
 pub mod protocol;
+mod reasons;
 pub mod sequence;
 pub mod text;
 pub mod timing;

@@ -756,8 +756,26 @@ fn rollouts_are_frozen() {
         members_by_partition: vec![],
         skipped_regions: vec![],
         overrides: vec![],
+        causes: vec![],
     };
     frozen("rollout", &rollout);
+}
+
+#[test]
+fn the_causes_of_a_rollout_are_frozen() {
+    let cause = proto::api::Reason {
+        kind: proto::api::ReasonKind::Failures.into(),
+        message: text("m"),
+        role: text("a"),
+        wave: 1,
+        agents: 2,
+        ..Default::default()
+    };
+    let rollout = store::Rollout {
+        causes: vec![cause.encode_to_vec()],
+        ..store::Rollout::default()
+    };
+    frozen("rollout-causes", &rollout);
 }
 
 #[test]

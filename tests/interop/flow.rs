@@ -250,11 +250,9 @@ fn is_stopped_with(backend: Option<SocketAddr>, processor: &str, exporters: &str
     let ended = fleet::roll_out(&site.cli, "quick");
     println!("{}", site.cli.ok(&["rollout", "get", FAMILY]));
     assert_eq!(ended.rollout["state"], "rolled back", "{ended:#?}");
-    let cause = ended.rollout["cause"].as_str().unwrap();
-    assert!(
-        cause.starts_with("agent wave 1: check flow failed"),
-        "{cause}"
-    );
+    let cause = &ended.rollout["causes"][0];
+    assert_eq!(cause["kind"], "REASON_KIND_FLOW_REGRESSION", "{cause}");
+    assert!(cause["role"] == "agent" && cause["wave"] == 1, "{cause}");
     let evidence = flow(&ended, 0);
     assert_eq!(evidence["examples"][0]["symptom"], symptom, "{evidence:#}");
     assert_eq!(

@@ -199,3 +199,17 @@ pub fn kept_by(agent: &Script) -> String {
         u32::from(slot) * u32::from(INVENTORY) / 1024
     )
 }
+
+/// The first reason for a rollout's state.
+pub fn cause(rollout: &proto::api::Rollout) -> &proto::api::Reason {
+    rollout.causes.first().expect("every state has a cause")
+}
+
+/// The reason of this kind, if the rollout waits for it.
+pub fn waiting(
+    rollout: &proto::api::Rollout,
+    kind: proto::api::ReasonKind,
+) -> Option<&proto::api::Reason> {
+    let mut reasons = rollout.waiting_reasons.iter().flat_map(|it| &it.why);
+    reasons.find(|reason| reason.kind() == kind)
+}

@@ -3,9 +3,11 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use proto::api::ReasonKind;
 use proto::api::ServerInfoRequest;
 use system_tests::apart::{Apart, GATEWAYS};
 use system_tests::api::kept_by;
+use system_tests::api::waiting;
 use system_tests::by_hand::{ByHand, arrange};
 use system_tests::cli::Output;
 use system_tests::cluster::Cluster;
@@ -124,7 +126,7 @@ async fn yesterdays_backup_is_restored_and_nobody_is_downgraded() {
     let halted = scene.api.rollout(&open).await;
     assert_eq!(
         (halted.state.as_str(), halted.cause.as_str()),
-        ("halted", "restored from a backup")
+        ("halted", "Restored from a backup")
     );
     assert_eq!(halted.total.unwrap().excluded, 8);
     assert_eq!((before >> 48, epoch(&scene).await >> 48), (0, 1));
@@ -205,12 +207,12 @@ async fn what_had_not_begun_comes_back_halted_and_begins_when_a_person_resumes_i
     for id in [&edge, &other] {
         let halted = scene
             .until(id, "it to wait for a person", |rollout| {
-                rollout.waiting == ["a person: resume, or halt to give it up"]
+                waiting(rollout, ReasonKind::NotStarted).is_some() && rollout.waiting.len() == 1
             })
             .await;
         assert_eq!(
             (halted.state.as_str(), halted.cause.as_str()),
-            ("halted", "restored from a backup")
+            ("halted", "Restored from a backup")
         );
     }
 
@@ -310,7 +312,7 @@ async fn a_backup_that_is_made_while_agents_are_changed_knows_everybody_it_has_s
             holds(rollout.state == "halted", &rollout.state).map(|()| rollout)
         })
         .await;
-        assert_eq!(restored.cause, "restored from a backup");
+        assert_eq!(restored.cause, "Restored from a backup");
         // Who had its offer by then is known to have it; the others have moved on since, and nobody is sent back.
         let agents = scene.api.list("").await;
         assert_eq!(agents.len(), 24);

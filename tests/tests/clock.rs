@@ -5,6 +5,8 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use muster_loadtest::{Behaviour, Script};
+use proto::api::ReasonKind;
+use system_tests::api::waiting;
 use system_tests::by_hand::{ByHand, node};
 use system_tests::clock::Clock;
 use system_tests::crowd::{Crowd, PATIENCE};
@@ -124,8 +126,7 @@ async fn a_clock_that_is_set_by_an_hour_under_the_leading_node_ends_no_offer_fre
     eventually(SOON, "the freeze to be waited for", async || {
         let rollout = crowd.api.try_rollout(&held).await;
         let rollout = rollout.map_err(|status| status.to_string())?;
-        let mut waits = rollout.waiting.iter();
-        let waits = waits.any(|what| what.contains("the end of freeze sale"));
+        let waits = waiting(&rollout, ReasonKind::Freeze).is_some_and(|it| it.name == "sale");
         holds(waits, &rollout.waiting)
     })
     .await;

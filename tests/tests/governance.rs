@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use muster_loadtest::Script;
 use proto::api::GetFamilyRequest;
+use proto::api::{Reason, ReasonKind};
+use system_tests::api::{cause, waiting};
 use system_tests::manifest::{config, family, plan, role};
 use system_tests::raw;
 use system_tests::scene::{PATIENCE, Scene, plans};
@@ -106,13 +108,8 @@ async fn a_rollout_waits_for_the_approval_of_somebody_else_than_the_author() {
     scene.apply(&edge("one", "  approvals: 1\n"));
     let id = scene.start("quick").await;
     let waiting = scene.state(&id, "awaiting approval").await;
-    assert!(
-        waiting
-            .cause
-            .contains("edge revision 1 has 0 of 1 approvals"),
-        "{}",
-        waiting.cause
-    );
+    let Reason { done, needed, .. } = *cause(&waiting);
+    assert_eq!((waiting.to, done, needed), (1, 0, 1));
     scene.nobody_is_offered_anything().await;
 
     let own = scene.refused(&["approve", "edge", "--plan", "quick"]);
@@ -147,13 +144,8 @@ async fn a_rollout_waits_for_the_approval_of_somebody_else_than_the_author() {
     scene.apply(&edge("two", ""));
     let id = scene.start("quick").await;
     let waiting = scene.state(&id, "awaiting approval").await;
-    assert!(
-        waiting
-            .cause
-            .contains("edge revision 2 has 0 of 1 approvals"),
-        "{}",
-        waiting.cause
-    );
+    let Reason { done, needed, .. } = *cause(&waiting);
+    assert_eq!((waiting.to, done, needed), (2, 0, 1));
     bob.ok(&["reject", "edge", "--reason", "the exporter is wrong"]);
     let given_up = scene.state(&id, "aborted").await;
     assert!(
@@ -280,7 +272,7 @@ async fn approvals_are_not_escaped_by_deleting_taking_over_or_pinning() {
     let taking = scene.api.start("above", "quick").await.unwrap();
     let taking = scene.state(&taking.id, "awaiting approval").await;
     assert!(
-        taking.cause.contains("0 of 1 approvals"),
+        taking.cause.contains("Has 0 of 1 approvals"),
         "{}",
         taking.cause
     );
@@ -315,7 +307,11 @@ async fn approvals_are_not_escaped_by_deleting_taking_over_or_pinning() {
     scene.apply(&edge("three", ""));
     let back = scene.api.start("edge", "quick").await.unwrap();
     let back = scene.state(&back.id, "awaiting approval").await;
-    assert!(back.cause.contains("0 of 1 approvals"), "{}", back.cause);
+    assert!(
+        back.cause.contains("Has 0 of 1 approvals"),
+        "{}",
+        back.cause
+    );
     scene.nobody_is_offered_anything().await;
 }
 
@@ -519,10 +515,8 @@ async fn no_wave_starts_in_a_freeze_and_a_rollback_does() {
     let id = scene.start("quick").await;
     let frozen = scene
         .until(&id, "the freeze to be waited for", |rollout| {
-            rollout
-                .waiting
-                .iter()
-                .any(|what| what.contains("the end of freeze sale (black friday"))
+            let freeze = waiting(rollout, ReasonKind::Freeze);
+            freeze.is_some_and(|it| it.name == "sale" && it.detail.starts_with("black friday"))
         })
         .await;
     assert_eq!(frozen.state, "running");

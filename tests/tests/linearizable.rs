@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use proto::api::{ApplyRequest, GetFamilyRequest, Manifest, RolloutVerb};
 use system_tests::apart::{Apart, GATEWAYS};
 use system_tests::api::Api;
+use system_tests::api::cause;
 use system_tests::cluster::Cluster;
 use system_tests::crowd::{Crowd, NODE, PATIENCE};
 use system_tests::history::{History, Op, Outcome, Seen};
@@ -186,7 +187,7 @@ impl Client {
         let Ok(Ok(seen)) = tokio::time::timeout(CALL, self.api.try_rollout(rollout)).await else {
             return (Outcome::Unknown, Seen::default());
         };
-        let (_who, reason) = seen.cause.split_once(": ").unwrap_or_default();
+        let reason = &cause(&seen).detail;
         let value = format!("{}: {reason}", seen.state);
         (Outcome::Ok, Seen { version: 0, value })
     }

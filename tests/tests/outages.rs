@@ -5,8 +5,9 @@ mod regions;
 
 use std::time::Duration;
 
-use proto::api::Rollout;
+use proto::api::{ReasonKind, Rollout};
 use proto::opamp::{AgentCapabilities, ComponentHealth, RemoteConfigStatuses};
+use system_tests::api::{cause, waiting};
 use system_tests::manifest::plan;
 use system_tests::raw::{self, Http, Script};
 use system_tests::scene::{BROKEN, Scene, rejects};
@@ -18,9 +19,9 @@ fn converged(members: u64) -> impl Fn(&Rollout) -> bool {
     move |rollout| rollout.total.is_some_and(|it| it.converged == members)
 }
 
-fn waits_for(rollout: &Rollout, text: &str) -> bool {
+fn waits_for(rollout: &Rollout, kind: ReasonKind) -> bool {
     assert_eq!(rollout.state, "running", "{}", rollout.cause);
-    rollout.waiting.iter().any(|why| why.contains(text))
+    waiting(rollout, kind).is_some()
 }
 
 /// Cuts all 20 agents off while `updated` of them soak, for longer than it takes to lose them.
@@ -34,8 +35,8 @@ async fn rides_out_an_outage(waves: &[&str], updated: u64) {
     for agent in scene.fleet.agents() {
         agent.sleep(Duration::from_secs(10)).await;
     }
-    let waiting = scene.until(&id, "an outage", |it| waits_for(it, "outage"));
-    let waves = waiting.await.roles.remove(0).waves;
+    let held = scene.until(&id, "an outage", |it| waits_for(it, ReasonKind::Outage));
+    let waves = held.await.roles.remove(0).waves;
     assert!(waves.iter().all(|wave| !wave.verdict.starts_with("fail")));
     let done = scene.state(&id, "completed").await;
     assert_eq!(done.total.unwrap().converged, 20);
@@ -63,7 +64,16 @@ async fn silent_canaries_among_talking_peers_still_stop_the_rollout() {
         scene.fleet.agent(canary).sleep(LONG).await;
     }
     let halted = scene.state(&id, "halted").await;
-    assert!(halted.cause.contains("departed"), "{}", halted.cause);
+    let departures = [
+        ReasonKind::ExcessDepartures,
+        ReasonKind::RepeatedDepartures,
+        ReasonKind::NotReplaced,
+    ];
+    assert!(
+        departures.contains(&cause(&halted).kind()),
+        "{}",
+        halted.cause
+    );
 }
 
 /// A polling agent converges as the canary, and then reports bad health without an error. Returns the rollout's ID.
@@ -114,7 +124,10 @@ async fn bad_health_without_an_error_is_a_departure_unless_the_agent_checks_in_a
     let both = Box::pin(async { tokio::join!(verdict(false), verdict(true)) });
     let (stopped, unhealthy) = tokio::time::timeout(3 * SOON, both).await.unwrap();
     assert_eq!(stopped.0, "running", "{stopped:?}");
-    assert_eq!(unhealthy.1, "agent wave 1: 1 unhealthy");
+    assert_eq!(
+        unhealthy.1,
+        "agent wave 1: 1 agent became unhealthy with the new config"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -6,8 +6,10 @@ use std::time::{Duration, Instant};
 
 use prost::Message;
 use proto::api::ClusterGroup;
+use proto::api::ReasonKind;
 use system_tests::apart::{Apart, FIVE_NODES, GATEWAYS};
 use system_tests::api;
+use system_tests::api::waiting;
 use system_tests::by_hand::arrange;
 use system_tests::crowd::{LOST_AFTER, PATIENCE, deposed};
 use system_tests::manifest::{config, family, plan, role};
@@ -104,9 +106,8 @@ fn no_gate_passes_by_what_a_leader_knows_whose_voters_have_elected_another_one()
         eventually(PATIENCE, "the gate to miss evidence", async || {
             let rollout = scene.api.try_rollout(&id).await;
             let rollout = rollout.map_err(|status| status.to_string())?;
-            let waits = rollout.waiting.iter();
-            let mut waits = waits.filter(|why| why.contains("read") || why.contains("too old"));
-            holds(waits.next().is_some(), (&rollout.state, &rollout.waiting))
+            let waits = waiting(&rollout, ReasonKind::StatusUnavailable);
+            holds(waits.is_some(), (&rollout.state, &rollout.waiting))
         })
         .await;
         let before = scene.offers(&hash);

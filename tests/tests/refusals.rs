@@ -191,8 +191,8 @@ const COMMANDS: &[Refusal] = &[
             "rollout", "start", "edge", "--yes", "--plan", "quick", "--reach", "77",
         ],
         says: &[
-            "--reach 77 is not what the preview of family edge shows",
-            "say --reach 4",
+            "the preview of family edge reaches 4 agents, not 77",
+            "pass --reach 4",
         ],
     },
     Refusal {
@@ -459,8 +459,8 @@ fn manifests() -> Vec<(String, &'static [&'static str])> {
         (whole("'a: [1'"), &["is no YAML"]),
         (whole("'[1, 2]'"), &["cannot be merged", "each file has to be a map"]),
         (plan("p", &[], ""), &["0 waves", "1 to 32"]),
-        (plan("p", &["size: 0%"], ""), &["wave 1: 0 % is no share of a fleet", "use more than 0 %"]),
-        (plan("p", &["size: 120%"], ""), &["wave 1: 120 % is no share of a fleet", "at most 100 %"]),
+        (plan("p", &["size: 0%"], ""), &["wave 1: 0 % is out of range", "use more than 0 %"]),
+        (plan("p", &["size: 120%"], ""), &["wave 1: 120 % is out of range", "at most 100 %"]),
         (plan("p", &["size: 50%", "size: 10%"], ""), &["wave 2 is smaller than wave 1"]),
         (plan("p", &["size: 1, soak: soon"], ""), &["`soon`", "30s"]),
         (plan("p", &["size: 1, soak: 10m, deadline: 5m"], ""), &["the deadline (300 s) must be longer than the soak (600 s)"]),

@@ -567,7 +567,10 @@ async fn a_check_without_a_source_of_evidence_is_inconclusive_and_says_so() {
         .await;
     let checks = &seen.roles[0].waves[0].checks;
     let flow = checks.iter().find(|c| c.check == "flow").unwrap();
-    assert_eq!(flow.answer, "inconclusive: no evidence source");
+    assert_eq!(
+        flow.answer,
+        "inconclusive: The flow check needs `telemetry: true` in the family"
+    );
     assert!(
         checks
             .iter()

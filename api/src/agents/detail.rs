@@ -45,7 +45,7 @@ impl Api {
             ..line
         };
         let conditions = self.report_conditions(&row, agent, &detail.effective);
-        shown.conditions.extend(conditions);
+        shown.add_conditions(conditions);
         detail.agent = Some(self.with_version_warning(shown));
         detail.history = self.history((partition, uid), 20, "")?.0;
         Ok(detail)

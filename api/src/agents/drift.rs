@@ -9,6 +9,7 @@ use fleet::drift::{Content, Difference, Drift, Layer, Subject, content, drift};
 use fleet::family::delivery_hash;
 use fleet::offer::State;
 use fleet::program::{Desired, RevisionNumber};
+use fleet::reasons::AgentCondition;
 use fleet::redact::redact;
 use fleet::value::Value;
 use partition::control::config_map;
@@ -60,7 +61,7 @@ impl Api {
         row: &Row,
         agent: &store::Agent,
         effective: &[api::ConfigFile],
-    ) -> Vec<String> {
+    ) -> Vec<AgentCondition> {
         let mut conditions = Vec::new();
         let content = self.content(row, effective).unwrap_or_default();
         let mut added: Vec<String> = content
@@ -69,13 +70,15 @@ impl Api {
             .collect();
         added.dedup();
         if !added.is_empty() && !row.many_collectors() {
-            conditions.push(format!(
-                "local config: the host adds {}",
-                control::checks::summed(&added)
-            ));
+            let detail = control::checks::summed(&added);
+            conditions.push(AgentCondition::LocalConfig { detail });
         }
         if agent.attributes_dropped > 0 {
-            conditions.push(format!("too many attributes: {} were kept and {} dropped; selectors cannot match the dropped ones", agent.attributes.len(), agent.attributes_dropped));
+            let (limit, dropped) = (
+                agent.attributes.len() as u64,
+                agent.attributes_dropped.into(),
+            );
+            conditions.push(AgentCondition::TooManyAttributes { limit, dropped });
         }
         conditions
     }

@@ -1,7 +1,8 @@
-//! The summary of an agent that lists show, and the wording of its conditions.
+//! The summary of an agent that lists show, with its conditions.
 
 use control::typed;
-use fleet::program::{Condition, Desired, Place, Program, RevisionNumber};
+use fleet::program::{Desired, Place, Program};
+use fleet::reasons::AgentCondition;
 use fleet::selector::Facts;
 use partition::client::Query;
 use partition::ledger::now_ms;
@@ -19,22 +20,6 @@ use crate::Api;
 fn view(row: &Row, desired: &Desired, beside: Beside) -> api::Agent {
     let fact = |key: &str| row.get(key).unwrap_or("").to_owned();
     let delivery = row.delivery.as_deref();
-    let mut conditions: Vec<String> = desired.conditions.iter().map(condition).collect();
-    if row.duplicate {
-        conditions.push("duplicate uid".to_owned());
-    }
-    if !row.can(AgentCapabilities::ReportsRemoteConfig)
-        && row.can(AgentCapabilities::AcceptsRemoteConfig)
-    {
-        conditions.push("unverifiable: it does not report whether it applied a config".to_owned());
-    }
-    if row.many_collectors() {
-        conditions
-            .push("many collectors: this is an opamp-bridge, not a single collector".to_owned());
-    }
-    if row.in_restart_loop(beside.now_ms) {
-        conditions.push("restart loop: its collector keeps restarting".to_owned());
-    }
     let state = state_of(row, desired, beside);
     api::Agent {
         uid: row.uid.to_string(),
@@ -64,7 +49,6 @@ fn view(row: &Row, desired: &Desired, beside: Beside) -> api::Agent {
             Link::Connected => 0,
             _ => now_ms().saturating_sub(row.link_since_ms),
         },
-        conditions,
         labels: row.labels().collect(),
         ..api::Agent::default()
     }
@@ -78,54 +62,33 @@ pub(super) fn link_name(link: Link) -> &'static str {
     }
 }
 
-fn condition(condition: &Condition) -> String {
-    match condition {
-        Condition::Shadowed { family } => format!("shadowed: family {family} also selects this agent, but does not own it"),
-        Condition::OwnerChanging {
-            claimed_by: Some(by),
-        } => format!("owner changing: claimed by {by}"),
-        Condition::OwnerChanging { claimed_by: None } => {
-            "owner changing: no family selects this agent any more".to_owned()
-        }
-        Condition::AmbiguousRole { family, roles } => format!(
-            "ambiguous role: matches roles {} of family {family}; make their selectors distinct",
-            roles.join(" and ")
-        ),
-        Condition::Late { rollout } => format!("late: joined after rollout {rollout} started"),
-        Condition::Relabelled { rollout } => {
-            format!("relabelled: it is a member of rollout {rollout}, but no longer matches its role")
-        }
-        Condition::LeftBehind { family, stable } => match stable {
-            Some(RevisionNumber(stable)) => format!(
-                "left behind: a superseded rollout or an ended pin left it on another revision; `muster rollout back {family} {stable}` moves it to r{stable}"
-            ),
-            None => "left behind: a superseded rollout left it on another revision; the next rollout updates it"
-                .to_owned(),
-        },
-        Condition::LacksComponents { family, components } => {
-            format!("lacks components: {components}, which family {family} needs; upgrade its collector")
-        }
-    }
-}
-
-/// Conditions that did not affect the agent's desired config, but that an operator should see.
-fn other_conditions(
+fn conditions(
     row: &Row,
     program: &Program,
     place: Option<Place<'_>>,
     desired: &Desired,
-) -> Vec<String> {
-    let competing = competing_claims(row, program, place, desired);
-    let excluded = place.and_then(|p| excluded_text(row, program, &p, desired));
-    let doubt = doubt_text(row, program).into_iter().chain(excluded);
+) -> Vec<AgentCondition> {
+    let is_unverifiable = row.can(AgentCapabilities::AcceptsRemoteConfig)
+        && !row.can(AgentCapabilities::ReportsRemoteConfig);
+    let flags = [
+        row.duplicate.then_some(AgentCondition::DuplicateUid),
+        is_unverifiable.then_some(AgentCondition::Unverifiable),
+        row.many_collectors()
+            .then_some(AgentCondition::ManyCollectors),
+        row.in_restart_loop(now_ms())
+            .then_some(AgentCondition::Restarting),
+    ];
+    let claims = competing_claims(row, program, place, desired);
     let is_new = desired.delivery != row.delivery.as_ref().map(|last| last.hash);
     let withheld = state::bridge::withheld(row, program, desired).filter(|_| is_new);
-    let withheld = withheld.map(|obstacle| format!("config withheld: {obstacle}"));
-    competing
-        .iter()
-        .map(condition)
-        .chain(doubt)
-        .chain(withheld)
+    let withheld = withheld.map(|obstacle| obstacle.to_string());
+    let decided = desired.conditions.iter().cloned().map(AgentCondition::from);
+    decided
+        .chain(flags.into_iter().flatten())
+        .chain(claims.into_iter().map(AgentCondition::from))
+        .chain(doubt_text(row, program))
+        .chain(place.and_then(|place| excluded_text(row, program, &place, desired)))
+        .chain(withheld.map(|detail| AgentCondition::ConfigWithheld { detail }))
         .collect()
 }
 
@@ -158,8 +121,7 @@ impl Query for Describe {
         let beside = Beside::of(&columns, &program, uid, place.as_ref(), silent, now_ms());
         let desired = desired_of(row, place, &program);
         let mut line = view(row, &desired, beside);
-        line.conditions
-            .extend(other_conditions(row, &program, place, &desired));
+        line.add_conditions(conditions(row, &program, place, &desired));
         line.last_seen_ms_ago = line.last_seen_ms_ago.max(age_ms);
         let claims = program.claims(row).into_iter();
         let claims = claims
@@ -178,7 +140,7 @@ impl Api {
     /// Adds a condition if the agent runs a collector version with which its revision was not validated.
     pub(super) fn with_version_warning(&self, mut shown: api::Agent) -> api::Agent {
         let unvalidated = control::drift::unvalidated(&self.node.control.read(), &shown);
-        shown.conditions.extend(unvalidated);
+        shown.add_conditions(unvalidated);
         shown
     }
 }

@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use control::approvals::check_approvals;
 use control::ops::lookup;
-use control::preview::{gate_text, plan_of};
+use control::preview::plan_of;
 use control::{checks, drift, typed};
 use fleet::family::delivery_hash;
 use fleet::program::OwnerChange;
+use fleet::reasons::describe_gate;
 use fleet::rollout::{OnStop, PlanSpec, WaveSpec};
 use fleet::waves::{Size, WHOLE};
 use manifest::{
@@ -312,7 +313,7 @@ fn plan_view(name: &str, plan: &PlanSpec, source: &str) -> api::Plan {
             wave.size == Size::Percent(WHOLE) && wave.selector.is_none() && wave.zone.is_none()
         }),
         gates: (plan.waves.iter().enumerate())
-            .map(|(at, wave)| gate_text(wave, at == 0))
+            .map(|(at, wave)| describe_gate(wave, at == 0))
             .collect(),
     }
 }

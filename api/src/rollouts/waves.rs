@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use control::controller::evidence::total_cost;
-use control::preview::gate_text;
 use control::typed;
 use fleet::bucket::{Bucket, Counts};
 use fleet::offer::Failure;
-use fleet::rollout::{Answer, CheckSpec, Inconclusive, Observed, State, Verdict};
+use fleet::reasons::describe_gate;
+use fleet::rollout::{CheckSpec, Observed, Role, Rollout, State, Verdict};
 use proto::api::{self, RoleState, WaveState};
 use proto::store;
 
@@ -42,69 +42,19 @@ pub(super) fn counts_view(counts: &Counts) -> api::Counts {
 }
 
 pub(super) fn role_view(
-    rollout: &fleet::rollout::Rollout,
-    role: &fleet::rollout::Role,
+    rollout: &Rollout,
+    role: &Role,
     progress: &store::RoleProgress,
     observed: &Observed,
     measured: &BTreeMap<(String, u32), api::WaveEvidence>,
 ) -> api::RoleRollout {
-    let none = Counts::default();
     let seen = observed.waves(&role.name);
-    let mut waves = Vec::new();
-    for wave in 0..u32::try_from(role.wave_ends.len()).unwrap_or(0) {
-        let spec = rollout.wave(role, wave);
-        let counts = seen.get(wave as usize).unwrap_or(&none);
-        let verdict = rollout.judge(role, wave, observed);
-        let newest = wave + 1 == role.open_waves;
-        let back = rollout
-            .roll_back
-            .as_ref()
-            .is_some_and(|back| back.scope.has(&role.name, wave as usize));
-        let (state, wave_state) = if wave >= role.open_waves {
-            ("waiting", WaveState::Waiting)
-        } else if back && rollout.state == State::RollingBack {
-            ("going back", WaveState::RollingBack)
-        } else if back && rollout.is_halted_on_its_way_back() {
-            ("halted on its way back", WaveState::RollbackHalted)
-        } else if back {
-            ("returned", WaveState::Returned)
-        } else if !newest || role.done {
-            ("passed", WaveState::Passed)
-        } else if rollout.state != State::Running {
-            ("stopped", WaveState::Stopped)
-        } else if verdict == Verdict::Pass {
-            ("soaking", WaveState::Soaking)
-        } else {
-            ("in flight", WaveState::InFlight)
-        };
-        let answer = (wave < role.open_waves).then(|| as_answer(&verdict));
-        waves.push(api::WaveRollout {
-            number: u64::from(wave) + 1,
-            agents: match observed.evidence_age_ms {
-                Some(_) => counts.members(),
-                None => role.wave_size(wave),
-            },
-            state: state.to_owned(),
-            counts: Some(counts_view(counts)),
-            gate: gate_text(&spec, wave == 0),
-            wave_state: wave_state.into(),
-            spec: Some(typed::wave(&spec, wave == 0)),
-            verdict: answer.as_ref().map(ToString::to_string).unwrap_or_default(),
-            result: answer.map(typed::verdict),
-            soaked_ms: if newest && !role.done {
-                role.soaked_ms
-            } else {
-                0
-            },
-            soak_ms: spec.soak_ms,
+    let waves =
+        (0..u32::try_from(role.wave_ends.len()).unwrap_or(0)).map(|wave| api::WaveRollout {
             evidence: measured.get(&(role.name.clone(), wave)).cloned(),
-            checks: if role.judged().contains(&wave) && !rollout.state.is_final() {
-                checks(rollout, role, wave, observed)
-            } else {
-                vec![]
-            },
+            ..wave_view(rollout, role, wave, observed)
         });
-    }
+    let waves: Vec<_> = waves.collect();
     let (state, role_state) = match (role.done, role.open_waves) {
         _ if rollout.state == State::RolledBack && role.open_waves > 0 => {
             ("returned", RoleState::Returned)
@@ -131,42 +81,58 @@ pub(super) fn role_view(
     }
 }
 
-/// The checks of a wave whose gate decides now; a wave that has passed needs them no more.
-fn checks(
-    rollout: &fleet::rollout::Rollout,
-    role: &fleet::rollout::Role,
-    wave: u32,
-    observed: &Observed,
-) -> Vec<api::CheckAnswer> {
-    let view = |(spec, answer): (CheckSpec, Answer)| api::CheckAnswer {
-        check: spec.check.to_string(),
-        observe: spec.observe,
-        answer: answer.to_string(),
-        spec: Some(typed::check(&spec)),
-        result: Some(typed::verdict(answer)),
+fn wave_view(rollout: &Rollout, role: &Role, wave: u32, observed: &Observed) -> api::WaveRollout {
+    let spec = rollout.wave(role, wave);
+    let counts = observed.waves(&role.name).get(wave as usize);
+    let counts = counts.copied().unwrap_or_default();
+    let verdict = (wave < role.open_waves).then(|| rollout.judge(role, wave, observed));
+    let is_current = wave + 1 == role.open_waves && !role.done;
+    let is_covered = rollout
+        .roll_back
+        .as_ref()
+        .is_some_and(|back| back.scope.has(&role.name, wave as usize));
+    let (state, wave_state) = match (&verdict, rollout.state) {
+        (None, _) => ("waiting", WaveState::Waiting),
+        (_, State::RollingBack) if is_covered => ("going back", WaveState::RollingBack),
+        _ if is_covered && rollout.is_halted_on_its_way_back() => {
+            ("halted on its way back", WaveState::RollbackHalted)
+        }
+        _ if is_covered => ("returned", WaveState::Returned),
+        _ if !is_current => ("passed", WaveState::Passed),
+        (Some(Verdict::Pass), State::Running) => ("soaking", WaveState::Soaking),
+        (_, State::Running) => ("in flight", WaveState::InFlight),
+        _ => ("stopped", WaveState::Stopped),
     };
-    let answers = rollout.answers(role, wave, observed);
-    answers.into_iter().map(view).collect()
+    let checks = match role.judged().contains(&wave) && !rollout.state.is_final() {
+        true => rollout.answers(role, wave, observed),
+        false => vec![],
+    };
+    api::WaveRollout {
+        number: u64::from(wave) + 1,
+        agents: match observed.evidence_age_ms {
+            Some(_) => counts.members(),
+            None => role.wave_size(wave),
+        },
+        state: state.to_owned(),
+        counts: Some(counts_view(&counts)),
+        gate: describe_gate(&spec, wave == 0),
+        wave_state: wave_state.into(),
+        spec: Some(typed::wave(&spec, wave == 0)),
+        verdict: verdict.iter().map(Verdict::to_string).collect(),
+        result: verdict.as_ref().map(typed::verdict),
+        soaked_ms: if is_current { role.soaked_ms } else { 0 },
+        soak_ms: spec.soak_ms,
+        evidence: None,
+        checks: checks.into_iter().map(check_view).collect(),
+    }
 }
 
-fn as_answer(verdict: &Verdict) -> Answer {
-    let why = match verdict {
-        Verdict::Pass => return Answer::Pass,
-        Verdict::Fail { cause } => return Answer::Fail(cause.to_string()),
-        Verdict::Inconclusive { why } => why,
-    };
-    Answer::Inconclusive(match why {
-        Inconclusive::OnTheirWay { needed } => format!("{needed} have to converge"),
-        Inconclusive::TooFew { needed } => {
-            format!("{needed} have to converge, and no member is on its way")
-        }
-        Inconclusive::Unreachable { members, left_ms } => {
-            format!(
-                "{members} silent, waited for another {} s",
-                left_ms.div_ceil(1_000)
-            )
-        }
-        Inconclusive::Person(who) => format!("{who} has to say yes"),
-        Inconclusive::NoEvidence(why) => why.clone(),
-    })
+fn check_view((spec, verdict): (CheckSpec, Verdict)) -> api::CheckAnswer {
+    api::CheckAnswer {
+        check: spec.check.to_string(),
+        observe: spec.observe,
+        answer: verdict.to_string(),
+        spec: Some(typed::check(&spec)),
+        result: Some(typed::verdict(&verdict)),
+    }
 }

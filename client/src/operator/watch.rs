@@ -6,10 +6,11 @@ use std::io::IsTerminal;
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
-use proto::api::{Rollout, WatchRolloutRequest};
+use proto::api::{Rollout, RolloutState, WatchRolloutRequest};
 use tokio::time::Instant;
 use tonic::Status;
 
+use crate::compat::rollout_state;
 use crate::exit::{Code, Failure};
 use crate::operator::client::Client;
 use crate::operator::names;
@@ -227,30 +228,29 @@ impl Screen {
 
 /// Whether nothing more will happen: it ended, or it halted and is not rolling back by itself.
 fn is_over(rollout: &Rollout, through_halts: bool) -> bool {
-    match rollout.state.as_str() {
-        "completed" | "rolled back" | "aborted" | "superseded" => true,
-        "halted" => !through_halts && rollout.rolling_back.is_empty(),
-        // A state of a newer server that has an end is an end.
+    use RolloutState::{Aborted, Completed, Halted, RolledBack, Superseded};
+    match rollout_state(rollout) {
+        Completed | RolledBack | Aborted | Superseded => true,
+        Halted => !through_halts && rollout.rolling_back.is_empty(),
+        // A newer server may have other final states.
         _ => rollout.ended_ms != 0,
     }
 }
 
 fn verdict(last: &Rollout) -> Result<(), Failure> {
-    if last.state == "completed" {
+    if rollout_state(last) == RolloutState::Completed {
         return Ok(());
     }
     let (id, family) = (clean(&last.id), clean(&last.family));
-    let cause = if last.cause.is_empty() {
-        String::new()
-    } else {
-        format!(": {}", clean(&last.cause))
-    };
     let failure = Failure::new(
         Code::NotCompleted,
-        format!("rollout {id} of {family} is {}{cause}", clean(&last.state)),
+        format!(
+            "rollout {id} of {family} is {}",
+            render::state_and_cause(last)
+        ),
     );
-    Err(match last.state.as_str() {
-        "halted" => failure.hint(format!(
+    Err(match rollout_state(last) {
+        RolloutState::Halted => failure.hint(format!(
             "details:   muster rollout get {id}\nresume:    muster rollout resume {id}\nroll back: muster rollout rollback {id}"
         )),
         _ => failure,

@@ -3,6 +3,7 @@
 use proto::api;
 
 use crate::render::agents::{health, last_seen};
+use crate::render::beside::commands::for_condition;
 use crate::render::health::tree;
 use crate::render::table::{facts, table};
 use crate::render::text::{
@@ -92,6 +93,10 @@ fn head(agent: &api::Agent, response: &api::AgentDetail, look: &Look) -> String 
         or_dash(&agent.arch)
     );
     let (tone, health) = health(agent);
+    let fixes = agent
+        .condition_reasons
+        .iter()
+        .filter_map(|it| for_condition(&agent.uid, it));
     let connection = format!("{} {}", agent.transport, response.peer);
     facts([
         ("Agent", look.paint(Tone::Title, &clean(&agent.name))),
@@ -105,6 +110,7 @@ fn head(agent: &api::Agent, response: &api::AgentDetail, look: &Look) -> String 
         ("Health", look.paint(tone, &health)),
         ("Error", look.paint(Tone::Bad, &clean(&agent.error))),
         ("Conditions", clean(&agent.conditions.join(", "))),
+        ("To fix", clean(&fixes.collect::<Vec<_>>().join(", "))),
         ("Last seen", last_seen(agent)),
         ("First seen", timestamp(response.first_seen_ms)),
         ("Connection", clean(connection.trim_start())),

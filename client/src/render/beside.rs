@@ -1,18 +1,21 @@
-//! What is told of a rollout besides its figures: why it is here, who answers for it, what its checks say, how long it
-//! took.
+//! The parts of a rollout's display around its counts: its origin, its checks and how long it took.
 
+pub mod commands;
 pub mod evidence;
 
-use proto::api::{CheckAnswer, Debt, Rollout, WaveRollout, Window};
+use proto::api::{
+    CheckAnswer, CheckKind, Debt, Outcome, Reason, Rollout, RolloutState, WaveRollout, WaveState,
+    Window,
+};
 
-use crate::render::governance::with_plan;
+use crate::compat::rollout_state;
 use crate::render::text::{age, clean, plural, revision, timestamp};
 use crate::render::{Look, Tone};
 
-/// Longest time that is told in seconds.
+/// Longer times are shown in minutes or hours.
 const SECONDS_MAX_MS: u64 = 120_000;
 
-/// Where it comes from: before its figures.
+/// The lines above the counts.
 pub fn origin(rollout: &Rollout, look: &Look) -> Vec<String> {
     let mut lines = Vec::new();
     if rollout.back {
@@ -31,14 +34,14 @@ pub fn origin(rollout: &Rollout, look: &Look) -> Vec<String> {
     lines
 }
 
-/// What is left to say after its figures.
+/// The lines below the counts.
 pub fn account(rollout: &Rollout, look: &Look) -> Vec<String> {
     let mut lines = crate::render::unreadable::warnings(&rollout.unreadable);
     if rollout.left_behind > 0 {
         let agents = plural(rollout.left_behind, "agent");
         let family = clean(&rollout.family);
-        let stable = match rollout.state.as_str() {
-            "completed" => rollout.to,
+        let stable = match rollout_state(rollout) {
+            RolloutState::Completed => rollout.to,
             _ => rollout.from,
         };
         let way = match stable {
@@ -62,26 +65,16 @@ pub fn account(rollout: &Rollout, look: &Look) -> Vec<String> {
         ));
     }
     lines.extend(rollout.window.as_ref().and_then(|w| window(w, look)));
-    lines.extend(way_on(rollout));
-    if matches!(rollout.state.as_str(), "planned" | "awaiting approval") {
+    if matches!(
+        rollout_state(rollout),
+        RolloutState::Planned | RolloutState::AwaitingApproval
+    ) {
         lines.extend(rollout.schedule.iter().map(|line| clean(line)));
     }
     lines
 }
 
-/// The command that takes a rollout out of the state in which it waits for approvals.
-pub fn way_on(rollout: &Rollout) -> Option<String> {
-    (rollout.state == "awaiting approval").then(|| {
-        let plan = with_plan(&rollout.plan);
-        format!(
-            "it starts once another operator approves it: muster approve {} --revision {}{plan}",
-            clean(&rollout.family),
-            rollout.to
-        )
-    })
-}
-
-/// `p50 12 s, p99 31 s, last agent 40 s on web-7`; nothing where nobody has converged.
+/// `p50 12 s, p99 31 s, last agent 40 s on web-7`; `None` until an agent has converged.
 pub fn window(window: &Window, look: &Look) -> Option<String> {
     if window.converged == 0 {
         return None;
@@ -102,35 +95,35 @@ pub fn window(window: &Window, look: &Look) -> Option<String> {
     ))
 }
 
-/// What every gate looks at unless its plan says otherwise.
-const ORDINARY: [&str; 3] = ["converged", "healthy", "no restart loop"];
-
-/// The checks of a wave that is under way: what its plan asks besides, and the ordinary ones where they do not pass.
-/// Evidence from own metrics is shown for other waves too.
-pub fn checks(wave: &WaveRollout, look: &Look) -> Vec<String> {
-    let measured = evidence::of_wave(wave).map(|found| evidence::check(wave, found, look));
-    if !matches!(wave.state.as_str(), "in flight" | "soaking" | "stopped") {
-        return measured.collect();
-    }
-    let is_told = |c: &&CheckAnswer| c.answer != "pass" || !ORDINARY.contains(&c.check.as_str());
-    let told = wave.checks.iter().filter(is_told);
-    let told = told.filter(|c| evidence::of_wave(wave).all(|(name, _)| name != c.check));
-    told.map(|c| check(c, look)).chain(measured).collect()
-}
-
-fn check(check: &CheckAnswer, look: &Look) -> String {
-    let tone = match check.answer.split(':').next() {
-        Some("pass") => Tone::Good,
-        Some("fail") if !check.observe => Tone::Bad,
-        _ => Tone::Moving,
+/// The results of a wave's checks, without the one that it `waits` for, which has its own line.
+pub fn checks(wave: &WaveRollout, waits: Option<&Reason>, look: &Look) -> Vec<String> {
+    let is_new = |text: &str| waits.is_none_or(|waits| waits.message != text);
+    let measured = evidence::of_wave(wave).filter(|(_, it)| is_new(&it.summary));
+    let measured = measured.map(|found| evidence::check(wave, found, look));
+    let is_judged =
+        [WaveState::InFlight, WaveState::Soaking, WaveState::Stopped].contains(&wave.wave_state());
+    let line = |check: &CheckAnswer| {
+        let (kind, result) = (check.spec.as_ref()?.kind(), check.result.as_ref()?);
+        // The counts already show how far the built-in checks are.
+        let is_built_in = [
+            CheckKind::Converged,
+            CheckKind::Healthy,
+            CheckKind::NoRestartLoop,
+        ]
+        .contains(&kind);
+        let has_evidence = evidence::of_wave(wave).any(|(of, _)| of == kind);
+        let (tone, text) = match result.outcome() {
+            _ if has_evidence || !is_new(&result.reason) => return None,
+            Outcome::Fail if !check.observe => (Tone::Bad, result.reason.clone()),
+            Outcome::Pass | Outcome::Inconclusive if is_built_in => return None,
+            Outcome::Pass => (Tone::Good, format!("Check {} passed", check.check)),
+            _ => (Tone::Moving, result.reason.clone()),
+        };
+        let note = if check.observe { " (not enforced)" } else { "" };
+        Some(format!("{}{note}", look.paint(tone, &clean(&text))))
     };
-    let observed = if check.observe {
-        " (only observed)"
-    } else {
-        ""
-    };
-    let answer = look.paint(tone, &clean(&check.answer));
-    format!("check {}{observed}: {answer}", clean(&check.check))
+    let checks = wave.checks.iter().filter(|_| is_judged).filter_map(line);
+    checks.chain(measured).collect()
 }
 
 fn debt_words(rollout: &Rollout, debt: &Debt, look: &Look) -> String {
@@ -167,7 +160,10 @@ fn took(ms: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::render::frame::{frame, tests::running};
+    use crate::render::frame::{
+        frame,
+        tests::{in_state, running},
+    };
     use crate::render::rollout::detail;
 
     #[test]
@@ -247,9 +243,8 @@ mod tests {
     #[test]
     fn rollout_that_awaits_approval_names_the_command_and_its_schedule() {
         let waiting = Rollout {
-            state: "awaiting approval".into(),
             schedule: vec!["1. agent wave 1/1: 1 agent".into()],
-            ..running()
+            ..in_state(RolloutState::AwaitingApproval)
         };
         let text = detail(&waiting, &Look::default());
         assert!(
@@ -262,44 +257,57 @@ mod tests {
             ..running()
         };
         assert!(!detail(&runs, &Look::default()).contains("wave 1/1"));
-        assert_eq!(way_on(&runs), None);
+        assert!(!detail(&runs, &Look::default()).contains("muster approve"));
     }
 
     #[test]
-    fn ordinary_checks_are_told_where_they_do_not_pass_and_others_always() {
-        let answer = |check: &str, observe, answer: &str| CheckAnswer {
-            check: check.into(),
+    fn built_in_checks_are_shown_only_when_they_fail() {
+        let check = |kind: CheckKind, observe, outcome: Outcome, reason: &str| CheckAnswer {
+            check: "promql up".into(),
             observe,
-            answer: answer.into(),
+            spec: Some(proto::api::Check {
+                kind: kind.into(),
+                ..Default::default()
+            }),
+            result: Some(proto::api::Verdict {
+                outcome: outcome.into(),
+                reason: reason.into(),
+                why: None,
+            }),
             ..Default::default()
         };
         let mut rollout = running();
         let wave = &mut rollout.roles[0].waves[1];
-        wave.checks = vec![answer("converged", false, "pass")];
-        assert!(checks(wave, &Look::default()).is_empty());
-        wave.checks
-            .push(answer("healthy", false, "fail: 2 are not"));
-        wave.checks.push(answer("promql up", false, "pass"));
-        wave.checks.push(answer("flow", true, "fail: 3 are silent"));
-        wave.checks.push(answer(
-            "platform",
-            false,
-            "inconclusive: platform has not answered",
-        ));
-        assert_eq!(
-            checks(wave, &Look::default()),
-            [
-                "check healthy: fail: 2 are not",
-                "check promql up: pass",
-                "check flow (only observed): fail: 3 are silent",
-                "check platform: inconclusive: platform has not answered",
-            ]
-        );
-        let passed = WaveRollout {
-            state: "passed".into(),
-            ..wave.clone()
+        wave.checks = vec![
+            check(CheckKind::Converged, false, Outcome::Pass, ""),
+            check(CheckKind::Healthy, false, Outcome::Inconclusive, "too few"),
+            check(CheckKind::NoRestartLoop, false, Outcome::Fail, "2 loop"),
+            check(CheckKind::Promql, false, Outcome::Pass, ""),
+            check(CheckKind::Flow, true, Outcome::Fail, "3 lose data"),
+            check(
+                CheckKind::Manual,
+                false,
+                Outcome::Inconclusive,
+                "Needs approval",
+            ),
+        ];
+        let all = [
+            "2 loop",
+            "Check promql up passed",
+            "3 lose data (not enforced)",
+            "Needs approval",
+        ];
+        assert_eq!(checks(wave, None, &Look::default()), all);
+        let waits = Reason {
+            message: "Needs approval".into(),
+            ..Reason::default()
         };
-        assert!(checks(&passed, &Look::default()).is_empty());
-        assert!(frame(&rollout, &Look::default()).contains("\n           check promql up: pass\n"));
+        assert_eq!(checks(wave, Some(&waits), &Look::default()), all[..3]);
+        let mut passed = wave.clone();
+        passed.set_wave_state(WaveState::Passed);
+        assert!(checks(&passed, None, &Look::default()).is_empty());
+        assert!(
+            frame(&rollout, &Look::default()).contains("\n           Check promql up passed\n")
+        );
     }
 }

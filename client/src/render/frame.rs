@@ -1,10 +1,12 @@
 //! The picture of a rollout that `watch` redraws: bars for each role and wave, what it waits for, what went wrong.
 
-use proto::api::{Rollout, WaveRollout};
+use proto::api::{Reason, RoleState, Rollout, RolloutState, WaveRollout, WaveState};
 
+use crate::compat::rollout_state;
+use crate::render::beside::commands::commands;
 use crate::render::beside::{account, checks, evidence, origin};
 use crate::render::counts::{Kind, bar, sum, words};
-use crate::render::rollout::{change, error, other_waits, remark, wave_waits};
+use crate::render::rollout::{change, error, waits};
 use crate::render::text::{age, clean, plural, thousands};
 use crate::render::{Look, Tone};
 
@@ -20,8 +22,11 @@ pub fn frame(rollout: &Rollout, look: &Look) -> String {
     let mut lines = vec![title(rollout, look)];
     let below = |line: String| format!("  {line}");
     lines.extend(origin(rollout, look).into_iter().map(below));
-    if !rollout.cause.is_empty() {
-        lines.push(format!("  because: {}", clean(&rollout.cause)));
+    let waits = waits(rollout);
+    // While it awaits approval, the cause only has an older count of the approvals.
+    let is_outdated = rollout_state(rollout) == RolloutState::AwaitingApproval && !waits.is_empty();
+    if !rollout.cause.is_empty() && !is_outdated {
+        lines.push(below(clean(&rollout.cause)));
     }
     if !rollout.rolling_back.is_empty() {
         lines.push(look.paint(
@@ -32,10 +37,11 @@ pub fn frame(rollout: &Rollout, look: &Look) -> String {
     if is_being_prepared(rollout) {
         lines.push("  building member lists".to_owned());
     } else {
-        lines.extend(figures(rollout, look));
+        lines.extend(figures(rollout, &waits, look));
     }
-    let waits = other_waits(rollout).into_iter();
-    lines.extend(waits.map(|what| format!("  waits for {}", clean(what))));
+    let outside_waves = waits.iter().filter(|reason| reason.wave == 0);
+    lines.extend(outside_waves.map(|reason| below(clean(&reason.sentence()))));
+    lines.extend(commands(rollout).into_iter().map(below));
     lines.extend(account(rollout, look).into_iter().map(below));
     if !rollout.errors.is_empty() {
         lines.push(look.paint(Tone::Title, "  errors"));
@@ -80,20 +86,28 @@ fn title(rollout: &Rollout, look: &Look) -> String {
 
 /// A rollout that was just started knows its members a moment later; until then every figure is 0.
 fn is_being_prepared(rollout: &Rollout) -> bool {
-    rollout.state == "planned" && rollout.total.unwrap_or_default().members == 0
+    rollout_state(rollout) == RolloutState::Planned
+        && rollout.total.unwrap_or_default().members == 0
 }
 
-fn figures(rollout: &Rollout, look: &Look) -> Vec<String> {
+fn figures(rollout: &Rollout, waits: &[Reason], look: &Look) -> Vec<String> {
     let mut lines = Vec::new();
     for role in &rollout.roles {
+        let state = match role.role_state() {
+            RoleState::Returned => "rolled back",
+            _ => &role.state,
+        };
         lines.push(format!(
-            "  {} {}, {}",
+            "  role {}: {}, {}",
             clean(&role.role),
-            look.state(&role.state),
+            look.state(state),
             plural(role.members, "agent")
         ));
         for w in &role.waves {
-            lines.extend(wave(w, wave_waits(rollout, &role.role, w.number), look));
+            let waits = waits
+                .iter()
+                .find(|it| it.role == role.role && it.wave == w.number);
+            lines.extend(wave(w, waits, look));
         }
         lines.extend(
             role.cost
@@ -127,17 +141,17 @@ fn rollback_waits(counts: &proto::api::Counts) -> Option<String> {
     let steps: Vec<_> = steps
         .map(|(agents, step)| format!("{} {step}", plural(agents, "agent")))
         .collect();
-    (!steps.is_empty()).then(|| format!("waits: {}", steps.join("; ")))
+    (!steps.is_empty()).then(|| format!("Waiting for {}", steps.join("; ")))
 }
 
-fn wave(wave: &WaveRollout, waits: Option<&str>, look: &Look) -> Vec<String> {
+fn wave(wave: &WaveRollout, waits: Option<&Reason>, look: &Look) -> Vec<String> {
     let counts = wave.counts.unwrap_or_default();
     let there = format!(
         "{}/{}",
         thousands(sum(&counts, Kind::Good)),
         thousands(wave.agents)
     );
-    let soak = if wave.state == "soaking" && wave.soak_ms > 0 {
+    let soak = if wave.wave_state() == WaveState::Soaking && wave.soak_ms > 0 {
         format!(" {} of {}", age(wave.soaked_ms), age(wave.soak_ms))
     } else {
         String::new()
@@ -158,32 +172,45 @@ fn wave(wave: &WaveRollout, waits: Option<&str>, look: &Look) -> Vec<String> {
         line += &format!("  {counted}");
     }
     let mut lines = vec![line];
-    let below = match (wave.state.as_str(), remark(wave), waits) {
-        ("in flight", Some((tone, verdict)), _) => {
-            Some(look.paint(tone, &format!("gate: {verdict}")))
-        }
-        ("in flight", None, Some(waits)) => {
-            Some(look.paint(Tone::Quiet, &format!("waits: {}", clean(waits))))
-        }
-        ("going back", ..) => rollback_waits(&counts).map(|waits| look.paint(Tone::Quiet, &waits)),
-        _ => None,
+    let below = match wave.wave_state() {
+        WaveState::RollingBack => rollback_waits(&counts),
+        _ => waits.map(|reason| clean(&reason.message)),
     };
-    let below = below.into_iter().chain(checks(wave, look));
+    let below = below.into_iter().chain(checks(wave, waits, look));
     lines.extend(below.map(|text| format!("           {text}")));
     lines
 }
 
 #[cfg(test)]
 pub mod tests {
-    use proto::api::{Counts, ErrorGroup, RoleRollout};
+    use fleet::reasons::{Located, Waiting};
+    use proto::api::{Counts, ErrorGroup, RoleRollout, WaitingReason};
 
     use super::*;
+
+    pub fn waiting_for<const N: usize>(reasons: [Located<Waiting>; N]) -> Vec<WaitingReason> {
+        let typed = |reason: Located<Waiting>| WaitingReason {
+            why: Some(reason.into()),
+            ..Default::default()
+        };
+        reasons.map(typed).into()
+    }
+
+    pub fn in_state(state: RolloutState) -> Rollout {
+        let name = state.as_str_name().trim_start_matches("ROLLOUT_STATE_");
+        Rollout {
+            state: name.to_lowercase().replace('_', " "),
+            rollout_state: state.into(),
+            ..running()
+        }
+    }
 
     pub fn running() -> Rollout {
         let passed = WaveRollout {
             number: 1,
             agents: 1,
             state: "passed".into(),
+            wave_state: WaveState::Passed.into(),
             counts: Some(Counts {
                 members: 1,
                 converged: 1,
@@ -202,8 +229,8 @@ pub mod tests {
             number: 2,
             agents: 99,
             state: "in flight".into(),
+            wave_state: WaveState::InFlight.into(),
             counts: Some(second),
-            verdict: "inconclusive: 99 have to converge".into(),
             ..Default::default()
         };
         let rest = Counts {
@@ -215,6 +242,7 @@ pub mod tests {
             number: 3,
             agents: 900,
             state: "waiting".into(),
+            wave_state: WaveState::Waiting.into(),
             counts: Some(rest),
             ..Default::default()
         };
@@ -241,10 +269,23 @@ pub mod tests {
                 waiting: 900,
                 ..Default::default()
             }),
-            waiting: vec![
-                "agent wave 2: 49 of 99 needed have converged, 49 on their way".into(),
-                "gateway, which goes before edge".into(),
-            ],
+            waiting_reasons: waiting_for([
+                Located::wave(
+                    "agent",
+                    1,
+                    Waiting::Converging {
+                        agents: 49,
+                        done: 49,
+                        needed: 99,
+                    },
+                ),
+                Located::role(
+                    "edge",
+                    Waiting::EarlierRole {
+                        name: "gateway".into(),
+                    },
+                ),
+            ]),
             started_ms: 60_000,
             created_ms: 50_000,
             errors: vec![ErrorGroup {
@@ -268,13 +309,13 @@ pub mod tests {
         );
         let expected = [
             "pii r3 → r4  running  r1  plan careful  by alice  for 4m",
-            "  agent running, 1,000 agents",
+            "  role agent: running, 1,000 agents",
             "    wave 1 ████████████████████████  1/1  passed",
             "    wave 2 ███████████!▒▒▒▒▒▒▒▒▒▒▒▒  49/99  in flight  49 converged, 49 applying, 1 rejected",
-            "           waits: 49 of 99 needed have converged, 49 on their way",
+            "           Waiting for 49 agents to run the new config (49 done, 99 needed)",
             "    wave 3 ░░░░░░░░░░░░░░░░░░░░░░░░  0/900  waiting",
             "  total   █!▒░░░░░░░░░░░░░░░░░░░░░  50 converged, 49 applying, 1 rejected, 900 waiting",
-            "  waits for gateway, which goes before edge",
+            "  role edge: Waiting for role gateway to finish first",
             "  errors",
             "    1 agent rejected: unknown key `foo`, e.g. web-7",
         ];
@@ -300,7 +341,7 @@ pub mod tests {
             total: Some(Counts::default()),
             ..running()
         };
-        planned.waiting.clear();
+        planned.waiting_reasons.clear();
         planned.errors.clear();
         let text = frame(&planned, &Look::default());
         assert!(text.ends_with("\n  building member lists"), "{text}");
@@ -316,7 +357,7 @@ pub mod tests {
         };
         let text = frame(&halted, &Look::default());
         assert!(
-            text.contains("\n  because: 1 failure in wave 1\n  rolling back: wave 1 of agent\n"),
+            text.contains("\n  1 failure in wave 1\n  rolling back: wave 1 of agent\n"),
             "{text}"
         );
     }
@@ -326,6 +367,7 @@ pub mod tests {
         let mut rollout = running();
         rollout.roles[0].waves[1] = WaveRollout {
             state: "soaking".into(),
+            wave_state: WaveState::Soaking.into(),
             soaked_ms: 180_000,
             soak_ms: 600_000,
             ..rollout.roles[0].waves[1].clone()
@@ -337,6 +379,7 @@ pub mod tests {
     fn a_rollback_says_what_it_waits_for() {
         let back = WaveRollout {
             state: "going back".into(),
+            wave_state: WaveState::RollingBack.into(),
             counts: Some(Counts {
                 applying: 1,
                 ..Default::default()
@@ -345,7 +388,7 @@ pub mod tests {
         };
         let lines = wave(&back, None, &Look::default());
         assert!(
-            lines[1].contains("waits: 1 agent to report APPLIED"),
+            lines[1].contains("Waiting for 1 agent to report APPLIED"),
             "{lines:?}"
         );
     }

@@ -1,21 +1,22 @@
-//! A rollout as a log: lines for what changed since the last look, nothing where nothing changed.
+//! A rollout as a log: one line for each change.
 
-use proto::api::{ErrorGroup, Rollout, WaveRollout};
+use proto::api::{ErrorGroup, Reason, ReasonKind, Rollout, WaveRollout, WaveState};
 
 use crate::render::Look;
-use crate::render::beside::{way_on, window};
+use crate::render::beside::commands::commands;
+use crate::render::beside::window;
 use crate::render::counts::words;
-use crate::render::rollout::{change, error, other_waits, remark};
+use crate::render::rollout::{change, error, state_and_cause, waits};
 use crate::render::text::{age, clean, plural};
 
-/// What changed from `before` to `now`; all that matters where there is no `before`.
+/// What changed since `before`, or the whole status without it.
 pub fn lines(before: Option<&Rollout>, now: &Rollout, look: &Look) -> Vec<String> {
     let mut lines = Vec::new();
-    if before.is_none_or(|before| (&before.state, &before.cause) != (&now.state, &now.cause)) {
-        lines.push(state(now));
-        lines.extend(way_on(now));
+    if before.is_none_or(|before| state_and_cause(before) != state_and_cause(now)) {
+        let family = clean(&now.family);
+        lines.push(format!("{family} {} {}", change(now), state_and_cause(now)));
     }
-    // Told once: before the end its figures change with each agent.
+    // Only at the end, since these figures change with every agent.
     if now.ended_ms != 0 && before.is_none_or(|before| before.ended_ms == 0) {
         lines.extend(now.window.as_ref().and_then(|took| window(took, look)));
     }
@@ -33,18 +34,16 @@ pub fn lines(before: Option<&Rollout>, now: &Rollout, look: &Look) -> Vec<String
             lines.push(figures(&role.role, wave));
         }
     }
-    let told: Vec<String> = before
-        .map(other_waits)
-        .unwrap_or_default()
-        .iter()
-        .map(kind)
-        .collect();
-    let waits = other_waits(now).into_iter();
-    lines.extend(
-        waits
-            .filter(|what| !told.contains(&kind(what)))
-            .map(|what| format!("waits for {}", clean(what))),
-    );
+    // A reason whose numbers changed is not new, and the waves' lines already show ordinary progress.
+    let key = |it: &Reason| (it.kind, it.role.clone(), it.wave, it.name.clone());
+    let known: Vec<_> = before.map(waits).iter().flatten().map(key).collect();
+    let is_progress = |it: &Reason| matches!(it.kind(), ReasonKind::Converging | ReasonKind::Soak);
+    let new = waits(now)
+        .into_iter()
+        .filter(|it| !known.contains(&key(it)) && !is_progress(it) && !now.causes.contains(it));
+    lines.extend(new.map(|reason| clean(&reason.sentence())));
+    let known = before.map(commands).unwrap_or_default();
+    lines.extend(commands(now).into_iter().filter(|it| !known.contains(it)));
     let known = |group: &ErrorGroup| {
         before.is_some_and(|before| {
             before
@@ -62,58 +61,40 @@ pub fn lines(before: Option<&Rollout>, now: &Rollout, look: &Look) -> Vec<String
     lines
 }
 
-fn state(now: &Rollout) -> String {
-    let cause = if now.cause.is_empty() {
-        String::new()
-    } else {
-        format!(": {}", clean(&now.cause))
-    };
-    format!(
-        "{} {} {}{cause}",
-        clean(&now.family),
-        change(now),
-        clean(&now.state)
-    )
-}
-
 fn figures(role: &str, wave: &WaveRollout) -> String {
     let counts = wave.counts.unwrap_or_default();
-    let soak = if wave.state == "soaking" && wave.soak_ms > 0 {
+    let soak = if wave.wave_state() == WaveState::Soaking && wave.soak_ms > 0 {
         format!(" for {}", age(wave.soak_ms))
     } else {
         String::new()
     };
-    let remark = remark(wave).map(|(_, verdict)| format!(" (gate: {verdict})"));
     let (number, agents) = (wave.number, plural(wave.agents, "agent"));
     format!(
-        "{} wave {number} {}{soak}, {agents}: {}{}",
+        "{} wave {number} {}{soak}, {agents}: {}",
         clean(role),
         clean(&wave.state),
         words(&counts, &Look::default()),
-        remark.unwrap_or_default()
     )
 }
 
-/// What is waited for, whatever its figures: a countdown is no news.
-fn kind(what: &&str) -> String {
-    what.chars().filter(|c| !c.is_ascii_digit()).collect()
-}
-
-/// A wave that has not begun is no news, and neither is the time it has soaked.
+/// Ignores the soak time, and waves that have not begun.
 fn differs(before: Option<&Rollout>, role: &str, now: &WaveRollout) -> bool {
     let old = before
         .and_then(|before| before.roles.iter().find(|old| old.role == role))
         .and_then(|old| old.waves.iter().find(|old| old.number == now.number));
     match old {
-        Some(old) => (&old.state, &old.counts) != (&now.state, &now.counts),
-        None => now.state != "waiting",
+        Some(old) => (old.wave_state, old.counts) != (now.wave_state, now.counts),
+        None => now.wave_state() != WaveState::Waiting,
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use fleet::reasons::{Located, Waiting};
+    use proto::api::RolloutState;
+
     use super::*;
-    use crate::render::frame::tests::running;
+    use crate::render::frame::tests::{in_state, running, waiting_for};
 
     #[test]
     fn first_look_tells_all_but_what_has_not_begun() {
@@ -123,7 +104,7 @@ mod tests {
                 "pii r3 → r4 running",
                 "agent wave 1 passed, 1 agent: 1 converged",
                 "agent wave 2 in flight, 99 agents: 49 converged, 49 applying, 1 rejected",
-                "waits for gateway, which goes before edge",
+                "role edge: Waiting for role gateway to finish first",
                 "error: 1 agent rejected: unknown key `foo`, e.g. web-7",
             ]
         );
@@ -133,7 +114,7 @@ mod tests {
     fn nothing_is_said_where_nothing_changed() {
         let mut soaked = running();
         soaked.roles[0].waves[1].soaked_ms += 1_000;
-        soaked.waiting[0] = "agent wave 2: 50 of 99 needed have converged, 48 on their way".into();
+        soaked.waiting_reasons[0].why.as_mut().unwrap().done += 1;
         assert_eq!(
             lines(Some(&running()), &soaked, &Look::default()),
             Vec::<String>::new()
@@ -142,17 +123,22 @@ mod tests {
 
     #[test]
     fn countdown_is_no_news() {
-        let waits = |what: &str| Rollout {
-            waiting: vec![what.into()],
+        let waits = |reason| Rollout {
+            waiting_reasons: waiting_for([Located::role("agent", reason)]),
             ..running()
         };
-        let two = waits("agent: 2 still to go back");
-        let one = waits("agent: 1 still to go back");
+        let [two, one] = [2, 1].map(|agents| waits(Waiting::Rollback { agents }));
         assert!(lines(Some(&two), &one, &Look::default()).is_empty());
-        let person = waits("a person: resume");
         assert_eq!(
-            lines(Some(&one), &person, &Look::default()),
-            ["waits for a person: resume"]
+            lines(
+                Some(&one),
+                &waits(Waiting::Quota { agents: 1 }),
+                &Look::default()
+            ),
+            [
+                "role agent: 1 agent is queued, because the budget or maxInFlight allows no more updates at once",
+                "to see the budget: muster budget get"
+            ]
         );
     }
 
@@ -161,7 +147,7 @@ mod tests {
         let mut soaking = running();
         let wave = &mut soaking.roles[0].waves[1];
         wave.state = "soaking".into();
-        wave.verdict = "pass".into();
+        wave.set_wave_state(WaveState::Soaking);
         wave.soak_ms = 600_000;
         let told = lines(Some(&running()), &soaking, &Look::default());
         assert_eq!(told.len(), 1);
@@ -174,22 +160,22 @@ mod tests {
     #[test]
     fn change_is_said_alone() {
         let halted = Rollout {
-            state: "halted".into(),
             cause: "2 failures in wave 2".into(),
-            ..running()
+            ..in_state(RolloutState::Halted)
         };
         assert_eq!(
             lines(Some(&running()), &halted, &Look::default()),
-            ["pii r3 → r4 halted: 2 failures in wave 2"]
+            [
+                "pii r3 → r4 halted. 2 failures in wave 2",
+                "to resume: muster rollout resume r1",
+                "to roll back: muster rollout rollback r1"
+            ]
         );
     }
 
     #[test]
     fn wait_for_approval_tells_the_way_on_and_an_end_how_long_it_took() {
-        let waiting = Rollout {
-            state: "awaiting approval".into(),
-            ..running()
-        };
+        let waiting = in_state(RolloutState::AwaitingApproval);
         let told = lines(Some(&running()), &waiting, &Look::default());
         assert_eq!(told[0], "pii r3 → r4 awaiting approval");
         assert!(told[1].ends_with("muster approve pii --revision 4 --plan careful"));

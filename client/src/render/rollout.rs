@@ -1,7 +1,7 @@
-//! A rollout at rest: the list, and one in full.
+//! `rollout list` and `rollout get`.
 
 use comfy_table::Cell;
-use proto::api::{ErrorGroup, ListRolloutsResponse, Rollout, WaveRollout};
+use proto::api::{ErrorGroup, ListRolloutsResponse, Reason, Rollout, WaitingReason};
 
 use crate::render::beside::evidence;
 use crate::render::counts::{Kind, sum};
@@ -118,46 +118,32 @@ pub fn examples(rollout: &Rollout) -> impl Iterator<Item = &str> {
         .chain(failed.map(|example| example.uid.as_str()))
 }
 
-/// What the open wave of a role waits for. The server's words begin with its place.
-pub fn wave_waits<'a>(rollout: &'a Rollout, role: &str, number: u64) -> Option<&'a str> {
-    let place = wave_place(role, number);
-    let mut waiting = rollout.waiting.iter();
-    waiting.find_map(|what| what.strip_prefix(&place))
-}
-
-/// What the rollout waits for besides the members of its open waves.
-pub fn other_waits(rollout: &Rollout) -> Vec<&str> {
-    let places: Vec<String> = rollout
-        .roles
+/// What the rollout waits for. The sentences of an older server become reasons without a kind.
+pub fn waits(rollout: &Rollout) -> Vec<Reason> {
+    let typed = |waiting: &WaitingReason| waiting.why.clone();
+    let untyped = |what| Reason {
+        message: format!("waits for {what}"),
+        ..Reason::default()
+    };
+    match rollout
+        .waiting_reasons
         .iter()
-        .flat_map(|role| role.waves.iter().map(|w| wave_place(&role.role, w.number)))
-        .collect();
-    let of_a_wave = |what: &&str| places.iter().any(|place| what.starts_with(place));
-    let waiting = rollout.waiting.iter().map(String::as_str);
-    waiting.filter(|what| !of_a_wave(what)).collect()
-}
-
-/// What a gate says that is worth being told: that it cannot decide and will not by itself, or that it failed. That
-/// members are on their way, or have arrived, is seen in the figures.
-pub fn remark(wave: &WaveRollout) -> Option<(Tone, String)> {
-    let counts = wave.counts.unwrap_or_default();
-    let stuck = wave.state == "in flight" && sum(&counts, Kind::Moving) == 0;
-    let verdict = clean(&wave.verdict);
-    match verdict.split(':').next() {
-        Some("fail") if wave.state != "returned" => Some((Tone::Bad, verdict)),
-        Some("inconclusive") if stuck => Some((Tone::Moving, verdict)),
-        _ => None,
+        .map(typed)
+        .collect::<Option<Vec<_>>>()
+    {
+        Some(reasons) if !reasons.is_empty() => reasons,
+        _ => rollout.waiting.iter().map(untyped).collect(),
     }
 }
 
-fn wave_place(role: &str, number: u64) -> String {
-    format!("{role} wave {number}: ")
+/// `halted. agent wave 1: 1 agent rejected the new config`
+pub fn state_and_cause(rollout: &Rollout) -> String {
+    let separator = if rollout.cause.is_empty() { "" } else { ". " };
+    clean(&format!("{}{separator}{}", rollout.state, rollout.cause))
 }
 
 #[cfg(test)]
 mod tests {
-    use proto::api::Counts;
-
     use super::*;
     use crate::render::frame::tests::running;
 
@@ -222,43 +208,12 @@ r1   pii      r4         careful   running     1,000          50        1   4m  
     }
 
     #[test]
-    fn gate_is_told_where_it_failed_or_will_not_decide_by_itself() {
-        let verdict = |verdict: &str, applying, converged| {
-            remark(&WaveRollout {
-                state: "in flight".into(),
-                verdict: verdict.into(),
-                counts: Some(Counts {
-                    applying,
-                    converged,
-                    ..Default::default()
-                }),
-                ..Default::default()
-            })
-            .map(|(_, words)| words)
+    fn an_older_server_is_understood_by_its_text() {
+        let old = Rollout {
+            waiting: vec!["a person: resume".into()],
+            ..Rollout::default()
         };
-        assert_eq!(verdict("inconclusive: 3 have to converge", 3, 0), None);
-        assert_eq!(verdict("pass", 0, 3), None);
-        for told in ["inconclusive: too few converged", "fail: 1 rejected"] {
-            assert_eq!(verdict(told, 0, 2).as_deref(), Some(told));
-            let returned = WaveRollout {
-                state: "returned".into(),
-                verdict: told.into(),
-                ..Default::default()
-            };
-            assert_eq!(remark(&returned), None, "its gate is of no more interest");
-        }
-    }
-
-    #[test]
-    fn waits_of_a_wave_are_told_apart_from_those_of_the_rollout() {
-        let mut rollout = running();
-        rollout.waiting = vec![
-            "agent wave 2: 1 on its way".into(),
-            "a person: resume".into(),
-        ];
-        assert_eq!(wave_waits(&rollout, "agent", 2), Some("1 on its way"));
-        assert_eq!(wave_waits(&rollout, "agent", 1), None);
-        assert_eq!(other_waits(&rollout), ["a person: resume"]);
+        assert_eq!(waits(&old)[0].sentence(), "waits for a person: resume");
     }
 
     #[test]

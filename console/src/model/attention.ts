@@ -3,6 +3,7 @@ import type { Rollout } from '../gen/muster/v1/rollouts_pb'
 import { RolloutState, WaitingKind } from '../gen/muster/v1/types_pb'
 import { paths } from '../paths'
 import { plural, revision } from './format'
+import { describeCause, describeWaiting } from './reasons'
 import { needsOperator } from './rollout'
 import { agentStatus, rolloutStatus, type Tone } from './status'
 
@@ -36,11 +37,15 @@ export function attentionItems(
     .map((detail) => ({ tone: 'bad', title: 'The cluster is degraded', detail, to: '/cluster' }))
   for (const rollout of open.filter(needsOperator)) {
     const running = rollout.rolloutState === RolloutState.RUNNING
-    const waiting = rollout.waitingReasons.find(({ kind }) => kind === WaitingKind.OPERATOR)?.message ?? ''
+    const waiting = rollout.waitingReasons
+      .filter(({ kind }) => kind === WaitingKind.OPERATOR)
+      .map(describeWaiting)
+      .join('. ')
+    const isStopped = [RolloutState.PAUSED, RolloutState.HALTED].includes(rollout.rolloutState)
     items.push({
       tone: rollout.rolloutState === RolloutState.HALTED ? 'bad' : 'warn',
       title: `${rollout.family} ${revision(rollout.to)} is ${running ? 'waiting for an operator' : rolloutStatus(rollout.rolloutState).label}`,
-      detail: running ? waiting : rollout.cause || waiting,
+      detail: (!isStopped && waiting) || describeCause(rollout),
       to: paths.rollout(rollout.id),
     })
   }

@@ -17,7 +17,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use fleet::rollout::{Answer, Cause, Check, Finding, Observed, Rollout, State};
+use fleet::reasons::Cause;
+use fleet::rollout::{Answer, Check, Finding, Observed, Rollout, State, Verdict};
+use proto::api::ReasonKind;
 use proto::store;
 use tokio::sync::Semaphore;
 
@@ -171,11 +173,8 @@ impl Asker {
                 continue;
             };
             let of_wave = findings.entry((key.role.clone(), key.wave)).or_default();
-            of_wave.push(Finding {
-                check: key.check.clone(),
-                answer: answer.clone(),
-                age_ms: millis(asked.elapsed()),
-            });
+            let age_ms = millis(asked.elapsed());
+            of_wave.push(Finding::new(key.check.clone(), answer.clone(), age_ms));
         }
         for said in &stored.answers {
             let of_wave = findings.entry((said.role.clone(), said.wave)).or_default();
@@ -197,11 +196,7 @@ impl Asker {
         for key in judged_checks(&stored.id, rollout) {
             let last = self.last().get(&key).cloned();
             if let Some(answer) = last.or_else(|| recorded_failure(stored, &key)) {
-                let finding = Finding {
-                    check: key.check,
-                    answer,
-                    age_ms: 0,
-                };
+                let finding = Finding::new(key.check, answer, 0);
                 findings
                     .entry((key.role, key.wave))
                     .or_default()
@@ -327,14 +322,17 @@ fn wanted(id: &str, rollout: &Rollout) -> Vec<Key> {
 
 /// The answer that stopped a rollout. After a restart or failover only the stored cause has it.
 fn recorded_failure(stored: &store::Rollout, key: &Key) -> Option<Answer> {
-    let cause = Cause::Check {
-        check: key.check.clone(),
-        why: String::new(),
-    };
-    let why = stored
-        .cause
-        .strip_prefix(&format!("{} wave {}: {cause}", key.role, key.wave + 1))?;
-    Some(Answer::Fail(why.to_owned()))
+    let (name, wave) = (key.check.to_string(), u64::from(key.wave) + 1);
+    let cause = stored.reasons().into_iter().next()?;
+    let is_this_check = (&cause.role, cause.wave, &cause.name) == (&key.role, wave, &name);
+    if cause.kind() == ReasonKind::CheckFailed && is_this_check {
+        return Some(Answer::Fail(cause.detail));
+    }
+    // Older releases stored only this text.
+    let prefix = format!("{} wave {wave}: check {name} failed: ", key.role);
+    Some(Answer::Fail(
+        cause.message.strip_prefix(&prefix)?.to_owned(),
+    ))
 }
 
 fn judged_checks(id: &str, rollout: &Rollout) -> Vec<Key> {
@@ -359,18 +357,21 @@ fn has_converged(key: &Key, rollout: &Rollout, observed: &Observed) -> bool {
     let role = rollout.roles.iter().find(|role| role.name == key.role);
     let answers = role.map(|role| rollout.answers(role, key.wave, observed));
     let mut answers = answers.into_iter().flatten();
-    answers.any(|(spec, answer)| spec.check == Check::Converged && answer == Answer::Pass)
+    answers.any(|(spec, verdict)| spec.check == Check::Converged && verdict == Verdict::Pass)
 }
 
 fn person(said: &store::PersonAnswer) -> Finding {
-    let answer = match (said.pass, said.reason.as_str()) {
-        (true, _) => Answer::Pass,
-        (false, "") => Answer::Fail(format!("{} says no", said.by)),
-        (false, reason) => Answer::Fail(format!("{} says no: {reason}", said.by)),
+    let verdict = match said.pass {
+        true => Verdict::Pass,
+        false => Verdict::Fail(Cause::ApprovalRefused {
+            name: said.who.clone(),
+            actor: said.by.clone(),
+            detail: said.reason.clone(),
+        }),
     };
     Finding {
         check: Check::Person(said.who.clone()),
-        answer,
+        verdict,
         age_ms: 0,
     }
 }

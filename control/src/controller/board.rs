@@ -1,9 +1,9 @@
-//! What open rollouts wait for, for people and metrics.
+//! What open rollouts wait for, kept in memory for the API and for metrics.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use fleet::rollout::Waiting;
+use fleet::reasons::{Located, Waiting};
 use state::partition::quotas::Load;
 
 use super::tally;
@@ -11,7 +11,7 @@ use super::tally;
 /// What each open rollout waits for, and what is left of budgets.
 #[derive(Clone, Default)]
 pub struct Board {
-    waiting: Arc<Mutex<HashMap<String, Vec<Waiting>>>>,
+    waiting: Arc<Mutex<HashMap<String, Vec<Located<Waiting>>>>>,
     rooms: Arc<Mutex<Rooms>>,
     churn: Arc<Mutex<HashMap<String, ChurnFindings>>>,
 }
@@ -31,60 +31,48 @@ pub struct Rooms {
 // === impl Board ===
 
 impl Board {
-    /// What this rollout waits for; empty if it moves or is not open.
-    pub fn of(&self, rollout: &str) -> Vec<Waiting> {
-        let mut waiting = self
-            .waiting
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .get(rollout)
-            .cloned()
-            .unwrap_or_default();
+    /// Empty if the rollout is not open, or has just moved.
+    pub fn of(&self, rollout: &str) -> Vec<Located<Waiting>> {
+        let mut all = self.waiting().get(rollout).cloned().unwrap_or_default();
         let rooms = self.rooms();
-        for waiting in &mut waiting {
-            let Waiting::Members { role, wave, .. } = waiting else {
-                continue;
-            };
-            let missing = rooms.crowded.get(&(rollout.to_owned(), role.clone()));
-            if let Some(members) = missing {
-                *waiting = Waiting::Room {
-                    role: role.clone(),
-                    wave: *wave,
-                    members: *members,
-                };
+        for Located { role, reason, .. } in &mut all {
+            if let Waiting::Converging { .. } = reason
+                && let Some(&agents) = rooms.crowded.get(&(rollout.to_owned(), role.clone()))
+            {
+                *reason = Waiting::Quota { agents };
             }
         }
-        waiting
+        all
     }
 
-    /// What the last division has found.
+    /// The result of the last division of quotas.
     pub fn rooms(&self) -> MutexGuard<'_, Rooms> {
         self.rooms.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// How many rollouts wait for what, in one word each.
+    /// Rollouts by what they wait for.
     pub fn kinds(&self) -> BTreeMap<&'static str, u64> {
-        let board = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
         let mut kinds = BTreeMap::new();
-        for waiting in board.values() {
-            let names: BTreeSet<_> = waiting.iter().map(tally::waiting_name).collect();
-            for name in names {
+        for waiting in self.waiting().values() {
+            let names = waiting.iter().map(|it| tally::waiting_name(&it.reason));
+            for name in names.collect::<BTreeSet<_>>() {
                 *kinds.entry(name).or_default() += 1;
             }
         }
         kinds
     }
 
-    /// A person has moved it: what it waited for is over until the next look.
+    /// After an operator's action, the reasons are out of date until the next pass.
     pub(super) fn clear(&self, rollout: &str) {
         self.write(rollout, vec![]);
     }
 
-    pub(super) fn write(&self, rollout: &str, waiting: Vec<Waiting>) {
-        self.waiting
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .insert(rollout.to_owned(), waiting);
+    pub(super) fn write(&self, rollout: &str, waiting: Vec<Located<Waiting>>) {
+        self.waiting().insert(rollout.to_owned(), waiting);
+    }
+
+    fn waiting(&self) -> MutexGuard<'_, HashMap<String, Vec<Located<Waiting>>>> {
+        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// What departures meant for this rollout's gates in the last pass, so that the API shows the controller's verdicts.
@@ -103,12 +91,9 @@ impl Board {
         self.churn.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Forgets all others: what has ended waits for nothing.
+    /// Forgets the rollouts that have ended.
     pub(super) fn keep(&self, open: &[String]) {
         self.churn_findings().retain(|id, _| open.contains(id));
-        self.waiting
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .retain(|rollout, _| open.contains(rollout));
+        self.waiting().retain(|rollout, _| open.contains(rollout));
     }
 }

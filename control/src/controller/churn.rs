@@ -323,7 +323,7 @@ fn restart_soak(
         if let Some(wave) = refilled.get(&role.role) {
             (role.soaked_ms, role.quiet_ms) = (0, 0);
             let detail = format!(
-                "{} wave {}: its members departed; the replacements soak in full",
+                "{} wave {}: its agents were replaced, so its soak starts again",
                 role.role,
                 wave + 1
             );

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use fleet::evidence::{self, Agent, CONTROL_MAX, MEMBERS_MAX, Progress, Report};
-use fleet::rollout::{Answer, Check, Finding, Rollout, State};
+use fleet::rollout::{Check, Finding, Rollout, State};
 use fleet::telemetry::{DEFAULT_INTERVAL_MS, Telemetry};
 use prost::Message;
 use proto::{api, store};
@@ -182,14 +182,10 @@ pub fn add_findings(
             (Check::Resources, &evidence.resources),
         ] {
             let Some(evidence) = evidence else { continue };
-            let answer = match evidence.outcome() {
-                api::Outcome::Pass => Answer::Pass,
-                api::Outcome::Fail => Answer::Fail(evidence.summary.clone()),
-                _ => Answer::Inconclusive(evidence.summary.clone()),
-            };
+            let verdict = view::verdict(&check, evidence);
             findings.entry(wave.clone()).or_default().push(Finding {
                 check,
-                answer,
+                verdict,
                 age_ms: 0,
             });
         }

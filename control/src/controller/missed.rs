@@ -142,7 +142,7 @@ async fn let_go_where(
     let (replies, unread) = track(|| cx.gather_each(missed));
     if !unread.missing.is_empty() {
         let error = Unreadable::of(cx, unread.missing);
-        tracing::warn!(rollout = stored.id, %error, "agents that the rollout missed there keep their owner until the next control leader checks them");
+        tracing::warn!(rollout = stored.id, %error, "could not read the agents that the rollout missed; they keep their owner until the next control leader checks them");
     }
     let epoch = cx.control.read().epoch().0;
     let mut found = Vec::new();
@@ -181,7 +181,7 @@ async fn let_go_where(
             Ok(_) => Some((at, missed.uid)),
             Err(error) => {
                 tracing::warn!(agent = %missed.uid, rollout = stored.id, error = %chain(&error),
-                        "the rollout has missed it, and it stays where it is until somebody says so");
+                        "could not move an agent that the rollout missed; it keeps its owner until an operator resolves it");
                 None
             }
         }

@@ -20,7 +20,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use fleet::program::Epoch;
-use fleet::rollout::{Observed, Plan, State, Step, Waiting};
+use fleet::reasons::{Located, Waiting};
+use fleet::rollout::{Observed, Plan, State, Step};
 use proto::store::{self, RolloutState};
 use tokio_util::sync::CancellationToken;
 
@@ -93,7 +94,7 @@ impl Controller {
             }
             let began = Instant::now();
             if let Err(error) = expire_pins(&self.cx).await {
-                tracing::warn!(error = %chain(&error), "a pin that has expired was not ended; it is tried again");
+                tracing::warn!(error = %chain(&error), "could not end an expired pin; retrying");
             }
             let unread = self.cx.sync_all().await;
             quotas::divide(&self.cx, &mut self.divider, &unread, began).await;
@@ -102,7 +103,7 @@ impl Controller {
             for id in self.open() {
                 if let Err(error) = self.step(&id, &unavailable).await {
                     self.cx.tally.failed();
-                    tracing::warn!(rollout = id, error = %chain(&error), "the rollout was not moved; it is tried again");
+                    tracing::warn!(rollout = id, error = %chain(&error), "could not advance the rollout; retrying");
                 }
             }
             let took = began.elapsed();
@@ -134,18 +135,17 @@ impl Controller {
             return Ok(());
         };
         let cx = regions::scope(&self.cx, &stored, unavailable);
-        let advice = advice(&cx, &stored, unavailable);
+        let awaited = awaited_regions(&cx, &stored, unavailable);
         match stored.state() {
-            RolloutState::Planned if advice.is_some() => {
-                cx.waiting.write(id, advice.into_iter().collect());
+            RolloutState::Planned if awaited.is_some() => {
+                cx.waiting.write(id, awaited.into_iter().collect());
                 return Ok(());
             }
             RolloutState::Planned => return prepare::prepare(&cx, version, stored).await,
             RolloutState::AwaitingApproval => return await_approval(&cx, version, stored).await,
             // As a restore leaves it. There are no lists to be looked at.
             RolloutState::Halted if !stored.prepared => {
-                let what = "resume, or halt to give it up".to_owned();
-                self.cx.waiting.write(id, vec![Waiting::Person { what }]);
+                self.cx.waiting.write(id, vec![Waiting::NotStarted.into()]);
                 return Ok(());
             }
             _ => {}
@@ -212,8 +212,8 @@ impl Controller {
         self.memory.insert(id.to_owned(), memory);
         self.gates.add(&next.verdicts);
         rollout.inconclusive_ms = next.inconclusive_ms;
-        let advice = advice.filter(|_| moves);
-        let waiting = advice.into_iter().chain(next.waiting.iter().cloned());
+        let awaited = awaited.filter(|_| moves);
+        let waiting = awaited.into_iter().chain(next.waiting.iter().cloned());
         cx.waiting.write(id, waiting.collect());
         cx.waiting.write_churn(id, observed.churn.clone());
         self.remember(&cx, version, stored, next, observed, now)
@@ -284,7 +284,7 @@ impl Controller {
     }
 }
 
-/// Begins once there are as many approvals as are needed; shows what is missing until then.
+/// Starts the rollout once it has its approvals.
 async fn await_approval(
     cx: &Context,
     version: u64,
@@ -297,29 +297,27 @@ async fn await_approval(
         (rejected, still_missing(&documents, &stored))
     };
     match missing {
-        // Of a revision that was rejected nothing is waited for: that ends it.
+        // A rejected revision goes on to `prepare`, which aborts its rollout.
         Some(missing) if !rejected => {
-            let what = missing.to_string();
-            cx.waiting.write(&stored.id, vec![Waiting::Person { what }]);
+            let waiting = missing.waiting().map(Located::from);
+            cx.waiting.write(&stored.id, waiting.into_iter().collect());
             Ok(())
         }
         _ => prepare::prepare(cx, version, stored).await,
     }
 }
 
-/// The unavailable regions that a rollout waits for, and how to proceed without them.
-fn advice(cx: &Context, stored: &store::Rollout, unavailable: &[Region]) -> Option<Waiting> {
+/// The unavailable regions that a rollout needs.
+fn awaited_regions(
+    cx: &Context,
+    stored: &store::Rollout,
+    unavailable: &[Region],
+) -> Option<Located<Waiting>> {
     let needed = unavailable
         .iter()
         .filter(|it| regions::needs(cx, stored, it));
-    let needed: Vec<Region> = needed.cloned().collect();
-    let verb = match stored.state() {
-        RolloutState::RollingBack => "rollback",
-        _ => "resume",
-    };
-    (!needed.is_empty()).then(|| Waiting::Evidence {
-        why: regions::advice(&needed, &format!("{verb} {}", stored.id)),
-    })
+    let name = needed.map(|it| &*it.name).collect::<Vec<_>>().join(",");
+    (!name.is_empty()).then(|| Waiting::RegionUnavailable { name }.into())
 }
 
 /// How long to rest after a pass that took so long: a large fleet must not keep a processor busy. The rest is capped,

@@ -7,14 +7,15 @@ use std::sync::Arc;
 use fleet::components;
 use fleet::governance::supersede;
 use fleet::program::{Epoch, RevisionNumber};
+use fleet::reasons::{Cause, Waiting};
 use fleet::roles::renamed;
-use fleet::rollout::{Rollout, State, Waiting};
+use fleet::rollout::{Rollout, State};
 use fleet::selector::Facts;
 use proto::api;
 use proto::store::{self, Member};
 use proto::uid::Uid;
 
-use super::steps::{ended_counts, number, set_state};
+use super::steps::{ended_counts, set_state};
 use super::verbs::{abort, is_halted_in_rollback};
 use super::{aside, observe, window};
 use crate::Context;
@@ -54,7 +55,7 @@ pub(super) async fn prepare(
     match is_unbound(cx, &stored).await {
         Ok(None) => {}
         Ok(Some(why)) => return abort(cx, version, stored, "controller", &why, "").await,
-        Err(unreadable) => return wait_for(cx, &stored.id, &unreadable),
+        Err(_) => return wait_for_partitions(cx, &stored.id),
     }
     if replaces_a_rollback(cx, &stored) {
         return Ok(()); // what it replaces is rolling back: afterwards
@@ -67,7 +68,7 @@ pub(super) async fn prepare(
     let opening = Epoch::new(cx.control.read().incarnation(), version);
     let overrides = match cx.current(|| overrides(cx)) {
         Ok(overrides) => overrides,
-        Err(unreadable) => return wait_for(cx, &stored.id, &unreadable),
+        Err(_) => return wait_for_partitions(cx, &stored.id),
     };
     let families = cx.control.read().families.clone();
     let drawn = aside({
@@ -77,12 +78,12 @@ pub(super) async fn prepare(
     });
     let drawn = match drawn.await {
         Some(Ok(Ok(drawn))) => drawn,
-        Some(Err(unreadable)) => return wait_for(cx, &stored.id, &unreadable),
+        Some(Err(_)) => return wait_for_partitions(cx, &stored.id),
         Some(Ok(Err(NotDrawn::Unfit(why)))) => {
             return abort(cx, version, stored, "controller", &why, "").await;
         }
         Some(Ok(Err(NotDrawn::Unreadable(error)))) => {
-            tracing::warn!(rollout = stored.id, error = %partition::chain(&error), "the inventory cannot be read; tried again");
+            tracing::warn!(rollout = stored.id, error = %partition::chain(&error), "could not read the inventory; retrying");
             return Ok(());
         }
         None => return Ok(()), // the node stops
@@ -109,7 +110,8 @@ pub(super) async fn prepare(
     }
     stored.prepared = true;
     stored.started_ms = now_ms();
-    set_state(&mut stored, State::Running, "its lists are complete");
+    let agents = stored.roles.iter().map(|role| role.members).sum();
+    set_state(&mut stored, State::Running, Cause::Started { agents });
     // What it replaces may have been completed while this one waited for its approvals.
     stored.from = cx.control.read().last_stable(&family.value);
     let figures = {
@@ -169,12 +171,11 @@ pub(super) async fn prepare(
         (writes, act)
     };
     let replaces = !acts.is_empty();
-    let members: u64 = stored.roles.iter().map(|r| r.members).sum();
     acts.push(act(
         "controller",
         "rollout.open",
         format!("rollout/{}", stored.id),
-        format!("its lists are complete: {}", number(members, "member")),
+        stored.cause.clone(),
     ));
     let change = entry(writes, acts);
     cx.control_ledger.propose(change).await?;
@@ -193,10 +194,15 @@ pub fn supersede_with(
 ) -> (store::Write, store::Act) {
     let mut old = store::Rollout {
         state: stored_rollout_state(next).into(),
-        cause: format!("replaced by {} with revision {}, by {actor}", by.id, by.to),
         ended_ms: now_ms(),
         ..store::Rollout::clone(&open.value)
     };
+    let cause = Cause::Superseded {
+        name: by.id.clone(),
+        revision: by.to,
+        actor: actor.to_owned(),
+    };
+    old.set_reasons([cause.into()]);
     super::evidence::drop_baselines(&mut old, &[]);
     let object = format!("rollout/{}", old.id);
     let act = act(actor, "rollout.supersede", object, old.cause.clone());
@@ -257,22 +263,18 @@ fn previous_owners(
     foreign.filter_map(as_it_is).collect()
 }
 
-fn wait_for(cx: &Context, rollout: &str, unreadable: &Unreadable) -> Result<(), ProposeError> {
-    cx.waiting.write(
-        rollout,
-        vec![Waiting::Evidence {
-            why: unreadable.to_string(),
-        }],
-    );
+fn wait_for_partitions(cx: &Context, rollout: &str) -> Result<(), ProposeError> {
+    cx.waiting
+        .write(rollout, vec![Waiting::StatusUnavailable.into()]);
     Ok(())
 }
 
-/// Are all partitions here as their leaders have them? If not, that is what the rollout waits for.
+/// Syncs every partition. If one cannot be read, the rollout waits for it.
 async fn can_read_all(cx: &Context, rollout: &str) -> bool {
     let unreadable = cx.sync_all().await;
     if !unreadable.is_empty() {
-        let why = format!("{} cannot be read at the moment", unreadable.join(", "));
-        cx.waiting.write(rollout, vec![Waiting::Evidence { why }]);
+        cx.waiting
+            .write(rollout, vec![Waiting::StatusUnavailable.into()]);
     }
     unreadable.is_empty()
 }

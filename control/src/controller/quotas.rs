@@ -67,7 +67,7 @@ pub async fn divide(cx: &Context, divider: &mut Divider, unread: &[String], read
     // Somebody else divides by now, and has counted all of them or will.
     if counted.iter().any(|c| matches!(c, Err(Uncounted::Older))) {
         let term = divider.given.term();
-        tracing::info!(term, "another controller divides");
+        tracing::info!(term, "a newer controller has taken over the quotas");
         return;
     }
     let offer_open_ms = infos

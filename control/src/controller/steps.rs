@@ -1,20 +1,24 @@
-//! Steps of a plan as what is written of them.
+//! Turns the steps of a plan into one entry of the control group.
 
-use fleet::bucket::Counts;
+use fleet::bucket::{Bucket, Counts};
 use fleet::offer::Failure;
 use fleet::program::Scope;
-use fleet::rollout::{Observed, State, Step, went_back};
+use fleet::reasons::{Cause, Located};
+use fleet::rollout::{Observed, Return, State, Step};
+use fleet::wording::plural;
+use proto::api::Reason;
 use proto::store::{self, RevisionState};
 
 use super::{evidence, window};
 use crate::Context;
 use partition::client::rollouts::Failed;
 use partition::control::{
-    revision_key, revision_settings, rollout_state, settings_to_store, stored_rollout_state,
+    Documents, revision_key, revision_settings, rollout_state, settings_to_store,
+    stored_rollout_state,
 };
 use partition::ledger::{act, entry, now_ms, put, table};
 
-/// The entry that performs these steps. A step that ends something looks at every member once more.
+/// The entry that performs these steps. A step that stops or ends the rollout reads every member once more.
 pub fn apply(
     cx: &Context,
     mut stored: store::Rollout,
@@ -30,7 +34,7 @@ pub fn apply(
         stored.stopped_errors = crate::folding::error_groups(&members);
     }
     for step in steps {
-        let (action, detail) = perform(&mut stored, step);
+        let (action, detail) = perform(&mut stored, step, observed);
         acts.push(act("controller", action, object.clone(), detail));
     }
     cx.evidence.record(&mut stored);
@@ -46,33 +50,7 @@ pub fn apply(
     {
         let mut next = store::Family::clone(&family.value);
         if state == State::Completed {
-            for (number, state) in [
-                (next.stable, RevisionState::Superseded),
-                (stored.to, RevisionState::Active),
-            ] {
-                if let Some(revision) = documents
-                    .revision(&stored.family, number)
-                    .filter(|_| number != 0)
-                {
-                    let revision_next = store::Revision {
-                        state: state.into(),
-                        ..store::Revision::clone(&revision.value)
-                    };
-                    writes.push(put(
-                        table::REVISION,
-                        revision_key(&stored.family, number),
-                        revision.version,
-                        &revision_next,
-                    ));
-                }
-            }
-            next.stable = stored.to;
-            // Precedence and settings take effect with the revision that carries them: it is what was approved.
-            if let Some(revision) = documents.revision(&stored.family, stored.to) {
-                next.precedence = documents.precedence(&revision.value);
-                next.settings = settings_to_store(&revision_settings(&next, &revision.value));
-            }
-            next.rollout.clear();
+            writes.extend(promote(&documents, &mut next, &stored));
         }
         next.target = documents.target(&next, &stored.id);
         stored.ended_ms = now_ms();
@@ -88,7 +66,36 @@ pub fn apply(
     entry(writes, acts)
 }
 
-/// How the members stand, as an ended rollout keeps it.
+/// Makes a completed rollout's revision the stable one, and returns the writes of both revisions.
+fn promote(
+    documents: &Documents,
+    family: &mut store::Family,
+    rollout: &store::Rollout,
+) -> Vec<store::Write> {
+    let states = [
+        (family.stable, RevisionState::Superseded),
+        (rollout.to, RevisionState::Active),
+    ];
+    let write = |(number, state): (u64, RevisionState)| {
+        let revision = documents
+            .revision(&rollout.family, number)
+            .filter(|_| number != 0)?;
+        let mut next = store::Revision::clone(&revision.value);
+        next.set_state(state);
+        let key = revision_key(&rollout.family, number);
+        Some(put(table::REVISION, key, revision.version, &next))
+    };
+    family.stable = rollout.to;
+    // Precedence and settings take effect with their revision, because that is what was approved.
+    if let Some(revision) = documents.revision(&rollout.family, rollout.to) {
+        family.precedence = documents.precedence(&revision.value);
+        family.settings = settings_to_store(&revision_settings(family, &revision.value));
+    }
+    family.rollout.clear();
+    states.into_iter().filter_map(write).collect()
+}
+
+/// The counts that an ended rollout keeps, since its member lists are dropped.
 pub fn ended_counts(observed: &Observed) -> Vec<store::WaveCounts> {
     let waves = |(role, waves): (&String, &Vec<Counts>)| {
         let role = role.clone();
@@ -102,26 +109,17 @@ pub fn ended_counts(observed: &Observed) -> Vec<store::WaveCounts> {
     observed.roles.iter().flat_map(waves).collect()
 }
 
-fn perform(stored: &mut store::Rollout, step: &Step) -> (&'static str, String) {
+/// Returns the action and the detail of the step's audit event.
+fn perform(
+    stored: &mut store::Rollout,
+    step: &Step,
+    observed: &Observed,
+) -> (&'static str, String) {
     match step {
         Step::OpenWave { role, wave } => {
-            let mut agents = 0;
-            if let Some(progress) = stored.roles.iter_mut().find(|r| r.role == *role) {
-                progress.open_waves = wave + 1;
-                progress.soaked_ms = 0;
-                (progress.open_ms, progress.quiet_ms) = (0, 0);
-                let end = |i: usize| progress.wave_ends.get(i).copied().unwrap_or(0);
-                agents = end(*wave as usize)
-                    - if *wave == 0 {
-                        0
-                    } else {
-                        end(*wave as usize - 1)
-                    };
-            }
-            (
-                "wave.open",
-                format!("{role} wave {}: {}", wave + 1, number(agents, "agent")),
-            )
+            let progress = stored.roles.iter_mut().find(|r| r.role == *role);
+            let agents = plural(progress.map_or(0, |it| open_wave(it, *wave)), "agent");
+            ("wave.open", Located::wave(role, *wave, agents).to_string())
         }
         Step::FinishRole { role } => {
             if let Some(progress) = stored.roles.iter_mut().find(|r| r.role == *role) {
@@ -130,15 +128,19 @@ fn perform(stored: &mut store::Rollout, step: &Step) -> (&'static str, String) {
             ("role.finish", role.clone())
         }
         Step::Complete => {
+            let (counts, revision) = (observed.total(), stored.to);
+            let agents = counts.of(Bucket::Converged) + counts.of(Bucket::Unchanged);
+            let total = counts.members();
             set_state(
                 stored,
                 State::Completed,
-                "every member has converged or is a named exception",
+                Cause::Completed {
+                    agents,
+                    total,
+                    revision,
+                },
             );
-            (
-                "rollout.complete",
-                format!("revision {} is stable", stored.to),
-            )
+            ("rollout.complete", format!("revision {revision} is stable"))
         }
         Step::Stop {
             role,
@@ -147,18 +149,19 @@ fn perform(stored: &mut store::Rollout, step: &Step) -> (&'static str, String) {
             roll_back,
         } => {
             stored.stopped_by = cause.failure().map_or("", Failure::name).to_owned();
-            let cause = format!("{role} wave {}: {cause}", wave + 1);
-            match roll_back {
-                Some(scope) => {
-                    set_state(stored, State::RollingBack, &cause);
-                    stored.roll_back = Some(stored_scope(scope));
-                }
-                None => set_state(stored, State::Halted, &cause),
+            let next = roll_back
+                .as_ref()
+                .map_or(State::Halted, |_| State::RollingBack);
+            set_state(stored, next, Located::wave(role, *wave, cause));
+            if let Some(scope) = roll_back {
+                stored.roll_back = Some(stored_scope(scope));
             }
-            ("rollout.stop", cause)
+            ("rollout.stop", stored.cause.clone())
         }
-        Step::Pause { why } => {
-            set_state(stored, State::Paused, why);
+        Step::Pause { cause, blocker } => {
+            set_state(stored, State::Paused, cause.clone());
+            let blocker = blocker.clone().map(Reason::from);
+            stored.set_reasons(blocker.into_iter().chain(stored.reasons()));
             ("rollout.pause", stored.cause.clone())
         }
         Step::OpenRollBack { role } => {
@@ -167,42 +170,49 @@ fn perform(stored: &mut store::Rollout, step: &Step) -> (&'static str, String) {
             }
             ("rollback.open", role.clone())
         }
-        Step::FinishRollBack { failed } => {
-            let open: u32 = stored.roles.iter().map(|r| r.open_waves).sum();
-            let everything = stored
-                .roll_back
-                .as_ref()
-                .is_none_or(|back| back.all || open <= 1);
-            let next = if everything {
-                State::RolledBack
-            } else {
-                State::Halted
-            };
-            let cause = format!("{}; {}", stored.cause, went_back(*failed));
-            set_state(stored, next, &cause);
-            if let Some(back) = &mut stored.roll_back {
-                back.halted = false;
-            }
-            let detail = format!("{}: {cause}", next.name());
-            ("rollback.finish", detail)
+        Step::FinishRollBack(result) => {
+            let next = finish_rollback(stored, result);
+            (
+                "rollback.finish",
+                format!("{}: {}", next.name(), stored.cause),
+            )
         }
     }
 }
 
-/// `1 agent`, `7 agents`.
-pub fn number(count: u64, what: &str) -> String {
-    format!("{count} {what}{}", if count == 1 { "" } else { "s" })
+/// Returns the size of the wave.
+fn open_wave(progress: &mut store::RoleProgress, wave: u32) -> u64 {
+    progress.open_waves = wave + 1;
+    (progress.soaked_ms, progress.open_ms, progress.quiet_ms) = (0, 0, 0);
+    let end = |wave: u32| progress.wave_ends.get(wave as usize).copied().unwrap_or(0);
+    end(wave) - wave.checked_sub(1).map_or(0, end)
 }
 
-/// Moves a stored rollout; the table of moves is the domain's.
-pub fn set_state(stored: &mut store::Rollout, next: State, cause: &str) {
+/// The rollout only halts if other waves still run the revision. It keeps the cause of the rollback.
+fn finish_rollback(stored: &mut store::Rollout, result: &Return) -> State {
+    let open: u32 = stored.roles.iter().map(|r| r.open_waves).sum();
+    let next = match &stored.roll_back {
+        Some(back) if !back.all && open > 1 => State::Halted,
+        _ => State::RolledBack,
+    };
+    let earlier = stored.reasons();
+    set_state(stored, next, result.cause());
+    stored.set_reasons(earlier.into_iter().chain(stored.reasons()));
+    if let Some(back) = &mut stored.roll_back {
+        back.halted = false;
+    }
+    next
+}
+
+/// The caller has checked the transition with [`State::can_move_to`].
+pub fn set_state(stored: &mut store::Rollout, next: State, cause: impl Into<Reason>) {
     let from = rollout_state(stored.state());
     debug_assert!(from.can_move_to(next));
     if let Some(back) = &mut stored.roll_back {
         back.halted = (from, next) == (State::RollingBack, State::Halted);
     }
     stored.state = stored_rollout_state(next).into();
-    stored.cause = cause.to_owned();
+    stored.set_reasons([cause.into()]);
 }
 
 fn stored_scope(scope: &Scope) -> store::RollBack {

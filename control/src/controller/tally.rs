@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
-use fleet::rollout::{Step, Verdict, Waiting};
+use fleet::reasons::Waiting;
+use fleet::rollout::{Step, Verdict};
+use proto::api::WaitingKind;
 
 /// Shared with who shows it. It is written twice a second.
 #[derive(Default)]
@@ -99,8 +101,8 @@ impl Gates {
         for verdict in verdicts {
             match verdict {
                 Verdict::Pass => self.pass += 1,
-                Verdict::Fail { .. } => self.fail += 1,
-                Verdict::Inconclusive { .. } => self.inconclusive += 1,
+                Verdict::Fail(_) => self.fail += 1,
+                Verdict::Inconclusive(_) => self.inconclusive += 1,
             }
         }
     }
@@ -126,21 +128,22 @@ pub(super) fn step_name(step: &Step) -> &'static str {
         Step::Stop { .. } => STEPS[3],
         Step::Pause { .. } => STEPS[4],
         Step::OpenRollBack { .. } => STEPS[5],
-        Step::FinishRollBack { .. } => STEPS[6],
+        Step::FinishRollBack(_) => STEPS[6],
     }
 }
 
-/// What a rollout waits for, in one word.
+/// The value of the metric's `for` label.
 pub(super) fn waiting_name(waiting: &Waiting) -> &'static str {
-    match waiting {
-        Waiting::Role { .. } | Waiting::Wave { .. } => "role",
-        Waiting::Freeze { .. } => "freeze",
-        Waiting::Members { .. } | Waiting::Room { .. } | Waiting::Rest { .. } => "members",
-        Waiting::Unreachable { .. } => "unreachable",
-        Waiting::Soak { .. } => "soak",
-        Waiting::Evidence { .. } => "evidence",
-        Waiting::Returning { .. } => "returning",
-        Waiting::Person { .. } => "person",
+    match crate::typed::waiting_kind(waiting) {
+        _ if matches!(waiting, Waiting::FailuresRemain { .. }) => "members",
+        WaitingKind::Role | WaitingKind::Wave => "role",
+        WaitingKind::Freeze => "freeze",
+        WaitingKind::Members | WaitingKind::Quota | WaitingKind::Remainder => "members",
+        WaitingKind::Unreachable => "unreachable",
+        WaitingKind::Soak => "soak",
+        WaitingKind::Evidence | WaitingKind::Unspecified => "evidence",
+        WaitingKind::Rollback => "returning",
+        WaitingKind::Operator => "person",
     }
 }
 

@@ -1,5 +1,6 @@
 //! Pauses, resumes, halts and rolls back a rollout on an operator's order.
 
+use fleet::reasons::Cause;
 use fleet::rollout::{Forgiven, Observed, State};
 use partition::control::{Documents, forgive, rollout_state};
 use partition::ledger::{Fatal, ProposeError, act, entry, once, put, table};
@@ -62,6 +63,15 @@ impl Verb {
             Verb::Resume => "resumed",
             Verb::Halt => "halted",
             Verb::RollBack => "rolled back",
+        }
+    }
+
+    fn cause(self, actor: String, detail: String) -> Cause {
+        match self {
+            Verb::Pause => Cause::Paused { actor, detail },
+            Verb::Resume => Cause::Resumed { actor, detail },
+            Verb::Halt => Cause::Halted { actor, detail },
+            Verb::RollBack => Cause::RolledBack { actor, detail },
         }
     }
 
@@ -220,17 +230,17 @@ pub(super) async fn abort(
     reason: &str,
     key: &str,
 ) -> Result<(), ProposeError> {
-    let cause = match reason {
-        "" => format!("given up by {actor}"),
-        reason => format!("given up by {actor}: {reason}"),
+    let cause = Cause::Aborted {
+        actor: actor.to_owned(),
+        detail: reason.to_owned(),
     };
-    set_state(&mut stored, State::Aborted, &cause);
+    set_state(&mut stored, State::Aborted, cause);
     stored.ended_ms = partition::ledger::now_ms();
     let act = act(
         actor,
         "rollout.abort",
         format!("rollout/{}", stored.id),
-        cause,
+        stored.cause.clone(),
     );
     let mut writes = vec![put(table::ROLLOUT, stored.id.as_str(), version, &stored)];
     {
@@ -307,10 +317,7 @@ fn change(
     actor: &str,
     reason: &str,
 ) {
-    let mut cause = format!("{} by {actor}", verb.past());
-    if !reason.is_empty() {
-        cause = format!("{cause}: {reason}");
-    }
+    let cause = verb.cause(actor.to_owned(), reason.to_owned());
     cx.evidence.record(stored);
     match verb {
         Verb::Pause | Verb::Halt => stored.held_by_person = true,
@@ -326,8 +333,8 @@ fn change(
     }
     match rollout_state(stored.state()) == next {
         // The operator takes over from the gate that stopped it.
-        true => stored.cause = cause,
-        false => set_state(stored, next, &cause),
+        true => stored.set_reasons([cause.into()]),
+        false => set_state(stored, next, cause),
     }
 }
 
@@ -449,7 +456,10 @@ mod tests {
             change(&cx, &mut stored, (verb, state), None, "ana", "");
             assert!(stored.held_by_person);
             assert_eq!(rollout_state(stored.state()), state);
-            assert_eq!(stored.cause, format!("{} by ana", verb.past()));
+            assert_eq!(
+                stored.reasons(),
+                [verb.cause("ana".into(), String::new()).into()]
+            );
         }
     }
 }

@@ -194,8 +194,7 @@ fn requirements(
     }
     let takes_from = previous_owners(preview);
     if let Some(freeze) = documents.freeze(family, &takes_from, &preview.rollout, now_ms()) {
-        let why = format!("no wave starts before the end of freeze {freeze}");
-        all.push((Freeze, why));
+        all.push((Freeze, freeze.to_string()));
     }
     all.extend(regions::requirement(cx, &preview.shown).map(|why| (Regions, why)));
     if !back {

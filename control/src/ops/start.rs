@@ -4,6 +4,7 @@
 use fleet::governance::supersede::{self, How};
 use fleet::governance::urgent::{self, Allowed};
 use fleet::membership::check_reach;
+use fleet::reasons::Cause;
 use fleet::rollout::{PlanSpec, State};
 use partition::control::{Doc, Documents, plan_to_store, rollout_state};
 use partition::ledger::{entry, now_ms, once};
@@ -261,6 +262,8 @@ impl Start<'_> {
         let revision = &*revision.ok_or(Conflict::RevisionDeleted)?.value;
         self.check_revision(documents, revision)?;
         let mut rollout = self.planned_rollout(documents, family, revision);
+        let actor = rollout.actor.clone();
+        rollout.set_reasons([Cause::Requested { actor }.into()]);
         rollout.start_key.clone_from(&key);
         self.require_approvals(documents, revision, &mut rollout)?;
         let mut tx = Transaction::new(documents, self.caller.name());
@@ -312,7 +315,6 @@ impl Start<'_> {
             to: revision.number,
             plan: Some(plan_to_store(or_default(&self.request.plan), &self.plan)),
             state: RolloutState::Planned.into(),
-            cause: format!("started by {}", self.caller.name()),
             actor: self.caller.name().to_owned(),
             roles: self.preview.shown.roles.iter().map(role).collect(),
             preview: self.preview.kept.id.clone(),
@@ -355,7 +357,7 @@ impl Start<'_> {
             Allowed::Approved => {}
             Allowed::Awaiting(missing) => {
                 rollout.set_state(RolloutState::AwaitingApproval);
-                rollout.cause = missing.to_string();
+                rollout.set_reasons(missing.waiting().iter().map(api::Reason::new));
                 // Approvers see the preview's counts until there is a member list.
                 for (role, previewed) in rollout.roles.iter_mut().zip(&self.preview.shown.roles) {
                     role.members = previewed.matched;

@@ -4,6 +4,7 @@
 //! have not been offered the revision serve as a control group.
 
 use super::{Agent, Times};
+use crate::reasons::Cause;
 
 /// Fewer departures than this never fail a gate.
 pub(super) const DEPARTURES_MIN: usize = 3;
@@ -26,7 +27,7 @@ struct Sample {
 }
 
 /// The wave whose gate the departures fail, and why.
-pub(super) fn judge(agents: &[Agent], open_waves: u32, times: Times) -> Option<(u32, String)> {
+pub(super) fn judge(agents: &[Agent], open_waves: u32, times: Times) -> Option<(u32, Cause)> {
     let newest = open_waves.checked_sub(1)?;
     let (offered, control) = samples(agents, times.started_ms, times.now_ms);
     repeats(agents, &control, offered.departures, times).or_else(|| {
@@ -89,7 +90,7 @@ fn repeats(
     control: &Sample,
     trials: usize,
     times: Times,
-) -> Option<(u32, String)> {
+) -> Option<(u32, Cause)> {
     let seen = control.departures as f64;
     // Two standard deviations above the measured rate, since the sample can be small.
     let per_ms = (seen + 2.0 * seen.sqrt()) / control.agent_ms.max(1.0);
@@ -105,17 +106,13 @@ fn repeats(
                 let chance: f64 = (1..*run).map(|k| expected / k as f64).product();
                 chance * (trials as f64) < CHANCE
             })?;
-            Some((
-                agent.wave()?,
-                format!(
-                    "{run} agents in a row departed from one place after they got the revision"
-                ),
-            ))
+            let agents = run as u64;
+            Some((agent.wave()?, Cause::RepeatedDepartures { agents }))
         })
 }
 
 /// Compares both groups since the newest wave opened, so that a node drain or a redeployment hits both alike.
-fn excess(agents: &[Agent], newest: u32, has_churn: bool, times: Times) -> Option<String> {
+fn excess(agents: &[Agent], newest: u32, has_churn: bool, times: Times) -> Option<Cause> {
     let members = agents.iter().filter(|agent| agent.wave() == Some(newest));
     let opened_ms = members.filter_map(|agent| agent.offered_ms).min()?;
     let (offered, control) = samples(agents, opened_ms.max(times.accepted_ms), times.now_ms);
@@ -140,11 +137,13 @@ fn excess(agents: &[Agent], newest: u32, has_churn: bool, times: Times) -> Optio
     } else {
         CHANCE_WITHOUT_CHURN
     };
-    (binomial_tail(with, with + without, share) < limit).then(|| format!("{with} members departed after they got the revision, at a much higher rate than members without it"))
+    let agents = with as u64;
+    (binomial_tail(with, with + without, share) < limit)
+        .then_some(Cause::ExcessDepartures { agents })
 }
 
 /// The last wave has no control group. There, a fifth of the members going silent with no new agents in their stead fails.
-fn net_loss(agents: &[Agent], times: Times) -> Option<String> {
+fn net_loss(agents: &[Agent], times: Times) -> Option<Cause> {
     let count = |which: &dyn Fn(&Agent) -> bool| agents.iter().filter(|agent| which(agent)).count();
     let silent = count(&|agent| {
         agent.is_vacancy()
@@ -153,7 +152,11 @@ fn net_loss(agents: &[Agent], times: Times) -> Option<String> {
             && agent.gone_ms > Some(times.accepted_ms)
     });
     let lost = silent.saturating_sub(count(&|agent| agent.entry.is_none()));
-    (lost >= DEPARTURES_MIN && lost * 4 >= count(&Agent::is_present)).then(|| format!("{lost} members departed without a goodbye after they got the revision, and were not replaced"))
+    (lost >= DEPARTURES_MIN && lost * 4 >= count(&Agent::is_present)).then_some(
+        Cause::NotReplaced {
+            agents: lost as u64,
+        },
+    )
 }
 
 /// The probability of at least `hits` in `trials`, each with probability `p`. In logarithms, for large fleets.

@@ -19,6 +19,7 @@ pub use places::reconcile;
 
 use crate::bucket::{Bucket, Counts};
 use crate::offer::Failure;
+use crate::reasons::Cause;
 
 const VANISHED: Bucket = Bucket::Failed(Failure::Vanished);
 
@@ -102,7 +103,7 @@ pub struct Outcome {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Findings {
     /// Why its departures fail the gate.
-    pub failure: Option<String>,
+    pub failure: Option<Cause>,
     /// Its silent members are no verdict on the revision.
     pub outage: Option<Outage>,
     /// Its members may have just been replaced, so it must not pass yet.

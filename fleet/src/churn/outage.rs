@@ -1,13 +1,11 @@
 //! Tells an outage from a config that kills: in an outage, members without the revision go silent too.
 
 use std::collections::BTreeSet;
-use std::fmt;
 
 use super::departures::{DEPARTURES_MIN, binomial_tail};
 use super::{Agent, Times};
 use crate::bucket::Bucket;
 use crate::offer::Failure;
-use crate::wording::plural;
 
 /// How long members with the revision may stay silent after their peers have returned. A Supervisor backs off for up to 90 s,
 /// and then waits for its next poll.
@@ -31,19 +29,6 @@ impl Outage {
     /// Whether it affects so many that no wave may pass or be refilled until it is over.
     pub fn is_major(&self) -> bool {
         self.silent_peers * 2 >= self.peers
-    }
-}
-
-impl fmt::Display for Outage {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "{} stopped checking in, and so did {} of {} outside this wave. This looks like an outage: the rollout \
-             continues when they return. If they are gone for good, accept that with `muster rollout halt` and `resume`",
-            plural(self.silent, "updated agent"),
-            self.silent_peers,
-            plural(self.peers, "agent"),
-        )
     }
 }
 

@@ -7,6 +7,7 @@ use super::{
     Agent, Entry, Findings, Identity, Outage, Outcome, Refill, Times, VANISHED, departures, outage,
 };
 use crate::bucket::Bucket;
+use crate::reasons::Cause;
 use crate::rollout::{Role, Rollout, WaveSpec};
 use crate::waves::{Size, share};
 
@@ -254,16 +255,14 @@ impl Pass<'_> {
         };
     }
 
-    fn out_of_refills(&self, emptied: &[u32]) -> Option<(u32, String)> {
+    fn out_of_refills(&self, emptied: &[u32]) -> Option<(u32, Cause)> {
         let is_spent =
             |at: usize| departures::of_place(&self.agents[at], self.times).len() > REFILLS_MAX;
         let wave = emptied
             .iter()
             .find(|wave| self.vacancies(**wave).any(is_spent))?;
-        Some((
-            *wave,
-            format!("its members departed again after {REFILLS_MAX} refills"),
-        ))
+        let limit = REFILLS_MAX as u64;
+        Some((*wave, Cause::RefillsExhausted { limit }))
     }
 
     fn seat_successors(&mut self, emptied: &[u32]) {

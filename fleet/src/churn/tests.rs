@@ -125,7 +125,7 @@ impl World {
         )
     }
 
-    fn failure(&mut self) -> Option<String> {
+    fn failure(&mut self) -> Option<Cause> {
         self.pass(false)
             .waves
             .into_values()
@@ -220,8 +220,8 @@ fn refills_are_bounded_even_where_churn_explains_them() {
         for at in [world.holders(0), world.holders(3)].concat() {
             world.replace(at);
         }
-        let expected = (round == 6).then_some("its members departed again after 5 refills");
-        assert_eq!(world.failure().as_deref(), expected);
+        let expected = (round == 6).then_some(Cause::RefillsExhausted { limit: 5 });
+        assert_eq!(world.failure(), expected);
         world.wait(60);
     }
 }

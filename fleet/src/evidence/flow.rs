@@ -6,6 +6,7 @@
 use super::{
     Agent, Baseline, ITEMS_MIN, Mean, Report, Status, Symptom, Wave, count, items, lost, quantile,
 };
+use crate::reasons::{describe_control_group, describe_regression};
 use crate::rollout::Answer;
 use crate::usage::Usage;
 
@@ -45,36 +46,22 @@ pub fn flow(wave: &Wave) -> Report {
     let typical = typical_baseline(wave);
     let reference = |agent: &Agent| agent.baseline.filter(has_traffic).or(typical);
     let mut broken_since_ms = u64::MAX;
-    let mut status = |member: &Agent| {
-        let Some(baseline) = reference(member) else {
-            return member.baseline.map_or(Status::NoBaseline, |_| Status::Idle);
-        };
-        wave.status(member, |usage| {
+    let status = |member: &Agent| match reference(member) {
+        None => member.baseline.map_or(Status::NoBaseline, |_| Status::Idle),
+        Some(baseline) => wave.status(member, |usage| {
             let intervals = intervals(usage, &baseline, wave.may_drop);
-            let clean = intervals
-                .iter()
-                .rposition(|interval| interval.symptom.is_none());
-            let streak = &intervals[clean.map_or(0, |at| at + 1)..];
-            if let Some(symptom) = confirmed(streak, &baseline) {
-                broken_since_ms = broken_since_ms.min(streak[0].usage.from_ms);
-                return Some(Status::Failed(symptom));
-            }
-            let only_discards = |usage: &Usage| usage.exported() == 0.0 && usage.discarded > 0.0;
-            let exports_nothing = streak.is_empty()
-                && baseline.mean.sent == 0.0
-                && intervals
-                    .iter()
-                    .all(|interval| only_discards(interval.usage));
-            match intervals.is_empty() || exports_nothing {
-                true => (usage.len() >= if is_steady(member) { CONFIRM } else { CLEAN })
-                    .then_some(Status::Idle),
-                false => (usage.len() >= CLEAN && streak.is_empty()).then_some(Status::Passed),
-            }
-        })
+            judge(
+                member,
+                usage.len(),
+                &intervals,
+                &baseline,
+                &mut broken_since_ms,
+            )
+        }),
     };
-    let mut statuses: Vec<Status> = wave.members.iter().map(&mut status).collect();
+    let mut statuses: Vec<Status> = wave.members.iter().map(status).collect();
     let has_lost_input = mark_lost_input(wave, &mut statuses);
-    let mut report = wave.report(&statuses);
+    let report = wave.report(&statuses);
     let tally = report.tally;
     let judged = tally.passed + tally.failed + tally.collecting;
     let limit = if judged <= 3 {
@@ -85,37 +72,47 @@ pub fn flow(wave: &Wave) -> Report {
     if tally.failed < limit {
         return report;
     }
-    let problem = report.problem(judged);
+    let problem = describe_regression(&report, judged);
     if has_lost_input {
         return report.with(Answer::Fail, problem);
     }
     let affected = |agent: &Agent| is_affected(agent, &reference(agent)?, broken_since_ms, wave);
     let control: Vec<bool> = wave.control.iter().filter_map(affected).collect();
-    report.control = count(control.iter());
-    report.control_affected = count(control.iter().filter(|affected| **affected));
-    let (affected, control) = (report.control_affected, report.control);
-    if control == 0 {
-        return report.with(Answer::Fail, format!("{problem}; no control group"));
-    }
-    let group = if wave.control_updated {
-        "of earlier waves"
-    } else {
-        "not yet updated"
+    let report = Report {
+        control: count(control.iter()),
+        control_affected: count(control.iter().filter(|affected| **affected)),
+        ..report
     };
-    let compared = format!(
-        "{problem}; control group: {affected} of {control} agents {group} have such problems"
-    );
-    match chance_of(
-        tally.failed,
-        judged,
-        f64::from(affected) / f64::from(control),
-    ) < CHANCE_MAX
-    {
-        true => report.with(Answer::Fail, compared),
-        false => report.with(
-            Answer::Inconclusive,
-            format!("{compared}, so the cause may be outside the revision"),
-        ),
+    let rate = f64::from(report.control_affected) / f64::from(report.control.max(1));
+    let answer = match chance_of(tally.failed, judged, rate) < CHANCE_MAX {
+        true => Answer::Fail,
+        false => Answer::Inconclusive,
+    };
+    let comparison = describe_control_group(&report, wave.control_updated);
+    report.with(answer, format!("{problem}. {comparison}"))
+}
+
+/// A member's status after so many `samples`, or `None` if it needs more. A failure moves `broken_since_ms` back to its start.
+fn judge(
+    member: &Agent,
+    samples: usize,
+    intervals: &[Interval<'_>],
+    baseline: &Baseline,
+    broken_since_ms: &mut u64,
+) -> Option<Status> {
+    let clean = intervals.iter().rposition(|it| it.symptom.is_none());
+    let streak = &intervals[clean.map_or(0, |at| at + 1)..];
+    if let Some(symptom) = confirmed(streak, baseline) {
+        *broken_since_ms = streak[0].usage.from_ms.min(*broken_since_ms);
+        return Some(Status::Failed(symptom));
+    }
+    let only_discards = |it: &Interval<'_>| it.usage.exported() == 0.0 && it.usage.discarded > 0.0;
+    let exports_nothing =
+        streak.is_empty() && baseline.mean.sent == 0.0 && intervals.iter().all(only_discards);
+    let idle_after = if is_steady(member) { CONFIRM } else { CLEAN };
+    match intervals.is_empty() || exports_nothing {
+        true => (samples >= idle_after).then_some(Status::Idle),
+        false => (samples >= CLEAN && streak.is_empty()).then_some(Status::Passed),
     }
 }
 

@@ -1,6 +1,7 @@
 //! The `resource regression` check: do most updated collectors need much more CPU or memory than before?
 
 use super::{Agent, Baseline, Report, Status, Symptom, Wave, count, is_warm, quantile};
+use crate::reasons::describe_regression;
 use crate::rollout::Answer;
 use crate::usage::Usage;
 
@@ -58,7 +59,7 @@ pub fn resources(wave: &Wave) -> Report {
     let judged = report.tally.passed + report.tally.failed + report.tally.collecting;
     match report.tally.failed * 2 > judged {
         true => {
-            let problem = report.problem(judged);
+            let problem = describe_regression(&report, judged);
             report.with(Answer::Fail, problem)
         }
         false => report,

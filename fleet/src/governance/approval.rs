@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::grants::{is_same_person, person};
 use crate::digest::Digest;
+use crate::reasons::Waiting;
 
 /// Somebody's yes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -82,6 +83,27 @@ pub enum Refused {
         /// Given to something else.
         void: u32,
     },
+}
+
+impl Refused {
+    /// What a rollout shows while it lacks approvals.
+    pub fn waiting(&self) -> Option<Waiting> {
+        let &Refused::Missing {
+            found,
+            needed,
+            void,
+            ..
+        } = self
+        else {
+            return None;
+        };
+        let [done, needed, voided] = [found, needed, void].map(u64::from);
+        Some(Waiting::Approvals {
+            done,
+            needed,
+            voided,
+        })
+    }
 }
 
 impl Request {

@@ -1,5 +1,6 @@
 //! Freezes: windows in which no wave starts. A wave that runs soaks on; rollbacks and urgent plans pass.
 
+use crate::reasons::Waiting;
 use crate::rollout::{Direction, Rollout};
 
 /// A freeze ends within a year.
@@ -74,21 +75,20 @@ impl Freeze {
         let about = self.families.is_empty() || self.families.iter().any(|name| name == family);
         about && (self.from_ms..self.until_ms).contains(&now_ms)
     }
-
-    fn describe(&self, now_ms: u64) -> String {
-        let minutes = (self.until_ms - now_ms).div_ceil(60_000);
-        format!("{} ({}, {minutes} minutes left)", self.name, self.reason)
-    }
 }
 
 /// The freeze on this family that ends last, in words.
 pub fn on_family(freezes: &[Freeze], family: &str, now_ms: u64) -> Option<String> {
     let holding = freezes.iter().filter(|freeze| freeze.holds(family, now_ms));
     let last = holding.max_by_key(|freeze| freeze.until_ms)?;
-    Some(last.describe(now_ms))
+    let minutes = (last.until_ms - now_ms).div_ceil(60_000);
+    Some(format!(
+        "{} ({}, {minutes} minutes left)",
+        last.name, last.reason
+    ))
 }
 
-/// The freeze that keeps this rollout's waves from starting now, in words; none: nothing does. The one that ends last.
+/// Of the freezes that keep this rollout's waves from starting now, the one that ends last.
 ///
 /// A takeover also waits for the freezes of the families that it `takes_from`. So does a return to an earlier revision,
 /// unless the freeze is one that it passes for its own family.
@@ -97,7 +97,7 @@ pub fn blocks(
     (family, takes_from): (&str, &[String]),
     rollout: &Rollout,
     now_ms: u64,
-) -> Option<String> {
+) -> Option<Waiting> {
     if rollout.plan.urgent {
         return None;
     }
@@ -109,10 +109,11 @@ pub fn blocks(
         Some((freeze, Some(owner)))
     });
     let (last, owner) = holding.max_by_key(|(freeze, _)| freeze.until_ms)?;
-    let freeze = last.describe(now_ms);
-    Some(match owner {
-        None => freeze,
-        Some(owner) => format!("{freeze} on family {owner}, whose agents it takes over"),
+    Some(Waiting::Freeze {
+        name: last.name.clone(),
+        detail: last.reason.clone(),
+        family: owner.cloned().unwrap_or_default(),
+        until_ms: last.until_ms,
     })
 }
 
@@ -143,10 +144,19 @@ mod tests {
         }
     }
 
+    fn blocked_on(family: &str) -> Option<Waiting> {
+        Some(Waiting::Freeze {
+            name: "black-friday".into(),
+            detail: "sales".into(),
+            family: family.into(),
+            until_ms: 61_000,
+        })
+    }
+
     #[test]
     fn a_freeze_holds_its_families_for_its_time() {
         let freezes = [freeze()];
-        let said = Some("black-friday (sales, 1 minutes left)".to_owned());
+        let said = blocked_on("");
         assert_eq!(blocks(&freezes, ("web", &[]), &rollout(), 1_000), said);
         assert_eq!(blocks(&freezes, ("web", &[]), &rollout(), 61_000), None);
         assert_eq!(blocks(&freezes, ("db", &[]), &rollout(), 1_000), None);
@@ -156,13 +166,12 @@ mod tests {
     fn a_takeover_waits_for_the_freeze_of_the_old_owner_unless_it_is_urgent() {
         let (freezes, from) = ([freeze()], ["web".to_owned()]);
         let blocked = |rollout| blocks(&freezes, ("db", &from), &rollout, 1_000);
-        let said = "black-friday (sales, 1 minutes left) on family web, whose agents it takes over";
-        assert_eq!(blocked(rollout()).as_deref(), Some(said));
+        assert_eq!(blocked(rollout()), blocked_on("web"));
         let back = Rollout {
             direction: Direction::Back,
             ..rollout()
         };
-        assert_eq!(blocked(back).as_deref(), Some(said));
+        assert_eq!(blocked(back), blocked_on("web"));
         let urgent = Rollout {
             plan: urgent_plan(),
             ..rollout()

@@ -138,7 +138,7 @@ impl fmt::Display for LeftOut {
             LeftOut::Ambiguous(roles) => {
                 write!(f, "it matches {} roles: {}", roles.len(), roles.join(", "))
             }
-            LeftOut::Duplicate => f.write_str("two agents speak with its uid"),
+            LeftOut::Duplicate => f.write_str("another agent uses the same uid"),
             LeftOut::ManyCollectors => {
                 f.write_str("it is an opamp-bridge that cannot be sent this config")
             }
@@ -158,7 +158,7 @@ impl fmt::Display for LeftOut {
             ),
             LeftOut::NotToGiveBack(family) => write!(
                 f,
-                "it is owned by family {family}, which has no stable revision to give it back to: complete a rollout of that family first, or delete it, after which a rollback has only the baseline for its agents"
+                "it is owned by family {family}, which has no stable revision to give it back to: complete a rollout of that family first, or delete the family"
             ),
         }
     }
@@ -292,13 +292,13 @@ mod tests {
             [
                 "no role of this revision matches it any more: it keeps what it runs",
                 "it matches 2 roles: a, b",
-                "two agents speak with its uid",
+                "another agent uses the same uid",
                 "it is an opamp-bridge that cannot be sent this config",
                 "it does not accept remote configuration",
                 "its collector is stopped by order",
                 "shadowed by family top, which has a higher precedence",
                 "it is owned by family top, which has a higher precedence",
-                "it is owned by family new, which has no stable revision to give it back to: complete a rollout of that family first, or delete it, after which a rollback has only the baseline for its agents",
+                "it is owned by family new, which has no stable revision to give it back to: complete a rollout of that family first, or delete the family",
             ]
         );
         assert!(

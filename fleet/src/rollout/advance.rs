@@ -1,85 +1,81 @@
-//! How a running rollout goes on: role by role in their order, wave by wave behind its gate, then the rest.
+//! Advances a running rollout: role by role, and wave by wave through the gates.
 
 use crate::bucket::Bucket;
-use crate::duration::duration_text;
 use crate::offer::Failure;
 use crate::program::Scope;
-use crate::wording::plural;
+use crate::reasons::{Cause, Located, Waiting};
 
 use super::complete::Outstanding;
-use super::gate::{Inconclusive, Verdict};
+use super::gate::Verdict;
 use super::plan::{Plan, Step};
-use super::{Clock, INCONCLUSIVE_MS_MAX, Observed, Role, Rollout, Waiting};
+use super::{Clock, INCONCLUSIVE_MS_MAX, Observed, Role, Rollout};
 
-/// So many members that have had an outcome may be without one for a while.
-const COME_AND_GO: u64 = 10;
+/// So many members may lose their outcome and regain it without that counting as progress.
+const FLAPPING_MAX: u64 = 10;
 
-/// One look at a running rollout.
-struct Look<'a> {
+/// One reconcile pass over a running rollout.
+struct Pass<'a> {
     rollout: &'a Rollout,
     observed: &'a Observed,
     elapsed_ms: u64,
     plan: Plan,
-    /// Roles whose last wave has passed, also in this look.
+    /// Roles whose last wave has passed, including in this pass.
     done: Vec<&'a str>,
-    /// Why the gates cannot decide, if that counts towards the pause.
-    undecided: Option<String>,
-    /// A gate passes, and has not done so for long: what it could not decide before still counts.
+    /// The first wait that counts towards [`INCONCLUSIVE_MS_MAX`].
+    blocker: Option<Located<Waiting>>,
+    /// A gate has passed only recently, so the time for which it was undecided still counts.
     passes_again: bool,
-    /// A wave that is over its deadline.
-    overdue: Option<String>,
+    overdue: Option<Located<Cause>>,
 }
 
 pub(super) fn advance(rollout: &Rollout, observed: &Observed, elapsed_ms: u64) -> Plan {
     let done = rollout.roles.iter().filter(|role| role.done);
-    let mut look = Look {
+    let mut pass = Pass {
         rollout,
         observed,
         elapsed_ms,
         plan: Plan::default(),
         done: done.map(|role| role.name.as_str()).collect(),
-        undecided: None,
+        blocker: None,
         passes_again: false,
         overdue: None,
     };
-    // Earlier waves and roles that are done are watched, too: what breaks after its wave has passed still stops it.
+    // A failure in a wave that has already passed stops the rollout too.
     if let Some(stop) = stops(rollout, observed).next() {
         if let Step::Stop { cause, .. } = &stop {
-            let cause = cause.clone();
-            look.plan.verdicts.push(Verdict::Fail { cause });
+            pass.plan.verdicts.push(Verdict::Fail(cause.clone()));
         }
-        look.plan.steps.push(stop);
-        return look.plan;
+        pass.plan.steps.push(stop);
+        return pass.plan;
     }
     if observed.is_fresh() {
-        look.plan.forgiven = rollout.still_forgiven(observed);
+        pass.plan.forgiven = rollout.still_forgiven(observed);
     }
     for role in rollout.in_order() {
-        let clock = look.clock(role);
-        // Nothing is counted of who has not begun. Who is done may still have members that are on their way.
+        let clock = pass.clock(role);
+        // A finished role keeps its clock, because some of its members may still be updating.
         if role.open_waves > 0 {
-            look.plan.clocks.insert(role.name.clone(), clock);
+            pass.plan.clocks.insert(role.name.clone(), clock);
         }
         if !role.done {
-            look.role(role, clock);
+            pass.role(role, clock);
         }
-        if look
+        if pass
             .plan
             .steps
             .iter()
             .any(|step| matches!(step, Step::Stop { .. }))
         {
-            return look.plan;
+            return pass.plan;
         }
     }
-    if look.done.len() == rollout.roles.len() {
-        look.rest();
+    if pass.done.len() == rollout.roles.len() {
+        pass.remainder();
     }
-    look.finish()
+    pass.finish()
 }
 
-/// What a rollout that a gate has stopped still has to do: nobody is left with what makes collectors crash, or lose their
-/// flow, since others had refused it first.
+/// Rolls back a stopped rollout if collectors go on to crash or lose data, so that none is left on a harmful config.
 pub(super) fn watch(rollout: &Rollout, observed: &Observed) -> Option<Step> {
     let mut stops = stops(rollout, observed).filter(|_| rollout.is_watched());
     stops.find(|stop| {
@@ -114,12 +110,12 @@ pub(super) fn stops<'a>(
     })
 }
 
-impl<'a> Look<'a> {
+impl<'a> Pass<'a> {
     fn role(&mut self, role: &'a Role, clock: Clock) {
         if role.wave_ends.is_empty() {
             let before = self.rollout.before(role).into_iter();
             let mut before = before.map(|before| before.name.as_str());
-            // Who is let go by a pin gets the new revision once its role is done.
+            // Order matters even without waves: once the role is done, an agent whose pin ends gets the revision.
             if before.all(|before| self.done.contains(&before)) {
                 self.finish_role(role);
             }
@@ -129,7 +125,7 @@ impl<'a> Look<'a> {
             self.open(role);
             return;
         };
-        // The gate judges by the time that has passed until now.
+        // The gate must see the time up to this pass.
         let aged = Role {
             clock,
             ..role.clone()
@@ -141,7 +137,7 @@ impl<'a> Look<'a> {
         let decides = undecided.next().cloned().unwrap_or(Verdict::Pass);
         self.plan.verdicts.extend(verdicts);
         match decides {
-            Verdict::Fail { cause } => {
+            Verdict::Fail(cause) => {
                 let roll_back = self.rollout.goes_back(role, wave, &cause);
                 self.plan.steps = vec![Step::Stop {
                     role: role.name.clone(),
@@ -150,38 +146,39 @@ impl<'a> Look<'a> {
                     roll_back,
                 }];
             }
-            Verdict::Inconclusive { why } => self.inconclusive(role, wave, clock, why),
-            Verdict::Pass => self.pass(role, wave, clock),
+            Verdict::Inconclusive(reason) => self.inconclusive(role, wave, clock, reason),
+            Verdict::Pass => self.soak(role, wave, clock),
         }
     }
 
-    fn pass(&mut self, role: &'a Role, wave: u32, clock: Clock) {
+    fn soak(&mut self, role: &'a Role, wave: u32, clock: Clock) {
         let spec = self.rollout.wave(role, wave);
         let soaked = role.soaked_ms + self.elapsed_ms;
         let counts = self.observed.waves(&role.name).get(wave as usize);
-        // Also where nobody can be judged: a last wave that sleeps has as long to come back.
-        let somebody = counts.is_some_and(|counts| counts.members() > counts.of(Bucket::Unchanged));
-        if soaked < spec.soak_ms && somebody {
+        // A last wave of unreachable agents soaks too, which gives them time to return.
+        let has_changes =
+            counts.is_some_and(|counts| counts.members() > counts.of(Bucket::Unchanged));
+        if soaked < spec.soak_ms && has_changes {
             self.plan.soaked_ms.insert(role.name.clone(), soaked);
-            self.plan.waiting.push(Waiting::Soak {
-                role: role.name.clone(),
+            let duration_ms = spec.soak_ms - soaked;
+            self.wait(Located::wave(
+                &role.name,
                 wave,
-                left_ms: spec.soak_ms - soaked,
-            });
-            // A member that comes and goes makes it begin again and again.
+                Waiting::Soak { duration_ms },
+            ));
+            // Otherwise a flapping member would restart the soak for ever without pausing the rollout.
             self.passes_again |= soaked < INCONCLUSIVE_MS_MAX;
             self.check_deadline(role, wave, clock);
             return;
         }
-        // Kept, so that a freeze or another role that it waits for does not make it soak again.
+        // Kept, so that the wave does not soak again after a freeze or a wait for another role.
         let soaked = soaked.min(spec.soak_ms);
         self.plan.soaked_ms.insert(role.name.clone(), soaked);
         let churn = self.observed.churn.get(&(role.name.clone(), wave));
         if churn.is_some_and(|churn| churn.unconfirmed) {
-            let why = "members may have been replaced: waiting for them to check in, or for their successors";
-            return self.inconclusive(role, wave, clock, Inconclusive::NoEvidence(why.to_owned()));
+            return self.inconclusive(role, wave, clock, Waiting::Replacement);
         }
-        // It has met its deadline: what follows waits for others.
+        // The wave has met its deadline, so its clock stops.
         if let Some(kept) = self.plan.clocks.get_mut(&role.name) {
             kept.open_ms = role.clock.open_ms;
         }
@@ -191,130 +188,77 @@ impl<'a> Look<'a> {
         }
     }
 
-    fn inconclusive(&mut self, role: &Role, wave: u32, clock: Clock, why: Inconclusive) {
-        let name = || role.name.clone();
-        let counts = self.observed.waves(&role.name).get(wave as usize);
-        let counts = counts.copied().unwrap_or_default();
-        let mut undecided = None;
-        let (soaked_ms, waiting) = match why {
-            Inconclusive::NoEvidence(why) => {
-                let why = format!("{} wave {}: {why}", role.name, wave + 1);
-                undecided = Some(why.clone());
-                (role.soaked_ms, Waiting::Evidence { why })
-            }
-            // Who had converged has fallen out: those that stay have to stay so for the whole soak.
-            Inconclusive::TooFew { needed } => {
-                let converged = counts.of(Bucket::Converged);
-                let why = format!(
-                    "{} wave {}: {converged} of {needed} needed have converged, and no member is on its way",
-                    role.name,
-                    wave + 1
-                );
-                undecided = Some(why.clone());
-                (0, Waiting::Evidence { why })
-            }
-            Inconclusive::Person(who) => {
-                let what = format!("{who} has to pass {} wave {}", role.name, wave + 1);
-                undecided = Some(format!(
-                    "{what}: say `muster rollout pass` or `fail`, while it stands still, too"
-                ));
-                (role.soaked_ms, Waiting::Person { what })
-            }
-            Inconclusive::Unreachable { members, left_ms } => {
-                let waiting = Waiting::Unreachable {
-                    role: name(),
-                    wave,
-                    members,
-                    left_ms,
-                };
-                (role.soaked_ms, waiting)
-            }
-            Inconclusive::OnTheirWay { needed } => {
-                let converged = counts.of(Bucket::Converged);
-                let in_flight = counts
-                    .reachable()
-                    .saturating_sub(converged + counts.failures());
-                if clock.quiet_ms > self.observed.offer_open_ms {
-                    undecided = Some(format!(
-                        "{} wave {}: {} on their way, and nobody gets anywhere: look for what \
-                         holds them up, e.g. a budget that sick agents use up, under which only an urgent plan goes on",
-                        role.name,
-                        wave + 1,
-                        plural(in_flight, "member")
-                    ));
-                }
-                let role = name();
-                let waiting = Waiting::Members {
-                    role,
-                    wave,
-                    converged,
-                    needed,
-                    in_flight,
-                };
-                (0, waiting)
-            }
+    fn inconclusive(&mut self, role: &Role, wave: u32, clock: Clock, reason: Waiting) {
+        let is_stalled = clock.quiet_ms > self.observed.offer_open_ms;
+        let blocker = match reason {
+            Waiting::Converging { agents, .. } => is_stalled.then_some(Waiting::Stalled { agents }),
+            // This wait has a limit of its own.
+            Waiting::Unreachable { .. } => None,
+            _ => Some(reason.clone()),
         };
-        self.plan.soaked_ms.insert(name(), soaked_ms);
-        self.plan.waiting.push(waiting);
-        self.undecided = self.undecided.take().or(undecided);
+        // Enough members must stay converged for the whole soak.
+        let soaked_ms = match reason {
+            Waiting::Converging { .. } | Waiting::TooFewConverged { .. } => 0,
+            _ => role.soaked_ms,
+        };
+        self.plan.soaked_ms.insert(role.name.clone(), soaked_ms);
+        self.wait(Located::wave(&role.name, wave, reason));
+        if let Some(blocker) = blocker {
+            self.blocker
+                .get_or_insert(Located::wave(&role.name, wave, blocker));
+        }
         self.check_deadline(role, wave, clock);
     }
 
-    /// A wave that has not passed by then, soak included, pauses its rollout.
+    fn wait(&mut self, reason: Located<Waiting>) {
+        self.plan.waiting.push(reason);
+    }
+
+    /// Waits for something that pauses the rollout if it lasts.
+    fn block(&mut self, reason: Located<Waiting>) {
+        self.blocker.get_or_insert(reason.clone());
+        self.wait(reason);
+    }
+
+    /// The deadline includes the soak.
     fn check_deadline(&mut self, role: &Role, wave: u32, clock: Clock) {
         let deadline = self.rollout.wave(role, wave).deadline_ms;
-        if deadline.is_some_and(|deadline| clock.open_ms >= deadline) {
-            let late = format!(
-                "{} wave {} has not passed within its {}",
-                role.name,
-                wave + 1,
-                duration_text(deadline.unwrap_or(0))
-            );
-            self.overdue = self.overdue.take().or(Some(late));
+        if let Some(duration_ms) = deadline.filter(|deadline| clock.open_ms >= *deadline) {
+            let cause = Cause::DeadlineMissed { duration_ms };
+            self.overdue
+                .get_or_insert(Located::wave(&role.name, wave, cause));
         }
     }
 
-    /// Opens a wave, unless another role or a freeze comes first.
+    /// Opens the role's next wave, unless another role or a freeze comes first.
     fn open(&mut self, role: &Role) {
         let wave = role.opens(role.open_waves).end - 1;
-        let name = || role.name.clone();
-        let first = self.rollout.before(role).into_iter();
-        let mut first = first.filter(|before| !self.done.contains(&before.name.as_str()));
-        let waiting = if self.rollout.plan.interleave {
-            // In step: this wave follows those of who goes before that are no later in the plan.
-            let waves = |before: &Role| self.rollout.waves_before(role, wave, before);
-            let blocker = first
-                .find(|before| waves(before) > 0 && before.open_waves as usize <= waves(before));
-            blocker.map(|before| Waiting::Wave {
-                role: name(),
-                after: before.name.clone(),
-                wave: u32::try_from(waves(before) - 1).unwrap_or(u32::MAX),
-            })
+        if let Some(reason) = self.earlier_role(role, wave) {
+            self.wait(Located::role(&role.name, reason));
+        } else if let Some(reason) = self.rollout.role_behind(role, wave, self.observed) {
+            self.block(Located::wave(&role.name, wave, reason));
+        } else if let Some(freeze) = &self.observed.freeze {
+            self.wait(Located::role(&role.name, freeze.clone()));
         } else {
-            first.next().map(|before| Waiting::Role {
-                role: name(),
-                after: before.name.clone(),
-            })
-        };
-        let freeze = self.observed.freeze.as_ref().map(|freeze| Waiting::Freeze {
-            role: name(),
-            freeze: freeze.clone(),
-        });
-        if waiting.is_none()
-            && let Some((before, why)) = self.rollout.keeps_waiting(role, wave, self.observed)
-        {
-            let why = format!("{} wave {}: {}: {why}", role.name, wave + 1, before.name);
-            self.undecided = self.undecided.take().or(Some(why.clone()));
-            self.plan.waiting.push(Waiting::Evidence { why });
-            return;
+            self.plan.soaked_ms.remove(&role.name);
+            let role = role.name.clone();
+            self.plan.steps.push(Step::OpenWave { role, wave });
         }
-        match waiting.or(freeze) {
-            Some(waiting) => self.plan.waiting.push(waiting),
-            None => {
-                self.plan.soaked_ms.remove(&role.name);
-                self.plan.steps.push(Step::OpenWave { role: name(), wave });
+    }
+
+    fn earlier_role(&self, role: &Role, wave: u32) -> Option<Waiting> {
+        let earlier = self.rollout.before(role).into_iter();
+        let mut earlier = earlier.filter(|before| !self.done.contains(&before.name.as_str()));
+        earlier.find_map(|before| {
+            let name = before.name.clone();
+            if !self.rollout.plan.interleave {
+                return Some(Waiting::EarlierRole { name });
             }
-        }
+            // An interleaved wave waits only for waves that are no later in the plan.
+            let earlier_wave = self.rollout.waves_before(role, wave, before) as u64;
+            let is_pending = earlier_wave > 0 && u64::from(before.open_waves) <= earlier_wave;
+            is_pending.then_some(Waiting::EarlierWave { name, earlier_wave })
+        })
     }
 
     fn finish_role(&mut self, role: &'a Role) {
@@ -324,49 +268,38 @@ impl<'a> Look<'a> {
         self.done.push(&role.name);
     }
 
-    /// Every wave has passed: is every member converged, unchanged, or a named exception?
-    fn rest(&mut self) {
-        let rest = Outstanding::of(self.rollout, self.observed);
-        match rest {
-            _ if !self.observed.is_fresh() => {
-                let why = "what is known of the members is too old".to_owned();
-                self.undecided = Some(why.clone());
-                self.plan.waiting.push(Waiting::Evidence { why });
-            }
-            Outstanding {
-                in_flight: 0,
-                failed: 0,
-            } => self.plan.steps.push(Step::Complete),
-            Outstanding { in_flight, failed } => {
-                let quiet = self.plan.clocks.values().map(|clock| clock.quiet_ms).min();
-                let nothing_moves = quiet.is_none_or(|ms| ms > self.observed.offer_open_ms);
-                let waiting = Waiting::Rest { in_flight, failed };
-                if in_flight == 0 || nothing_moves {
-                    self.undecided = Some(format!(
-                        "every wave has passed, {failed} members failed and {in_flight} get nowhere: retry them, or \
-                         accept those that failed by resuming"
-                    ));
-                }
-                self.plan.waiting.push(waiting);
-            }
+    /// After the last wave, completes the rollout once no member is outstanding.
+    fn remainder(&mut self) {
+        if !self.observed.is_fresh() {
+            return self.block(Waiting::StatusUnavailable.into());
+        }
+        let quiet_ms = self.plan.clocks.values().map(|clock| clock.quiet_ms).min();
+        let is_stalled = quiet_ms.is_none_or(|ms| ms > self.observed.offer_open_ms);
+        let Outstanding { in_flight, failed } = Outstanding::of(self.rollout, self.observed);
+        match (in_flight, failed) {
+            (0, 0) => self.plan.steps.push(Step::Complete),
+            (0, _) => self.block(Waiting::FailuresRemain { failed }.into()),
+            (agents, _) if is_stalled => self.block(Waiting::Remainder { agents, failed }.into()),
+            (agents, _) => self.wait(Waiting::Remainder { agents, failed }.into()),
         }
     }
 
     fn finish(mut self) -> Plan {
-        let goes_on = !self.plan.steps.is_empty();
-        self.plan.inconclusive_ms = match self.undecided {
+        self.plan.inconclusive_ms = match self.blocker {
             Some(_) => self.rollout.inconclusive_ms + self.elapsed_ms,
-            None if self.passes_again && !goes_on => self.rollout.inconclusive_ms,
+            None if self.passes_again && self.plan.steps.is_empty() => self.rollout.inconclusive_ms,
             None => 0,
         };
-        let undecided = self
-            .undecided
-            .filter(|_| self.plan.inconclusive_ms >= INCONCLUSIVE_MS_MAX)
-            .map(|why| {
-                format!("the gate could not decide for 15 minutes: {why}; resume when that is settled, or roll back")
-            });
-        if let Some(why) = undecided.or(self.overdue) {
-            self.plan.steps = vec![Step::Pause { why }];
+        let duration_ms = INCONCLUSIVE_MS_MAX;
+        let blocker = self
+            .blocker
+            .filter(|_| self.plan.inconclusive_ms >= duration_ms);
+        let cause = match blocker {
+            Some(_) => Some(Cause::NoProgress { duration_ms }.into()),
+            None => self.overdue,
+        };
+        if let Some(cause) = cause {
+            self.plan.steps = vec![Step::Pause { cause, blocker }];
         }
         self.plan
     }
@@ -375,9 +308,8 @@ impl<'a> Look<'a> {
         let before = role.clock;
         let counts = self.observed.waves(&role.name).iter();
         let outcomes: u64 = counts.map(|counts| counts.outcomes()).sum();
-        // More than ever before: members that come and go get nowhere. But where many have none any more, as after a retry, it
-        // begins again from there.
-        let most = match outcomes + COME_AND_GO < before.outcomes {
+        // Only a new maximum is progress, unless many members lost their outcome at once, as after a retry.
+        let most = match outcomes + FLAPPING_MAX < before.outcomes {
             true => outcomes,
             false => before.outcomes,
         };

@@ -1,28 +1,21 @@
-//! Performs what a plan says, and what a person orders. Here the domain's own form is moved; the
-//! controller does the same to the stored one.
+//! Applies a plan or an operator's action to the domain's rollout. The controller does the same to the stored one.
 
 use super::advance::stops;
-use super::go_back::went_back;
 use super::plan::{Plan, Step};
 use super::{Clock, Observed, Rollout, State};
 use crate::program::{RollBack, Scope};
-
-/// Cause of what a restore does to a rollout.
-pub const RESTORED: &str = "restored from a backup";
+use crate::reasons::{Cause, Located};
 
 /// A change of state: one audited entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Transition {
-    /// From.
     pub from: State,
-    /// To.
     pub to: State,
-    /// Why, for people.
     pub cause: String,
 }
 
 impl Rollout {
-    /// Keeps what the plan says is to be kept and performs its steps; the changes of state, in order.
+    /// Returns the changes of state, in order.
     pub fn apply(&mut self, plan: &Plan) -> Vec<Transition> {
         for role in &mut self.roles {
             if let Some(soaked) = plan.soaked_ms.get(&role.name) {
@@ -58,29 +51,31 @@ impl Rollout {
                 self.roles.iter_mut().find(|r| r.name == *role)?.done = true;
                 None
             }
-            Step::Complete => self.set(
-                State::Completed,
-                "every member has converged or is a named exception",
-            ),
+            Step::Complete => self.set(State::Completed, "No agent is outstanding"),
             Step::Stop {
                 role,
                 wave,
                 cause,
                 roll_back,
             } => {
-                let cause = format!("{role} wave {}: {cause}", wave + 1);
+                let cause = Located::wave(role, *wave, cause).to_string();
                 match roll_back {
                     None => self.set(State::Halted, &cause),
                     Some(scope) => self.roll_back(scope.clone(), &cause),
                 }
             }
-            Step::Pause { why } => self.set(State::Paused, why),
+            Step::Pause { cause, blocker } => {
+                let blocker = blocker
+                    .as_ref()
+                    .map_or(String::new(), |it| format!("{it}. "));
+                self.set(State::Paused, &format!("{blocker}{cause}"))
+            }
             Step::OpenRollBack { role } => {
                 let back = self.roll_back.as_mut()?;
                 back.open_roles.push(role.clone());
                 None
             }
-            Step::FinishRollBack { failed } => {
+            Step::FinishRollBack(result) => {
                 let open: u32 = self.roles.iter().map(|role| role.open_waves).sum();
                 let everything = self
                     .roll_back
@@ -90,7 +85,7 @@ impl Rollout {
                     true => State::RolledBack,
                     false => State::Halted,
                 };
-                let moved = self.set(next, &went_back(*failed));
+                let moved = self.set(next, &result.cause().to_string());
                 if let Some(back) = &mut self.roll_back {
                     back.halted = false;
                 }
@@ -99,7 +94,6 @@ impl Rollout {
         }
     }
 
-    /// Gives members back what they had.
     pub fn roll_back(&mut self, scope: Scope, cause: &str) -> Option<Transition> {
         let transition = self.set(State::RollingBack, cause)?;
         self.roll_back = Some(RollBack {
@@ -110,16 +104,14 @@ impl Rollout {
         Some(transition)
     }
 
-    /// Does who resumes it accept the failures `seen` so far? Not those that no gate has judged: what a person's pause, or a
-    /// gate's own, has kept from stopping it does so when it goes on.
+    /// Whether resuming accepts the failures `seen` so far. Those that no gate has judged during a pause are not accepted,
+    /// and stop the rollout when it continues.
     pub fn accepts(&self, seen: &Observed) -> bool {
         let paused = self.state == State::Paused;
         !paused || !self.held && stops(self, seen).next().is_none()
     }
 
-    /// Goes on after a pause or a halt. The failures `seen` so far are accepted: they count neither way from now on. None:
-    /// nothing is, see [`Rollout::accepts`]. What was halted on its way back goes on with that. Of one that has begun: see
-    /// [`State::resumed`].
+    /// Continues a started rollout or its rollback. The failures `seen` no longer count: see [`Rollout::accepts`].
     pub fn resume(&mut self, seen: Option<&Observed>, cause: &str) -> Option<Transition> {
         if self.is_halted_on_its_way_back() {
             self.held = false;
@@ -139,12 +131,12 @@ impl Rollout {
         Some(transition)
     }
 
-    /// Has a person or a restore stopped it while it gave members back what they had?
+    /// Whether an operator or a restore has interrupted its rollback.
     pub fn is_halted_on_its_way_back(&self) -> bool {
         self.roll_back.as_ref().is_some_and(|back| back.halted)
     }
 
-    /// Where it is for who takes its place: one that stands still on its way back is as good as rolled back.
+    /// Its state as its successor sees it: an interrupted rollback counts as finished.
     pub fn lasting_state(&self) -> State {
         match self.is_halted_on_its_way_back() {
             true => State::RolledBack,
@@ -152,23 +144,19 @@ impl Rollout {
         }
     }
 
-    /// Comes back from a backup: it stands still until a person has looked, since the fleet has gone on without it.
+    /// Halts a restored rollout, because the fleet has moved on since the backup.
     pub fn restore(&mut self) -> Option<Transition> {
-        let cause = match self.state {
-            State::RollingBack => format!("{RESTORED}, on its way back"),
-            _ => RESTORED.to_owned(),
-        };
-        self.hold(self.state.restored()?, &cause)
+        self.hold(self.state.restored()?, &Cause::Restored.to_string())
     }
 
-    /// Has it stand still by a person's order.
+    /// Pauses or halts it for an operator, which also suspends its gates.
     pub fn hold(&mut self, to: State, cause: &str) -> Option<Transition> {
         let moved = self.set(to, cause)?;
         self.held = true;
         Some(moved)
     }
 
-    /// Moves it, if its life cycle has that move.
+    /// `None` if the life cycle has no such transition.
     pub fn set(&mut self, to: State, cause: &str) -> Option<Transition> {
         let from = self.state;
         if !from.can_move_to(to) {

@@ -1,13 +1,15 @@
-//! What a gate looks at. Each check answers pass, fail or inconclusive; any of them may only observe.
+//! The checks of a gate. Each passes, fails or is inconclusive, and any of them can be set to only observe.
 
 use std::fmt;
 
+use super::Verdict;
 use crate::bucket::Bucket;
+use crate::reasons::{Cause, Waiting};
 
 /// So many restarts of a collector within so many milliseconds make a loop.
 pub const RESTART_LOOP: (usize, u64) = (3, 10 * 60_000);
 
-/// An answer from outside of the fleet that is older than this decides nothing; two looks of a slow query may fail.
+/// An external result expires after this long, which allows for a few failed requests.
 pub(super) const ANSWER_AGE_MS_MAX: u64 = 120_000;
 
 /// Why a check or wave selector that a newer release stored is inconclusive.
@@ -50,25 +52,20 @@ pub struct CheckSpec {
     pub observe: bool,
 }
 
-/// What a check says.
+/// The response of a Prometheus, a webhook or the own metrics, with its explanation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// Fine.
     Pass,
-    /// Not fine.
     Fail(String),
-    /// Neither can be said; never passes.
     Inconclusive(String),
 }
 
-/// What a check outside of the fleet's own state has found.
+/// The latest result of an external check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// Which.
     pub check: Check,
-    /// What it says.
-    pub answer: Answer,
-    /// How long ago it was asked.
+    pub verdict: Verdict,
+    /// Since the request was made.
     pub age_ms: u64,
 }
 
@@ -143,23 +140,45 @@ impl Check {
         matches!(self, Check::Flow | Check::Resources)
     }
 
-    /// The answer of an external check.
-    pub(super) fn answer(&self, findings: &[Finding]) -> Answer {
-        let Some(finding) = findings.iter().find(|finding| finding.check == *self) else {
-            let why = match self {
-                Check::Flow | Check::Resources => "no evidence source".to_owned(),
-                Check::Person(who) => format!("{who} has not answered"),
-                Check::Unknown { .. } => UNREADABLE.to_owned(),
-                _ => "not asked yet".to_owned(),
-            };
-            return Answer::Inconclusive(why);
+    /// The verdict of an external check.
+    pub(super) fn verdict(&self, findings: &[Finding]) -> Verdict {
+        let finding = findings.iter().find(|finding| finding.check == *self);
+        let name = self.to_string();
+        Verdict::Inconclusive(match (self, finding) {
+            // A manual approval does not expire.
+            (Check::Person(_), Some(finding)) => return finding.verdict.clone(),
+            (_, Some(finding)) if finding.age_ms <= ANSWER_AGE_MS_MAX => {
+                return finding.verdict.clone();
+            }
+            (Check::Person(who), None) => Waiting::ManualApproval { name: who.clone() },
+            (Check::Flow | Check::Resources, None) => Waiting::TelemetryOff { name },
+            (Check::Unknown { kind, .. }, None) => Waiting::Unsupported {
+                name: format!("check `{kind}`"),
+            },
+            _ => {
+                let duration_ms = finding.map_or(0, |finding| finding.age_ms);
+                Waiting::CheckPending { name, duration_ms }
+            }
+        })
+    }
+}
+
+impl Finding {
+    /// For the response of a Prometheus or a webhook.
+    pub fn new(check: Check, answer: Answer, age_ms: u64) -> Self {
+        let name = check.to_string();
+        let verdict = match answer {
+            Answer::Pass => Verdict::Pass,
+            Answer::Fail(detail) => Verdict::Fail(Cause::CheckFailed { name, detail }),
+            Answer::Inconclusive(detail) => {
+                Verdict::Inconclusive(Waiting::CheckInconclusive { name, detail })
+            }
         };
-        let ages = !matches!(self, Check::Person(_)); // what a person said stays said
-        if ages && finding.age_ms > ANSWER_AGE_MS_MAX {
-            let minutes = finding.age_ms / 60_000;
-            return Answer::Inconclusive(format!("its last answer is {minutes} minutes old"));
+        Finding {
+            check,
+            verdict,
+            age_ms,
         }
-        finding.answer.clone()
     }
 }
 
@@ -213,38 +232,33 @@ mod tests {
     use super::*;
 
     #[test]
-    fn checks_without_a_source_are_inconclusive_and_say_so() {
-        for check in [Check::Flow, Check::Resources] {
-            assert_eq!(
-                check.answer(&[]).to_string(),
-                "inconclusive: no evidence source"
-            );
-        }
-        let person = Check::Person("platform".into());
+    fn a_check_without_a_result_is_inconclusive() {
+        let waits = |check: Check| check.verdict(&[]).to_string();
         assert_eq!(
-            person.answer(&[]).to_string(),
-            "inconclusive: platform has not answered"
+            waits(Check::Flow),
+            "inconclusive: The flow check needs `telemetry: true` in the family"
         );
         assert_eq!(
-            Check::PromQl("up".into()).answer(&[]).to_string(),
-            "inconclusive: not asked yet"
+            waits(Check::Person("platform".into())),
+            "inconclusive: Needs approval from platform"
+        );
+        assert_eq!(
+            waits(Check::PromQl("up".into())),
+            "inconclusive: Waiting for a result from check promql `up`"
         );
     }
 
     #[test]
-    fn an_old_answer_is_none_unless_a_person_gave_it() {
-        let finding = |check: Check| Finding {
-            check,
-            answer: Answer::Pass,
-            age_ms: 10 * 60_000,
-        };
-        let query = Check::PromQl("up == 1".into());
+    fn a_result_expires_unless_it_is_a_manual_approval() {
+        let duration_ms = 10 * 60_000;
+        let old =
+            |check: Check| check.verdict(&[Finding::new(check.clone(), Answer::Pass, duration_ms)]);
+        let name = "promql `up`".to_owned();
         assert_eq!(
-            query.answer(&[finding(query.clone())]).to_string(),
-            "inconclusive: its last answer is 10 minutes old"
+            old(Check::PromQl("up".into())),
+            Verdict::Inconclusive(Waiting::CheckPending { name, duration_ms })
         );
-        let person = Check::Person("anna".into());
-        assert_eq!(person.answer(&[finding(person.clone())]), Answer::Pass);
+        assert_eq!(old(Check::Person("anna".into())), Verdict::Pass);
     }
 
     #[test]

@@ -1,15 +1,13 @@
 //! A wave's gate: pass, fail or inconclusive. Without fresh evidence it never passes.
 
-use std::fmt;
-
-use super::checks::{Answer, Check, CheckSpec, Finding, Signs, UNREADABLE};
+use super::checks::{Check, CheckSpec, Finding, Signs};
 use super::spec::WaveSpec;
 use super::{EVIDENCE_AGE_MS_MAX, Forgiven, Load};
 use crate::bucket::{self, Bucket, Counts};
 use crate::churn::{self, Refill};
 use crate::offer::Failure;
+use crate::reasons::{Cause, Waiting};
 use crate::waves::{Size, WHOLE};
-use crate::wording::plural;
 
 /// When a wave passes and when it stops.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,126 +22,53 @@ pub struct Gate {
     pub checks: Vec<CheckSpec>,
 }
 
-/// Members that may well be there, and do not take yet what another role is to send them; and the way out.
-const BEHIND: [(Bucket, &str); 4] = [
-    (
-        Bucket::NotReached,
-        "wait for those that cannot be reached, or forget them if they are gone for good (`muster agents forget`)",
-    ),
-    (
-        Bucket::Pinned,
-        "end the pins of those that are held (`muster pin list`)",
-    ),
-    (
-        Bucket::Refused,
-        "have those that refuse it try again (`muster agents retry`)",
-    ),
-    (
-        Bucket::Excluded,
-        "see why some are excluded (`muster agents list --rollout FAMILY --bucket excluded`)",
-    ),
+/// Members that may be running without the revision, so that another role must not send to them yet.
+const BEHIND: [Bucket; 4] = [
+    Bucket::NotReached,
+    Bucket::Pinned,
+    Bucket::Refused,
+    Bucket::Excluded,
 ];
 
 /// A wave as its gate sees it.
 #[derive(Clone, Copy, Debug)]
 pub struct WaveView<'a> {
-    /// Where its members stand.
     pub counts: Counts,
-    /// Signs that are no outcome; none: not looked at.
+    /// `None` if they were not collected.
     pub signs: Option<Signs>,
-    /// What external checks have found.
     pub findings: &'a [Finding],
-    /// It is the role's first.
+    /// It is the role's canary wave.
     pub first: bool,
-    /// It is the role's last, and members of its earlier waves run the config: they prove it, and are watched on.
+    /// It is the role's last wave, and members of earlier ones run the config.
     pub proven: bool,
     /// Members of earlier waves run the config.
     pub follows_converged: bool,
-    /// What its departures mean.
     pub churn: Option<&'a churn::Findings>,
     /// See [`churn::Turnover::catching_up`].
     pub catching_up: u64,
-    /// What a person has seen and resumed in spite of: who had failed counts neither as a member nor as a failure.
+    /// Failures that an operator accepted by resuming. They count neither as members nor as failures.
     pub forgiven: Forgiven,
-    /// Age of the oldest evidence; none: a partition could not be read.
+    /// Age of the oldest evidence; `None` if a partition could not be read.
     pub evidence_age_ms: Option<u64>,
     /// Members in partitions that cannot be read. They count towards a percentage of failures.
     pub unseen: u64,
     /// Members in regions that the rollout goes on without.
     pub skipped: u64,
     pub load: Load,
-    /// No member has had an outcome for longer than an offer may take: there will be no larger sample, e.g. since those that
-    /// failed use up a budget.
+    /// No outcome has arrived for longer than an offer may take, so the sample will not grow.
     pub quiet: bool,
-    /// How long it has been open.
     pub open_ms: u64,
 }
 
-/// A gate's answer.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// The result of a gate or of one check. Scripts read the prefixes of its text.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Verdict {
-    /// Enough converged, and every check passes.
+    #[error("pass")]
     Pass,
-    /// Too many failed, or a check failed.
-    Fail {
-        /// Why.
-        cause: Cause,
-    },
-    /// Neither can be said; never passes.
-    Inconclusive {
-        /// Why.
-        why: Inconclusive,
-    },
-}
-
-/// Why a rollout stops.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Cause {
-    /// As many members failed as may not fail.
-    Failures {
-        /// What most of them have; of those that spread, where these make them too many.
-        failure: Failure,
-        /// Members that failed with it.
-        of_it: u64,
-        /// Failed members.
-        failures: u64,
-    },
-    /// Members departed in a way that churn does not explain.
-    Departures(String),
-    /// A check failed.
-    Check {
-        /// Which.
-        check: Check,
-        /// Its words.
-        why: String,
-    },
-}
-
-/// Why a gate cannot decide.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Inconclusive {
-    /// Members are on their way: the normal case. It counts towards the pause only when outcomes stop coming.
-    OnTheirWay {
-        /// Needed for the gate.
-        needed: u64,
-    },
-    /// Too few have converged, and nobody is on its way any more.
-    TooFew {
-        /// Needed for the gate.
-        needed: u64,
-    },
-    /// Unreachable members are given the time that their wave has for them. Does not count towards the pause: that time has
-    /// its own end.
-    Unreachable {
-        /// So many.
-        members: u64,
-        /// Still to go.
-        left_ms: u64,
-    },
-    /// A person has to answer.
-    Person(String),
-    /// Old evidence or none, or a check that has no answer.
-    NoEvidence(String),
+    #[error("fail: {0}")]
+    Fail(Cause),
+    #[error("inconclusive: {0}")]
+    Inconclusive(Waiting),
 }
 
 /// Members that make up so much of `members`, rounded up.
@@ -151,10 +76,9 @@ fn needed(members: u64, percent_milli: u32) -> u64 {
     (members * u64::from(percent_milli)).div_ceil(u64::from(WHOLE))
 }
 
-fn no_evidence(why: impl Into<String>) -> Verdict {
-    Verdict::Inconclusive {
-        why: Inconclusive::NoEvidence(why.into()),
-    }
+/// The bucket with the most members, and their number.
+fn largest(counts: &Counts, buckets: impl IntoIterator<Item = Bucket>) -> Option<(u64, Bucket)> {
+    buckets.into_iter().map(|it| (counts.of(it), it)).max()
 }
 
 // === impl Gate ===
@@ -172,8 +96,7 @@ impl Default for Gate {
 }
 
 impl Gate {
-    /// What stops a wave, now or after it has passed: failures, and collectors that restart again and again. Failures
-    /// that an outage explains stop nothing.
+    /// Why a wave must stop, even after it has passed. Failures that an outage explains do not count.
     pub fn stop(&self, wave: &WaveView<'_>) -> Option<Cause> {
         self.cause(&wave.excused()).filter(|_| wave.is_fresh())
     }
@@ -181,47 +104,42 @@ impl Gate {
     fn cause(&self, wave: &WaveView<'_>) -> Option<Cause> {
         let failures = wave.failures();
         let outcomes = wave.counts.of(Bucket::Converged) + failures;
-        // First, since it harms whoever has the config, while others may only have refused it.
-        let loops = wave.loops();
-        if self.gates(&Check::NoRestartLoop) && self.is_too_many(loops, outcomes, wave) {
-            let why = format!("{loops} collectors restart again and again");
-            return Some(Cause::Check {
-                check: Check::NoRestartLoop,
-                why,
-            });
+        // Restart loops come first, because they harm the agents while a rejected config does not.
+        let agents = wave.loops();
+        if self.gates(&Check::NoRestartLoop) && self.is_too_many(agents, outcomes, wave) {
+            return Some(Cause::RestartLoop { agents });
         }
         let departures = wave.churn.and_then(|churn| churn.failure.clone());
-        if let Some(why) = departures
-            .filter(|_| wave.spreading() == 0 || !self.is_too_many(failures, outcomes, wave))
+        if departures.is_some()
+            && (wave.spreading() == 0 || !self.is_too_many(failures, outcomes, wave))
         {
-            return Some(Cause::Departures(why));
+            return departures;
         }
         if self.is_too_many(failures, outcomes, wave) {
             let spreading = wave.spreading();
             let spreads = spreading > 0
                 && (self.is_too_many(spreading, outcomes, wave)
                     || !self.is_too_many(failures - spreading, outcomes, wave));
-            let (failure, of_it) = wave.counts.main_failure(spreads)?;
+            let (status, agents) = wave.counts.main_failure(spreads)?;
             return Some(Cause::Failures {
-                failure,
-                of_it: of_it.min(failures),
-                failures,
+                status,
+                agents: agents.min(failures),
+                failed: failures,
             });
         }
         None
     }
 
-    /// Each check with its answer, also of those that only observe.
-    pub fn answers(&self, wave: &WaveView<'_>) -> Vec<(CheckSpec, Answer)> {
-        let answer = |spec: CheckSpec| {
-            let answer = self.answer(&spec.check, wave);
-            (spec, answer)
+    /// Each check with its verdict, including those that only observe.
+    pub fn answers(&self, wave: &WaveView<'_>) -> Vec<(CheckSpec, Verdict)> {
+        let judge = |spec: CheckSpec| {
+            let verdict = self.check(&spec.check, wave);
+            (spec, verdict)
         };
-        self.asked().map(answer).collect()
+        self.asked().map(judge).collect()
     }
 
-    /// What has to hold. A wave is passed by members that run what they were sent: a list that does not name `converged`
-    /// asks for more than that, and not for something else.
+    /// The gate's checks. `converged` is implied, so that listing other checks cannot weaken a gate.
     pub(super) fn asked(&self) -> impl Iterator<Item = CheckSpec> {
         let names = |spec: &CheckSpec| spec.check == Check::Converged;
         let is_named = self.checks.iter().any(names);
@@ -229,35 +147,36 @@ impl Gate {
         converged.into_iter().chain(self.checks.iter().cloned())
     }
 
-    fn answer(&self, check: &Check, wave: &WaveView<'_>) -> Answer {
+    /// `max_failures` with its default, which is stricter for the `first` wave.
+    pub fn failure_limit(&self, first: bool) -> Size {
+        self.max_failures.unwrap_or(match first {
+            true => Size::Count(1),
+            false => Size::Percent(1_000),
+        })
+    }
+
+    fn check(&self, check: &Check, wave: &WaveView<'_>) -> Verdict {
         if check.is_external() {
-            return check.answer(wave.findings);
-        }
-        if !wave.is_fresh() {
-            return Answer::Inconclusive("what is known of the members is too old".to_owned());
+            return check.verdict(wave.findings);
         }
         let needed = needed(wave.expected(), self.success);
-        match (check, wave.signs) {
-            (Check::Converged, _) => {
-                at_least(wave.counts.of(Bucket::Converged), needed, "converged")
+        let converged = wave.counts.of(Bucket::Converged);
+        let waiting = match (check, wave.signs) {
+            _ if !wave.is_fresh() => Some(Waiting::StatusUnavailable),
+            (Check::Converged, _) => wave.shortfall(needed).filter(|_| converged < needed),
+            (_, None) => Some(Waiting::StatusUnavailable),
+            (Check::Healthy, Some(signs)) => {
+                let unhealthy = wave.failures() + signs.unhealthy;
+                let done = wave.reachable().saturating_sub(unhealthy);
+                (done < needed).then_some(Waiting::TooFewHealthy { done, needed })
             }
-            (_, None) => Answer::Inconclusive("no evidence source".to_owned()),
-            (Check::Healthy, Some(signs)) => at_least(
-                wave.reachable()
-                    .saturating_sub(wave.failures() + signs.unhealthy),
-                needed,
-                "healthy",
-            ),
-            (_, Some(_)) if wave.loops() == 0 => Answer::Pass,
-            (_, Some(_)) => {
-                let outcomes = wave.counts.of(Bucket::Converged) + wave.failures();
-                let why = format!("{} collectors restart again and again", wave.loops());
-                match self.is_too_many(wave.loops(), outcomes, wave) {
-                    true => Answer::Fail(why),
-                    false => Answer::Pass,
-                }
+            _ if self.is_too_many(wave.loops(), converged + wave.failures(), wave) => {
+                let agents = wave.loops();
+                return Verdict::Fail(Cause::RestartLoop { agents });
             }
-        }
+            _ => None,
+        };
+        waiting.map_or(Verdict::Pass, Verdict::Inconclusive)
     }
 
     fn gates(&self, check: &Check) -> bool {
@@ -266,16 +185,12 @@ impl Gate {
     }
 
     fn is_too_many(&self, failures: u64, outcomes: u64, wave: &WaveView<'_>) -> bool {
-        let limit = self.max_failures.unwrap_or(match wave.first {
-            true => Size::Count(1),
-            false => Size::Percent(1_000),
-        });
         let reachable = wave.reachable();
-        match limit {
+        match self.failure_limit(wave.first) {
             Size::Count(count) => failures >= count.max(1),
             Size::Percent(percent) => {
                 let sampled = outcomes >= self.min_sample.min(reachable);
-                // Who has it and is on its way, or silent for a moment, is no failure.
+                // If no more outcomes are coming, only members that have received the config count.
                 let untouched = [Bucket::Waiting, Bucket::PendingPickup].map(|b| wave.counts.of(b));
                 let of = match wave.quiet {
                     true => reachable - untouched.iter().sum::<u64>(),
@@ -287,187 +202,80 @@ impl Gate {
     }
 }
 
-fn at_least(found: u64, needed: u64, what: &str) -> Answer {
-    match found >= needed {
-        true => Answer::Pass,
-        false => Answer::Inconclusive(format!("{found} of {needed} needed are {what}")),
-    }
-}
-
 // === impl WaveSpec ===
 
 impl WaveSpec {
-    /// Judges a wave by this spec.
     pub fn judge(&self, wave: &WaveView<'_>) -> Verdict {
-        match wave.evidence_age_ms {
-            None => return no_evidence("a partition, or its list of members, cannot be read"),
-            Some(age) if age > EVIDENCE_AGE_MS_MAX => {
-                return no_evidence("what is known of the members is too old");
-            }
-            Some(_) => {}
+        if !wave.is_fresh() {
+            return Verdict::Inconclusive(Waiting::StatusUnavailable);
         }
         if let Some(cause) = self.gate.stop(wave) {
-            return Verdict::Fail { cause };
+            return Verdict::Fail(cause);
         }
-        let answers: Vec<(Check, Answer)> = self
-            .gate
-            .answers(wave)
-            .into_iter()
-            .filter(|(spec, _)| !spec.observe)
-            .map(|(spec, answer)| (spec.check, answer))
-            .collect();
-        for (check, answer) in &answers {
-            if let Answer::Fail(why) = answer {
-                let (check, why) = (check.clone(), why.clone());
-                return Verdict::Fail {
-                    cause: Cause::Check { check, why },
-                };
+        let (mut built_in, mut external, mut manual) = (None, None, None);
+        for (spec, verdict) in self.gate.answers(wave) {
+            match verdict {
+                _ if spec.observe => {}
+                Verdict::Pass => {}
+                Verdict::Fail(_) => return verdict,
+                Verdict::Inconclusive(reason @ Waiting::ManualApproval { .. }) => {
+                    manual = Some(reason)
+                }
+                Verdict::Inconclusive(reason) if spec.check.is_external() => {
+                    external = external.or(Some(reason))
+                }
+                Verdict::Inconclusive(reason) => built_in = built_in.or(Some(reason)),
             }
         }
-        if let Some(why) = wave.outage(self.gate.cause(wave).is_some()) {
-            return no_evidence(why);
-        }
-        if wave.skipped > 0 && wave.counts.members() == 0 && !wave.follows_converged {
-            return no_evidence(
-                "its members are in a region that is left out. Choose new canaries with `muster rollout start \
-                 --supersede restart`",
-            );
-        }
-        if let Some(selector) = self.selector.as_ref().filter(|s| s.is_unreadable()) {
-            return no_evidence(format!("wave selector `{selector}`: {UNREADABLE}"));
-        }
-        self.judge_members(wave, &answers)
-            .or_else(|| judge_external(&answers))
-            .unwrap_or(Verdict::Pass)
+        let needed = needed(wave.expected(), self.gate.success);
+        let is_skipped = wave.skipped > 0 && wave.counts.members() == 0 && !wave.follows_converged;
+        let unreadable = self.selector.as_ref().filter(|it| it.is_unreadable());
+        let unreadable = unreadable.map(|selector| format!("wave selector `{selector}`"));
+        // An operator is asked last, when nothing else is missing.
+        wave.outage(self.gate.cause(wave).is_some())
+            .or(is_skipped.then_some(Waiting::RegionSkipped))
+            .or(unreadable.map(|name| Waiting::Unsupported { name }))
+            .or_else(|| wave.untestable())
+            .or(built_in.map(|reason| wave.shortfall(needed).unwrap_or(reason)))
+            .or_else(|| self.unreachable(wave))
+            .or(external)
+            .or(manual)
+            .map_or(Verdict::Pass, Verdict::Inconclusive)
     }
 
-    /// What keeps the members from passing; none: nothing.
-    fn judge_members(&self, wave: &WaveView<'_>, answers: &[(Check, Answer)]) -> Option<Verdict> {
-        let members = wave.counts.members() - wave.counts.of(Bucket::Unchanged);
-        // The last wave may pass without, where those before it prove the config: nothing follows that could be harmed, and
-        // whoever is silent converges on return. A lone laptop that sleeps holds nobody up.
-        let forgiven = wave.forgiven.failures + wave.forgiven.drifted;
-        let refill = wave.churn.map(|churn| churn.refill).unwrap_or_default();
-        if wave.reachable() == 0
-            && members > forgiven
-            && !wave.proven
-            && refill != Refill::Exhausted
-        {
-            let counts = wave.counts.by_bucket().iter().zip(bucket::ALL);
-            let there = counts.filter(|(n, bucket)| **n > 0 && *bucket != Bucket::Unchanged);
-            let there: Vec<String> = there.map(|(n, b)| format!("{n} {}", b.name())).collect();
-            let retry = match wave.counts.of(Bucket::Refused) {
-                0 => "",
-                _ => "have those that refuse it try again (`muster agents retry`), ",
-            };
-            let look = match wave.counts.of(Bucket::Drifted) {
-                0 => "",
-                _ => {
-                    "look what differs (`muster agents get`), and accept it with halt and resume if it is meant, "
-                }
-            };
-            let gone = [Bucket::Left, Bucket::Deleted].map(|bucket| wave.counts.of(bucket));
-            let wait = match gone.iter().sum::<u64>() == members {
-                _ if refill == Refill::Untested => {
-                    return Some(no_evidence(
-                        "its members departed after they got the revision, and none finished a soak: wait for a \
-                         replacement, roll back, or accept the departures with `muster rollout halt` and `resume`",
-                    ));
-                }
-                true if refill == Refill::Pending => {
-                    return Some(no_evidence(
-                        "its members departed: waiting for the wave to be refilled",
-                    ));
-                }
-                true => "wait for the wave to be refilled, or ",
-                false if wave.counts.of(Bucket::NotReached) > 0 => {
-                    "wait for one of them, forget those that are gone for good (`muster agents forget`), or "
-                }
-                false => "wait for one of them, or ",
-            };
-            return Some(no_evidence(format!(
-                "none of its {members} members can be judged ({}): {retry}{look}{wait}start it anew with \
-                 `--supersede restart`, where those that are there and well go first",
-                there.join(", ")
-            )));
-        }
-        let missing = |(check, answer): &(Check, Answer)| match answer {
-            Answer::Inconclusive(why) if !check.is_external() => Some(why.clone()),
-            _ => None,
-        };
-        if let Some(why) = answers.iter().find_map(missing) {
-            let needed = needed(wave.expected(), self.gate.success);
-            return Some(if wave.on_their_way() > 0 {
-                Verdict::Inconclusive {
-                    why: Inconclusive::OnTheirWay { needed },
-                }
-            } else if wave.counts.of(Bucket::Converged) < needed {
-                Verdict::Inconclusive {
-                    why: Inconclusive::TooFew { needed },
-                }
-            } else {
-                no_evidence(format!("every member has an outcome, but {why}"))
+    fn unreachable(&self, wave: &WaveView<'_>) -> Option<Waiting> {
+        let agents = wave.unreachable();
+        let duration_ms = self.unreachable_ms.saturating_sub(wave.open_ms);
+        if agents > 0 && duration_ms > 0 {
+            return Some(Waiting::Unreachable {
+                agents,
+                duration_ms,
             });
         }
-        let unreachable = wave.unreachable();
-        let limit = self.max_unreachable.map(|limit| match limit {
+        let limit = self.unreachable_limit(wave.changing())?;
+        (agents > limit).then_some(Waiting::TooManyUnreachable { agents, limit })
+    }
+
+    fn unreachable_limit(&self, members: u64) -> Option<u64> {
+        self.max_unreachable.map(|limit| match limit {
             Size::Count(count) => count,
             Size::Percent(percent) => needed(members, percent),
-        });
-        if unreachable > 0 && wave.open_ms < self.unreachable_ms {
-            let left_ms = self.unreachable_ms - wave.open_ms;
-            let why = Inconclusive::Unreachable {
-                members: unreachable,
-                left_ms,
-            };
-            return Some(Verdict::Inconclusive { why });
-        }
-        let limit = limit.filter(|limit| unreachable > *limit)?;
-        Some(no_evidence(format!(
-            "{} cannot be reached, {limit} may be: wait for them, forget those that are gone for good \
-             (`muster agents forget`), or start anew with a larger maxUnreachable",
-            plural(unreachable, "member")
-        )))
-    }
-
-    /// Why another role may not send to these members yet; none: enough of them have what it will send to.
-    pub fn keeps_waiting(&self, members: &Counts) -> Option<String> {
-        let behind = BEHIND.map(|(bucket, way)| (members.of(bucket), bucket, way));
-        let may_be = match self.max_unreachable {
-            None => members.members() - needed(members.members(), self.gate.success),
-            Some(Size::Count(count)) => count,
-            Some(Size::Percent(percent)) => needed(members.members(), percent),
-        };
-        let some = || behind.iter().filter(|(members, ..)| *members > 0);
-        let who = some().map(|(members, bucket, _)| format!("{members} {}", bucket.name()));
-        let ways = some().map(|(.., way)| *way);
-        let all: u64 = behind.iter().map(|(members, ..)| members).sum();
-        (all > may_be).then(|| {
-            format!(
-                "members that it relies on do not have the revision ({}): {}; or start anew with a plan whose \
-                 maxUnreachable allows for them",
-                who.collect::<Vec<_>>().join(", "),
-                ways.collect::<Vec<_>>().join("; ")
-            )
         })
     }
-}
 
-/// What keeps external checks from passing; none: nothing.
-fn judge_external(answers: &[(Check, Answer)]) -> Option<Verdict> {
-    let mut person = None;
-    for (check, answer) in answers {
-        let Answer::Inconclusive(why) = answer else {
-            continue;
-        };
-        match check {
-            Check::Person(who) => person = Some(who.clone()),
-            check => return Some(no_evidence(format!("check {check} is inconclusive: {why}"))),
-        }
+    /// Why other roles may not send to these members of `role` yet.
+    pub(super) fn behind(&self, role: &str, counts: &Counts) -> Option<Waiting> {
+        let members = counts.members();
+        let default_limit = members - needed(members, self.gate.success);
+        let limit = self.unreachable_limit(members).unwrap_or(default_limit);
+        let behind: u64 = BEHIND.iter().map(|bucket| counts.of(*bucket)).sum();
+        let (agents, status) = largest(counts, BEHIND).filter(|_| behind > limit)?;
+        Some(Waiting::RoleBehind {
+            name: role.to_owned(),
+            agents,
+            status,
+        })
     }
-    person.map(|who| Verdict::Inconclusive {
-        why: Inconclusive::Person(who),
-    })
 }
 
 // === impl WaveView ===
@@ -494,14 +302,57 @@ impl WaveView<'_> {
     }
 
     /// The outage that keeps the gate from deciding. A minor one does so only if the wave `would_fail` without that excuse.
-    fn outage(&self, would_fail: bool) -> Option<String> {
+    fn outage(&self, would_fail: bool) -> Option<Waiting> {
         match self.churn.and_then(|churn| churn.outage) {
-            Some(outage) if would_fail || outage.is_major() => Some(outage.to_string()),
-            _ => (would_fail || self.load == Load::Saturated).then(|| {
-                "Muster is overloaded, so agents' reports are late. The rollout continues when it has caught up"
-                    .to_owned()
+            Some(outage) if would_fail || outage.is_major() => Some(Waiting::Outage {
+                agents: outage.silent,
+                peers: outage.silent_peers,
+                total: outage.peers,
+            }),
+            _ => (would_fail || self.load == Load::Saturated).then_some(Waiting::Overloaded),
+        }
+    }
+
+    /// Why no member can show whether the config works. A proven last wave passes anyway: no later wave could be harmed,
+    /// and its members converge when they return.
+    fn untestable(&self) -> Option<Waiting> {
+        let agents = self.changing();
+        let refill = self.churn.map(|churn| churn.refill).unwrap_or_default();
+        let is_accepted = agents <= self.forgiven.failures + self.forgiven.drifted;
+        if self.reachable() > 0 || is_accepted || self.proven {
+            return None;
+        }
+        let gone = self.counts.of(Bucket::Left) + self.counts.of(Bucket::Deleted);
+        match refill {
+            Refill::Exhausted => None,
+            Refill::Untested => Some(Waiting::LeftUntested { agents }),
+            _ if gone == agents => Some(Waiting::Refill { agents }),
+            _ => {
+                let is_exception =
+                    |it: &Bucket| !matches!(it, Bucket::Unchanged | Bucket::Failed(_));
+                let exceptions = bucket::ALL.into_iter().filter(is_exception);
+                let (agents, status) = largest(&self.counts, exceptions)?;
+                Some(Waiting::Untestable { agents, status })
+            }
+        }
+    }
+
+    /// Members that are still updating or, if there are none, too few that have converged.
+    fn shortfall(&self, needed: u64) -> Option<Waiting> {
+        let done = self.counts.of(Bucket::Converged);
+        match self.reachable() - done - self.failures() {
+            0 => (done < needed).then_some(Waiting::TooFewConverged { done, needed }),
+            agents => Some(Waiting::Converging {
+                agents,
+                done,
+                needed,
             }),
         }
+    }
+
+    /// Members that need a new config.
+    fn changing(&self) -> u64 {
+        self.counts.members() - self.counts.of(Bucket::Unchanged)
     }
 
     fn is_fresh(&self) -> bool {
@@ -513,13 +364,13 @@ impl WaveView<'_> {
         self.forgiven.failures.min(self.counts.failures())
     }
 
-    /// Failures that spread, but for those that a person has seen.
+    /// Failures that harm their agents, without the accepted ones.
     fn spreading(&self) -> u64 {
         let spreading = self.counts.spreading();
         (spreading - self.forgiven.spreading.min(spreading)).min(self.failures())
     }
 
-    /// Collectors that restart again and again, but for those that a person has seen.
+    /// Collectors in a restart loop, without the accepted ones.
     fn loops(&self) -> u64 {
         let loops = self.signs.map_or(0, |signs| signs.restart_loops);
         loops.saturating_sub(self.forgiven.loops)
@@ -546,57 +397,22 @@ impl WaveView<'_> {
         let apart: u64 = apart.iter().map(|bucket| self.counts.of(*bucket)).sum();
         apart - self.forgiven.drifted.min(self.counts.of(Bucket::Drifted))
     }
-
-    /// Neither converged nor failed.
-    fn on_their_way(&self) -> u64 {
-        self.reachable() - self.counts.of(Bucket::Converged) - self.failures()
-    }
 }
 
 // === impl Cause ===
 
 impl Cause {
-    /// The failure kind that it is, or amounts to.
+    /// The kind of agent failure that a failed gate amounts to, which decides how much is rolled back.
     pub fn failure(&self) -> Option<Failure> {
         match self {
-            Cause::Failures { failure, .. } => Some(*failure),
-            Cause::Check {
-                check: Check::NoRestartLoop,
-                ..
-            } => Some(Failure::Crashed),
-            Cause::Check {
-                check: Check::Flow, ..
-            } => Some(Failure::FlowLost),
-            Cause::Check { .. } => None,
-            Cause::Departures(_) => Some(Failure::Vanished),
-        }
-    }
-
-    /// The word people see.
-    pub fn name(&self) -> &'static str {
-        match self {
-            Cause::Failures { failure, .. } => failure.name(),
-            Cause::Check { check, .. } => check.name(),
-            Cause::Departures(_) => Failure::Vanished.name(),
-        }
-    }
-}
-
-impl fmt::Display for Cause {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Cause::Failures {
-                failure,
-                of_it,
-                failures,
-            } if of_it < failures => {
-                write!(f, "{failures} failed, {of_it} of them {}", failure.name())
-            }
-            Cause::Failures {
-                failure, failures, ..
-            } => write!(f, "{failures} {}", failure.name()),
-            Cause::Departures(why) => f.write_str(why),
-            Cause::Check { check, why } => write!(f, "check {check} failed: {why}"),
+            Cause::Failures { status, .. } => Some(*status),
+            Cause::RestartLoop { .. } => Some(Failure::Crashed),
+            Cause::FlowRegression { .. } => Some(Failure::FlowLost),
+            Cause::RepeatedDepartures { .. }
+            | Cause::ExcessDepartures { .. }
+            | Cause::NotReplaced { .. }
+            | Cause::RefillsExhausted { .. } => Some(Failure::Vanished),
+            _ => None,
         }
     }
 }

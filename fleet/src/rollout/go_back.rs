@@ -1,28 +1,28 @@
-//! The way back: exactly the members that were offered the revision, roles against their order.
-
-use std::fmt;
+//! Rolls back exactly the members that were offered the revision, with the roles in reverse order.
 
 use super::plan::{Plan, Step};
-use super::{Observed, Role, Rollout, Waiting};
+use super::{Observed, Role, Rollout};
 use crate::bucket::{Bucket, Counts};
 use crate::program::Scope;
+use crate::reasons::{Cause, Located, Waiting};
 
-/// How far a rollback is: its own status, beside the rollout's.
+/// The members that a rollback covers, by status.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Return {
-    /// Proven to run what they had.
+    /// Confirmed to run their previous config.
     pub returned: u64,
-    /// Not yet.
-    pub on_their_way: u64,
-    /// Failed with the new revision or on the way back: a person has to look.
+    pub in_flight: u64,
+    /// The rollback does not wait for these.
     pub failed: u64,
-    /// Named exceptions: not reached, left, deleted and the like.
+    /// They are rolled back when they reconnect.
+    pub unreachable: u64,
+    /// Left, deleted and the like.
     pub exceptions: u64,
-    /// Never offered the revision: a rollback does not touch them.
+    /// Never offered the revision.
     pub untouched: u64,
 }
 
-/// A role goes back when every role after it is back.
+/// A role is rolled back once every role after it has been.
 pub(super) fn go_back(rollout: &Rollout, observed: &Observed) -> Plan {
     let mut plan = Plan {
         inconclusive_ms: rollout.inconclusive_ms,
@@ -31,30 +31,25 @@ pub(super) fn go_back(rollout: &Rollout, observed: &Observed) -> Plan {
     let Some(back) = &rollout.roll_back else {
         return plan;
     };
-    // Without evidence no role counts as back. The first ones still go: the revision may be why a partition is down.
+    // Without fresh counts no role finishes. The first still starts, since the revision may be why a partition is down.
     let is_fresh = observed.is_fresh();
     if !is_fresh {
-        plan.waiting.push(Waiting::Evidence {
-            why: "a partition cannot be read".to_owned(),
-        });
+        plan.waiting.push(Waiting::StatusUnavailable.into());
     }
-    let left = |role: &Role| Return::of_role(role, &back.scope, observed).on_their_way;
+    let left = |role: &Role| Return::of_roles([role], &back.scope, observed).in_flight;
     let goes = |role: &&Role| match &back.scope {
         Scope::All => true,
         Scope::Wave { role: of, .. } => role.name == *of,
     };
     for role in rollout.in_order().into_iter().rev().filter(goes) {
-        let members = left(role);
+        let waiting = |reason| Located::role(&role.name, reason);
         if back.open_roles.contains(&role.name) {
-            if members > 0 {
-                plan.waiting.push(Waiting::Returning {
-                    role: role.name.clone(),
-                    members,
-                });
-            }
+            let agents = left(role);
+            plan.waiting
+                .extend((agents > 0).then(|| waiting(Waiting::Rollback { agents })));
             continue;
         }
-        // Whoever has failed is on its way only once its own role goes back.
+        // A failed member counts as in flight only after its role's rollback has opened.
         let is_back =
             |other: &Role| is_fresh && back.open_roles.contains(&other.name) && left(other) == 0;
         let later = rollout.roles.iter().filter(goes).find(|other| {
@@ -62,91 +57,72 @@ pub(super) fn go_back(rollout: &Rollout, observed: &Observed) -> Plan {
             before.iter().any(|before| before.name == role.name) && !is_back(other)
         });
         match later {
-            Some(other) => plan.waiting.push(Waiting::Role {
-                role: role.name.clone(),
-                after: other.name.clone(),
-            }),
+            Some(other) => {
+                let name = other.name.clone();
+                plan.waiting.push(waiting(Waiting::EarlierRole { name }));
+            }
             None => plan.steps.push(Step::OpenRollBack {
                 role: role.name.clone(),
             }),
         }
     }
     if is_fresh && plan.steps.is_empty() && rollout.roles.iter().all(|role| left(role) == 0) {
-        let failed = Return::of(rollout, observed).failed;
-        plan.steps.push(Step::FinishRollBack { failed });
+        plan.steps
+            .push(Step::FinishRollBack(Return::of(rollout, observed)));
     }
     plan
-}
-
-/// What is said of a way back that is over.
-pub fn went_back(failed: u64) -> String {
-    let but = match failed {
-        0 => String::new(),
-        1 => ", but for 1 member that has failed on the way".to_owned(),
-        n => format!(", but for {n} members that have failed on the way"),
-    };
-    format!("what the rollback covers has gone back{but}")
 }
 
 // === impl Return ===
 
 impl Return {
-    /// Of everything that the rollback covers; zeros when there is none.
+    /// Zeros if there is no rollback.
     pub fn of(rollout: &Rollout, observed: &Observed) -> Self {
-        let mut all = Return::default();
-        let Some(back) = &rollout.roll_back else {
-            return all;
-        };
-        for role in &rollout.roles {
-            all.add(Return::of_role(role, &back.scope, observed));
-        }
-        all
+        let back = rollout.roll_back.as_ref();
+        back.map_or_else(Return::default, |back| {
+            Return::of_roles(&rollout.roles, &back.scope, observed)
+        })
     }
 
-    fn of_role(role: &Role, scope: &Scope, observed: &Observed) -> Self {
-        let mut all = Return::default();
-        let waves = observed.waves(&role.name).iter().enumerate();
-        for (_, counts) in waves.filter(|(wave, _)| scope.has(&role.name, *wave)) {
-            all.add(Return::of_wave(counts));
+    fn of_roles<'a>(
+        roles: impl IntoIterator<Item = &'a Role>,
+        scope: &Scope,
+        observed: &Observed,
+    ) -> Self {
+        let mut counts = Counts::default();
+        for role in roles {
+            let waves = observed.waves(&role.name).iter().enumerate();
+            let covered = waves.filter(|(wave, _)| scope.has(&role.name, *wave));
+            covered.for_each(|(_, wave)| counts.merge(wave));
         }
-        all
-    }
-
-    fn of_wave(counts: &Counts) -> Self {
-        let on_their_way = [
+        let in_flight = [
             Bucket::PendingPickup,
             Bucket::Applying,
             Bucket::Soaking,
             Bucket::Converged,
         ];
-        let on_their_way = on_their_way.iter().map(|bucket| counts.of(*bucket)).sum();
+        let in_flight = in_flight.iter().map(|bucket| counts.of(*bucket)).sum();
         let (returned, failed) = (counts.of(Bucket::Returned), counts.failures());
+        let unreachable = counts.of(Bucket::NotReached);
         let untouched = counts.of(Bucket::Waiting) + counts.of(Bucket::Unchanged);
+        let exceptions = counts.members() - returned - in_flight - failed - unreachable - untouched;
         Return {
             returned,
-            on_their_way,
+            in_flight,
             failed,
-            exceptions: counts.members() - returned - on_their_way - failed - untouched,
+            unreachable,
+            exceptions,
             untouched,
         }
     }
 
-    fn add(&mut self, other: Return) {
-        self.returned += other.returned;
-        self.on_their_way += other.on_their_way;
-        self.failed += other.failed;
-        self.exceptions += other.exceptions;
-        self.untouched += other.untouched;
-    }
-}
-
-impl fmt::Display for Return {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "{} returned, {} on their way, {} failed, {} in named exceptions, {} never touched",
-            self.returned, self.on_their_way, self.failed, self.exceptions, self.untouched
-        )
+    /// What a rollback that ends with these counts reports.
+    pub fn cause(&self) -> Cause {
+        Cause::RollbackFinished {
+            agents: self.returned,
+            unreachable: self.unreachable,
+            failed: self.failed,
+        }
     }
 }
 

@@ -20,7 +20,6 @@ mod plan;
 mod schedule;
 mod spec;
 mod state;
-mod waiting;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -28,19 +27,19 @@ use std::ops::Range;
 use crate::bucket::{Bucket, Counts};
 use crate::churn;
 use crate::program::{RollBack, Scope};
+use crate::reasons::{Cause, Waiting};
 
 pub use apply::Transition;
 pub use checks::{Answer, Check, CheckSpec, Finding, RESTART_LOOP, Signs, UNREADABLE, loops_until};
 pub use complete::Outstanding;
-pub use gate::{Cause, Gate, Inconclusive, Verdict, WaveView};
-pub use go_back::{Return, went_back};
+pub use gate::{Gate, Verdict, WaveView};
+pub use go_back::Return;
 pub use in_step::OutOfStep;
 pub use pinned::HeldByPins;
 pub use plan::{Plan, Step, plan};
 pub use schedule::{Schedule, Turn, schedule};
 pub use spec::{Error, OnStop, PlanSpec, WaveSpec, default_plan, rollback_plan, urgent_plan};
 pub use state::State;
-pub use waiting::Waiting;
 
 /// After so long without a decision a gate pauses its rollout.
 ///
@@ -159,8 +158,8 @@ pub struct Observed {
     pub load: Load,
     /// After so long an unanswered offer is *no answer* at the latest.
     pub offer_open_ms: u64,
-    /// A freeze that holds now: see [`crate::governance::freeze`]. Already judged: none for who may pass it.
-    pub freeze: Option<String>,
+    /// The freeze that blocks this rollout now: see [`crate::governance::freeze::blocks`].
+    pub freeze: Option<Waiting>,
 }
 
 /// Whether Muster's own load keeps it from hearing agents.
@@ -211,7 +210,7 @@ impl Rollout {
         let spec = self.wave(role, wave);
         let visible = self.visible(role, wave, observed);
         match visible.map(|visible| spec.judge(&visible)) {
-            Some(fail @ Verdict::Fail { .. }) => fail,
+            Some(fail @ Verdict::Fail(_)) => fail,
             _ => spec.judge(&self.view(role, wave, observed)),
         }
     }
@@ -230,8 +229,13 @@ impl Rollout {
         })
     }
 
-    /// Each check of a wave's gate with its answer, for people.
-    pub fn answers(&self, role: &Role, wave: u32, observed: &Observed) -> Vec<(CheckSpec, Answer)> {
+    /// Each check of a wave's gate with its verdict, for display.
+    pub fn answers(
+        &self,
+        role: &Role,
+        wave: u32,
+        observed: &Observed,
+    ) -> Vec<(CheckSpec, Verdict)> {
         let gate = self.wave(role, wave).gate;
         gate.answers(&self.view(role, wave, observed))
     }
@@ -311,16 +315,11 @@ impl Rollout {
         }
     }
 
-    /// Why this wave of a role may not send yet to members of a role before it, and which role that is; none: it may.
-    fn keeps_waiting(
-        &self,
-        role: &Role,
-        wave: u32,
-        observed: &Observed,
-    ) -> Option<(&Role, String)> {
+    /// The first earlier role with too many members that lack the revision, and so cannot take this wave's data.
+    fn role_behind(&self, role: &Role, wave: u32, observed: &Observed) -> Option<Waiting> {
         let forward = self.direction == Direction::Forward;
         let before = self.reach(role, self.direction, |_| true).into_iter();
-        let mut waits = before.filter(|_| forward).filter_map(|before| {
+        before.filter(|_| forward).find_map(|before| {
             let waves = match self.plan.interleave {
                 true => self.waves_before(role, wave, before),
                 false => before.wave_ends.len(),
@@ -329,10 +328,8 @@ impl Rollout {
             let counts = observed.waves(&before.name).iter().take(waves);
             counts.for_each(|counts| members.merge(counts));
             let last = u32::try_from(waves.checked_sub(1)?).ok()?;
-            let why = self.wave(before, last).keeps_waiting(&members)?;
-            Some((before, why))
-        });
-        waits.next()
+            self.wave(before, last).behind(&before.name, &members)
+        })
     }
 
     /// What goes back when this wave stops for this cause; none: hold. A wave does not go back alone under a role that
@@ -434,6 +431,16 @@ impl Observed {
     pub fn is_fresh(&self) -> bool {
         self.evidence_age_ms
             .is_some_and(|age| age <= EVIDENCE_AGE_MS_MAX)
+    }
+
+    /// Over all roles and waves.
+    pub fn total(&self) -> Counts {
+        let mut total = Counts::default();
+        self.roles
+            .values()
+            .flatten()
+            .for_each(|wave| total.merge(wave));
+        total
     }
 
     /// Counts of a role's waves; empty when there are none.

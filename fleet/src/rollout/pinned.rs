@@ -8,7 +8,7 @@ use crate::wording::plural;
 pub enum HeldByPins {
     /// Nobody would run the revision, and it would be stable all the same.
     #[error(
-        "pins hold {}, which is everybody that this would change: end them first (`muster pin list`)",
+        "every agent that would change is pinned ({}): end the pins first (`muster pin list`)",
         plural(*.0, "agent")
     )]
     Everybody(u64),

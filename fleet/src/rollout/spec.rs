@@ -1,9 +1,10 @@
 //! A plan as written: waves, gates, and what follows a stop.
 
 use super::checks::{Check, CheckSpec};
-use super::gate::{Cause, Gate};
+use super::gate::Gate;
 use crate::offer::Failure;
 use crate::program::Scope;
+use crate::reasons::Cause;
 use crate::selector::Selector;
 use crate::waves::{self, Size, WHOLE};
 
@@ -376,7 +377,7 @@ mod tests {
         assert_eq!(
             messages(&plan),
             [
-                "wave 1: 0 % is no share of a fleet: use more than 0 % and at most 100 %",
+                "wave 1: 0 % is out of range: use more than 0 % and at most 100 %",
                 "an urgent plan needs exactly 2 waves, not 1: a canary wave and one for the rest",
                 "wave 1: success is 0 %: use more than 0 % and at most 100 %; to gate on other checks alone, set `observe: true` on `converged`",
                 "wave 1: maxFailures is 0, which would stop the rollout before any failure: use 1 to stop at the first one",
@@ -477,10 +478,10 @@ mod tests {
 
     #[test]
     fn what_goes_back_follows_the_policy_and_the_cause() {
-        let cause = |failure| Cause::Failures {
-            failure,
-            of_it: 1,
-            failures: 1,
+        let cause = |status| Cause::Failures {
+            status,
+            agents: 1,
+            failed: 1,
         };
         let wave = |wave| {
             Some(Scope::Wave {
@@ -489,9 +490,10 @@ mod tests {
             })
         };
         let rejected = cause(Failure::Rejected);
-        let flow = Cause::Check {
-            check: Check::Flow,
-            why: "no spans".into(),
+        let flow = Cause::FlowRegression {
+            agents: 1,
+            total: 1,
+            detail: String::new(),
         };
         assert_eq!(OnStop::Default.scope("a", 0, 1, &rejected), wave(0));
         assert_eq!(OnStop::Default.scope("a", 1, 2, &rejected), None);

@@ -71,7 +71,7 @@ fn a_wave_for_a_zone_takes_its_members_and_leaves_the_others_to_later_ones() {
     let error = check_everybody(&plan, &[true, false, true]).unwrap_err();
     assert_eq!(
         error.to_string(),
-        "wave 2 is for zone b, and no member is: correct it, or leave the wave out"
+        "wave 2 selects zone b, which matches no agent of the rollout: correct or remove the wave"
     );
     assert_eq!(check_everybody(&plan, &[true, true, true]), Ok(()));
 }
@@ -251,7 +251,7 @@ fn every_refusal_of_sizes_names_the_wave_and_the_way_out() {
     );
     assert_eq!(
         said(100, &[Size::Percent(100_001)]),
-        "wave 1: 100.001 % is no share of a fleet: use more than 0 % and at most 100 %"
+        "wave 1: 100.001 % is out of range: use more than 0 % and at most 100 %"
     );
     assert_eq!(
         said(100, &[Size::Count(0)]),
@@ -263,8 +263,7 @@ fn every_refusal_of_sizes_names_the_wave_and_the_way_out() {
     );
     assert_eq!(
         Error::NoCanary { members: 50 }.to_string(),
-        "no wave of the plan takes any of the role's 50 members, so that all would get it at once: begin the plan with a \
-         small wave for everybody, without selector and zone"
+        "no wave selects any of the role's 50 agents, so all would be updated at once: begin the plan with a small wave that has no selector or zone"
     );
     let wave = WaveSpec {
         selector: Some("env = lab".parse().unwrap()),
@@ -275,6 +274,6 @@ fn every_refusal_of_sizes_names_the_wave_and_the_way_out() {
         ..wave.clone()
     };
     let nobody = |wave| check_everybody(&[wave], &[false]).unwrap_err().to_string();
-    assert!(nobody(wave).starts_with("wave 1 is for `env = lab`, and no member is"));
-    assert!(nobody(zoned).starts_with("wave 1 is for `env = lab` in zone a"));
+    assert!(nobody(wave).starts_with("wave 1 selects `env = lab`, which matches no agent"));
+    assert!(nobody(zoned).starts_with("wave 1 selects `env = lab` in zone a"));
 }

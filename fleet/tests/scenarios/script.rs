@@ -322,14 +322,15 @@ impl Script {
         assert!(figures.add_up(), "{figures}");
         let mut lines = vec![format!("{id} is {}: {figures}", doc.memory.state.name())];
         if doc.memory.roll_back.is_some() {
-            lines.push(format!("rollback: {}", Return::of(&doc.memory, &observed)));
+            let it = Return::of(&doc.memory, &observed);
+            lines.push(format!("rollback: {} returned, {} on their way, {} failed, {} in named exceptions, {} never touched", it.returned, it.in_flight, it.failed, it.exceptions + it.unreachable, it.untouched));
         }
         let stands = doc.memory.state.is_final();
         lines.extend(
             doc.waiting
                 .iter()
                 .filter(|_| !stands)
-                .map(|w| format!("waits for {w}")),
+                .map(|w| format!("waiting: {w}")),
         );
         lines
     }

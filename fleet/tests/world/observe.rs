@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use fleet::bucket::{Bucket, Counts, Presence, Sighting, bucket};
 use fleet::membership::{Circumstances, Exclusion, exclusion};
 use fleet::program::{Epoch, Program, Reason, matching};
-use fleet::rollout::{Answer, Check, Finding, Observed, Signs, State};
+use fleet::reasons::Cause;
+use fleet::rollout::{Check, Finding, Observed, Signs, State, Verdict};
 
 use super::agent::POLL_MS;
 use super::{Id, OFFER_TIMEOUT_MS, World};
@@ -20,13 +21,17 @@ impl World {
             ..Observed::default()
         };
         for (wave, (who, pass)) in &doc.answers {
-            let answer = match pass {
-                true => Answer::Pass,
-                false => Answer::Fail("by ben".into()),
+            let verdict = match pass {
+                true => Verdict::Pass,
+                false => Verdict::Fail(Cause::ApprovalRefused {
+                    name: who.clone(),
+                    actor: "ben".into(),
+                    detail: String::new(),
+                }),
             };
             let said = Finding {
                 check: Check::Person(who.clone()),
-                answer,
+                verdict,
                 age_ms: 0,
             };
             observed.findings.insert(wave.clone(), vec![said]);

@@ -8,7 +8,7 @@ use std::fs::File;
 use std::path::Path;
 
 use control::controller::set_state;
-use fleet::rollout::Transition;
+use fleet::reasons::Cause;
 use formats::backup::{Key, Summary, each_group, verify};
 use partition::control::{Control, Documents, IDENTITY_KEY};
 use partition::ledger::{Mirror, act, delete, entry, now_ms, put, table};
@@ -238,12 +238,17 @@ fn first_entry(documents: &Documents, identity: &store::Identity) -> (Entry, Vec
     }
     let mut halted = Vec::new();
     for (id, doc) in &documents.rollouts {
-        if let Some(Transition { to, cause, .. }) = documents.domain(&doc.value).restore() {
+        if let Some(to) = documents.domain(&doc.value).state.restored() {
             let mut rollout = store::Rollout::clone(&doc.value);
-            set_state(&mut rollout, to, &cause);
+            set_state(&mut rollout, to, Cause::Restored);
             rollout.held_by_person = true;
             writes.push(put(table::ROLLOUT, id.as_str(), doc.version, &rollout));
-            acts.push(act(ACTOR, "rollout.halt", format!("rollout/{id}"), cause));
+            acts.push(act(
+                ACTOR,
+                "rollout.halt",
+                format!("rollout/{id}"),
+                rollout.cause,
+            ));
             halted.push(id.clone());
         }
     }

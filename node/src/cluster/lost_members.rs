@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use control::controller::set_state;
+use fleet::reasons::Cause;
 use fleet::rollout::State;
 use fleet::wording::plural;
 use partition::Partition;
@@ -18,8 +19,6 @@ use state::inventory::Index;
 use state::layout::Region;
 
 use crate::local::Node;
-
-const NO_CANARY: &str = "all its canaries were in an abandoned region";
 
 /// By index, the partitions that were read.
 pub type ByPartition = BTreeMap<usize, Remaining>;
@@ -146,9 +145,9 @@ pub fn entry(documents: &Documents, remaining: &ByPartition, actor: &str) -> (En
         let detail = format!("{} in discarded partitions", plural(lost, "member"));
         acts.push(act(actor, "rollout.members-lost", object.clone(), detail));
         if is_untested && matches!(state, State::Running | State::Paused) {
-            set_state(&mut rollout, State::Halted, NO_CANARY);
+            set_state(&mut rollout, State::Halted, Cause::CanariesLost);
             rollout.held_by_person = true;
-            acts.push(act(actor, "rollout.halt", object, NO_CANARY.to_owned()));
+            acts.push(act(actor, "rollout.halt", object, rollout.cause.clone()));
             halted.push(id.clone());
         }
         writes.push(put(table::ROLLOUT, id.as_str(), doc.version, &rollout));

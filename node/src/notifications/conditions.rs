@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use control::approvals::still_missing;
 use fleet::digest::Digest;
-use fleet::rollout::{Check, Waiting};
+use fleet::reasons::{Located, Waiting};
+use fleet::rollout::Check;
 use fleet::wording::{plural, thousands};
 use partition::client::Info;
 use partition::ledger::{Fatal, entry, now_ms, put, table};
@@ -185,7 +186,7 @@ fn approvals(node: &Node) -> Vec<Condition> {
     }
     for (stored, rollout) in running {
         // A manual check is due only once the rest of its gate has passed.
-        let is_manual = |waiting: &Waiting| matches!(waiting, Waiting::Person { .. });
+        let is_manual = |it: &Located<Waiting>| matches!(it.reason, Waiting::ManualApproval { .. });
         if !node.waiting.of(&stored.id).iter().any(is_manual) {
             continue;
         }

@@ -295,14 +295,14 @@ impl Documents {
         stored.map(|budget| convert::budget(&budget.value))
     }
 
-    /// The freeze that keeps this rollout's next wave from starting now, in words.
+    /// The freeze that keeps this rollout's next wave from starting now.
     pub fn freeze(
         &self,
         family: &str,
         takes_from: &[String],
         rollout: &fleet::rollout::Rollout,
         now_ms: u64,
-    ) -> Option<String> {
+    ) -> Option<fleet::reasons::Waiting> {
         let freezes = self.live_freezes(now_ms);
         fleet::governance::freeze::blocks(&freezes, (family, takes_from), rollout, now_ms)
     }

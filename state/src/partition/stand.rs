@@ -12,6 +12,7 @@ use fleet::program::{
     Condition, Desired, Epoch, Place, Placed, Program, Reason, RevisionNumber, desired_borrowed,
     matching,
 };
+use fleet::reasons::AgentCondition;
 use fleet::restored::Doubt;
 use proto::opamp::AgentCapabilities;
 use proto::store::{self, Link, Match};
@@ -292,27 +293,24 @@ fn excluded(
     excluded.filter(|why| !(has_target && *why == Exclusion::Relabelled))
 }
 
-/// What a restore has left open about an agent, in words that name the way out; none: nothing.
-pub fn doubt_text(row: &Row, program: &Program) -> Option<String> {
+/// What a restore has left uncertain about an agent.
+pub fn doubt_text(row: &Row, program: &Program) -> Option<AgentCondition> {
     match row.word().doubt(program.epoch.incarnation()) {
         Doubt::None => None,
-        Doubt::Unheard => Some(
-            "restored: nothing is offered to it until it has said in full what it runs".to_owned(),
-        ),
-        Doubt::Conflict(hash) => Some(format!(
-            "conflict: it runs {}, which is not what this server gave it last; it keeps that until `muster agents retry`",
-            &hash.to_hex()[..12]
-        )),
+        Doubt::Unheard => Some(AgentCondition::AwaitingReport),
+        Doubt::Conflict(hash) => Some(AgentCondition::Conflict {
+            name: hash.to_hex()[..12].to_owned(),
+        }),
     }
 }
 
-/// Why the open rollout that lists an agent cannot configure it, in words; none: it can.
+/// Why the open rollout that lists an agent cannot configure it.
 pub fn excluded_text(
     row: &Row,
     program: &Program,
     place: &Place<'_>,
     desired: &Desired,
-) -> Option<String> {
+) -> Option<AgentCondition> {
     let (family, rollout) = program.rollout(place.rollout)?;
     let target = family
         .role(rollout.to, place.role)
@@ -329,11 +327,10 @@ pub fn excluded_text(
         if listed { matching.len() } else { 0 }
     };
     let why = excluded(row, doubt, roles, of, state, held, target)?;
-    Some(format!(
-        "excluded from rollout {}: {}",
-        place.rollout,
-        why.why()
-    ))
+    Some(AgentCondition::Excluded {
+        name: place.rollout.to_owned(),
+        detail: why.why().to_owned(),
+    })
 }
 
 #[cfg(test)]

@@ -124,7 +124,9 @@ async fn two_agents_with_one_uid_are_marked_and_offered_a_new_uid_once() {
     bench.store(&[role("raw", "role = raw", &config("two"))]);
     let refused = bench.api.start("raw", "all").await.unwrap_err();
     assert!(
-        refused.message().contains("two agents speak with its uid"),
+        refused
+            .message()
+            .contains("another agent uses the same uid"),
         "{refused}"
     );
 }

@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use muster_loadtest::{Behaviour, Script};
+use proto::api::MemberStatus;
+use system_tests::api::cause;
 use system_tests::scene::{BROKEN, Scene, rejects};
 use system_tests::wait::{SOON, eventually, holds};
 
@@ -147,7 +149,12 @@ async fn a_canary_that_gets_unhealthy_and_stays_so_stops_the_rollout() {
     let rollout = scene.state(&id, "halted").await;
     let total = rollout.total.unwrap();
     assert_eq!((total.unhealthy, total.waiting), (1, 3), "{total:?}");
-    assert!(rollout.cause.contains("unhealthy"), "{}", rollout.cause);
+    assert_eq!(
+        cause(&rollout).status(),
+        MemberStatus::Unhealthy,
+        "{}",
+        rollout.cause
+    );
     // It has applied what it was sent; that alone proves nothing.
     assert!(scene.fleet.agent(canary).state().applied(&bad));
     assert_eq!(scene.offered(&bad), [canary]);
@@ -168,7 +175,12 @@ async fn a_canary_that_falls_silent_after_its_offer_has_vanished_and_stops_the_r
     let rollout = scene.state(&id, "halted").await;
     let total = rollout.total.unwrap();
     assert_eq!((total.vanished, total.waiting), (1, 3), "{total:?}");
-    assert!(rollout.cause.contains("vanished"), "{}", rollout.cause);
+    assert_eq!(
+        cause(&rollout).status(),
+        MemberStatus::Vanished,
+        "{}",
+        rollout.cause
+    );
     let named = scene
         .cli
         .json(&["agents", "list", "--rollout", &id, "--bucket", "vanished"]);

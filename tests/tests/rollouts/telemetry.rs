@@ -1,7 +1,7 @@
 //! `spec.telemetry`, and gates that judge simulated collectors by their own metrics.
 
 use muster_loadtest::Behaviour;
-use proto::api::{Outcome, Rollout, WaveEvidence};
+use proto::api::{Outcome, ReasonKind, Rollout, WaveEvidence};
 use system_tests::api::Api;
 use system_tests::manifest::{config, family, plan, role};
 use system_tests::scene::{BROKEN, Scene};
@@ -140,7 +140,7 @@ async fn a_baseline_survives_a_restart_of_the_server() {
     assert!(cost.before.is_some() && cost.after.is_some(), "{cost:?}");
     let shown = scene.cli.ok(&["rollout", "get", &id]);
     assert!(
-        shown.contains("check flow: pass") && shown.contains("cost per agent"),
+        shown.contains("Data-flow check passed") && shown.contains("cost per agent"),
         "{shown}"
     );
 }
@@ -161,7 +161,11 @@ async fn a_revision_that_turns_telemetry_off_passes_a_flow_check_and_says_why() 
     scene.apply(&plan("measured", &[wave], ""));
     let id = scene.start("measured").await;
     let flow = canary(&scene.state(&id, "completed").await).flow.unwrap();
-    assert!(flow.summary.starts_with("not verified"), "{flow:?}");
+    assert_eq!(
+        (flow.outcome(), flow.passed),
+        (Outcome::Pass, 0),
+        "{flow:?}"
+    );
     let caveat = &scene.cli.json(&["rollout", "certificate", &id])["statement"]["caveats"][0];
     assert_eq!(caveat["subject"], "agent wave 1: check flow", "{caveat}");
     assert_eq!(caveat["kind"], "not verified");
@@ -178,8 +182,8 @@ async fn a_failed_flow_check_stays_in_the_certificate_of_a_rollout_that_replaces
     scene.apply(&plan("canary", &["size: 1, soak: 1h"], "hold"));
     scene.apply(&edge(&exporting(BROKEN), "{interval: 1s}"));
     let halted = scene.start("canary").await;
-    let cause = scene.state(&halted, "halted").await.cause;
-    assert!(cause.contains("flow"), "{cause}");
+    let causes = scene.state(&halted, "halted").await.causes;
+    assert_eq!(causes[0].kind(), ReasonKind::FlowRegression, "{causes:?}");
 
     scene.apply(&plan("again", &["size: 100%, soak: 0s"], ""));
     let again = "rollout start edge --plan again --supersede restart --yes --wait";

@@ -1,44 +1,57 @@
 //! What a rollout's own-metrics checks rest on, and what its revision costs.
 
-use proto::api::{CheckEvidence, MeanUsage, Outcome, RevisionCost, WaveRollout};
+use proto::api::{CheckEvidence, CheckKind, MeanUsage, Outcome, RevisionCost, WaveRollout};
 
 use crate::render::text::{clean, plural};
 use crate::render::{Look, Tone};
 
-/// The checks that have evidence, by name.
-pub fn of_wave(wave: &WaveRollout) -> impl Iterator<Item = (&'static str, &CheckEvidence)> {
-    let checks = wave.evidence.iter().flat_map(|evidence| {
+/// The checks that have evidence.
+pub fn of_wave(wave: &WaveRollout) -> impl Iterator<Item = (CheckKind, &CheckEvidence)> {
+    let checks = wave.evidence.iter();
+    let checks = checks.flat_map(|it| {
         [
-            ("flow", &evidence.flow),
-            ("resource regression", &evidence.resources),
+            (CheckKind::Flow, &it.flow),
+            (CheckKind::Resources, &it.resources),
         ]
     });
-    checks.filter_map(|(name, evidence)| Some((name, evidence.as_ref()?)))
+    checks.filter_map(|(kind, evidence)| Some((kind, evidence.as_ref()?)))
 }
 
 /// A check's result with its evidence, and the members that failed it.
-pub fn check(wave: &WaveRollout, (name, evidence): (&str, &CheckEvidence), look: &Look) -> String {
-    let observed = wave
-        .checks
+pub fn check(
+    wave: &WaveRollout,
+    (kind, evidence): (CheckKind, &CheckEvidence),
+    look: &Look,
+) -> String {
+    let mut specs = wave
+        .spec
         .iter()
-        .any(|check| check.check == name && check.observe);
+        .flat_map(|it| &it.gate)
+        .flat_map(|gate| &gate.checks);
+    let observed = specs.any(|spec| spec.kind() == kind && spec.observe);
     let (tone, outcome) = match evidence.outcome() {
-        Outcome::Pass if evidence.passed == 0 => (Tone::Moving, "pass"),
-        Outcome::Pass => (Tone::Good, "pass"),
-        Outcome::Fail => (if observed { Tone::Moving } else { Tone::Bad }, "fail"),
-        _ => (Tone::Moving, "inconclusive"),
+        _ if evidence.accepted => (Tone::Moving, "overridden by an operator"),
+        Outcome::Pass if evidence.passed == 0 => (Tone::Moving, "skipped"),
+        Outcome::Pass => (Tone::Good, "passed"),
+        Outcome::Fail => (if observed { Tone::Moving } else { Tone::Bad }, "failed"),
+        _ => (Tone::Moving, "undecided"),
     };
-    let examples: Vec<String> = evidence
-        .examples
-        .iter()
-        .map(|example| example.uid.clone())
-        .collect();
-    format!(
-        "check {name}{}: {}{}",
-        if observed { " (only observed)" } else { "" },
-        look.paint(tone, &format!("{outcome}: {}", clean(&evidence.summary))),
-        look.names.such_as(&examples)
-    )
+    let name = if kind == CheckKind::Flow {
+        "Data-flow"
+    } else {
+        "Resource"
+    };
+    let note = if observed { " (not enforced)" } else { "" };
+    let text = format!("{name} check {outcome}{note}. {}", clean(&evidence.summary));
+    let examples: Vec<String> = evidence.examples.iter().map(|it| it.uid.clone()).collect();
+    match examples.is_empty() {
+        true => look.paint(tone, &text),
+        false => format!(
+            "{}. Affected{}",
+            look.paint(tone, &text),
+            look.names.such_as(&examples)
+        ),
+    }
 }
 
 /// For example `cost per agent (12 agents sampled): CPU 0.100 → 0.120 cores (+20%), …`.

@@ -6,6 +6,7 @@ import { FamilyLink, RevisionLink, RolloutLink } from '../../components/links'
 import type { Agent, AgentDetail } from '../../gen/muster/v1/agents_pb'
 import { ago, count, shortHash } from '../../model/format'
 import { lookup } from '../../model/labels'
+import { describeConditions } from '../../model/reasons'
 import { isSelectorKey, term } from '../../model/selector'
 import { paths } from '../../paths'
 import { DataTable, type Column } from '../../ui/DataTable'
@@ -85,7 +86,7 @@ export function AgentSummary({ agent, detail }: { agent: Agent; detail: AgentDet
                   </>
                 ),
                 Rollout: delivery?.rollout && <RolloutLink id={delivery.rollout} />,
-                Conditions: agent.conditions.length > 0 && <Chips items={agent.conditions} />,
+                Conditions: agent.conditions.length > 0 && <Chips items={describeConditions(agent)} />,
                 Collector: [agent.service, agent.version].join(' ').trim(),
                 Platform: [agent.os, agent.arch].filter(Boolean).join('/'),
                 Transport: [agent.transport, detail.peer].filter(Boolean).join(' from '),

@@ -5,6 +5,7 @@ import { UsageCell } from '../../components/UsageCell'
 import { DriftKind } from '../../gen/muster/v1/types_pb'
 import { ago, revision } from '../../model/format'
 import { lookup } from '../../model/labels'
+import { describeConditions } from '../../model/reasons'
 import { agentStatus, enumLabel, healthStatus } from '../../model/status'
 import { MEASURES, usageSortKey } from '../../model/usage'
 import { paths } from '../../paths'
@@ -36,7 +37,7 @@ function column(
 }
 
 const conditions = (agent: AgentRow) => [
-  ...agent.conditions,
+  ...describeConditions(agent),
   ...agent.driftKinds.map((kind) => `${enumLabel(DriftKind, kind)} drift`),
 ]
 const assignment = (agent: AgentRow) => `/${agent.role}${agent.revision > 0n ? ` ${revision(agent.revision)}` : ''}`

@@ -4,6 +4,7 @@ import { CheckKind, Outcome, Permission, WaveState } from '../../gen/muster/v1/t
 import { checkStatus, waveChecks, type WaveCheck } from '../../model/evidence'
 import { capitalize, duration, plural } from '../../model/format'
 import { checkLabel, gateLabel } from '../../model/plan'
+import { describeVerdict } from '../../model/reasons'
 import { buckets, isOpen, NOT_BEGUN, passEvidence, takesAnswers } from '../../model/rollout'
 import { outcomeStatus, roleStatus, waveStatus } from '../../model/status'
 import { Action } from '../../ui/Action'
@@ -73,7 +74,9 @@ function Wave({ rollout, wave }: { rollout: Rollout; wave: WaveRollout }) {
             <Badge {...(result ? outcomeStatus(result.outcome) : { label: 'not run', tone: 'muted' })} />
             <strong>Gate</strong>
             <span className="muted">
-              <Message text={[result?.reason, spec?.gate && gateLabel(spec.gate)].filter(Boolean).join('\n')} />
+              <Message
+                text={[describeVerdict(result), spec?.gate && gateLabel(spec.gate)].filter(Boolean).join('\n')}
+              />
             </span>
           </li>
           {checks.map((check, index) => (
@@ -96,8 +99,7 @@ function Check({
   rolloutId?: string
 }) {
   const status = checkStatus(result, evidence)
-  // The summary of a pass only repeats the counts below it.
-  const reason = !evidence ? result?.reason : status.tone === 'ok' ? '' : evidence.summary
+  const reason = describeVerdict(result)
   return (
     <li>
       <Badge {...status} />
@@ -107,11 +109,7 @@ function Check({
       </span>
       <span className="muted">
         {spec?.argument && <code className="block">{spec.argument}</code>}
-        {result?.outcome === Outcome.PASS && !reason ? (
-          passEvidence(spec?.kind, counts)
-        ) : (
-          <Message text={reason ?? ''} />
-        )}
+        {result?.outcome === Outcome.PASS && !reason ? passEvidence(spec?.kind, counts) : <Message text={reason} />}
       </span>
       {evidence && <Evidence evidence={evidence} />}
       {spec?.kind === CheckKind.MANUAL && rolloutId && (
@@ -124,12 +122,21 @@ function Check({
   )
 }
 
-function Answer({ answered, ...request }: { id: string; check: string; fail: boolean; answered: boolean }) {
+interface AnswerProps {
+  id: string
+  check: string
+  fail: boolean
+  answered?: boolean
+  /** Puts the check's name on the button, for use away from the check's row. */
+  named?: boolean
+}
+
+export function Answer({ answered, named, ...request }: AnswerProps) {
   const { fail, check } = request
   const label = fail ? 'Fail' : 'Pass'
   return (
     <Action
-      label={label}
+      label={named ? `${label} ${check}` : label}
       variant={fail ? 'danger' : 'primary'}
       title={`${label} the manual check ${check}`}
       description={

@@ -1,45 +1,46 @@
 import { call, rpc } from '../../api/client'
 import type { Rollout } from '../../gen/muster/v1/rollouts_pb'
 import { Permission } from '../../gen/muster/v1/types_pb'
-import { rolloutTitle, verbBlocker } from '../../model/rollout'
+import { rolloutTitle, verbBlocker, type Verb } from '../../model/rollout'
 import { rolloutStatus } from '../../model/status'
 import { Action } from '../../ui/Action'
 import { TextField } from '../../ui/fields'
 
-const VERBS = [
-  {
-    verb: 'pause',
+const VERBS = {
+  pause: {
     label: 'Pause',
     method: rpc.pauseRollout,
     description: 'Sends no more offers until you resume. Agents keep what they have.',
   },
-  {
-    verb: 'resume',
+  resume: {
     label: 'Resume',
     method: rpc.resumeRollout,
     description: 'Resuming after a halt accepts the failures seen so far. New failures stop the rollout again.',
   },
-  {
-    verb: 'halt',
+  halt: {
     label: 'Halt',
     method: rpc.haltRollout,
     description: 'Sends no more offers. A rollout that has not started is aborted.',
   },
-  {
-    verb: 'rollback',
+  rollback: {
     label: 'Roll back',
     method: rpc.rollbackRollout,
     description: 'Every agent that was offered the revision gets the config it would have had without this rollout.',
   },
-] as const
+} as const
 
 export function RolloutActions({ rollout }: { rollout: Rollout }) {
-  return VERBS.map(({ verb, label, method, description }) => (
+  return (Object.keys(VERBS) as Verb[]).map((verb) => <VerbAction key={verb} rollout={rollout} verb={verb} />)
+}
+
+/** `label` tells a second button for the same verb from the one in the page's header. */
+export function VerbAction({ rollout, verb, label }: { rollout: Rollout; verb: Verb; label?: string }) {
+  const { label: name, method, description } = VERBS[verb]
+  return (
     <Action
-      key={verb}
-      label={label}
+      label={label ?? name}
       variant={verb === 'rollback' ? 'danger' : 'default'}
-      title={`${label} ${rolloutTitle(rollout)}`}
+      title={`${name} ${rolloutTitle(rollout)}`}
       description={description}
       permission={Permission.MOVE_ROLLOUT}
       disabledReason={verbBlocker(rollout, verb)}
@@ -50,5 +51,5 @@ export function RolloutActions({ rollout }: { rollout: Rollout }) {
     >
       <TextField label="Reason" name="reason" hint="Recorded in the audit log." autoFocus />
     </Action>
-  ))
+  )
 }

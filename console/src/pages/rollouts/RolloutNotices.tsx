@@ -5,10 +5,10 @@ import { AgentLinks } from '../../components/AgentLinks'
 import { Approve, Reject } from '../../components/ReviewActions'
 import { usePreview } from '../../components/usePreview'
 import { Unreadable } from '../../components/Unreadable'
-import type { Rollout } from '../../gen/muster/v1/rollouts_pb'
-import { Permission, RolloutState } from '../../gen/muster/v1/types_pb'
+import type { Rollout, WaitingReason } from '../../gen/muster/v1/rollouts_pb'
+import { Permission, ReasonKind, RolloutState, WaitingKind } from '../../gen/muster/v1/types_pb'
 import { capitalize, plural } from '../../model/format'
-import { needsOperator } from '../../model/rollout'
+import { describeCause, describeWaiting } from '../../model/reasons'
 import { rolloutStatus } from '../../model/status'
 import { paths } from '../../paths'
 import { Action } from '../../ui/Action'
@@ -17,31 +17,52 @@ import { Button } from '../../ui/Button'
 import { TextField } from '../../ui/fields'
 import { Notice } from '../../ui/Notice'
 import { Card } from '../../ui/Page'
+import { ReasonActions } from './ReasonActions'
 
 const ERRORS_SHOWN = 10
 
 /** Why the rollout stopped, what it is waiting for and what failed. */
 export function RolloutNotices({ rollout }: { rollout: Rollout }) {
-  const { id, rolloutState, cause, waitingReasons, errors, debt, rollingBack } = rollout
+  const { id, rolloutState, causes, waitingReasons, errors, debt, rollingBack } = rollout
+  const cause = describeCause(rollout)
+  // A rollout that paused by itself keeps what it was waiting for as its first cause.
+  const blocker = causes.at(-1)?.kind === ReasonKind.NO_PROGRESS && causes[0]
   const status = rolloutStatus(rolloutState)
   const awaitsApproval = rolloutState === RolloutState.AWAITING_APPROVAL
+  const hasOwnNotice = ({ why }: WaitingReason) =>
+    awaitsApproval || (why?.kind === ReasonKind.REGION_UNAVAILABLE && rollout.awaitedRegions.length > 0)
   return (
     <>
       <Unreadable partitions={rollout.unreadable} />
       {cause && status.tone !== 'info' && !awaitsApproval && (
-        <Notice tone={status.tone} title={capitalize(status.label) + (rollingBack && `: ${rollingBack}`)}>
+        <Notice
+          tone={status.tone}
+          title={capitalize(status.label) + (rollingBack && `: ${rollingBack}`)}
+          action={blocker && <ReasonActions rollout={rollout} reason={blocker} />}
+        >
           {capitalize(cause)}
         </Notice>
       )}
-      {(waitingReasons.length > 0 || awaitsApproval) && (
+      {(awaitsApproval || rollout.awaitedRegions.length > 0) && (
         <Notice
-          tone={needsOperator(rollout) ? 'warn' : 'info'}
-          title="Waiting for"
+          tone="warn"
+          title={awaitsApproval ? 'Needs approval' : 'Needs an unavailable region'}
           action={awaitsApproval ? <Approval rollout={rollout} /> : <SkipRegions rollout={rollout} />}
         >
-          {waitingReasons.map(({ message }) => message).join('\n')}
+          {waitingReasons.filter(hasOwnNotice).map(describeWaiting).join('\n')}
         </Notice>
       )}
+      {waitingReasons
+        .filter((waiting) => !hasOwnNotice(waiting))
+        .map((waiting) => (
+          <Notice
+            key={`${waiting.role} ${waiting.wave} ${waiting.why?.kind ?? waiting.message}`}
+            tone={waiting.kind === WaitingKind.OPERATOR ? 'warn' : 'info'}
+            action={waiting.why && <ReasonActions rollout={rollout} reason={waiting.why} />}
+          >
+            {describeWaiting(waiting)}
+          </Notice>
+        ))}
       {rollout.skippedRegions.length > 0 && (
         <Notice tone="warn" title={`Proceeds without ${rollout.skippedRegions.join(', ')}`}>
           Agents there are updated when their region returns. No gate waits for them.

@@ -78,6 +78,41 @@ async fn told(asker: &Asker, rollout: &Rollout, wave: u32, checks: usize) -> Vec
     panic!("no answers within 5 s");
 }
 
+fn response(finding: &Finding) -> String {
+    use fleet::reasons::Waiting;
+    match &finding.verdict {
+        Verdict::Fail(Cause::CheckFailed { detail, .. }) => format!("fail: {detail}"),
+        Verdict::Inconclusive(Waiting::CheckInconclusive { detail, .. }) => {
+            format!("inconclusive: {detail}")
+        }
+        other => other.to_string(),
+    }
+}
+
+#[test]
+fn a_failed_check_is_recovered_from_the_stored_cause_of_either_release() {
+    let key = |wave| Key {
+        rollout: String::new(),
+        role: "agent".into(),
+        wave,
+        check: query(),
+    };
+    let (mut old, mut new) = (stored(), stored());
+    old.cause = "agent wave 2: check promql `vector(1)` failed: 7 errors".into();
+    let cause = Cause::CheckFailed {
+        name: query().to_string(),
+        detail: "7 errors".into(),
+    };
+    new.set_reasons([fleet::reasons::Located::wave("agent", 1, cause).into()]);
+    for stored in [old, new] {
+        assert_eq!(
+            recorded_failure(&stored, &key(1)),
+            Some(Answer::Fail("7 errors".into()))
+        );
+        assert_eq!(recorded_failure(&stored, &key(0)), None);
+    }
+}
+
 fn query() -> Check {
     Check::PromQl("vector(1)".into())
 }
@@ -87,7 +122,7 @@ async fn without_a_prometheus_and_without_allowed_hosts_nobody_is_asked_and_the_
     let asker = Asker::new(Config::default());
     let checks = [query(), Check::Webhook("http://10.0.0.1/x".into())];
     let found = told(&asker, &rollout(State::Running, 1, &checks), 0, 2).await;
-    let said: Vec<String> = found.iter().map(|f| f.answer.to_string()).collect();
+    let said: Vec<String> = found.iter().map(response).collect();
     assert_eq!(
         said,
         [
@@ -115,7 +150,7 @@ async fn answers_of_a_prometheus_and_of_a_webhook_become_findings() {
     let of = |check: &Check| {
         let finding = found.iter().find(|f| f.check == *check).unwrap();
         assert!(finding.age_ms < 60_000);
-        finding.answer.to_string()
+        response(finding)
     };
     assert_eq!(of(&checks[0]), "pass");
     assert_eq!(of(&checks[1]), "fail: no no");
@@ -129,12 +164,7 @@ async fn a_server_that_is_not_there_is_no_answer() {
         ..Config::default()
     });
     let found = told(&asker, &rollout(State::Running, 1, &[query()]), 0, 1).await;
-    assert!(
-        found[0]
-            .answer
-            .to_string()
-            .starts_with("inconclusive: Prometheus: ")
-    );
+    assert!(response(&found[0]).starts_with("inconclusive: Prometheus: "));
 }
 
 #[tokio::test]
@@ -212,10 +242,10 @@ fn what_persons_have_said_is_a_finding_that_is_never_old() {
     let findings = Asker::new(Config::default()).findings(&stored);
     let found = &findings[&("agent".to_owned(), 1)];
     assert_eq!(found[0].check, Check::Person("platform".into()));
-    assert_eq!(found[0].answer, Answer::Pass);
+    assert_eq!(found[0].verdict, Verdict::Pass);
     assert_eq!(
-        found[1].answer.to_string(),
-        "fail: ana says no: not on a Friday"
+        found[1].verdict.to_string(),
+        "fail: Approval from security was refused by ana (not on a Friday)"
     );
     assert!(found.iter().all(|finding| finding.age_ms == 0));
 }

@@ -1,7 +1,8 @@
 //! Gate evidence as the API shows it.
 
 use fleet::evidence::{Cost, Example, Mean, Report, Symptom};
-use fleet::rollout::Answer;
+use fleet::reasons::{Cause, Waiting};
+use fleet::rollout::{Answer, Check, Verdict};
 use proto::api;
 use proto::uid::Uid;
 
@@ -22,10 +23,7 @@ pub(super) fn check(report: Report, accepted: bool) -> api::CheckEvidence {
     };
     api::CheckEvidence {
         outcome: outcome.into(),
-        summary: match accepted {
-            true => format!("accepted by an operator: {summary}"),
-            false => summary,
-        },
+        summary,
         sampled: tally.sampled(),
         passed: tally.passed,
         failed: tally.failed,
@@ -37,6 +35,37 @@ pub(super) fn check(report: Report, accepted: bool) -> api::CheckEvidence {
         control_affected,
         examples: examples.into_iter().map(example).collect(),
         accepted,
+    }
+}
+
+/// The verdict that a check's evidence amounts to. Recorded evidence exists only in this form.
+pub(super) fn verdict(check: &Check, evidence: &api::CheckEvidence) -> Verdict {
+    let (agents, total) = (evidence.failed.into(), evidence.sampled.into());
+    let (peers, detail) = (evidence.control_affected.into(), evidence.summary.clone());
+    match (evidence.outcome(), check) {
+        (api::Outcome::Pass, _) => Verdict::Pass,
+        (api::Outcome::Fail, Check::Flow) => Verdict::Fail(Cause::FlowRegression {
+            agents,
+            total,
+            detail,
+        }),
+        (api::Outcome::Fail, _) => Verdict::Fail(Cause::ResourceRegression {
+            agents,
+            total,
+            detail,
+        }),
+        (_, Check::Flow) if peers > 0 => {
+            let total = evidence.control.into();
+            Verdict::Inconclusive(Waiting::SharedRegression {
+                agents,
+                peers,
+                total,
+            })
+        }
+        _ => {
+            let agents = evidence.waiting.into();
+            Verdict::Inconclusive(Waiting::Metrics { agents })
+        }
     }
 }
 

@@ -55,10 +55,10 @@ fn a_wave_goes_on_soaking_while_a_minority_of_successors_catch_up() {
 #[test]
 fn a_wave_without_members_says_what_it_waits_for() {
     use crate::churn::{Findings, Refill};
-    for (refill, advice) in [
-        (Refill::Pending, Some("waiting for the wave to be refilled")),
-        (Refill::Untested, Some("`muster rollout halt` and `resume`")),
-        (Refill::Stalled, Some("go first")),
+    for (refill, expected) in [
+        (Refill::Pending, Some(Waiting::Refill { agents: 1 })),
+        (Refill::Untested, Some(Waiting::LeftUntested { agents: 1 })),
+        (Refill::Stalled, Some(Waiting::Refill { agents: 1 })),
         (Refill::Exhausted, None),
     ] {
         let churn = Findings {
@@ -70,16 +70,8 @@ fn a_wave_without_members_says_what_it_waits_for() {
             churn: Some(&churn),
             ..good(&[])
         };
-        match (WaveSpec::default().judge(&wave), advice) {
-            (Verdict::Pass, None) => {}
-            (
-                Verdict::Inconclusive {
-                    why: Inconclusive::NoEvidence(why),
-                },
-                Some(advice),
-            ) => assert!(why.ends_with(advice), "{why}"),
-            other => panic!("{other:?}"),
-        }
+        let expected = expected.map_or(Verdict::Pass, Verdict::Inconclusive);
+        assert_eq!(WaveSpec::default().judge(&wave), expected);
     }
 }
 
@@ -91,11 +83,7 @@ fn failed_once() -> Forgiven {
 }
 
 fn found(check: Check, answer: Answer) -> Finding {
-    Finding {
-        check,
-        answer,
-        age_ms: 0,
-    }
+    Finding::new(check, answer, 0)
 }
 
 #[test]
@@ -112,13 +100,11 @@ fn a_check_or_selector_of_a_newer_release_is_inconclusive() {
         ..WaveSpec::default()
     };
     for wave in [by_check, by_selector] {
-        let Verdict::Inconclusive {
-            why: Inconclusive::NoEvidence(why),
-        } = wave.judge(&good(&[]))
-        else {
-            panic!("{wave:?} was decided");
-        };
-        assert!(why.ends_with("upgrade every node"), "{why}");
+        let verdict = wave.judge(&good(&[]));
+        assert!(
+            matches!(verdict, Verdict::Inconclusive(Waiting::Unsupported { .. })),
+            "{verdict}"
+        );
     }
 }
 
@@ -128,14 +114,14 @@ fn a_failed_check_stops_and_one_that_observes_is_only_shown() {
     let findings = [found(query.clone(), Answer::Fail("3 % lost".into()))];
     let converged = CheckSpec::gate(Check::Converged);
     let gates = with_checks(vec![converged.clone(), CheckSpec::gate(query.clone())]);
-    let Verdict::Fail { cause } = gates.judge(&good(&findings)) else {
+    let Verdict::Fail(cause) = gates.judge(&good(&findings)) else {
         panic!("it has to fail");
     };
-    assert_eq!(cause.to_string(), "check promql `up` failed: 3 % lost");
+    assert_eq!(cause.to_string(), "Check promql `up` failed (3 % lost)");
     let observes = with_checks(vec![converged, CheckSpec::observe(query)]);
     assert_eq!(observes.judge(&good(&findings)), Verdict::Pass);
     let answers = observes.gate.answers(&good(&findings));
-    assert_eq!(answers[1].1.to_string(), "fail: 3 % lost");
+    assert_eq!(answers[1].1, Verdict::Fail(cause));
 }
 
 #[test]
@@ -147,8 +133,12 @@ fn a_list_of_other_checks_does_not_let_a_wave_pass_that_nobody_has_picked_up() {
         ..good(&findings)
     };
     let spec = with_checks(vec![CheckSpec::gate(query.clone())]);
-    let why = Inconclusive::OnTheirWay { needed: 10 };
-    assert_eq!(spec.judge(&waits), Verdict::Inconclusive { why });
+    let reason = Waiting::Converging {
+        agents: 10,
+        done: 0,
+        needed: 10,
+    };
+    assert_eq!(spec.judge(&waits), Verdict::Inconclusive(reason));
     assert_eq!(spec.judge(&good(&findings)), Verdict::Pass);
     let said = spec.gate.answers(&waits);
     assert_eq!(said[0].0, CheckSpec::gate(Check::Converged));
@@ -166,12 +156,10 @@ fn a_check_without_evidence_never_passes_and_says_why() {
         CheckSpec::gate(Check::Converged),
         CheckSpec::gate(Check::Flow),
     ]);
-    let why = "check flow is inconclusive: no evidence source";
+    let name = "flow".to_owned();
     assert_eq!(
         spec.judge(&good(&[])),
-        Verdict::Inconclusive {
-            why: Inconclusive::NoEvidence(why.into())
-        }
+        Verdict::Inconclusive(Waiting::TelemetryOff { name })
     );
 }
 
@@ -189,15 +177,13 @@ fn a_person_is_waited_for_last_and_fifteen_minutes_long() {
     let next = plan(&r, &observed, 60_000);
     assert_eq!((next.steps.len(), next.inconclusive_ms), (0, 60_000));
     assert_eq!(next.soaked_ms["agent"], 500, "the soak stands still");
-    assert_eq!(
-        next.waiting[0].to_string(),
-        "a person: platform has to pass agent wave 1"
-    );
+    let approval = Waiting::ManualApproval {
+        name: "platform".into(),
+    };
+    assert_eq!(next.waiting, [Located::wave("agent", 0, approval.clone())]);
     r.inconclusive_ms = INCONCLUSIVE_MS_MAX - 60_000;
     let next = plan(&r, &observed, 60_000);
-    let why = "the gate could not decide for 15 minutes: platform has to pass agent wave 1: say `muster rollout pass` or \
-               `fail`, while it stands still, too; resume when that is settled, or roll back";
-    assert_eq!(next.steps, [Step::Pause { why: why.into() }]);
+    assert_eq!(next.steps, [no_progress(approval)]);
     // The answer comes while it is paused.
     r.apply(&next);
     let key = ("agent".to_owned(), 0);
@@ -350,7 +336,7 @@ fn where_no_more_outcomes_come_the_sample_is_what_there_is() {
     assert_eq!(gate.stop(&wave), None, "others may do well");
     wave.quiet = true;
     let cause = gate.stop(&wave).unwrap();
-    assert_eq!(cause.to_string(), "15 crashed");
+    assert_eq!(cause.to_string(), "15 agents crashed with the new config");
     wave.counts = counts(&[
         (Bucket::Failed(Failure::Rejected), 1),
         (Bucket::Converged, 200),
@@ -374,13 +360,19 @@ fn where_some_crash_it_counts_as_a_crash_though_more_reject_it() {
     ]);
     let stop = |wave: &WaveView<'_>| Gate::default().stop(wave).unwrap();
     assert_eq!(stop(&wave).failure(), Some(Failure::Crashed));
-    assert_eq!(stop(&wave).to_string(), "5 failed, 2 of them crashed");
+    assert_eq!(
+        stop(&wave).to_string(),
+        "5 agents failed, of which 2 crashed with the new config"
+    );
     // A person has resumed in spite of these two.
     (wave.forgiven.failures, wave.forgiven.spreading) = (2, 2);
     assert_eq!(stop(&wave).failure(), Some(Failure::Rejected));
     // Of those who reject it: the crashes are new.
     (wave.forgiven.failures, wave.forgiven.spreading) = (3, 0);
-    assert_eq!(stop(&wave).to_string(), "2 crashed");
+    assert_eq!(
+        stop(&wave).to_string(),
+        "2 agents crashed with the new config"
+    );
 }
 
 #[test]
@@ -418,8 +410,8 @@ fn the_soak_starts_anew_when_who_had_converged_falls_silent() {
     let next = plan(&r, &seen("agent", vec![counts(&fallen)]), 1_000);
     assert_eq!(next.soaked_ms["agent"], 0);
     assert_eq!(
-        next.waiting[0].to_string(),
-        "evidence: agent wave 1: 1 of 2 needed have converged, and no member is on its way"
+        next.waiting[0].reason,
+        Waiting::TooFewConverged { done: 1, needed: 2 }
     );
 }
 
@@ -445,23 +437,18 @@ fn restart_loops_stop_like_crashes_and_need_to_be_looked_for() {
         }),
         ..good(&[])
     };
-    let Verdict::Fail { cause } = WaveSpec::default().judge(&looping) else {
+    let Verdict::Fail(cause) = WaveSpec::default().judge(&looping) else {
         panic!("it has to fail");
     };
     assert_eq!(cause.failure(), Some(Failure::Crashed));
-    assert_eq!(
-        cause.to_string(),
-        "check no restart loop failed: 1 collectors restart again and again"
-    );
+    assert_eq!(cause, Cause::RestartLoop { agents: 1 });
     let blind = WaveView {
         signs: None,
         ..good(&[])
     };
     assert!(matches!(
         WaveSpec::default().judge(&blind),
-        Verdict::Inconclusive {
-            why: Inconclusive::NoEvidence(_)
-        }
+        Verdict::Inconclusive(Waiting::StatusUnavailable)
     ));
 }
 
@@ -490,9 +477,7 @@ fn a_wave_whose_members_are_not_healthy_waits() {
         assert!(
             matches!(
                 judge([well, sick]),
-                Verdict::Inconclusive {
-                    why: Inconclusive::OnTheirWay { needed: 2 }
-                }
+                Verdict::Inconclusive(Waiting::Converging { needed: 2, .. })
             ),
             "{sick:?}"
         );
@@ -514,12 +499,10 @@ fn unreachable_members_get_their_time_and_have_their_own_limit() {
     };
     assert!(matches!(
         spec.judge(&some),
-        Verdict::Inconclusive {
-            why: Inconclusive::Unreachable {
-                members: 1,
-                left_ms: 60_000
-            }
-        }
+        Verdict::Inconclusive(Waiting::Unreachable {
+            agents: 1,
+            duration_ms: 60_000
+        })
     ));
     let later = WaveView {
         open_ms: 60_000,
@@ -530,17 +513,11 @@ fn unreachable_members_get_their_time_and_have_their_own_limit() {
         counts: counts(&[(Bucket::Converged, 8), (Bucket::Unverifiable, 2)]),
         ..later
     };
-    let Verdict::Inconclusive {
-        why: Inconclusive::NoEvidence(why),
-    } = spec.judge(&many)
-    else {
-        panic!("it must not pass");
+    let reason = Waiting::TooManyUnreachable {
+        agents: 2,
+        limit: 1,
     };
-    assert_eq!(
-        why,
-        "2 members cannot be reached, 1 may be: wait for them, forget those that are gone for good (`muster agents forget`), \
-         or start anew with a larger maxUnreachable"
-    );
+    assert_eq!(spec.judge(&many), Verdict::Inconclusive(reason));
 }
 
 #[test]
@@ -559,9 +536,9 @@ fn a_plan_says_what_the_gates_that_decide_have_said() {
         (0, &[Verdict::Pass][..])
     );
     let applying = plan_of(Bucket::Applying).verdicts;
-    assert!(matches!(applying[..], [Verdict::Inconclusive { .. }]));
+    assert!(matches!(applying[..], [Verdict::Inconclusive(_)]));
     let failed = plan_of(Bucket::Failed(Failure::Rejected)).verdicts;
-    assert!(matches!(failed[..], [Verdict::Fail { .. }]), "it stops");
+    assert!(matches!(failed[..], [Verdict::Fail(_)]), "it stops");
 }
 
 #[test]
@@ -602,11 +579,10 @@ fn a_person_may_accept_what_runs_beside_what_was_sent() {
     );
     let waits = plan(&r, &observed, 500);
     assert_eq!(waits.steps, []);
-    let why = "look what differs (`muster agents get`), and accept it with halt and resume";
-    assert!(
-        waits.waiting[0].to_string().contains(why),
-        "{:?}",
-        waits.waiting
+    let status = Bucket::Drifted;
+    assert_eq!(
+        waits.waiting[0].reason,
+        Waiting::Untestable { agents: 1, status }
     );
     r.hold(State::Halted, "halted by anna");
     r.resume(Some(&observed), "resumed by anna");
@@ -633,13 +609,19 @@ fn nobody_sends_to_gateways_that_are_not_heard() {
     };
     let next = plan(&r, &observed, 500);
     assert_eq!(next.steps, std::slice::from_ref(&done));
-    let why = "members that it relies on do not have the revision (1 not reached): wait for";
-    assert!(next.waiting[0].to_string().contains(why));
+    let behind = |status| Waiting::RoleBehind {
+        name: "gateway".into(),
+        agents: 1,
+        status,
+    };
+    assert_eq!(next.waiting[0].reason, behind(Bucket::NotReached));
     // Nor to those that a pin holds, also where it comes between two waves.
     let pinned = [(Bucket::Converged, 2), (Bucket::Pinned, 1)];
     let held = seen("gateway", vec![first, counts(&pinned)]);
-    let why = "(1 pinned): end the pins of those that are held";
-    assert!(plan(&r, &held, 500).waiting[0].to_string().contains(why));
+    assert_eq!(
+        plan(&r, &held, 500).waiting[0].reason,
+        behind(Bucket::Pinned)
+    );
     // The plan says that it may be.
     let waves = r.plan.waves.iter_mut();
     waves.for_each(|wave| wave.max_unreachable = Some(Size::Count(1)));

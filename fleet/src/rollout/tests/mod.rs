@@ -9,6 +9,7 @@ use super::*;
 use crate::bucket::Bucket;
 use crate::offer::Failure;
 use crate::program::{RollBack, Scope};
+use crate::reasons::Located;
 use crate::waves::{Size, WHOLE};
 use proptest::prelude::*;
 
@@ -84,6 +85,20 @@ fn judge(gate: &Gate, counts: &Counts, first: bool, forgiven: u64) -> Verdict {
     })
 }
 
+fn waits_for_gateways() -> Located<Waiting> {
+    let name = "gateway".to_owned();
+    Located::role("agent", Waiting::EarlierRole { name })
+}
+
+/// The pause after the canary wave has waited too long.
+fn no_progress(reason: Waiting) -> Step {
+    let duration_ms = INCONCLUSIVE_MS_MAX;
+    Step::Pause {
+        cause: Cause::NoProgress { duration_ms }.into(),
+        blocker: Some(Located::wave("agent", 0, reason)),
+    }
+}
+
 fn seen(role: &str, waves: Vec<Counts>) -> Observed {
     Observed::default().with(role, waves)
 }
@@ -134,9 +149,9 @@ fn one_failure_in_the_first_wave_stops_and_takes_it_back() {
         role: "agent".into(),
         wave: 0,
         cause: Cause::Failures {
-            failure: Failure::Rejected,
-            of_it: 1,
-            failures: 1,
+            status: Failure::Rejected,
+            agents: 1,
+            failed: 1,
         },
         roll_back,
     };
@@ -198,17 +213,14 @@ fn a_percentage_of_failures_counts_from_the_sample_on() {
     ]);
     assert!(matches!(
         judge(&gate, &few, false, 0),
-        Verdict::Inconclusive { .. }
+        Verdict::Inconclusive(_)
     ));
     let enough = counts(&[
         (Bucket::Failed(Failure::Rejected), 1),
         (Bucket::Converged, 19),
         (Bucket::Applying, 80),
     ]);
-    assert!(matches!(
-        judge(&gate, &enough, false, 0),
-        Verdict::Fail { .. }
-    ));
+    assert!(matches!(judge(&gate, &enough, false, 0), Verdict::Fail(_)));
 }
 
 #[test]
@@ -219,7 +231,7 @@ fn sleeping_members_do_not_hold_a_wave_up_but_a_wave_of_sleepers_does_not_pass()
     let none = counts(&[(Bucket::NotReached, 5)]);
     assert!(matches!(
         judge(&gate, &none, true, 0),
-        Verdict::Inconclusive { .. }
+        Verdict::Inconclusive(_)
     ));
 }
 
@@ -230,7 +242,7 @@ fn forgiven_failures_count_neither_way() {
         (Bucket::Failed(Failure::Rejected), 1),
         (Bucket::Converged, 9),
     ]);
-    assert!(matches!(judge(&gate, &seen, true, 0), Verdict::Fail { .. }));
+    assert!(matches!(judge(&gate, &seen, true, 0), Verdict::Fail(_)));
     assert_eq!(judge(&gate, &seen, true, 1), Verdict::Pass);
 }
 
@@ -241,10 +253,7 @@ fn a_role_waits_for_those_before_it() {
         role("agent", &["gateway"], &[1, 10], 0),
     ]);
     let observed = seen("gateway", vec![counts(&[(Bucket::Converged, 1)])]);
-    let waits = Waiting::Role {
-        role: "agent".into(),
-        after: "gateway".into(),
-    };
+    let waits = waits_for_gateways();
     assert!(plan(&r, &observed, 1_000).waiting.contains(&waits));
 }
 
@@ -256,10 +265,9 @@ fn fifteen_minutes_without_a_decision_pause() {
         evidence_age_ms: None,
         ..seen("agent", vec![counts(&[(Bucket::Converged, 1)])])
     };
-    let why = "the gate could not decide for 15 minutes: agent wave 1: a partition, or its list of members, cannot be read; resume when that is settled, or roll back";
     assert_eq!(
         plan(&r, &blind, 1_000).steps,
-        [Step::Pause { why: why.into() }]
+        [no_progress(Waiting::StatusUnavailable)]
     );
 }
 

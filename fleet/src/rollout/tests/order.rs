@@ -43,10 +43,7 @@ fn a_role_waits_for_those_before_it_also_through_one_in_which_nothing_changes() 
     let observed = seen("gateway", vec![counts(&[(Bucket::Applying, 2)])]);
     let next = plan(&r, &observed, 500);
     assert_eq!(next.steps, []);
-    let waits = Waiting::Role {
-        role: "agent".into(),
-        after: "gateway".into(),
-    };
+    let waits = waits_for_gateways();
     assert!(next.waiting.contains(&waits), "{:?}", next.waiting);
     let shown = schedule(&r).to_string();
     assert!(
@@ -110,7 +107,10 @@ fn only_the_role_whose_wave_goes_back_is_opened_for_that() {
     r.roll_back = Some(back(vec!["agent".into()]));
     assert_eq!(
         plan(&r, &observed, 500).steps,
-        [Step::FinishRollBack { failed: 0 }]
+        [Step::FinishRollBack(Return {
+            returned: 2,
+            ..Return::default()
+        })]
     );
     // Who fails on its way back holds up nobody, and is not said to have gone back.
     let failed = counts(&[
@@ -119,11 +119,8 @@ fn only_the_role_whose_wave_goes_back_is_opened_for_that() {
     ]);
     let observed = observed.with("agent", vec![failed]);
     let finished = plan(&r, &observed, 500);
-    assert_eq!(finished.steps, [Step::FinishRollBack { failed: 1 }]);
-    let moved = r.apply(&finished).remove(0);
-    let said =
-        "what the rollback covers has gone back, but for 1 member that has failed on the way";
-    assert_eq!(moved.cause, said);
+    let cause = "1 agent is on the previous config again. 1 agent failed to roll back";
+    assert_eq!(r.apply(&finished)[0].cause, cause);
 }
 
 #[test]
@@ -148,7 +145,7 @@ fn who_resumes_a_way_back_that_was_halted_goes_on_with_it_and_accepts_nothing() 
         assert_eq!(r.roles[0].forgiven, []);
         // Once the wave has gone back, the rollout goes on.
         let finished = Plan {
-            steps: vec![Step::FinishRollBack { failed: 0 }],
+            steps: vec![Step::FinishRollBack(Return::default())],
             ..Plan::default()
         };
         assert_eq!(r.apply(&finished)[0].to, State::Halted);
@@ -189,11 +186,11 @@ fn a_role_that_leaves_a_zone_out_does_not_overtake_the_gateways_of_the_next() {
     r.plan.waves[1].soak_ms = 60_000;
     let next = plan(&r, &observed, 0);
     assert_eq!(next.steps, [], "gateways of c have not gone");
-    assert!(next.waiting.contains(&Waiting::Wave {
-        role: "agent".into(),
-        after: "gateway".into(),
-        wave: 2,
-    }));
+    let reason = Waiting::EarlierWave {
+        name: "gateway".into(),
+        earlier_wave: 3,
+    };
+    assert!(next.waiting.contains(&Located::role("agent", reason)));
     let shown = schedule(&r).to_string();
     assert!(
         shown.contains("agent wave 2/2: 5 agents, after gateway wave 3"),
@@ -217,7 +214,7 @@ fn interleaving_is_refused_where_a_wave_would_go_before_gateways_that_it_may_use
     r.plan.waves[0].zone = None;
     assert_eq!(
         r.check_in_step(late).unwrap_err().to_string(),
-        "the plan interleaves roles, but wave 1 of role agent would go before 4 members of role gateway that share its part of the fleet: give the waves zones or selectors that take agents together with all their gateways, or leave `interleave` out"
+        "the plan interleaves roles, but wave 1 of role agent would go before 4 members of role gateway that share its part of the fleet: give each wave a zone or selector that covers both its agents and their gateways, or remove `interleave`"
     );
     r.plan.interleave = false;
     assert_eq!(r.check_in_step(late), Ok(()));
@@ -266,8 +263,15 @@ fn a_rollback_has_its_own_status() {
         ])],
     );
     assert_eq!(
-        Return::of(&r, &observed).to_string(),
-        "4 returned, 1 on their way, 1 failed, 1 in named exceptions, 3 never touched"
+        Return::of(&r, &observed),
+        Return {
+            returned: 4,
+            in_flight: 1,
+            failed: 1,
+            unreachable: 0,
+            exceptions: 1,
+            untouched: 3
+        }
     );
 }
 
@@ -385,7 +389,7 @@ fn a_rollout_that_pins_keep_from_proving_anything_is_refused_with_whom_they_hold
     };
     assert_eq!(
         held(&with(vec![]), "agent", 3),
-        "pins hold 3 agents, which is everybody that this would change: end them first (`muster pin list`)"
+        "every agent that would change is pinned (3 agents): end the pins first (`muster pin list`)"
     );
     let relies = with(vec![1, 10]);
     assert_eq!(

@@ -33,8 +33,10 @@ fn verdict(of: &[(Bucket, u64)], outage: Option<Outage>, load: Load) -> String {
     observed.load = load;
     match rollout.judge(&rollout.roles[0], 0, &observed) {
         Verdict::Pass => "pass".to_owned(),
-        Verdict::Fail { cause } => cause.to_string(),
-        Verdict::Inconclusive { why } => format!("{why:?}"),
+        Verdict::Fail(Cause::Failures { status, failed, .. }) => {
+            format!("{failed} {}", status.name())
+        }
+        other => other.to_string(),
     }
 }
 

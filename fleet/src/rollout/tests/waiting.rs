@@ -2,6 +2,15 @@
 
 use super::*;
 
+fn freeze() -> Waiting {
+    Waiting::Freeze {
+        name: "black-friday".into(),
+        detail: "sales".into(),
+        family: String::new(),
+        until_ms: 1,
+    }
+}
+
 #[test]
 fn members_on_their_way_count_towards_the_pause_only_when_outcomes_stop_coming() {
     let mut r = rollout(vec![role("agent", &[], &[1, 10], 1)]);
@@ -27,10 +36,19 @@ fn a_wave_that_misses_its_deadline_pauses() {
     r.plan.waves[0].deadline_ms = Some(120_000);
     r.roles[0].clock.open_ms = 119_500;
     let observed = seen("agent", vec![counts(&[(Bucket::Applying, 1)])]);
-    let why = "agent wave 1 has not passed within its 2m";
+    let cause = Located::wave(
+        "agent",
+        0,
+        Cause::DeadlineMissed {
+            duration_ms: 120_000,
+        },
+    );
     assert_eq!(
         plan(&r, &observed, 500).steps,
-        [Step::Pause { why: why.into() }]
+        [Step::Pause {
+            cause,
+            blocker: None
+        }]
     );
 }
 
@@ -39,11 +57,11 @@ fn no_wave_starts_during_a_freeze_and_the_soak_is_kept() {
     let mut r = rollout(vec![role("agent", &[], &[1, 10], 1)]);
     r.roles[0].soaked_ms = 60_000;
     let mut observed = seen("agent", vec![counts(&[(Bucket::Converged, 1)])]);
-    observed.freeze = Some("black-friday".into());
+    observed.freeze = Some(freeze());
     let next = plan(&r, &observed, 1_000);
     assert_eq!((next.steps.len(), next.inconclusive_ms), (0, 0));
     assert_eq!(next.soaked_ms["agent"], 60_000, "no more than it has to be");
-    assert!(next.waiting[0].to_string().contains("black-friday"));
+    assert_eq!(next.waiting, [Located::role("agent", freeze())]);
     observed.freeze = None;
     assert_eq!(plan(&r, &observed, 0).steps.len(), 1);
 }
@@ -60,11 +78,11 @@ fn ninety_nine_percent_pass_the_wave_and_do_not_complete_the_rollout() {
     let (r, observed) = last_wave(&[(Bucket::Converged, 98), (Bucket::Soaking, 1)]);
     let next = plan(&r, &observed, 1_000);
     assert_eq!(next.steps, []);
-    let rest = Waiting::Rest {
-        in_flight: 1,
+    let rest = Waiting::Remainder {
+        agents: 1,
         failed: 0,
     };
-    assert_eq!(next.waiting, [rest]);
+    assert_eq!(next.waiting, [rest.into()]);
 }
 
 #[test]
@@ -89,17 +107,14 @@ fn named_exceptions_complete_and_failures_wait_for_a_person_who_accepts_them() {
 
 #[test]
 fn a_rollout_that_stands_still_waits_for_a_person() {
-    let said = |state| {
+    let waiting = |state| {
         let mut r = rollout(vec![role("agent", &[], &[1], 0)]);
         r.state = state;
-        let next = plan(&r, &Observed::default(), 1_000);
-        let said: Vec<_> = next.waiting.iter().map(Waiting::to_string).collect();
-        said.join("; ")
+        plan(&r, &Observed::default(), 1_000).waiting
     };
-    assert_eq!(said(State::Paused), "a person: resume, halt or roll back");
-    assert_eq!(said(State::Halted), "a person: resume or roll back");
-    assert_eq!(said(State::AwaitingApproval), "a person: approve");
-    assert_eq!(said(State::Completed), "");
+    assert_eq!(waiting(State::Paused), [Waiting::Decision.into()]);
+    assert_eq!(waiting(State::Halted), [Waiting::Decision.into()]);
+    assert_eq!(waiting(State::Completed), []);
 }
 
 #[test]
@@ -121,12 +136,12 @@ fn the_answers_of_a_gate_are_shown_check_by_check() {
         answers(&observed),
         [
             "converged: pass",
-            "healthy: inconclusive: 0 of 1 needed are healthy",
-            "no restart loop: fail: 1 collectors restart again and again",
+            "healthy: inconclusive: 0 agents are healthy with the new config, but the wave needs 1",
+            "no restart loop: fail: 1 agent kept restarting with the new config",
         ]
     );
     observed.evidence_age_ms = Some(EVIDENCE_AGE_MS_MAX + 1);
-    let old = "converged: inconclusive: what is known of the members is too old";
+    let old = "converged: inconclusive: Muster cannot read the current status of some agents, and keeps trying";
     assert_eq!(answers(&observed)[0], old);
 }
 
@@ -139,22 +154,18 @@ fn a_failed_external_check_stops_the_newest_wave() {
         .checks
         .push(CheckSpec::gate(query.clone()));
     let mut observed = seen("agent", vec![counts(&[(Bucket::Converged, 1)])]);
-    let found = Finding {
-        check: query,
-        answer: Answer::Fail("7 errors".into()),
-        age_ms: 0,
-    };
+    let found = Finding::new(query, Answer::Fail("7 errors".into()), 0);
     observed.findings.insert(("agent".into(), 0), vec![found]);
     let next = plan(&r, &observed, 1_000);
     let stopped = r.apply(&next);
     assert_eq!(
         stopped[0].cause,
-        "agent wave 1: check promql `errors < 1` failed: 7 errors"
+        "agent wave 1: Check promql `errors < 1` failed (7 errors)"
     );
     let Step::Stop { cause, .. } = &next.steps[0] else {
         panic!("it has to stop");
     };
-    assert_eq!((cause.name(), cause.failure()), ("promql", None));
+    assert_eq!(cause.failure(), None);
 }
 
 #[test]
@@ -208,7 +219,7 @@ fn a_wave_that_soaks_when_its_deadline_is_over_pauses() {
     // Soaked, it has passed, though something else keeps the next one.
     r.roles[0].soaked_ms = 60_000;
     let frozen = Observed {
-        freeze: Some("black-friday".into()),
+        freeze: Some(freeze()),
         ..observed
     };
     assert_eq!(plan(&r, &frozen, 500).steps, []);

@@ -1,0 +1,151 @@
+//! The commands that resolve a reason. The server's sentences name none.
+
+use proto::api::{MemberStatus, Reason, ReasonKind as Kind, Rollout, RolloutState};
+
+use crate::compat::rollout_state;
+use crate::render::governance::with_plan;
+use crate::render::rollout::waits;
+use crate::render::text::{clean, shell_word};
+
+/// What an operator can run next, one `to resume: muster …` a line.
+pub fn commands(rollout: &Rollout) -> Vec<String> {
+    let kind = |kind: Kind| Reason {
+        kind: kind.into(),
+        ..Reason::default()
+    };
+    // The state is known before the controller has found out what the rollout waits for.
+    let by_state = match rollout_state(rollout) {
+        RolloutState::AwaitingApproval => vec![kind(Kind::Approvals)],
+        RolloutState::Paused | RolloutState::Halted => {
+            [&rollout.causes[..], &[kind(Kind::Decision)]].concat()
+        }
+        _ => vec![],
+    };
+    let mut lines = Vec::new();
+    for reason in by_state.iter().chain(&waits(rollout)) {
+        for (purpose, command) in for_reason(rollout, reason) {
+            let line = clean(&format!("to {purpose}: muster {command}"));
+            if !lines.contains(&line) {
+                lines.push(line);
+            }
+        }
+    }
+    lines
+}
+
+fn for_reason(rollout: &Rollout, reason: &Reason) -> Vec<(&'static str, String)> {
+    let Rollout { id, family, to, .. } = rollout;
+    let (name, plan) = (shell_word(&reason.name), with_plan(&rollout.plan));
+    let roll_back = ("roll back", format!("rollout rollback {id}"));
+    let accept = (
+        "accept that",
+        format!("rollout halt {id} && muster rollout resume {id}"),
+    );
+    let retry = ("retry an agent", "agents retry AGENT".to_owned());
+    let forget = ("forget an agent", "agents forget AGENT".to_owned());
+    let restart = format!("rollout start {family} --revision {to}{plan} --supersede restart");
+    let restart = ("pick other agents", restart);
+    let fix = match reason.status() {
+        MemberStatus::NotReached => forget.clone(),
+        MemberStatus::Refused => retry.clone(),
+        MemberStatus::Drifted => accept.clone(),
+        MemberStatus::Pinned => ("list the pins", "pin list".to_owned()),
+        _ => ("list the agents", format!("agents list --rollout {id}")),
+    };
+    match reason.kind() {
+        Kind::Approvals => vec![("approve", format!("approve {family} --revision {to}{plan}"))],
+        Kind::ManualApproval => vec![
+            ("approve", format!("rollout pass {id} --check {name}")),
+            ("refuse", format!("rollout fail {id} --check {name}")),
+        ],
+        Kind::Decision => vec![("resume", format!("rollout resume {id}")), roll_back],
+        Kind::NotStarted => vec![("cancel", format!("rollout halt {id}"))],
+        Kind::RegionUnavailable => {
+            let is_rollback = rollout_state(rollout) == RolloutState::RollingBack;
+            let verb = if is_rollback { "rollback" } else { "resume" };
+            let regions = reason
+                .name
+                .split(',')
+                .map(shell_word)
+                .collect::<Vec<_>>()
+                .join(",");
+            vec![(
+                "proceed",
+                format!("rollout {verb} {id} --without-region {regions} --reason TEXT"),
+            )]
+        }
+        Kind::Quota | Kind::Stalled => vec![("see the budget", "budget get".to_owned())],
+        Kind::StatusUnavailable => vec![("see why", "cluster status".to_owned())],
+        Kind::FailuresRemain => vec![retry, accept, roll_back],
+        Kind::TooFewConverged => vec![retry, roll_back],
+        Kind::LeftUntested => vec![accept, roll_back],
+        Kind::Outage => vec![("go on without them", accept.1)],
+        Kind::TooManyUnreachable => vec![forget],
+        Kind::Refill | Kind::RegionSkipped => vec![restart],
+        Kind::Untestable => vec![fix, restart],
+        Kind::RoleBehind => vec![fix],
+        _ => vec![],
+    }
+}
+
+/// The command that ends an agent's condition.
+pub fn for_condition(uid: &str, condition: &Reason) -> Option<String> {
+    let Reason {
+        family, revision, ..
+    } = condition;
+    match condition.kind() {
+        Kind::LeftBehind if *revision > 0 => {
+            Some(format!("muster rollout back {family} {revision}"))
+        }
+        Kind::Conflict => Some(format!("muster agents retry {uid}")),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use fleet::reasons::{Cause, Located, Waiting};
+
+    use super::*;
+    use crate::render::frame::tests::{in_state, running, waiting_for};
+
+    #[test]
+    fn a_rollout_that_paused_for_an_approval_offers_the_approval_before_the_resume() {
+        let approval = Waiting::ManualApproval {
+            name: "sre on call".into(),
+        };
+        let paused = Rollout {
+            causes: vec![
+                Located::wave("agent", 1, approval).into(),
+                Cause::NoProgress { duration_ms: 1 }.into(),
+            ],
+            waiting_reasons: waiting_for([Waiting::Decision.into()]),
+            ..in_state(RolloutState::Paused)
+        };
+        assert_eq!(
+            commands(&paused),
+            [
+                "to approve: muster rollout pass r1 --check 'sre on call'",
+                "to refuse: muster rollout fail r1 --check 'sre on call'",
+                "to resume: muster rollout resume r1",
+                "to roll back: muster rollout rollback r1",
+            ]
+        );
+        assert_eq!(commands(&running()), [""; 0]);
+    }
+
+    #[test]
+    fn a_region_is_skipped_in_the_direction_of_the_rollout() {
+        let region = Waiting::RegionUnavailable {
+            name: "ap,eu".into(),
+        };
+        let rollout = Rollout {
+            waiting_reasons: waiting_for([region.into()]),
+            ..in_state(RolloutState::RollingBack)
+        };
+        assert_eq!(
+            commands(&rollout),
+            ["to proceed: muster rollout rollback r1 --without-region ap,eu --reason TEXT"]
+        );
+    }
+}

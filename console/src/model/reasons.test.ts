@@ -1,0 +1,39 @@
+import { create, type MessageInitShape } from '@bufbuild/protobuf'
+import { expect, test } from 'vitest'
+import { AgentSchema } from '../gen/muster/v1/agents_pb'
+import { RolloutSchema } from '../gen/muster/v1/rollouts_pb'
+import { MemberStatus, ReasonKind, ReasonKindSchema, ReasonSchema } from '../gen/muster/v1/types_pb'
+import { describe, describeCause, describeConditions } from './reasons'
+
+const message = 'from the server'
+const text = (reason: MessageInitShape<typeof ReasonSchema>) => describe(create(ReasonSchema, { message, ...reason }))
+
+test("a known reason never shows the server's sentence", () => {
+  for (const { number } of ReasonKindSchema.values.slice(1)) expect(text({ kind: number })).not.toContain(message)
+})
+
+test("an unknown kind or status shows the server's sentence", () => {
+  const unknown: number = 9999
+  expect(text({ kind: unknown })).toBe(message)
+  expect(text({ kind: ReasonKind.FAILURES, status: unknown })).toBe(message)
+})
+
+test('causes are told in order, after the text that an older release stored', () => {
+  const failure = { kind: ReasonKind.FAILURES, status: MemberStatus.REJECTED, agents: 1n, failed: 1n }
+  const causes = [
+    { message: 'halted by ana' },
+    { ...failure, role: 'agent', wave: 2n },
+    { kind: ReasonKind.ROLLBACK_FINISHED, agents: 2n },
+  ]
+  expect(describeCause(create(RolloutSchema, { causes }))).toBe(
+    'halted by ana. Wave 2 of agent: 1 agent rejected the new config. 2 agents are on the previous config again',
+  )
+  expect(describeCause(create(RolloutSchema, { cause: message }))).toBe(message)
+})
+
+test('no condition is lost when only some are typed', () => {
+  const conditionReasons = [{ kind: ReasonKind.UNVERIFIABLE }]
+  const shown = (conditions: string[]) => describeConditions(create(AgentSchema, { conditions, conditionReasons }))
+  expect(shown(['a'])).toEqual(['Reports no config status'])
+  expect(shown(['a', 'b'])).toEqual(['a', 'b'])
+})

@@ -1,0 +1,74 @@
+use super::clause;
+use crate::program::Condition;
+
+/// Something about an agent that an operator should know. Each sentence starts with the condition's name as a filter
+/// of `ListAgents`, which released clients match.
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, thiserror::Error)]
+pub enum AgentCondition {
+    #[error("shadowed: family {family} also selects this agent, but does not own it")]
+    Shadowed { family: String },
+    #[error("owner changing: claimed by {}", if family.is_empty() { "no family" } else { family })]
+    OwnerChanging { family: String },
+    #[error("ambiguous role: matches {name} of {family}")]
+    AmbiguousRole { family: String, name: String },
+    #[error("late: joined while rollout {name} was open")]
+    Late { name: String },
+    #[error("relabelled: no longer matches its role in rollout {name}")]
+    Relabelled { name: String },
+    #[error("left behind: a replaced rollout or an ended pin left it on an old config, until the next rollout of {family}{}", clause(revision, format!(" or a return to r{revision}")))]
+    LeftBehind { family: String, revision: u64 },
+    #[error("lacks components: {detail}, which family {family} needs; upgrade it")]
+    LacksComponents { family: String, detail: String },
+    #[error("duplicate uid")]
+    DuplicateUid,
+    #[error("unverifiable: it does not report whether it applied a config")]
+    Unverifiable,
+    #[error("many collectors: this is an opamp-bridge, not a single collector")]
+    ManyCollectors,
+    #[error("restart loop: its collector keeps restarting")]
+    Restarting,
+    #[error("restored: it gets no config until it has reported its full state")]
+    AwaitingReport,
+    #[error(
+        "conflict: it runs {name}, which is not the last config in the backup, and keeps it until it is retried"
+    )]
+    Conflict { name: String },
+    #[error("excluded from rollout {name}: {detail}")]
+    Excluded { name: String, detail: String },
+    #[error("config withheld: {detail}")]
+    ConfigWithheld { detail: String },
+    #[error("local config: the host adds {detail}")]
+    LocalConfig { detail: String },
+    #[error(
+        "too many attributes: {limit} were kept and {dropped} dropped; selectors cannot match the dropped ones"
+    )]
+    TooManyAttributes { limit: u64, dropped: u64 },
+    #[error("unvalidated version: no agent ran this build when revision {revision} was validated")]
+    UnvalidatedVersion { revision: u64 },
+}
+
+impl From<Condition> for AgentCondition {
+    fn from(condition: Condition) -> Self {
+        match condition {
+            Condition::Shadowed { family } => Self::Shadowed { family },
+            Condition::OwnerChanging { claimed_by } => {
+                let family = claimed_by.unwrap_or_default();
+                Self::OwnerChanging { family }
+            }
+            Condition::AmbiguousRole { family, roles } => {
+                let name = roles.join(" and ");
+                Self::AmbiguousRole { family, name }
+            }
+            Condition::Late { rollout } => Self::Late { name: rollout },
+            Condition::Relabelled { rollout } => Self::Relabelled { name: rollout },
+            Condition::LeftBehind { family, stable } => {
+                let revision = stable.map_or(0, |stable| stable.0);
+                Self::LeftBehind { family, revision }
+            }
+            Condition::LacksComponents { family, components } => Self::LacksComponents {
+                family,
+                detail: components,
+            },
+        }
+    }
+}

@@ -1,0 +1,111 @@
+//! Describes a gate, and the metrics that its checks rest on.
+
+use super::{count, time};
+use crate::evidence::{Example, Mean, Report, Symptom, Tally};
+use crate::rollout::WaveSpec;
+use crate::waves::Size;
+use crate::wording::plural;
+
+/// When a wave passes and when it stops. The default failure limit depends on whether it is the `first`.
+pub fn describe_gate(wave: &WaveSpec, first: bool) -> String {
+    let percent = |milli: u32| f64::from(milli) / 1000.0;
+    let limit = match wave.gate.failure_limit(first) {
+        Size::Count(1) => "at the first failure".to_owned(),
+        Size::Count(limit) => format!("at {limit} failures"),
+        Size::Percent(limit) => format!("when {}% fail", percent(limit)),
+    };
+    let (success, soak) = (percent(wave.gate.success), time(&wave.soak_ms));
+    let mut text =
+        format!("Passes once {success}% have run the new config for {soak}; stops {limit}");
+    for spec in wave
+        .gate
+        .checks
+        .iter()
+        .filter(|spec| spec.check.is_external())
+    {
+        let rule = if spec.observe {
+            "is not enforced"
+        } else {
+            "must pass"
+        };
+        text += &format!(". Check {} {rule}", spec.check);
+    }
+    text
+}
+
+/// The sampled agents by result. Without `expects_samples`, the revision turns telemetry off.
+pub fn describe_samples(tally: &Tally, expects_samples: bool) -> String {
+    let no_samples = match expects_samples {
+        true => "sent too few metrics after the update",
+        false => "sent no metrics, as the revision turns telemetry off",
+    };
+    let groups = [
+        (tally.passed, "passed"),
+        (tally.failed, "got worse"),
+        (tally.idle, "had no data to export"),
+        (tally.pending + tally.collecting, "not measured yet"),
+        (tally.no_baseline, "sent no metrics before the update"),
+        (tally.no_samples, no_samples),
+    ];
+    let groups = groups.into_iter().filter(|(agents, _)| *agents > 0);
+    let groups = groups.map(|(agents, what)| format!("{} {what}", count(&agents.into())));
+    groups
+        .reduce(|all, next| format!("{all}, {next}"))
+        .unwrap_or("No agent to measure".to_owned())
+}
+
+/// What got worse on how many of the `judged` agents, with the figures of the first.
+pub fn describe_regression(report: &Report, judged: u32) -> String {
+    let agents = format!(
+        "{} of {}",
+        report.tally.failed,
+        plural(judged.into(), "updated agent")
+    );
+    let Some(Example {
+        symptom,
+        before,
+        after,
+        ..
+    }) = report.examples.first()
+    else {
+        return format!("{agents} got worse");
+    };
+    let (what, figure): (&str, fn(&Mean) -> String) = match symptom {
+        Symptom::Stalled => {
+            return format!("An exporter has data and sends none of it on {agents}");
+        }
+        Symptom::Failing => ("Data is lost or refused", |m| {
+            format!("{:.1} failed/s", m.failed)
+        }),
+        Symptom::QueueGrowing => ("An exporter queue keeps growing", |m| {
+            let percent = m.queue_fill * 100.0;
+            format!("{percent:.1}% full with {:.1} sent/s", m.sent)
+        }),
+        Symptom::Dropping => ("Accepted data is not sent", |m| {
+            format!("{:.1} of {:.1} items/s", m.sent, m.accepted)
+        }),
+        Symptom::NoInput => ("No data arrives any more", |m| {
+            format!("{:.1} accepted/s", m.accepted)
+        }),
+        Symptom::Cpu => ("CPU use has grown", |m| format!("{:.2} cores", m.cpu_cores)),
+        Symptom::Memory => ("Memory use has grown", |m| {
+            format!("{:.0} MiB", m.rss_bytes / f64::from(1 << 20))
+        }),
+    };
+    let example = if report.tally.failed > 1 { "e.g. " } else { "" };
+    let before = before.map_or(String::new(), |it| format!("{} before, ", figure(&it)));
+    format!(
+        "{what} on {agents} ({example}{before}{} now)",
+        figure(after)
+    )
+}
+
+/// How the control group compares. It is `updated` if it comes from waves that have passed.
+pub fn describe_control_group(report: &Report, updated: bool) -> String {
+    let (affected, agents) = (report.control_affected, count(&report.control.into()));
+    match (report.control, updated) {
+        (0, _) => "There are no other agents to compare with".to_owned(),
+        (_, true) => format!("The same happens on {affected} of {agents} in earlier waves"),
+        (_, false) => format!("The same happens on {affected} of {agents} not yet updated"),
+    }
+}
