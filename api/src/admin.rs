@@ -76,7 +76,7 @@ impl AdminService for Api {
         &self,
         request: Request<api::RevokeCredentialRequest>,
     ) -> Result<Response<api::RevokeCredentialResponse>, Status> {
-        let actor = self.actor(&request, Act::ManageTokens)?;
+        let actor = self.require(&request, Act::ManageTokens)?;
         let revoked = self.revoke_agent_credential(request.get_ref(), &actor);
         revoked.await.map(Response::new)
     }
@@ -85,7 +85,7 @@ impl AdminService for Api {
         &self,
         request: Request<api::CreateTokenRequest>,
     ) -> Result<Response<api::CreateTokenResponse>, Status> {
-        let actor = self.actor(&request, Act::ManageTokens)?;
+        let actor = self.require(&request, Act::ManageTokens)?;
         let created = self.issue_token(request.into_inner(), &actor);
         created.await.map(Response::new)
     }
@@ -94,7 +94,7 @@ impl AdminService for Api {
         &self,
         request: Request<api::ListTokensRequest>,
     ) -> Result<Response<api::ListTokensResponse>, Status> {
-        self.actor(&request, Act::ManageTokens)?;
+        self.require(&request, Act::ManageTokens)?;
         let request = request.into_inner();
         let documents = self.node.control.read();
         let (tokens, next_page_token) = Cursor::new(&["tokens"]).page(
@@ -116,7 +116,7 @@ impl AdminService for Api {
         &self,
         request: Request<api::RotateTokenRequest>,
     ) -> Result<Response<api::RotateTokenResponse>, Status> {
-        let actor = self.actor(&request, Act::ManageTokens)?;
+        let actor = self.require(&request, Act::ManageTokens)?;
         Ok(Response::new(self.rotate(request.get_ref(), &actor).await?))
     }
 
@@ -124,7 +124,7 @@ impl AdminService for Api {
         &self,
         request: Request<api::RevokeTokenRequest>,
     ) -> Result<Response<api::Token>, Status> {
-        let actor = self.actor(&request, Act::ManageTokens)?;
+        let actor = self.require(&request, Act::ManageTokens)?;
         Ok(Response::new(self.revoke(request.get_ref(), &actor).await?))
     }
 
@@ -132,7 +132,7 @@ impl AdminService for Api {
         &self,
         request: Request<api::ListAuditRequest>,
     ) -> Result<Response<api::ListAuditResponse>, Status> {
-        self.actor(&request, Act::Read)?;
+        self.require(&request, Act::Read)?;
         Ok(Response::new(heavy::run(|| {
             self.audit_page(request.get_ref())
         })?))
@@ -144,7 +144,7 @@ impl AdminService for Api {
         &self,
         request: Request<api::WatchAuditRequest>,
     ) -> Result<Response<Self::WatchAuditStream>, Status> {
-        self.actor(&request, Act::Read)?;
+        self.require(&request, Act::Read)?;
         Ok(Response::new(self.audit_watch(request.into_inner())?))
     }
 
@@ -154,7 +154,7 @@ impl AdminService for Api {
         &self,
         request: Request<api::VerifyAuditRequest>,
     ) -> Result<Response<Self::VerifyAuditStream>, Status> {
-        self.actor(&request, Act::Read)?;
+        self.require(&request, Act::Read)?;
         Ok(Response::new(self.audit_verification()))
     }
 
@@ -162,7 +162,7 @@ impl AdminService for Api {
         &self,
         request: Request<api::ServerInfoRequest>,
     ) -> Result<Response<api::ServerInfoResponse>, Status> {
-        self.actor(&request, Act::Read)?;
+        self.require(&request, Act::Read)?;
         let mut info = api::ServerInfoResponse {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             ..Default::default()
@@ -211,7 +211,7 @@ impl AdminService for Api {
         &self,
         request: Request<api::ExportAuditRequest>,
     ) -> Result<Response<Self::ExportAuditStream>, Status> {
-        self.actor(&request, Act::Read)?;
+        self.require(&request, Act::Read)?;
         self.audit_export(request.into_inner()).map(Response::new)
     }
 }

@@ -16,7 +16,7 @@ use tonic::{Request, Response, Status};
 use super::cursor::{self, Cursor};
 use super::details::{bad_field, with_reason};
 use super::errors::not_found;
-use super::{Api, broken, heavy, selector};
+use super::{Api, heavy, selector, storage_error};
 
 const COUNT_MAX: u64 = 10_000_000;
 const SAMPLE_HOSTS: usize = 5;
@@ -30,7 +30,7 @@ impl CoverageService for Api {
         &self,
         request: Request<api::SetExpectationRequest>,
     ) -> Result<Response<api::SetExpectationResponse>, Status> {
-        let actor = self.actor(&request, Act::Edit)?;
+        let actor = self.require(&request, Act::Edit)?;
         let request = request.into_inner();
         let _guard = CHANGES.lock().await;
         let (stored, list) = heavy::run(|| validate(&request, &actor))?;
@@ -64,7 +64,7 @@ impl CoverageService for Api {
         &self,
         request: Request<api::ListExpectationsRequest>,
     ) -> Result<Response<api::ListExpectationsResponse>, Status> {
-        self.actor(&request, Act::Read)?;
+        self.require(&request, Act::Read)?;
         let expectations = self.expectations()?.into_iter().map(view).collect();
         Ok(Response::new(api::ListExpectationsResponse {
             expectations,
@@ -75,7 +75,7 @@ impl CoverageService for Api {
         &self,
         request: Request<api::DeleteExpectationRequest>,
     ) -> Result<Response<api::DeleteExpectationResponse>, Status> {
-        let actor = self.actor(&request, Act::Edit)?;
+        let actor = self.require(&request, Act::Edit)?;
         let (name, action) = (request.get_ref().name.as_str(), "expectation.delete");
         let key = once(action, name, &request.get_ref().idempotency_key);
         let _guard = CHANGES.lock().await;
@@ -113,7 +113,7 @@ impl Api {
         }
         let environment = valid_environment(&request.environment)?;
         let report = coverage::report(&self.node, &request.expectation, &environment);
-        let report = report.map_err(|error| broken(&error))?;
+        let report = report.map_err(|error| storage_error(&error))?;
         let wanted =
             |gap: &api::CoverageGap| request.kinds.is_empty() || request.kinds.contains(&gap.kind);
         let keyed = |gap: api::CoverageGap| {

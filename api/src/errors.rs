@@ -28,7 +28,7 @@ pub(crate) fn denied(refused: &actor::Refused) -> Status {
 }
 
 /// Maps a failed write to a status that tells the caller whether anything was stored, and what to do next.
-pub(crate) fn not_stored(error: &ProposeError) -> Status {
+pub(crate) fn write_error(error: &ProposeError) -> Status {
     let text = chain(error);
     match error {
         ProposeError::Conflict(_) => Status::aborted(format!(
@@ -53,7 +53,7 @@ pub(crate) fn not_stored(error: &ProposeError) -> Status {
 }
 
 /// Maps a storage failure to `INTERNAL`.
-pub(crate) fn broken(error: &partition::ledger::Fatal) -> Status {
+pub(crate) fn storage_error(error: &partition::ledger::Fatal) -> Status {
     Status::internal(chain(error))
 }
 

@@ -1,6 +1,5 @@
 //! Handlers for approvals, freezes and pins.
 
-pub(crate) use control::ops::ownership::check_handover;
 use control::ops::{approval, deletion, freezes, pins};
 use fleet::governance::actor::Act;
 use fleet::program::PinTarget;
@@ -11,7 +10,7 @@ use tonic::{Request, Response, Status};
 
 use crate::cursor::Cursor;
 use crate::families::{summary, with_caveats};
-use crate::start::status;
+use crate::operations::status;
 use crate::{Api, selector, teams};
 
 type Reply<T> = Result<Response<T>, Status>;
@@ -19,7 +18,7 @@ type Reply<T> = Result<Response<T>, Status>;
 #[tonic::async_trait]
 impl GovernanceService for Api {
     async fn approve(&self, request: Request<api::ApproveRequest>) -> Reply<api::RevisionSummary> {
-        let actor = self.actor(&request, Act::Approve)?;
+        let actor = self.require(&request, Act::Approve)?;
         let approved = approval::approve(&self.node, request.get_ref(), &actor).await;
         let approved = approved.map_err(status)?;
         let mut response = summary(&with_caveats(&approved.revision));
@@ -32,25 +31,25 @@ impl GovernanceService for Api {
         &self,
         request: Request<api::ApproveDeletionRequest>,
     ) -> Reply<api::ApproveDeletionResponse> {
-        let actor = self.actor(&request, Act::Approve)?;
+        let actor = self.require(&request, Act::Approve)?;
         let approved = deletion::approve(&self.node, request.get_ref(), &actor).await;
         approved.map(Response::new).map_err(status)
     }
 
     async fn reject(&self, request: Request<api::RejectRequest>) -> Reply<api::RevisionSummary> {
-        let actor = self.actor(&request, Act::Approve)?;
+        let actor = self.require(&request, Act::Approve)?;
         let rejected = approval::reject(&self.node, request.get_ref(), &actor).await;
         Ok(Response::new(summary(&rejected.map_err(status)?)))
     }
 
     async fn set_freeze(&self, request: Request<api::SetFreezeRequest>) -> Reply<api::Freeze> {
-        let actor = self.actor(&request, Act::Freeze)?;
+        let actor = self.require(&request, Act::Freeze)?;
         let freeze = freezes::set(&self.node, request.get_ref(), &actor).await;
         Ok(Response::new(freeze_view(&freeze.map_err(status)?)))
     }
 
     async fn end_freeze(&self, request: Request<api::EndFreezeRequest>) -> Reply<api::Freeze> {
-        let actor = self.actor(&request, Act::Freeze)?;
+        let actor = self.require(&request, Act::Freeze)?;
         let freeze = freezes::end(&self.node, request.get_ref(), &actor).await;
         Ok(Response::new(freeze_view(&freeze.map_err(status)?)))
     }
@@ -83,7 +82,7 @@ impl GovernanceService for Api {
     }
 
     async fn set_pin(&self, request: Request<api::SetPinRequest>) -> Reply<api::Pin> {
-        let actor = self.actor(&request, Act::Pin)?;
+        let actor = self.require(&request, Act::Pin)?;
         let request = request.get_ref();
         let target = match (request.agent.as_str(), selector(&request.selector)?) {
             ("", Some(selector)) => PinTarget::Selected(selector),
@@ -100,7 +99,7 @@ impl GovernanceService for Api {
     }
 
     async fn remove_pin(&self, request: Request<api::RemovePinRequest>) -> Reply<api::Pin> {
-        let actor = self.actor(&request, Act::Pin)?;
+        let actor = self.require(&request, Act::Pin)?;
         let pin = pins::remove(&self.node, request.get_ref(), &actor).await;
         Ok(Response::new(self.pin_view(&pin.map_err(status)?)))
     }

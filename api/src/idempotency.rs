@@ -12,7 +12,7 @@ use proto::api;
 use proto::store::RequestBinding;
 use tonic::{Code, Status};
 
-use super::{broken, not_stored, short};
+use super::{check_text_length, storage_error, write_error};
 
 /// A request with an idempotency key.
 pub struct KeyedRequest {
@@ -97,7 +97,7 @@ impl KeyedRequest {
         method: &str,
         actor: &str,
     ) -> Result<Option<Binding>, Status> {
-        short("idempotency key", &self.key)?;
+        check_text_length("idempotency key", &self.key)?;
         let id = Digest::of(
             "muster.request.key.v1",
             &[method, &self.object, &self.key].map(str::as_bytes),
@@ -114,18 +114,18 @@ impl KeyedRequest {
         let conflict = match ledger.propose(entry(vec![write], vec![])).await {
             Ok(version) => return Ok(Some(Binding { id, version })),
             Err(conflict @ ProposeError::Conflict(_)) => conflict,
-            Err(error) => return Err(not_stored(&error)),
+            Err(error) => return Err(write_error(&error)),
         };
         let found = ledger
             .view()
             .and_then(|view| view.get::<RequestBinding>(table::REQUEST, id.as_bytes()));
-        match found.map_err(|error| broken(&error))? {
+        match found.map_err(|error| storage_error(&error))? {
             Some((_, first)) if first == binding => Ok(None),
             Some(_) => Err(Status::failed_precondition(format!(
                 "idempotency key `{}` was already used for a different {method} request, or by another operator: nothing was changed; use a new key",
                 self.key
             ))),
-            None => Err(not_stored(&conflict)),
+            None => Err(write_error(&conflict)),
         }
     }
 }

@@ -8,7 +8,6 @@ mod audit;
 mod cluster;
 mod coverage;
 mod cursor;
-mod deletion;
 pub mod details;
 mod errors;
 mod families;
@@ -18,12 +17,11 @@ pub mod idempotency;
 pub mod long_errors;
 mod manual_checks;
 mod notifications;
+mod operations;
 mod pinned;
 mod proof;
 mod rollouts;
-mod second_operator;
 mod secrets;
-pub mod start;
 pub mod teams;
 mod usage;
 mod watch;
@@ -50,7 +48,7 @@ use proto::store;
 use tonic::{Request, Response, Status};
 
 pub use errors::unauthenticated;
-use errors::{broken, denied, not_stored};
+use errors::{denied, storage_error, write_error};
 
 /// Implements every operator service on one node.
 #[derive(Clone)]
@@ -113,13 +111,13 @@ impl Api {
         request: &Request<R>,
         read: fn(&Api, &R) -> Result<T, Status>,
     ) -> Result<Response<T>, Status> {
-        self.actor(request, actor::Act::Read)?;
+        self.require(request, actor::Act::Read)?;
         let response = heavy::scan(|| self.partial(|| read(self, request.get_ref())));
         response.await.map(Response::new)
     }
 
     /// Checks that the caller's role permits `act`, and returns the caller's name.
-    fn actor<T>(&self, request: &Request<T>, act: actor::Act) -> Result<String, Status> {
+    fn require<T>(&self, request: &Request<T>, act: actor::Act) -> Result<String, Status> {
         let caller = self.caller(request)?;
         actor::check(&caller.name, caller.role, act).map_err(|refused| denied(&refused))?;
         Ok(caller.name)
@@ -142,19 +140,19 @@ impl Api {
             ..entry(writes, vec![event])
         };
         let outcome = self.node.control_ledger.propose(entry).await;
-        outcome.map(drop).map_err(|error| not_stored(&error))
+        outcome.map(drop).map_err(|error| write_error(&error))
     }
 
     fn was_committed(&self, key: &str) -> Result<bool, Status> {
         let found = self.node.control_ledger.has_done(key);
-        found.map_err(|error| broken(&error))
+        found.map_err(|error| storage_error(&error))
     }
 
     /// Reads control group documents that are kept only on disk.
     fn read_stored<T>(&self, read: impl FnOnce(&View) -> Result<T, Fatal>) -> Result<T, Status> {
         let view = self.node.control_ledger.view();
         view.and_then(|view| read(&view))
-            .map_err(|error| broken(&error))
+            .map_err(|error| storage_error(&error))
     }
 }
 
@@ -190,7 +188,7 @@ partial!(
 const TEXT_BYTES_MAX: usize = 1_000;
 
 /// Refuses text that is too long for the audit log. `what` names the field in the error.
-fn short(what: &str, text: &str) -> Result<(), Status> {
+fn check_text_length(what: &str, text: &str) -> Result<(), Status> {
     match text.len() {
         0..=TEXT_BYTES_MAX => Ok(()),
         bytes => Err(Status::invalid_argument(format!(

@@ -1,6 +1,7 @@
 //! Records an operator's pass or fail for a manual check in a rollout's gate.
 
 use control::controller::verbs::done_to;
+use control::ops::approval::{check_independent, with_caveat};
 use fleet::governance::grants::is_same_person;
 use fleet::rollout::{Check, Rollout};
 use partition::control::rollout_state;
@@ -9,8 +10,8 @@ use proto::{api, store};
 use tonic::Status;
 
 use super::rollouts::unknown;
-use super::second_operator::{check_independent, with_caveat};
-use super::{Api, broken, not_stored, short};
+use super::{Api, check_text_length, storage_error, write_error};
+use crate::operations::status;
 
 /// The controller updates an open rollout every few seconds, so a write can conflict and is retried.
 const ATTEMPTS_MAX: usize = 10;
@@ -30,7 +31,7 @@ impl Api {
         actor: &str,
         request: &api::AnswerCheckRequest,
     ) -> Result<String, Status> {
-        short("reason", &request.reason)?;
+        check_text_length("reason", &request.reason)?;
         let ledger = &self.node.control_ledger;
         let mut attempts = 0;
         loop {
@@ -49,7 +50,7 @@ impl Api {
                 "check.answer",
                 &request.idempotency_key,
             );
-            if let Some(id) = done.map_err(|error| broken(&error))? {
+            if let Some(id) = done.map_err(|error| storage_error(&error))? {
                 return Ok(id);
             }
             let waiting = find_checks(&stored, &rollout, &request.check)?;
@@ -63,7 +64,8 @@ impl Api {
             if !request.fail {
                 let (documents, starter) = (self.node.control.read(), stored.actor.as_str());
                 let what = format!("pass this manual check of rollout {}", stored.id);
-                let caveat = check_independent(&documents, actor, [starter], &what)?;
+                let caveat =
+                    check_independent(&documents, actor, [starter], &what).map_err(status)?;
                 detail = with_caveat(detail, &caveat);
             }
             record_answer(&mut stored, &waiting, actor, request);
@@ -78,7 +80,7 @@ impl Api {
             match ledger.propose(change).await {
                 Ok(_) => return Ok(stored.id),
                 Err(ProposeError::Conflict(_)) if attempts < ATTEMPTS_MAX => {}
-                Err(error) => return Err(not_stored(&error)),
+                Err(error) => return Err(write_error(&error)),
             }
         }
     }

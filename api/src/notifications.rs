@@ -16,7 +16,7 @@ use tonic::{Request, Response, Status};
 use super::cursor::{self, Cursor};
 use super::details::{bad_field, with_reason};
 use super::errors::not_found;
-use super::{Api, broken};
+use super::{Api, storage_error};
 
 const URL_BYTES_MAX: usize = 2048;
 
@@ -29,7 +29,7 @@ impl NotificationService for Api {
         &self,
         request: Request<api::AddWebhookRequest>,
     ) -> Result<Response<api::AddWebhookResponse>, Status> {
-        let actor = self.actor(&request, Act::Edit)?;
+        let actor = self.require(&request, Act::Edit)?;
         let request = request.into_inner();
         let (name, action) = (request.name.as_str(), "webhook.add");
         let key = once(action, name, &request.idempotency_key);
@@ -59,7 +59,7 @@ impl NotificationService for Api {
         &self,
         request: Request<api::ListWebhooksRequest>,
     ) -> Result<Response<api::ListWebhooksResponse>, Status> {
-        self.actor(&request, Act::Read)?;
+        self.require(&request, Act::Read)?;
         let all = self.webhooks()?;
         let webhooks = all.iter().map(|webhook| self.webhook_view(&webhook.value));
         Ok(Response::new(api::ListWebhooksResponse {
@@ -71,7 +71,7 @@ impl NotificationService for Api {
         &self,
         request: Request<api::RemoveWebhookRequest>,
     ) -> Result<Response<api::RemoveWebhookResponse>, Status> {
-        let actor = self.actor(&request, Act::Edit)?;
+        let actor = self.require(&request, Act::Edit)?;
         let (name, action) = (request.get_ref().name.as_str(), "webhook.remove");
         let key = once(action, name, &request.get_ref().idempotency_key);
         if !self.was_committed(&key)? {
@@ -89,7 +89,7 @@ impl NotificationService for Api {
         &self,
         request: Request<api::TestWebhookRequest>,
     ) -> Result<Response<api::WebhookDelivery>, Status> {
-        let actor = self.actor(&request, Act::Edit)?;
+        let actor = self.require(&request, Act::Edit)?;
         let name = request.get_ref().name.as_str();
         let webhook = self.webhook(name)?;
         let event = Event {
@@ -112,7 +112,7 @@ impl NotificationService for Api {
         &self,
         request: Request<api::ListDeliveriesRequest>,
     ) -> Result<Response<api::ListDeliveriesResponse>, Status> {
-        self.actor(&request, Act::Read)?;
+        self.require(&request, Act::Read)?;
         let request = request.into_inner();
         let webhooks = match request.webhook.as_str() {
             "" => self.webhooks()?,
@@ -218,7 +218,7 @@ impl Api {
                 .node
                 .control_ledger
                 .audit_head()
-                .map_err(|e| broken(&partition::ledger::Fatal::storage(e)))?,
+                .map_err(|e| storage_error(&partition::ledger::Fatal::storage(e)))?,
         })
     }
 

@@ -9,7 +9,7 @@ use proto::{api, store};
 use state::inventory::{Delivery, Row};
 use tonic::Status;
 
-use crate::start::status;
+use crate::operations::status;
 use crate::{Api, teams};
 
 impl Api {

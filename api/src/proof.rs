@@ -15,7 +15,7 @@ use proto::{api, store};
 use tonic::{Request, Response, Status};
 
 use super::details::with_reason;
-use super::{Api, heavy, not_stored};
+use super::{Api, heavy, write_error};
 
 /// The document key under which the cluster's only [`store::SigningKey`] is stored.
 const SIGNING_KEY: &str = "certificates";
@@ -28,7 +28,7 @@ impl ProofService for Api {
         &self,
         request: Request<api::GetCertificateRequest>,
     ) -> Result<Response<api::CertificateSummary>, Status> {
-        self.actor(&request, Act::Read)?;
+        self.require(&request, Act::Read)?;
         let (stored, document) = self.signed(&request.get_ref().rollout).await?;
         let statement = document.statement;
         let statuses =
@@ -61,7 +61,7 @@ impl ProofService for Api {
         &self,
         request: Request<api::ExportCertificateRequest>,
     ) -> Result<Response<Self::ExportCertificateStream>, Status> {
-        self.actor(&request, Act::Read)?;
+        self.require(&request, Act::Read)?;
         let request = request.into_inner();
         let (stored, header) = self.signed(&request.rollout).await?;
         let export =
@@ -77,7 +77,7 @@ impl ProofService for Api {
         &self,
         request: Request<api::GetSigningKeyRequest>,
     ) -> Result<Response<api::SigningKey>, Status> {
-        self.actor(&request, Act::Read)?;
+        self.require(&request, Act::Read)?;
         Ok(Response::new(public_key(&self.signing_key().await?)?))
     }
 
@@ -85,7 +85,7 @@ impl ProofService for Api {
         &self,
         request: Request<api::RotateSigningKeyRequest>,
     ) -> Result<Response<api::SigningKey>, Status> {
-        let actor = self.actor(&request, Act::ManageTokens)?;
+        let actor = self.require(&request, Act::ManageTokens)?;
         let version = self.stored_key()?.map_or(0, |(version, _)| version);
         let action = "signing-key.rotate";
         let change = store::Entry {
@@ -93,7 +93,7 @@ impl ProofService for Api {
             ..new_key(&actor, action, version)?
         };
         let stored = self.node.control_ledger.propose(change).await;
-        stored.map_err(|error| not_stored(&error))?;
+        stored.map_err(|error| write_error(&error))?;
         Ok(Response::new(public_key(&self.signing_key().await?)?))
     }
 
@@ -101,7 +101,7 @@ impl ProofService for Api {
         &self,
         request: Request<api::ListCatalogRequest>,
     ) -> Result<Response<api::ListCatalogResponse>, Status> {
-        self.actor(&request, Act::Read)?;
+        self.require(&request, Act::Read)?;
         let page = heavy::scan(|| self.catalog(request.get_ref())).await;
         page.map(Response::new)
     }
@@ -110,7 +110,7 @@ impl ProofService for Api {
         &self,
         request: Request<api::DiffCatalogRequest>,
     ) -> Result<Response<api::DiffCatalogResponse>, Status> {
-        self.actor(&request, Act::Read)?;
+        self.require(&request, Act::Read)?;
         let page = heavy::scan(|| self.catalog_changes(request.get_ref())).await;
         page.map(Response::new)
     }
@@ -176,7 +176,7 @@ impl Api {
             let create = new_key("controller", "signing-key.create", 0)?;
             match self.node.control_ledger.propose(create).await {
                 Ok(_) | Err(ProposeError::Conflict(_)) => {}
-                Err(error) => return Err(not_stored(&error)),
+                Err(error) => return Err(write_error(&error)),
             }
         }
         let stored = self.stored_key()?.map(|(_, key)| key);

@@ -11,7 +11,7 @@ use control::{regions, typed};
 use fleet::bucket::{ALL, Counts};
 use fleet::governance::actor::Act;
 use fleet::governance::grants::Teams;
-use fleet::rollout::{Observed, Signs, State};
+use fleet::rollout::{Observed, PresenceQueues, State};
 use partition::MemberView;
 use partition::client::rollouts::{CountChunks, Failed};
 use partition::control::rollout_state;
@@ -25,7 +25,7 @@ use waves::{counts_view, role_view};
 
 use crate::cursor::Cursor;
 use crate::families::on_stop_word;
-use crate::start::status;
+use crate::operations::status;
 use crate::watch::Watch;
 use crate::{Api, heavy, teams};
 
@@ -319,7 +319,7 @@ fn final_counts(stored: &store::Rollout) -> Observed {
         waves[at] = Counts::from_members(&ended.members);
     }
     for (role, waves) in &observed.roles {
-        let signs = vec![Signs::default(); waves.len()];
+        let signs = vec![PresenceQueues::default(); waves.len()];
         observed.signs.insert(role.clone(), signs);
     }
     observed
@@ -391,7 +391,7 @@ impl RolloutService for Api {
     }
 
     async fn get_rollout(&self, request: Request<api::GetRolloutRequest>) -> Reply<api::Rollout> {
-        self.actor(&request, Act::Read)?;
+        self.require(&request, Act::Read)?;
         let stored = self.stored_rollout(&request.into_inner().id)?;
         let describe = || api::Rollout {
             left_behind: self.left_behind(&stored),
@@ -408,7 +408,7 @@ impl RolloutService for Api {
         &self,
         request: Request<api::WatchRolloutRequest>,
     ) -> Reply<Self::WatchRolloutStream> {
-        self.actor(&request, Act::Read)?;
+        self.require(&request, Act::Read)?;
         let id = self.stored_rollout(&request.into_inner().id)?.id;
         let (send, receive) = tokio::sync::mpsc::channel(4);
         let api = self.clone();
@@ -437,7 +437,7 @@ impl RolloutService for Api {
     }
 
     async fn answer_check(&self, request: Request<api::AnswerCheckRequest>) -> Reply<api::Rollout> {
-        let actor = self.actor(&request, Act::MoveRollout)?;
+        let actor = self.require(&request, Act::MoveRollout)?;
         let id = self.answer(&actor, &request.into_inner()).await?;
         Ok(Response::new(self.rollout_view(&self.stored_rollout(&id)?)))
     }
@@ -446,7 +446,7 @@ impl RolloutService for Api {
         &self,
         request: Request<api::ReviewRolloutRequest>,
     ) -> Reply<api::Rollout> {
-        let actor = self.actor(&request, Act::Approve)?;
+        let actor = self.require(&request, Act::Approve)?;
         self.reply(approval::review(&self.node, request.get_ref(), &actor).await)
     }
 }

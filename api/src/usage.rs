@@ -23,7 +23,7 @@ impl UsageService for Api {
         &self,
         request: Request<api::GetAgentUsageRequest>,
     ) -> Result<Response<api::AgentUsageDetail>, Status> {
-        self.actor(&request, Act::Read)?;
+        self.require(&request, Act::Read)?;
         let detail = heavy::scan(|| self.agent_usage(&request.get_ref().uid));
         detail.await.map(Response::new)
     }
@@ -32,7 +32,7 @@ impl UsageService for Api {
         &self,
         request: Request<api::BatchGetAgentUsageRequest>,
     ) -> Result<Response<api::BatchGetAgentUsageResponse>, Status> {
-        self.actor(&request, Act::Read)?;
+        self.require(&request, Act::Read)?;
         let uids = &request.get_ref().uids;
         if uids.len() > PAGE_MAX {
             let message = format!(

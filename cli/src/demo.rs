@@ -7,7 +7,7 @@ mod sandbox;
 mod topology;
 
 use client::exit::Code;
-use client::output::talk;
+use client::output::notice;
 use fleet::DemoFleet;
 use sandbox::Sandbox;
 use tokio_util::sync::CancellationToken;
@@ -69,7 +69,7 @@ async fn present(args: &DemoArgs, sandbox: &mut Sandbox) -> anyhow::Result<()> {
     ));
     sandbox.ready().await?;
     let console = format!("Console: {}", sandbox.console_url());
-    talk(&console);
+    notice(&console);
     let mut fleet = DemoFleet::start(sandbox.opamp_url(), agents).await?;
     sandbox.run("agents count --by role", Code::Ok).await?;
 
@@ -130,9 +130,9 @@ async fn present(args: &DemoArgs, sandbox: &mut Sandbox) -> anyhow::Result<()> {
 
     heading("The fleet stays up until Ctrl-C. Try these in another terminal:");
     for command in SUGGESTIONS {
-        talk(format!("  {} {command}", sandbox.invocation()));
+        notice(format!("  {} {command}", sandbox.invocation()));
     }
-    talk(format!("\n{console}"));
+    notice(format!("\n{console}"));
     tokio::select! {
         failure = sandbox.server_failure() => Err(failure),
         never = fleet.churn() => match never {},
@@ -140,5 +140,5 @@ async fn present(args: &DemoArgs, sandbox: &mut Sandbox) -> anyhow::Result<()> {
 }
 
 fn heading(text: &str) {
-    talk(format!("\n=== {text}"));
+    notice(format!("\n=== {text}"));
 }

@@ -8,6 +8,24 @@ pub fn agent_state(agent: &api::Agent) -> AgentState {
     or_legacy(agent.agent_state(), legacy)
 }
 
+/// What the rollout waits for. The sentences of an older server become reasons without a kind.
+pub fn waits(rollout: &api::Rollout) -> Vec<api::Reason> {
+    let typed = |waiting: &api::WaitingReason| waiting.why.clone();
+    let untyped = |what| api::Reason {
+        message: format!("waits for {what}"),
+        ..api::Reason::default()
+    };
+    match rollout
+        .waiting_reasons
+        .iter()
+        .map(typed)
+        .collect::<Option<Vec<_>>>()
+    {
+        Some(reasons) if !reasons.is_empty() => reasons,
+        _ => rollout.waiting.iter().map(untyped).collect(),
+    }
+}
+
 pub fn connection(agent: &api::Agent) -> Connection {
     let legacy = Connection::from_str_name(&proto_name("CONNECTION", &agent.link));
     or_legacy(agent.connection(), legacy)

@@ -11,7 +11,7 @@ use serde::Serialize;
 use crate::exit::{Code, Failure};
 use crate::render::names::Names;
 use crate::render::text::escape_controls;
-use crate::render::{Look, unreadable};
+use crate::render::{Style, unreadable};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Format {
@@ -52,25 +52,25 @@ impl Output {
     }
 
     /// Whether the format is JSON or YAML.
-    pub fn for_programs(self) -> bool {
+    pub fn is_machine_readable(self) -> bool {
         matches!(self.format, Format::Json | Format::Yaml)
     }
 
     /// The rendering options for stdout.
-    pub fn look(self) -> Look {
-        self.look_on(io::stdout().is_terminal())
+    pub fn style(self) -> Style {
+        self.style_on(io::stdout().is_terminal())
     }
 
     /// The rendering options for stderr, which may be a terminal when stdout is not.
-    pub fn stderr_style(self) -> Look {
-        self.look_on(io::stderr().is_terminal())
+    pub fn stderr_style(self) -> Style {
+        self.style_on(io::stderr().is_terminal())
     }
 
     /// Serialises `data` for JSON and YAML. For tables, prints what `text` renders.
     pub fn show<T: Serialize>(
         self,
         data: &T,
-        text: impl FnOnce(&T, &Look) -> String,
+        text: impl FnOnce(&T, &Style) -> String,
     ) -> Result<(), Failure> {
         self.show_named(data, Names::default(), text)
     }
@@ -80,15 +80,15 @@ impl Output {
         self,
         data: &T,
         names: Names,
-        text: impl FnOnce(&T, &Look) -> String,
+        text: impl FnOnce(&T, &Style) -> String,
     ) -> Result<(), Failure> {
         match self.format {
             Format::Table | Format::Wide => {
-                let look = Look {
+                let style = Style {
                     names,
-                    ..self.look()
+                    ..self.style()
                 };
-                self.text(&text(data, &look))
+                self.text(&text(data, &style))
             }
             Format::Json => self.text(&json(data)?),
             Format::Yaml => self.text(&yaml(data)?),
@@ -115,8 +115,8 @@ impl Output {
         Ok(stdout.flush()?)
     }
 
-    fn look_on(self, terminal: bool) -> Look {
-        Look {
+    fn style_on(self, terminal: bool) -> Style {
+        Style {
             colour: colours_on(terminal),
             wide: self.format == Format::Wide,
             now_ms: now_ms(),
@@ -147,7 +147,7 @@ pub fn colours_on(terminal: bool) -> bool {
 }
 
 /// Prints a line to stderr, so that it does not mix with the data on stdout.
-pub fn talk(message: impl Display) {
+pub fn notice(message: impl Display) {
     // A closed stderr cannot be reported anywhere.
     let _ = writeln!(io::stderr().lock(), "{message}");
 }
@@ -162,7 +162,9 @@ pub fn spinner(message: &str) -> ProgressBar {
 /// Warns that a response lacks the agents of these partitions, or has stale data about them.
 pub fn warn_unreadable<'a>(partitions: impl IntoIterator<Item = &'a UnreadablePartition>) {
     let partitions: Vec<_> = partitions.into_iter().cloned().collect();
-    unreadable::warnings(&partitions).into_iter().for_each(talk);
+    unreadable::warnings(&partitions)
+        .into_iter()
+        .for_each(notice);
 }
 
 /// Asks a yes/no question whose default is no. Returns `None` without a terminal.

@@ -32,7 +32,6 @@ pub use assignment::{Assignment, Unassignable, assign, put_ahead};
 use groups::Comparer;
 pub use kept::{KEPT_MS, differences, keep, kept, shown, shown_bytes};
 pub use matrix::{candidates, lacking};
-pub use summary::gate_text;
 
 /// How many agents are named for each group.
 const EXAMPLES: usize = 3;

@@ -23,8 +23,8 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::cluster::Door;
-use crate::gateways::{Queues, REPORTS, Signs};
+use crate::cluster::PeerService;
+use crate::gateways::{PresenceQueues, Queues, REPORTS};
 use crate::local::Node;
 use crate::replicas::RegionReplicas;
 use crate::store::group_of;
@@ -56,11 +56,11 @@ const GONE: Duration = Duration::from_secs(10);
 
 /// Answers gateways.
 #[derive(Clone)]
-pub struct EdgeDoor(Door);
+pub struct EdgeDoor(PeerService);
 
 impl EdgeDoor {
     /// Behind the door that other nodes use.
-    pub fn new(door: Door) -> Self {
+    pub fn new(door: PeerService) -> Self {
         EdgeDoor(door)
     }
 
@@ -163,7 +163,7 @@ struct Conversation {
     by: Option<NodeId>,
     down: mpsc::Sender<Result<Downward, Status>>,
     answers: mpsc::Sender<Answered>,
-    signs: Arc<Signs>,
+    signs: Arc<PresenceQueues>,
     places: Arc<Semaphore>,
 }
 

@@ -33,7 +33,7 @@ pub(crate) struct Queues {
     pub(crate) answers: mpsc::WeakSender<Answered>,
     pub(crate) down: mpsc::WeakSender<Result<Downward, Status>>,
     pub(crate) region: String,
-    pub(crate) signs: Weak<Signs>,
+    pub(crate) signs: Weak<PresenceQueues>,
 }
 
 pub(crate) type Queue = mpsc::Sender<(Uid, Sign)>;
@@ -41,9 +41,9 @@ pub(crate) type Queue = mpsc::Sender<(Uid, Sign)>;
 /// Agent connect and disconnect events that wait to be stored. Each partition has its own queue, so that one without a
 /// quorum does not delay the others.
 #[derive(Default)]
-pub struct Signs(Mutex<BTreeMap<usize, Queue>>);
+pub struct PresenceQueues(Mutex<BTreeMap<usize, Queue>>);
 
-impl Signs {
+impl PresenceQueues {
     pub(crate) fn waiting(&self) -> usize {
         let waiting = |queue: &Queue| queue.max_capacity() - queue.capacity();
         self.queues().values().map(waiting).sum()
@@ -153,7 +153,7 @@ mod tests {
         let (down, _taken) = mpsc::channel(WAITING);
         let (answers, _answered) = mpsc::channel::<Answered>(REPORTS);
         let permits = Arc::new(Semaphore::new(REPORTS));
-        let by_partition = Arc::new(Signs::default());
+        let by_partition = Arc::new(PresenceQueues::default());
         let queues = Queues {
             region: String::new(),
             address: "10.0.0.7".to_owned(),

@@ -359,7 +359,7 @@ fn who_is_left_of_a_cluster_says_what_it_waits_for() {
         eventually(PATIENCE, "the last one to be asked", async || {
             let status = scene.cli.run(&["cluster", "status"]);
             let text = &status.stdout;
-            let lacks = "control to have 2 of its 3 voters, of which 1 are reachable";
+            let lacks = "control to regain its quorum: 1 of 3 voters reachable, 2 needed";
             let names = |node: &u8| text.contains(&format!("node {node} at"));
             holds(text.contains(lacks) && gone.iter().all(names), &status)
         })

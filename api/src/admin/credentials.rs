@@ -9,7 +9,7 @@ use state::ledger::unchanged;
 use tonic::Status;
 
 use crate::errors::no_agent;
-use crate::{Api, short};
+use crate::{Api, check_text_length};
 
 impl Api {
     /// `token` is the name of the enrolment token that the caller authenticated with.
@@ -18,7 +18,7 @@ impl Api {
         token: &str,
         request: &api::EnrollRequest,
     ) -> Result<api::EnrollResponse, Status> {
-        short("host", &request.host)?;
+        check_text_length("host", &request.host)?;
         let credential = Credential {
             token,
             id: rand::random(),
@@ -64,7 +64,7 @@ impl Api {
                 "`{name}` is not a credential: use TOKEN/ID, as `muster agents get` shows it"
             ))
         })?;
-        let revoked = self.decide("", |documents| {
+        let revoked = self.update_control("", |documents| {
             let token = credential.token;
             let found = tokens::enrolment(documents, token).ok_or_else(|| {
                 Status::not_found(format!(

@@ -27,7 +27,7 @@ impl Api {
         let secret = new_secret();
         let hash = proto::token::secret_hash(&secret);
         // A retry must store its new secret, so it omits the key: storage would skip a write with a key it has seen.
-        let stored = self.decide(if is_retry { "" } else { &key }, |documents| {
+        let stored = self.update_control(if is_retry { "" } else { &key }, |documents| {
             let found = documents.tokens.get(name);
             let found = found.ok_or_else(|| not_found("token", name, "tokens list"))?;
             let token = rotated(&found.value, request, &hash, is_retry)?;

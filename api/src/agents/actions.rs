@@ -15,7 +15,7 @@ use proto::store;
 use tonic::Status;
 
 use super::guards::{self, Guards};
-use crate::{Actor, Api, short};
+use crate::{Actor, Api, check_text_length};
 
 pub(super) const CONCURRENT_CHANGES: usize = 256;
 
@@ -116,7 +116,7 @@ impl Api {
         caller: &Actor,
     ) -> Result<ChangedAgents, Status> {
         check_labels(request)?;
-        let uids = self.chosen(&request.uids, &request.selector)?;
+        let uids = self.resolve_targets(&request.uids, &request.selector)?;
         let set = request.set.iter().map(|(k, v)| format!("{k}={v}"));
         let removed = request.remove.iter().map(|k| format!("{k}-"));
         let text = set.chain(removed).collect::<Vec<_>>().join(" ");
@@ -141,7 +141,7 @@ impl Api {
             if agent.operator_labels.len() > 64 {
                 return Err("it would have more than 64 labels: remove some first".to_owned());
             }
-            self.forget_answered(agent);
+            self.drop_obsolete_override(agent);
             if let Some((was, is)) = was.zip(guards::row(agent)) {
                 if !admin_moves_team {
                     guards.check_approvals(&was, &is)?;
@@ -163,7 +163,7 @@ impl Api {
         request: &api::RestartAgentsRequest,
         actor: &str,
     ) -> Result<ChangedAgents, Status> {
-        let uids = self.chosen(&request.uids, &request.selector)?;
+        let uids = self.resolve_targets(&request.uids, &request.selector)?;
         let order = Order {
             actor,
             action: "agent.restart",
@@ -185,7 +185,7 @@ impl Api {
         request: &api::RetryAgentsRequest,
         actor: &str,
     ) -> Result<ChangedAgents, Status> {
-        let uids = self.chosen(&request.uids, &request.selector)?;
+        let uids = self.resolve_targets(&request.uids, &request.selector)?;
         let order = Order {
             actor,
             action: "agent.retry",
@@ -204,13 +204,13 @@ impl Api {
         request: &api::StopCollectorsRequest,
         actor: &str,
     ) -> Result<ChangedAgents, Status> {
-        short("reason", &request.reason)?;
+        check_text_length("reason", &request.reason)?;
         if request.reason.trim().is_empty() && !request.start {
             return Err(Status::invalid_argument(
                 "stopping collectors needs a reason: they collect no telemetry until they are started again",
             ));
         }
-        let uids = self.chosen(&request.uids, &request.selector)?;
+        let uids = self.resolve_targets(&request.uids, &request.selector)?;
         let (action, kind) = match request.start {
             true => ("agent.start", "start ordered"),
             false => ("agent.stop", "stop ordered"),

@@ -206,7 +206,7 @@ impl Api {
     }
 
     /// Resolves the targets of a command: the named agents or, if there are none, those that match the selector.
-    pub(crate) fn chosen(
+    pub(crate) fn resolve_targets(
         &self,
         uids: &[String],
         selector_text: &str,

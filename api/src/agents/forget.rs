@@ -13,7 +13,7 @@ use tonic::Status;
 use super::actions::CONCURRENT_CHANGES;
 use super::guards::{self, Guards};
 use crate::errors::no_agent;
-use crate::{Api, not_stored};
+use crate::{Api, write_error};
 
 /// Refuses to forget a connected agent whose family requires approvals. It would register again at once, perhaps in
 /// another family, and so bypass them.
@@ -77,7 +77,7 @@ impl Api {
         partition
             .remove(uid, (version, agent), event, key)
             .await
-            .map_err(|error| not_stored(&error))
+            .map_err(|error| write_error(&error))
     }
 
     pub(super) async fn forget_matching(

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use control::ops::ownership::check_handover;
 use fleet::governance::freeze::{self, Freeze};
 use fleet::governance::pin;
 use fleet::membership::enlist::{Applicant, enlist};
@@ -15,7 +16,6 @@ use proto::store;
 use proto::uid::Uid;
 use state::inventory::{Interner, Row};
 
-use crate::governance::check_handover;
 use crate::{Actor, Api, teams};
 
 /// The approval requirements and freezes in force when a call starts.

@@ -28,7 +28,7 @@ use tonic::{Request, Response, Status};
 
 use super::errors::no_agent;
 use super::watch::Watch;
-use super::{Api, heavy, secrets, short, teams};
+use super::{Api, check_text_length, heavy, secrets, teams};
 
 const HISTORY_PAGE_DEFAULT: usize = 100;
 
@@ -66,7 +66,7 @@ impl AgentService for Api {
         &self,
         request: Request<api::WatchFleetRequest>,
     ) -> Result<Response<Self::WatchFleetStream>, Status> {
-        self.actor(&request, Act::Read)?;
+        self.require(&request, Act::Read)?;
         let read =
             |api: Api| async move { heavy::scan(|| api.partial(|| Ok(api.fleet_summary()))).await };
         self.changes(read).map(Response::new)
@@ -94,7 +94,7 @@ impl AgentService for Api {
         &self,
         request: Request<api::GetAgentRequest>,
     ) -> Result<Response<api::AgentDetail>, Status> {
-        self.actor(&request, Act::Read)?;
+        self.require(&request, Act::Read)?;
         let (hides_secrets, caller) = (Api::hides_secrets(&request), self.caller(&request)?);
         let request = request.into_inner();
         let (partition, uid) = self.find_to_read(&request.uid)?;
@@ -118,7 +118,7 @@ impl AgentService for Api {
         &self,
         request: Request<api::AgentHistoryRequest>,
     ) -> Result<Response<api::AgentHistoryResponse>, Status> {
-        self.actor(&request, Act::Read)?;
+        self.require(&request, Act::Read)?;
         let request = request.into_inner();
         let (partition, uid) = self.find_to_read(&request.uid)?;
         let limit = match request.limit {
@@ -138,7 +138,7 @@ impl AgentService for Api {
         &self,
         request: Request<api::LabelAgentsRequest>,
     ) -> Result<Response<ChangedAgents>, Status> {
-        self.actor(&request, Act::ManageAgents)?;
+        self.require(&request, Act::ManageAgents)?;
         let caller = self.caller(&request)?;
         Ok(Response::new(self.label(request.get_ref(), &caller).await?))
     }
@@ -147,7 +147,7 @@ impl AgentService for Api {
         &self,
         request: Request<api::RestartAgentsRequest>,
     ) -> Result<Response<ChangedAgents>, Status> {
-        let actor = self.actor(&request, Act::ManageAgents)?;
+        let actor = self.require(&request, Act::ManageAgents)?;
         self.restart(request.get_ref(), &actor)
             .await
             .map(Response::new)
@@ -157,7 +157,7 @@ impl AgentService for Api {
         &self,
         request: Request<api::ForgetAgentRequest>,
     ) -> Result<Response<ChangedAgents>, Status> {
-        let actor = self.actor(&request, Act::ManageAgents)?;
+        let actor = self.require(&request, Act::ManageAgents)?;
         let guards = Guards::new(self, &self.caller(&request)?);
         let request = request.into_inner();
         let uid = self.find(&request.uid)?;
@@ -173,7 +173,7 @@ impl AgentService for Api {
         &self,
         request: Request<api::ForgetAgentsRequest>,
     ) -> Result<Response<ChangedAgents>, Status> {
-        let actor = self.actor(&request, Act::ManageAgents)?;
+        let actor = self.require(&request, Act::ManageAgents)?;
         let guards = Guards::new(self, &self.caller(&request)?);
         let changed = self.forget_matching(request.get_ref(), (&actor, &guards));
         changed.await.map(Response::new)
@@ -183,7 +183,7 @@ impl AgentService for Api {
         &self,
         request: Request<api::RetryAgentsRequest>,
     ) -> Result<Response<ChangedAgents>, Status> {
-        let actor = self.actor(&request, Act::ManageAgents)?;
+        let actor = self.require(&request, Act::ManageAgents)?;
         Ok(Response::new(self.retry(request.get_ref(), &actor).await?))
     }
 
@@ -191,10 +191,10 @@ impl AgentService for Api {
         &self,
         request: Request<api::ResolveOwnerRequest>,
     ) -> Result<Response<ChangedAgents>, Status> {
-        let actor = self.actor(&request, Act::ManageAgents)?;
+        let actor = self.require(&request, Act::ManageAgents)?;
         let guards = Guards::new(self, &self.caller(&request)?);
         let request = request.into_inner();
-        short("reason", &request.reason)?;
+        check_text_length("reason", &request.reason)?;
         Ok(Response::new(
             self.resolve(&request, &actor, &guards).await?,
         ))
@@ -204,7 +204,7 @@ impl AgentService for Api {
         &self,
         request: Request<api::StopCollectorsRequest>,
     ) -> Result<Response<ChangedAgents>, Status> {
-        let actor = self.actor(&request, Act::StopCollectors)?;
+        let actor = self.require(&request, Act::StopCollectors)?;
         let changed = self.stop_or_start(request.get_ref(), &actor);
         changed.await.map(Response::new)
     }
@@ -213,7 +213,7 @@ impl AgentService for Api {
         &self,
         request: Request<api::AgentsAtRequest>,
     ) -> Result<Response<api::AgentsAtResponse>, Status> {
-        self.actor(&request, Act::Read)?;
+        self.require(&request, Act::Read)?;
         let api = self.clone();
         let request = request.into_inner();
         // Reading many histories would block a runtime thread that serves agents.

@@ -14,7 +14,7 @@ use tonic::Status;
 use super::guards::{self, Guards};
 use super::{Change, Order};
 use crate::Api;
-use crate::start::status;
+use crate::operations::status;
 
 impl Api {
     pub(super) async fn resolve(
@@ -24,7 +24,7 @@ impl Api {
         guards: &Guards<'_>,
     ) -> Result<api::ChangedAgents, Status> {
         let mut unreadable = ownership::sync(&self.node).await.map_err(status)?;
-        let agents = self.chosen(&request.uids, &request.selector)?;
+        let agents = self.resolve_targets(&request.uids, &request.selector)?;
         // An older release, or a failure after a relabelling, may have left such a pin.
         if self.end_pins_outside_team(&agents, actor).await? {
             unreadable = ownership::sync(&self.node).await.map_err(status)?;
@@ -57,7 +57,7 @@ impl Api {
     }
 
     /// See [`ownership::drop_obsolete`].
-    pub(super) fn forget_answered(&self, agent: &mut store::Agent) {
+    pub(super) fn drop_obsolete_override(&self, agent: &mut store::Agent) {
         ownership::drop_obsolete(&self.node.program(), agent);
     }
 

@@ -6,7 +6,9 @@ use fleet::reasons::AgentCondition;
 use fleet::selector::Facts;
 use partition::client::Query;
 use partition::ledger::now_ms;
-use partition::{Beside, Partition, desired_of, doubt_text, excluded_text, place_of, state_of};
+use partition::{
+    Beside, Partition, desired_of, doubt_condition, excluded_condition, place_of, state_of,
+};
 use proto::api;
 use proto::opamp::AgentCapabilities;
 use proto::store::Link;
@@ -86,8 +88,8 @@ fn conditions(
     decided
         .chain(flags.into_iter().flatten())
         .chain(claims.into_iter().map(AgentCondition::from))
-        .chain(doubt_text(row, program))
-        .chain(place.and_then(|place| excluded_text(row, program, &place, desired)))
+        .chain(doubt_condition(row, program))
+        .chain(place.and_then(|place| excluded_condition(row, program, &place, desired)))
         .chain(withheld.map(|detail| AgentCondition::ConfigWithheld { detail }))
         .collect()
 }

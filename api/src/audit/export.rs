@@ -14,7 +14,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
 use super::{check_time_range, entry_view};
-use crate::{Api, broken};
+use crate::{Api, storage_error};
 
 const BUFFERED_ENTRIES: usize = 256;
 
@@ -95,7 +95,7 @@ fn export(
         flow
     });
     if let Err(error) = read {
-        let _ = send.blocking_send(Err(broken(&error)));
+        let _ = send.blocking_send(Err(storage_error(&error)));
         return ControlFlow::Break(());
     }
     flow

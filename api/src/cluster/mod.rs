@@ -29,7 +29,7 @@ use tokio::sync::mpsc::Sender;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
-use super::{Api, heavy, short};
+use super::{Api, check_text_length, heavy};
 
 /// How long planning waits for leader elections to finish.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(15);
@@ -48,7 +48,7 @@ impl ClusterService for Api {
         &self,
         request: Request<GetClusterRequest>,
     ) -> Result<Response<Cluster>, Status> {
-        self.actor(&request, Act::Read)?;
+        self.require(&request, Act::Read)?;
         let mut cluster = self.survey().await.status;
         let advice = recovery::advice(&cluster);
         cluster.remarks.splice(..0, advice);
@@ -59,7 +59,7 @@ impl ClusterService for Api {
         &self,
         request: Request<PlanClusterRequest>,
     ) -> Result<Response<ClusterPlan>, Status> {
-        self.actor(&request, Act::Read)?;
+        self.require(&request, Act::Read)?;
         let Survey {
             found,
             state,
@@ -98,7 +98,7 @@ impl ClusterService for Api {
         &self,
         request: Request<ApplyPlanRequest>,
     ) -> Result<Response<Self::ApplyPlanStream>, Status> {
-        let actor = self.actor(&request, Act::ManageCluster)?;
+        let actor = self.require(&request, Act::ManageCluster)?;
         let reviewed = request.into_inner().plan;
         // Two plans would undo each other's steps. Take the permit before asking the other nodes, so that of two
         // simultaneous calls at least one sees the other.
@@ -134,9 +134,9 @@ impl ClusterService for Api {
         &self,
         request: Request<RemoveNodeRequest>,
     ) -> Result<Response<RemoveNodeResponse>, Status> {
-        let actor = self.actor(&request, Act::ManageCluster)?;
+        let actor = self.require(&request, Act::ManageCluster)?;
         let request = request.into_inner();
-        short("reason", &request.reason)?;
+        check_text_length("reason", &request.reason)?;
         let key = once(
             "node.remove",
             &request.node.to_string(),
@@ -146,7 +146,7 @@ impl ClusterService for Api {
         let voters = node.control_ledger.group().status().voters;
         let votes = voters.contains(&NodeId(request.node));
         let status = self.survey().await.status;
-        self.decide(&key, |documents| {
+        self.update_control(&key, |documents| {
             let entry = members::removal(documents, request.node, votes, &actor, &request.reason)?;
             if entry.is_some() {
                 recovery::check_removal(&status, request.node)
@@ -167,10 +167,10 @@ impl ClusterService for Api {
         &self,
         request: Request<AbandonRegionRequest>,
     ) -> Result<Response<AbandonRegionResponse>, Status> {
-        let actor = self.actor(&request, Act::ManageCluster)?;
+        let actor = self.require(&request, Act::ManageCluster)?;
         let request = request.into_inner();
-        short("region", &request.region)?;
-        short("reason", &request.reason)?;
+        check_text_length("region", &request.region)?;
+        check_text_length("reason", &request.reason)?;
         let Survey { state, status, .. } = self.survey().await;
         let Some(region) = recovery::lost_region(&status, &state.layout, &request.region)? else {
             return Ok(Response::new(AbandonRegionResponse::default()));
@@ -182,7 +182,9 @@ impl ClusterService for Api {
             actor: &actor,
             reason: &request.reason,
         };
-        let response = self.decide("", |documents| lost.entry(documents)).await?;
+        let response = self
+            .update_control("", |documents| lost.entry(documents))
+            .await?;
         Ok(Response::new(response))
     }
 
@@ -192,7 +194,7 @@ impl ClusterService for Api {
         &self,
         request: Request<BackupRequest>,
     ) -> Result<Response<Self::BackupStream>, Status> {
-        let actor = self.actor(&request, Act::ManageCluster)?;
+        let actor = self.require(&request, Act::ManageCluster)?;
         let node = self.node.clone();
         let Ok(permit) = node.backing_up.clone().try_acquire_owned() else {
             return Err(Status::resource_exhausted(
@@ -211,7 +213,7 @@ impl ClusterService for Api {
         let fresh = uuid::Uuid::new_v4();
         // Audit the backup before reading any data. A single server gets its cluster ID with its first backup.
         let identity = self
-            .decide("", |documents| {
+            .update_control("", |documents| {
                 let known = documents.identity.get(IDENTITY_KEY);
                 let identity = known.map_or_else(
                     || store::Identity {

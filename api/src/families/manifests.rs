@@ -8,7 +8,7 @@ use proto::api;
 use proto::api::get_manifest_request::Object;
 use tonic::Status;
 
-use crate::start::status;
+use crate::operations::status;
 use crate::{secrets, selector};
 
 /// In one response.

@@ -18,7 +18,7 @@ use proto::api::family_service_server::FamilyService;
 use tonic::{Code, Request, Response, Status};
 
 use crate::cursor::Cursor;
-use crate::start::status;
+use crate::operations::status;
 use crate::{Api, heavy, long_errors, secrets, teams};
 pub(super) use show::{on_stop_word, summary, with_caveats};
 
@@ -34,7 +34,7 @@ impl FamilyService for Api {
     async fn apply(&self, request: Request<api::ApplyRequest>) -> Reply<api::ApplyResponse> {
         let operator = self.operator(&request, Act::Edit)?;
         if request.get_ref().activate {
-            self.actor(&request, Act::MoveRollout)?;
+            self.require(&request, Act::MoveRollout)?;
         }
         let request = request.get_ref();
         let permit = heavy::APPLIES.acquire().await;
@@ -73,7 +73,7 @@ impl FamilyService for Api {
         &self,
         request: Request<api::ValidateRevisionRequest>,
     ) -> Reply<api::RevisionSummary> {
-        let actor = self.actor(&request, Act::Edit)?;
+        let actor = self.require(&request, Act::Edit)?;
         let lint = |families| self.lint(families);
         let checked = validation::revalidate(&self.node, request.get_ref(), &actor, lint).await;
         Ok(Response::new(summary(&checked.map_err(status)?)))
@@ -108,7 +108,7 @@ impl FamilyService for Api {
         &self,
         request: Request<api::GetManifestRequest>,
     ) -> Reply<api::GetManifestResponse> {
-        self.actor(&request, Act::Read)?;
+        self.require(&request, Act::Read)?;
         let documents = self.node.control.read().clone();
         let hides_secrets = Api::hides_secrets(&request);
         heavy::run(|| manifests::export(&documents, request.get_ref(), hides_secrets))
@@ -132,7 +132,7 @@ impl FamilyService for Api {
         &self,
         request: Request<api::GetFamilyRequest>,
     ) -> Reply<api::FamilyDetail> {
-        self.actor(&request, Act::Read)?;
+        self.require(&request, Act::Read)?;
         let (name, number) = (&request.get_ref().name, request.get_ref().revision);
         let documents = self.node.control.read().clone();
         let revision = lookup::revision(&documents, name, number).map_err(status)?;
@@ -147,7 +147,7 @@ impl FamilyService for Api {
         &self,
         request: Request<api::DiffRevisionsRequest>,
     ) -> Reply<api::DiffRevisionsResponse> {
-        self.actor(&request, Act::Read)?;
+        self.require(&request, Act::Read)?;
         let _permit = heavy::DIFFS.acquire().await;
         // A copy, so that the control group is not locked while the diff runs.
         let documents = self.node.control.read().clone();
@@ -157,7 +157,7 @@ impl FamilyService for Api {
     }
 
     async fn preview(&self, request: Request<api::PreviewRequest>) -> Reply<api::PreviewResponse> {
-        self.actor(&request, Act::Read)?;
+        self.require(&request, Act::Read)?;
         let preview = ops::preview(&self.node, request.into_inner()).await;
         preview.map(Response::new).map_err(status)
     }
@@ -166,7 +166,7 @@ impl FamilyService for Api {
         &self,
         request: Request<api::GetPreviewRequest>,
     ) -> Reply<api::PreviewResponse> {
-        self.actor(&request, Act::Read)?;
+        self.require(&request, Act::Read)?;
         let id = &request.get_ref().id;
         let shown = preview::shown(&self.node.control.read(), id);
         shown.map(Response::new).ok_or_else(|| {
@@ -180,7 +180,7 @@ impl FamilyService for Api {
         &self,
         request: Request<api::ListPlansRequest>,
     ) -> Reply<api::ListPlansResponse> {
-        self.actor(&request, Act::Read)?;
+        self.require(&request, Act::Read)?;
         let plans = show::plans(&self.node.control.read());
         Ok(Response::new(api::ListPlansResponse { plans }))
     }
@@ -189,14 +189,14 @@ impl FamilyService for Api {
         &self,
         request: Request<api::DeletePlanRequest>,
     ) -> Reply<api::ApplyResponse> {
-        let actor = self.actor(&request, Act::Edit)?;
+        let actor = self.require(&request, Act::Edit)?;
         let request = request.get_ref();
         let (plan, key) = (Kind::Plan.named(&request.name), &request.idempotency_key);
         reply(deletion::delete(&self.node, &plan, &request.reason, key, &actor).await)
     }
 
     async fn get_budget(&self, request: Request<api::GetBudgetRequest>) -> Reply<api::Budget> {
-        self.actor(&request, Act::Read)?;
+        self.require(&request, Act::Read)?;
         let loads = self.node.waiting.rooms().loads.clone();
         let budget = show::budget(&self.node.control.read(), loads);
         Ok(Response::new(budget))
@@ -206,7 +206,7 @@ impl FamilyService for Api {
         &self,
         request: Request<api::DeleteBudgetRequest>,
     ) -> Reply<api::ApplyResponse> {
-        let actor = self.actor(&request, Act::Edit)?;
+        let actor = self.require(&request, Act::Edit)?;
         let request = request.get_ref();
         let (budget, key) = (Kind::Budget.named(BUDGET_KEY), &request.idempotency_key);
         reply(deletion::delete(&self.node, &budget, &request.reason, key, &actor).await)
@@ -216,7 +216,7 @@ impl FamilyService for Api {
         &self,
         request: Request<api::ListSourcesRequest>,
     ) -> Reply<api::ListSourcesResponse> {
-        self.actor(&request, Act::Read)?;
+        self.require(&request, Act::Read)?;
         let documents = self.node.control.read();
         let sources = documents.sources.values();
         let sources = sources
@@ -226,7 +226,7 @@ impl FamilyService for Api {
     }
 
     async fn set_source(&self, request: Request<api::SetSourceRequest>) -> Reply<api::Source> {
-        let actor = self.actor(&request, Act::ManageTokens)?;
+        let actor = self.require(&request, Act::ManageTokens)?;
         let source = sources::set(&self.node, request.get_ref(), &actor).await;
         let view = show::source(&self.node.control.read(), &source.map_err(status)?);
         Ok(Response::new(view))
@@ -236,12 +236,12 @@ impl FamilyService for Api {
         &self,
         request: Request<api::DeleteSourceRequest>,
     ) -> Reply<api::ApplyResponse> {
-        let actor = self.actor(&request, Act::ManageTokens)?;
+        let actor = self.require(&request, Act::ManageTokens)?;
         reply(sources::delete(&self.node, request.get_ref(), &actor).await)
     }
 
     async fn adopt(&self, request: Request<api::AdoptRequest>) -> Reply<api::ApplyResponse> {
-        let actor = self.actor(&request, Act::Edit)?;
+        let actor = self.require(&request, Act::Edit)?;
         reply(sources::adopt(&self.node, request.get_ref(), &actor).await)
     }
 
@@ -249,7 +249,7 @@ impl FamilyService for Api {
         &self,
         request: Request<api::DeleteFamilyRequest>,
     ) -> Reply<api::ApplyResponse> {
-        let actor = self.actor(&request, Act::Edit)?;
+        let actor = self.require(&request, Act::Edit)?;
         let request = request.get_ref();
         let (family, key) = (Kind::Family.named(&request.name), &request.idempotency_key);
         reply(deletion::delete(&self.node, &family, &request.reason, key, &actor).await)
@@ -259,7 +259,7 @@ impl FamilyService for Api {
         &self,
         request: Request<api::DeactivateFamilyRequest>,
     ) -> Reply<api::ApplyResponse> {
-        let actor = self.actor(&request, Act::Edit)?;
+        let actor = self.require(&request, Act::Edit)?;
         let request = request.get_ref();
         let (name, key) = (&request.name, &request.idempotency_key);
         reply(deletion::deactivate(&self.node, name, &request.reason, key, &actor).await)

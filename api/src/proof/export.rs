@@ -13,7 +13,7 @@ use proto::uid::Uid;
 use tonic::Status;
 
 use super::damaged;
-use crate::{broken, heavy};
+use crate::{heavy, storage_error};
 
 type File = BoxStream<'static, Result<CertificateChunk, Status>>;
 
@@ -102,11 +102,13 @@ impl Export {
         let rollout = &self.header.statement.rollout;
         let view = self.node.control_ledger.view();
         let lines = view.and_then(|view| read_lines(&view, rollout, number));
-        lines.map_err(|error| broken(&error))?.ok_or_else(|| {
-            Status::aborted(format!(
-                "the certificate of rollout {rollout} expired during the export"
-            ))
-        })
+        lines
+            .map_err(|error| storage_error(&error))?
+            .ok_or_else(|| {
+                Status::aborted(format!(
+                    "the certificate of rollout {rollout} expired during the export"
+                ))
+            })
     }
 
     fn begin(&self) -> Result<String, Status> {

@@ -59,7 +59,7 @@ macro_rules! selects {
 macro_rules! chooses {
     ($message:ident) => {
         rule!(Selection, $message, |s, r| s
-            .chosen(&mut r.uids, &mut r.selector))
+            .resolve_targets(&mut r.uids, &mut r.selector))
     };
 }
 

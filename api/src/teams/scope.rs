@@ -316,7 +316,7 @@ impl<'a> Scope<'a> {
             [name] => self.refuse(&format!("agent `{name}`")),
             _ => self.refuse("one of these agents"),
         };
-        let found = self.api.chosen(names, "");
+        let found = self.api.resolve_targets(names, "");
         let found = found.map_err(|status| match status.code() {
             Code::NotFound => refuse(names),
             // The usual message lists uids, which may belong to another team.
@@ -344,7 +344,7 @@ impl<'a> Scope<'a> {
         self.agents(std::slice::from_mut(name))
     }
 
-    pub fn chosen(&self, names: &mut [String], selector: &mut String) -> Checked {
+    pub fn resolve_targets(&self, names: &mut [String], selector: &mut String) -> Checked {
         self.agents(names)?;
         self.narrow_given(selector)
     }
@@ -370,7 +370,7 @@ impl<'a> Scope<'a> {
                 "the label `{TEAM_LABEL}` moves agents between teams: ask an operator whose role is not limited to a team"
             )));
         }
-        self.chosen(&mut request.uids, &mut request.selector)
+        self.resolve_targets(&mut request.uids, &mut request.selector)
     }
 
     pub fn forgotten(&self, request: &mut api::ForgetAgentsRequest) -> Checked {

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, anyhow, ensure};
 use client::exit::Code;
-use client::output::talk;
+use client::output::notice;
 use tempfile::TempDir;
 use tokio::process::{Child, Command};
 
@@ -72,7 +72,7 @@ impl Sandbox {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
         let directory = self.directory.path().display();
-        talk(format!(
+        notice(format!(
             "OpAMP on {}, API on {}, manifests and data in {directory}",
             self.opamp, self.api
         ));
@@ -100,7 +100,7 @@ impl Sandbox {
 
     /// Prints and runs `muster <arguments>`, which must exit with `expected`.
     pub async fn run(&self, arguments: &str, expected: Code) -> anyhow::Result<()> {
-        talk(format!("\n$ muster {arguments}"));
+        notice(format!("\n$ muster {arguments}"));
         let status = self.client(arguments).status().await?;
         ensure!(
             status.code() == Some(expected as i32),

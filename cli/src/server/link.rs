@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use futures::Stream;
 use gateway::{Link, LinkError};
-use node::gateways::Signs;
+use node::gateways::PresenceQueues;
 use node::{Node, RegionReplicas};
 use partition::{Error, chain};
 use proto::edge;
@@ -27,7 +27,7 @@ pub struct Embedded {
     node: Arc<Node>,
     /// Those of the first region. One process runs all of them for as long as it lives.
     replicas: RegionReplicas,
-    signs: Signs,
+    signs: PresenceQueues,
 }
 
 impl Embedded {
@@ -37,7 +37,7 @@ impl Embedded {
         Embedded {
             node,
             replicas,
-            signs: Signs::default(),
+            signs: PresenceQueues::default(),
         }
     }
 }

@@ -12,7 +12,7 @@ use axum::extract::Request;
 use axum::response::Response;
 use futures::{Stream, StreamExt};
 use node::Node;
-use node::cluster::{Door, Identity, join, may_found};
+use node::cluster::{Identity, PeerService, join, may_found};
 use node::edge::{AGE, EdgeDoor};
 use node::peers::{Cluster, Config, RESUME_ABOVE};
 use prometheus_client::registry::Registry;
@@ -155,7 +155,7 @@ async fn serve(args: NodeArgs, stop: CancellationToken) -> anyhow::Result<()> {
         .map(|(id, at)| (NodeId(*id), at.clone()))
         .collect();
     let cluster = Arc::new(Cluster::new(config, &known, certificates.clone()));
-    let door = Door::new(cluster.clone(), store.clone(), fresh);
+    let door = PeerService::new(cluster.clone(), store.clone(), fresh);
     let mut registry = Registry::default();
     let gauges = node::metrics::Metrics::register(&mut registry);
     // Others are answered until everything here has ended.
@@ -383,7 +383,7 @@ async fn answer(
     }
 }
 
-fn readiness(door: Door) -> Ready {
+fn readiness(door: PeerService) -> Ready {
     Arc::new(move || match door.node() {
         Some(node) => ready(node.clone())(),
         None => Err("the node is starting".to_owned()),
@@ -391,7 +391,7 @@ fn readiness(door: Door) -> Ready {
 }
 
 /// Nodes and gateways, operators' calls that gateways pass on, health and metrics.
-fn routes(door: &Door, registry: Arc<Registry>) -> axum::Router {
+fn routes(door: &PeerService, registry: Arc<Registry>) -> axum::Router {
     let mut services = tonic::service::Routes::builder();
     services.add_service(door.service());
     services.add_service(door.partition_service());
@@ -439,7 +439,7 @@ fn routes(door: &Door, registry: Arc<Registry>) -> axum::Router {
 /// read, after which everything that anybody has been answered is here; but for the one that says how the cluster stands.
 #[derive(Clone)]
 struct Operators {
-    door: Door,
+    door: PeerService,
     /// Made when the node runs.
     services: Arc<OnceLock<axum::Router>>,
 }

@@ -5,7 +5,7 @@ use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
 use gateway::cluster::{is_unreached, pass_on};
-use node::cluster::Door;
+use node::cluster::PeerService;
 use node::edge::passed_on_by;
 use proto::edge::{BY_NODE_HEADER, FOR_NODE_HEADER, NOT_LEADER_HEADER};
 use raft::NodeId;
@@ -16,7 +16,7 @@ use tonic::transport::server::{TcpConnectInfo, TlsConnectInfo};
 const PASSED_ON: [&str; 2] = ["/muster.edge.v1.", "/muster.v1."];
 
 /// Answers what is for this node, and passes on what is for another one.
-pub async fn find_node(State(door): State<Door>, mut call: Request, next: Next) -> Response {
+pub async fn find_node(State(door): State<PeerService>, mut call: Request, next: Next) -> Response {
     let Some(to) = call.headers_mut().remove(FOR_NODE_HEADER) else {
         return next.run(call).await;
     };
@@ -31,7 +31,7 @@ pub async fn find_node(State(door): State<Door>, mut call: Request, next: Next) 
     }
 }
 
-async fn to_node(door: &Door, to: NodeId, mut call: Request) -> Result<Response, Status> {
+async fn to_node(door: &PeerService, to: NodeId, mut call: Request) -> Result<Response, Status> {
     // Nobody has to be asked through two others, and with a certificate of this node's nobody else may speak as a node.
     let is_passed_on = call.headers().contains_key(BY_NODE_HEADER);
     let mut paths = PASSED_ON.iter();
@@ -57,7 +57,7 @@ async fn to_node(door: &Door, to: NodeId, mut call: Request) -> Result<Response,
 }
 
 /// Has a gateway made this call, as far as this node can know?
-pub fn is_of_gateway(door: &Door, call: &Request) -> bool {
+pub fn is_of_gateway(door: &PeerService, call: &Request) -> bool {
     let info = call.extensions().get::<TlsConnectInfo<TcpConnectInfo>>();
     let shown = info.and_then(TlsConnectInfo::peer_certs);
     let peer = tls::Peer::of(shown.as_deref().map(Vec::as_slice));

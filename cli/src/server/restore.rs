@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use client::exit::{Code, Failure};
 use client::operator::backup::{KeyArgs, download};
-use client::output::talk;
+use client::output::notice;
 use client::render::backup::partitions;
 use client::render::text::{plural, timestamp};
 use formats::backup::Key;
@@ -63,31 +63,31 @@ pub async fn run(args: RestoreArgs) -> Result<(), Failure> {
         )
     })?;
     let identity = &restored.identity;
-    talk(format!(
+    notice(format!(
         "restored cluster {} as of {}: {} and {}",
         hex::encode(&identity.restored_from),
         timestamp(identity.backup_ms),
         plural(restored.summary.groups.len() as u64, "group"),
         plural(restored.agents, "agent"),
     ));
-    talk(format!(
+    notice(format!(
         "the new cluster is {}, incarnation {}",
         hex::encode(&identity.id),
         identity.incarnation
     ));
     let missing = &restored.summary.header.missing;
     if !missing.is_empty() {
-        talk(format!(
+        notice(format!(
             "the backup lacks {}: these partitions start empty, and their agents register again",
             partitions(missing)
         ));
     }
     for id in &restored.halted {
-        talk(format!(
+        notice(format!(
             "rollout {id} is halted until an operator resumes it or rolls it back"
         ));
     }
-    talk("tokens were restored too: repeat any revocations made since the backup");
+    notice("tokens were restored too: repeat any revocations made since the backup");
     Ok(())
 }
 

@@ -8,7 +8,7 @@ use tonic::Status;
 
 use crate::exit::{Code, Failure};
 use crate::operator::client::{Client, Families, idempotency_key};
-use crate::output::{Output, talk};
+use crate::output::{Output, notice};
 use crate::render::applied as render;
 use crate::render::text::{clean, plural};
 
@@ -108,11 +108,11 @@ pub async fn run(
     let response = client.call("apply the manifests", apply, &request).await?;
     out.show(&response, render::applied)?;
     if args.dry_run {
-        talk("dry run: nothing was stored");
+        notice("dry run: nothing was stored");
         return Ok(());
     }
     if let Some(hint) = next_step(&response) {
-        talk(hint);
+        notice(hint);
     }
     check_started(&response)
 }

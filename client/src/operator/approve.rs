@@ -80,8 +80,8 @@ pub async fn approve(args: ApproveArgs, client: &Client, out: Output) -> Result<
         confirm_revision(&mut request, client, &action).await?;
     }
     let call = client.call(&action, Governance::approve, &request);
-    out.show(&call.await?, |response, look| {
-        render::approved(&request.family, response, look)
+    out.show(&call.await?, |response, style| {
+        render::approved(&request.family, response, style)
     })
 }
 
@@ -155,7 +155,7 @@ pub async fn reject(args: RejectArgs, client: &Client, out: Output) -> Result<()
         idempotency_key: idempotency_key(),
     };
     let call = client.call(&action, Governance::reject, &request);
-    out.show(&call.await?, |response, look| {
-        render::rejected(&request.family, response, look)
+    out.show(&call.await?, |response, style| {
+        render::rejected(&request.family, response, style)
     })
 }

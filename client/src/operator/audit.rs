@@ -12,7 +12,7 @@ use crate::exit::{Code, Failure};
 use crate::operator::client::{Admin, Client, Cluster};
 use crate::operator::moment::Moment;
 use crate::operator::names;
-use crate::output::{Output, now_ms, spinner, talk};
+use crate::output::{Output, notice, now_ms, spinner};
 use crate::render::audit as render;
 use crate::render::backup::partitions;
 use crate::render::text::{clean, plural, thousands};
@@ -119,17 +119,17 @@ async fn list(args: ListArgs, client: &Client, out: Output) -> Result<(), Failur
         .await?;
     let agents = response.entries.iter().filter_map(render::agent_of);
     let names = names::lookup(agents, client, out).await;
-    out.show_named(&response, names, |response, look| {
+    out.show_named(&response, names, |response, style| {
         match response.entries.is_empty() {
             true => render::no_entries(filtered).to_owned(),
-            false => render::audit(response, look),
+            false => render::audit(response, style),
         }
     })?;
     let (missing, stale): (Vec<_>, Vec<_>) =
         response.unreadable.into_iter().partition(|it| it.missing);
     if !stale.is_empty() {
         let stale = partitions(&stale);
-        talk(format!(
+        notice(format!(
             "warning: the newest entries of {stale} may be missing"
         ));
     }
@@ -167,7 +167,7 @@ async fn export(range: TimeRange, client: &Client, out: Output) -> Result<(), Fa
     }
     out.text(&lines)?;
     bar.finish_and_clear();
-    talk(format_args!("{} exported", plural_entries(entries)));
+    notice(format_args!("{} exported", plural_entries(entries)));
     check_complete(unreadable)
 }
 
@@ -227,12 +227,12 @@ async fn verify(exports: &[PathBuf], client: &Client, out: Output) -> Result<(),
     }
     bar.finish_and_clear();
     if exports.is_empty() || check_intact(&groups).is_err() {
-        out.show(&groups, |groups, look| render::verified(groups, look))?;
+        out.show(&groups, |groups, style| render::verified(groups, style))?;
         return check_intact(&groups).and(check_complete(unreadable));
     }
     let partial = earlier.partial();
     let (chains, unreadable) = join(earlier, client).await?;
-    out.show(&chains, |chains, look| render::chains(chains, look))?;
+    out.show(&chains, |chains, style| render::chains(chains, style))?;
     let name = format!("{} and the server", check::names(exports));
     check::check_intact(&name, &chains).and(check_complete(unreadable.or(partial)))
 }

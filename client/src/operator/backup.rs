@@ -18,7 +18,7 @@ use tonic::Status;
 use crate::connection::Connection;
 use crate::exit::{Code, Failure};
 use crate::operator::client::{Client, Cluster};
-use crate::output::{Output, spinner, talk};
+use crate::output::{Output, notice, spinner};
 use crate::render::backup as render;
 use crate::render::backup::{Group, Report};
 use crate::render::text::thousands;
@@ -150,15 +150,15 @@ pub async fn run(
         Some(object) => to_object(object, key.as_ref(), source).await?,
         None => to_file(&file, key.as_ref(), source).await?,
     };
-    if key.is_none() && !out.for_programs() {
-        talk("not encrypted: protect this file like the data directory");
+    if key.is_none() && !out.is_machine_readable() {
+        notice("not encrypted: protect this file like the data directory");
     }
     let shown = out.show(&report, render::report);
     // Checked before pruning, so that a partial backup never causes a complete one to be deleted.
     check_complete(&report)?;
     if let Some((object, keep)) = object.zip(args.keep) {
         for name in object.prune(keep.get()).await? {
-            talk(format!("deleted {name}"));
+            notice(format!("deleted {name}"));
         }
     }
     shown
@@ -244,7 +244,7 @@ async fn write_verified(
         match receive(partial, key, client).await? {
             Ok(()) => return check(partial, key),
             Err(status) if status.code() == tonic::Code::Aborted && attempts < ATTEMPTS_MAX => {
-                talk(format!("retrying the backup: {}", status.message()));
+                notice(format!("retrying the backup: {}", status.message()));
             }
             Err(status) => return Err(client.failure("create the backup", &status)),
         }

@@ -12,7 +12,7 @@ use proto::api::{self, CertificateFormat};
 use crate::exit::{Code, Failure};
 use crate::operator::client::{Client, Proof, idempotency_key};
 use crate::operator::files::{Replacement, read_text};
-use crate::output::{Format, Output, confirm, talk};
+use crate::output::{Format, Output, confirm, notice};
 use crate::render::certificate as render;
 use crate::render::text::{clean, escape_controls};
 
@@ -93,7 +93,7 @@ pub async fn export(args: CertificateArgs, client: &Client, out: Output) -> Resu
             let mut file = Replacement::new(path)?;
             download(client, &action, request(format), |bytes| file.write(bytes)).await?;
             file.finish()?;
-            talk(format!("wrote {}", path.display()));
+            notice(format!("wrote {}", path.display()));
         }
     }
     if !to_stdout {
@@ -152,7 +152,7 @@ pub fn verify(args: &VerifyArgs, out: Output) -> Result<(), Failure> {
         let mut file = Replacement::new(path)?;
         file.write(Page::render(&document).as_bytes())?;
         file.finish()?;
-        talk(format!("wrote {}", path.display()));
+        notice(format!("wrote {}", path.display()));
     }
     let verified = render::Verified {
         excerpt: document.inclusion.as_ref().and(document.agents.first()),
@@ -188,6 +188,6 @@ pub async fn signing_key(args: KeyArgs, client: &Client, out: Output) -> Result<
             )
             .await?
     };
-    talk(format!("fingerprint: {}", clean(&key.fingerprint)));
+    notice(format!("fingerprint: {}", clean(&key.fingerprint)));
     out.show(&key, |key, _| key.public_key_pem.clone())
 }

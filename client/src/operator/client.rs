@@ -30,9 +30,9 @@ use tonic::{Request, Response, Status};
 use crate::connection::Connection;
 use crate::exit::{Code, Failure};
 use crate::operator::address::{endpoint, is_loopback};
+use crate::operator::diagnose::{oversized, refused, unreachable};
 use crate::operator::session::{Saved, until_refresh};
-use crate::operator::trouble::{oversized, refused, unreachable};
-use crate::output::talk;
+use crate::output::notice;
 
 /// Backoff between attempts. The total is about the duration of a Raft leader election.
 const BACKOFF: [Duration; 3] = [
@@ -112,7 +112,7 @@ impl Client {
             && endpoint.uri().scheme_str() == Some("http")
             && !is_loopback(&endpoint)
         {
-            talk("warning: the token is sent unencrypted; use an https address");
+            notice("warning: the token is sent unencrypted; use an https address");
         }
         let channel = endpoint
             .connect()
@@ -193,7 +193,7 @@ impl Client {
         match tokio::time::timeout(SLOW_CALL, &mut call).await {
             Ok(result) => result,
             Err(_) => {
-                talk(format!(
+                notice(format!(
                     "still trying to {action}: {} has not responded yet",
                     self.server
                 ));

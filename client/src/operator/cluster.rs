@@ -8,7 +8,7 @@ use proto::api;
 use crate::connection::Connection;
 use crate::exit::{Code, Failure};
 use crate::operator::client::{Client, Cluster, idempotency_key};
-use crate::output::{Output, confirm, talk};
+use crate::output::{Output, confirm, notice};
 use crate::render::cluster as render;
 use crate::render::text::{clean, plural};
 
@@ -177,7 +177,7 @@ async fn apply(id: Option<String>, yes: bool, client: &Client, out: Output) -> R
         return check_drained(&shown);
     }
     if !yes || !shown.remarks.is_empty() {
-        talk(render::steps(&shown).trim_end());
+        notice(render::steps(&shown).trim_end());
     }
     confirm(
         yes,
@@ -191,7 +191,7 @@ async fn apply(id: Option<String>, yes: bool, client: &Client, out: Output) -> R
     let mut stream = stream.map_err(|status| failed(&status))?.into_inner();
     loop {
         match stream.message().await {
-            Ok(Some(progress)) => talk(render::progress(&progress)),
+            Ok(Some(progress)) => notice(render::progress(&progress)),
             Ok(None) => return check_drained(&shown).and_then(|()| out.text("done\n")),
             Err(status) => return Err(failed(&status)),
         }

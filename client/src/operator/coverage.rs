@@ -10,7 +10,7 @@ use proto::operator::HOST_LIST_BYTES_MAX;
 use crate::exit::{Code, Failure};
 use crate::operator::client::{Client, Coverage, idempotency_key};
 use crate::operator::files;
-use crate::output::{Output, talk, warn_unreadable};
+use crate::output::{Output, notice, warn_unreadable};
 use crate::render::coverage as render;
 
 const PAGE: u32 = 1000;
@@ -176,7 +176,7 @@ async fn set(args: SetArgs, client: &Client, out: Output) -> Result<(), Failure>
 
 async fn report(args: ReportArgs, client: &Client, out: Output) -> Result<(), Failure> {
     let kinds: Vec<GapKind> = args.only.iter().map(|kind| kind.typed()).collect();
-    let limit = args.limit.unwrap_or(if out.for_programs() {
+    let limit = args.limit.unwrap_or(if out.is_machine_readable() {
         usize::MAX
     } else {
         DEFAULT_LIMIT
@@ -217,7 +217,7 @@ async fn report(args: ReportArgs, client: &Client, out: Output) -> Result<(), Fa
     // A closed stdout counts as success, so its error must not hide the exit code for gaps.
     let shown = out.show(&report, render::report);
     if is_truncated {
-        talk("there are more gaps; list them with --limit or -o json");
+        notice("there are more gaps; list them with --limit or -o json");
     }
     check_covered(&report, &kinds).and(shown)
 }

@@ -6,7 +6,7 @@ use proto::api;
 use crate::exit::Failure;
 use crate::operator::client::{Client, Families, idempotency_key};
 use crate::operator::moment::revision;
-use crate::output::{DeleteOptions, Output, confirm, talk, warn_unreadable};
+use crate::output::{DeleteOptions, Output, confirm, notice, warn_unreadable};
 use crate::render::text::clean;
 use crate::render::{applied, families as render, family};
 
@@ -129,8 +129,8 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
             let response =
                 read(&format!("read family {family}"), &family, revision, client).await?;
             warn_unreadable(response.family.iter().flat_map(|it| &it.unreadable));
-            out.show(&response, |response, look| {
-                family::detail(response, config, look)
+            out.show(&response, |response, style| {
+                family::detail(response, config, style)
             })
         }
         Command::Diff { family, from, to } => {
@@ -167,7 +167,7 @@ async fn export(
         .call(&action, Families::get_manifest, &request)
         .await?;
     if response.redacted {
-        talk(
+        notice(
             "warning: your role may not read secrets, so they are redacted and the manifest cannot be applied",
         );
     }
@@ -187,8 +187,8 @@ async fn validate(
         idempotency_key: idempotency_key(),
     };
     let call = client.call(&action, Families::validate_revision, &request);
-    out.show(&call.await?, |response, look| {
-        family::validated(&request.family, response, look)
+    out.show(&call.await?, |response, style| {
+        family::validated(&request.family, response, style)
     })
 }
 

@@ -82,8 +82,8 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
                 ..Default::default()
             };
             let call = client.call("list freezes", Governance::list_freezes, &request);
-            out.show(&call.await?, |response, look| {
-                render::freezes(response, past, look)
+            out.show(&call.await?, |response, style| {
+                render::freezes(response, past, style)
             })
         }
     }

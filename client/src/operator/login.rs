@@ -13,9 +13,9 @@ use crate::connection::Connection;
 use crate::exit::{Code, Failure};
 use crate::operator::address;
 use crate::operator::client::{Admin, Client};
+use crate::operator::diagnose::unreachable;
 use crate::operator::session::Saved;
-use crate::operator::trouble::unreachable;
-use crate::output::{Output, talk};
+use crate::output::{Output, notice};
 use crate::render::text::clean;
 
 const SETTINGS_TIMEOUT: Duration = Duration::from_secs(10);
@@ -79,7 +79,7 @@ pub async fn login(connection: &Connection, out: Output) -> Result<(), Failure> 
     let saved = saved(connection)?;
     let settings = settings(connection).await?;
     let session = Session::sign_in(&settings, |prompt| {
-        talk(format_args!(
+        notice(format_args!(
             "To sign in to {}, open\n  {}\nand confirm the code {}",
             connection.server,
             clean(prompt.url),
@@ -96,12 +96,12 @@ pub async fn login(connection: &Connection, out: Output) -> Result<(), Failure> 
     let caller = caller(&Client::connect(&signed_in).await?).await?;
     saved.write(&session)?;
     if !session.can_refresh() {
-        talk(
+        notice(
             "warning: the provider gave no refresh token, so the sign-in ends when its ID token expires",
         );
     }
     if connection.has_token() {
-        talk(
+        notice(
             "warning: MUSTER_TOKEN, MUSTER_TOKEN_FILE and MUSTER_TOKEN_COMMAND take precedence over the sign-in; unset them",
         );
     }
@@ -113,7 +113,7 @@ pub async fn login(connection: &Connection, out: Output) -> Result<(), Failure> 
 pub async fn logout(connection: &Connection) -> Result<(), Failure> {
     let saved = saved(connection)?;
     if !saved.exists() {
-        talk(format_args!("not signed in to {}", connection.server));
+        notice(format_args!("not signed in to {}", connection.server));
         return Ok(());
     }
     let session = saved.read();
@@ -122,11 +122,11 @@ pub async fn logout(connection: &Connection) -> Result<(), Failure> {
         && let Err(error) = session.revoke().await
     {
         let error = clean(&error.to_string());
-        talk(format_args!(
+        notice(format_args!(
             "warning: the refresh token was deleted but not revoked: {error}"
         ));
     }
-    talk(format_args!("signed out of {}", connection.server));
+    notice(format_args!("signed out of {}", connection.server));
     Ok(())
 }
 

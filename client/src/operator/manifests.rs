@@ -10,7 +10,7 @@ use proto::api::Manifest;
 use serde_json::Value;
 
 use crate::exit::Failure;
-use crate::output::talk;
+use crate::output::notice;
 use crate::render::text::{clean, clean_lines};
 
 /// About a hundred times the size of a typical collector config.
@@ -86,7 +86,7 @@ fn files_of(directory: &Path) -> Result<Vec<PathBuf>, Failure> {
     }
     files.retain(|file| !file.canonicalize().is_ok_and(|file| named.contains(&file)));
     for file in files.extract_if(.., |file| skipped.contains_key(file)) {
-        talk(clean(&format!(
+        notice(clean(&format!(
             "skipped {}: {}",
             file.display(),
             skipped[&file]

@@ -15,6 +15,7 @@ pub mod certs;
 pub mod client;
 pub mod cluster;
 pub mod coverage;
+pub mod diagnose;
 pub mod enroll;
 pub mod families;
 pub mod files;
@@ -34,7 +35,6 @@ pub mod sources;
 pub mod start;
 pub mod supervisor;
 pub mod tokens;
-pub mod trouble;
 pub mod watch;
 
 use clap::Subcommand;
@@ -173,7 +173,7 @@ pub async fn run(
     match command {
         SupervisorConfig(args) => {
             if let Some(warning) = supervisor::warning(&args) {
-                output::talk(format_args!("warning: {warning}"));
+                output::notice(format_args!("warning: {warning}"));
             }
             out.text(&supervisor::config(&args))
         }

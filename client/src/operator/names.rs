@@ -18,19 +18,22 @@ pub async fn lookup<'a>(
     out: Output,
 ) -> Names {
     let mut names = Names::default();
-    if !out.for_programs() {
-        learn(&mut names, uids, client).await;
+    if !out.is_machine_readable() {
+        lookup_into(&mut names, uids, client).await;
     }
     names
 }
 
 /// Looks up the UIDs that are not in `names` yet.
-pub async fn learn<'a>(
+pub async fn lookup_into<'a>(
     names: &mut Names,
     uids: impl IntoIterator<Item = &'a str>,
     client: &Client,
 ) {
-    let mut unknown: Vec<&str> = uids.into_iter().filter(|uid| !names.know(uid)).collect();
+    let mut unknown: Vec<&str> = uids
+        .into_iter()
+        .filter(|uid| !names.contains(uid))
+        .collect();
     unknown.sort_unstable();
     unknown.dedup();
     unknown.truncate(NAMES_MAX);
@@ -39,7 +42,7 @@ pub async fn learn<'a>(
         .buffer_unordered(CONCURRENCY);
     while let Some((uid, name)) = results.next().await {
         // A failed lookup is cached as an empty name, so that a watch does not repeat it.
-        names.learn(uid.to_owned(), name.unwrap_or_default());
+        names.insert(uid.to_owned(), name.unwrap_or_default());
     }
 }
 

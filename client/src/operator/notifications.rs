@@ -8,7 +8,7 @@ use proto::api::{self, EventType, WebhookDeliveryState, WebhookFormat};
 use crate::exit::{Code, Failure};
 use crate::operator::client::{Client, Notifications, idempotency_key};
 use crate::operator::files;
-use crate::output::{Output, talk};
+use crate::output::{Output, notice};
 use crate::render::notifications as render;
 use crate::render::text::clean;
 
@@ -168,7 +168,7 @@ async fn add(args: AddArgs, client: &Client, out: Output) -> Result<(), Failure>
     let added = client
         .call(&action, Notifications::add_webhook, &request)
         .await?;
-    talk(format!(
+    notice(format!(
         "webhook {0} added; its signing secret is shown only once. Try it with `muster notifications test {0}`",
         request.name
     ));

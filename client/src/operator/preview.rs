@@ -8,7 +8,7 @@ use crate::exit::Failure;
 use crate::operator::client::{Client, Families};
 use crate::operator::moment::revision;
 use crate::operator::names;
-use crate::output::{Output, spinner, talk};
+use crate::output::{Output, notice, spinner};
 use crate::render::preview as render;
 
 const EXAMPLES: &str = "\
@@ -72,18 +72,18 @@ pub async fn run(args: PreviewArgs, client: &Client, out: Output) -> Result<(), 
     };
     let preview = create(&request, client).await?;
     let names = names::lookup(render::examples(&preview), client, out).await;
-    out.show_named(&preview, names, |preview, look| {
-        render::preview(preview, args.full, look)
+    out.show_named(&preview, names, |preview, style| {
+        render::preview(preview, args.full, style)
     })?;
     let can_start = preview.members > 0 && !preview.findings.iter().any(is_error);
-    if !out.for_programs() && can_start {
+    if !out.is_machine_readable() && can_start {
         let start = api::StartRolloutRequest {
             plan: request.plan,
             back: request.back,
             supersede: request.supersede,
             ..Default::default()
         };
-        talk(format_args!(
+        notice(format_args!(
             "to start this rollout:\n  {}",
             render::start_command(&preview, &start)
         ));

@@ -9,7 +9,7 @@ use crate::exit::Failure;
 use crate::operator::client::{Client, Rollouts};
 use crate::operator::names;
 use crate::output::Output;
-use crate::render::rollout as render;
+use crate::render::{frame, rollout as render};
 
 // When a watch ends.
 #[derive(Args, Clone, Copy)]
@@ -24,7 +24,7 @@ pub struct Until {
 
 pub async fn show(rollout: &api::Rollout, client: &Client, out: Output) -> Result<(), Failure> {
     let names = names::lookup(render::examples(rollout), client, out).await;
-    out.show_named(rollout, names, render::detail)
+    out.show_named(rollout, names, frame::detail)
 }
 
 /// `id` may also be a family name, which selects its active or else its newest rollout.

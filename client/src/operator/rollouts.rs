@@ -194,13 +194,13 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
                 .call("list rollouts", Rollouts::list_rollouts, &request)
                 .await?;
             warn_unreadable(response.rollouts.iter().flat_map(|it| &it.unreadable));
-            out.show(&response, |response, look| {
+            out.show(&response, |response, style| {
                 match response.rollouts.is_empty() {
                     true if unreviewed => "no rollouts have a pending review\n".to_owned(),
                     true if open => {
                         "no open rollouts; `muster rollout list` shows all\n".to_owned()
                     }
-                    _ => render::list(response, look),
+                    _ => render::list(response, style),
                 }
             })
         }

@@ -139,9 +139,9 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
             let response = client
                 .call(&action, Families::delete_source, &request)
                 .await?;
-            out.show(&response, |response, look| {
+            out.show(&response, |response, style| {
                 let released = format!("is no longer managed by {}", clean(&request.name));
-                applied::transferred(response, &released, look)
+                applied::transferred(response, &released, style)
             })
         }
     }
@@ -156,8 +156,8 @@ pub async fn adopt(args: AdoptArgs, client: &Client, out: Output) -> Result<(), 
         "" => "is no longer managed by a source".to_owned(),
         source => format!("is now managed by {}", clean(source)),
     };
-    out.show(&response, |response, look| {
-        applied::transferred(response, &outcome, look)
+    out.show(&response, |response, style| {
+        applied::transferred(response, &outcome, style)
     })
 }
 

@@ -16,9 +16,9 @@ use crate::operator::moment::revision;
 use crate::operator::preview::Supersede;
 use crate::operator::rollout::{self, Until};
 use crate::operator::{names, preview, watch};
-use crate::output::{Output, can_ask, confirm, talk};
+use crate::output::{Output, can_ask, confirm, notice};
 use crate::render::text::{clean, plural};
-use crate::render::{preview as render_preview, rollout as render};
+use crate::render::{frame, preview as render_preview};
 
 /// How long to wait for the server to list a new rollout's agents before printing it without them.
 const MEMBERS_TIMEOUT: Duration = Duration::from_secs(5);
@@ -159,15 +159,15 @@ async fn start(
         .call(&action, Rollouts::start_rollout, &request)
         .await?;
     if options.wait {
-        talk(format_args!("rollout {} started", clean(&rollout.id)));
+        notice(format_args!("rollout {} started", clean(&rollout.id)));
         return watch::run(rollout, options.until, client, out).await;
     }
-    if out.for_programs() {
-        out.show(&rollout, render::detail)?;
+    if out.is_machine_readable() {
+        out.show(&rollout, frame::detail)?;
     } else {
-        out.show(&with_members(rollout.clone(), client).await, render::detail)?;
+        out.show(&with_members(rollout.clone(), client).await, frame::detail)?;
     }
-    talk(format_args!(
+    notice(format_args!(
         "follow it: muster rollout watch {}",
         clean(&rollout.id)
     ));
@@ -209,9 +209,9 @@ async fn confirm_preview(
         supersede: request.supersede.clone(),
     };
     let preview = preview::create(&preview, client).await?;
-    let mut look = out.stderr_style();
-    names::learn(&mut look.names, render_preview::examples(&preview), client).await;
-    talk(render_preview::preview(&preview, false, &look));
+    let mut style = out.stderr_style();
+    names::lookup_into(&mut style.names, render_preview::examples(&preview), client).await;
+    notice(render_preview::preview(&preview, false, &style));
     check_reach(&preview, request)?;
     confirm(yes, &question(&preview, request.back))?;
     request.preview = preview.id;

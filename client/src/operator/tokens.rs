@@ -8,7 +8,7 @@ use proto::api;
 
 use crate::exit::{Code, Failure};
 use crate::operator::client::{Admin, Client, idempotency_key};
-use crate::output::{Output, talk};
+use crate::output::{Output, notice};
 use crate::render::admin as render;
 use crate::render::text::timestamp;
 
@@ -122,7 +122,7 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
             };
             let response = client.call(&action, Admin::rotate_token, &request).await?;
             if let Some(token) = &response.token {
-                talk(render::rotated(token));
+                notice(render::rotated(token));
             }
             out.show(&response, |response, _| response.secret.clone())
         }
@@ -162,11 +162,11 @@ async fn create(args: CreateArgs, client: &Client, out: Output) -> Result<(), Fa
         );
         return Err(Failure::new(Code::Failed, message).hint(hint));
     }
-    talk(format_args!(
+    notice(format_args!(
         "token {name} created; its secret is not shown again"
     ));
     if let Some(token) = response.token.as_ref().filter(|token| token.expires_ms > 0) {
-        talk(format!("it expires at {}", timestamp(token.expires_ms)));
+        notice(format!("it expires at {}", timestamp(token.expires_ms)));
     }
     out.show(&response, |response, _| response.secret.clone())
 }
@@ -179,7 +179,7 @@ async fn revoke(name: String, client: &Client, out: Output) -> Result<(), Failur
     };
     let response = client.call(&action, Admin::revoke_token, &request).await?;
     if response.last_admin {
-        talk(
+        notice(
             "warning: no valid admin token remains; restart the server, or every node, with --require-tokens to write a new one to admin.token in the data directory",
         );
     }

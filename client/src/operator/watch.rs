@@ -13,12 +13,12 @@ use tonic::Status;
 use crate::compat::rollout_state;
 use crate::exit::{Code, Failure};
 use crate::operator::client::Client;
+use crate::operator::diagnose::http_status;
 use crate::operator::names;
 use crate::operator::rollout::{self, Until};
-use crate::operator::trouble::http_status;
-use crate::output::{Output, now_ms, talk};
+use crate::output::{Output, notice, now_ms};
 use crate::render::text::{clean, timestamp};
-use crate::render::{Look, frame, progress, rollout as render};
+use crate::render::{Style, frame, progress, rollout as render};
 
 /// A watch ends when its stream has failed for this long without a message in between.
 const GONE_MAX: Duration = Duration::from_secs(60);
@@ -157,11 +157,11 @@ impl Retries {
 /// Where the figures go.
 enum Screen {
     /// Redrawn in place, on stderr.
-    Live(ProgressBar, Look),
+    Live(ProgressBar, Style),
     /// Lines for what changed, on stdout.
     Lines {
         out: Output,
-        look: Look,
+        style: Style,
         before: Box<Option<Rollout>>,
     },
     /// One object for each update, on stdout.
@@ -172,13 +172,13 @@ enum Screen {
 
 impl Screen {
     fn new(out: Output) -> Self {
-        if out.for_programs() {
+        if out.is_machine_readable() {
             return Screen::Items(out);
         }
         if !(std::io::stdout().is_terminal() && std::io::stderr().is_terminal()) {
             return Screen::Lines {
                 out,
-                look: out.look(),
+                style: out.style(),
                 before: Box::new(None),
             };
         }
@@ -187,22 +187,22 @@ impl Screen {
             ProgressStyle::with_template("{msg}")
                 .unwrap_or_else(|_| ProgressStyle::default_spinner()),
         );
-        Screen::Live(bar, out.look())
+        Screen::Live(bar, out.style())
     }
 
     async fn update(&mut self, now: &Rollout, client: &Client) -> Result<(), Failure> {
-        if let Screen::Live(_, look) | Screen::Lines { look, .. } = self {
-            names::learn(&mut look.names, render::examples(now), client).await;
+        if let Screen::Live(_, style) | Screen::Lines { style, .. } = self {
+            names::lookup_into(&mut style.names, render::examples(now), client).await;
         }
         match self {
-            Screen::Live(bar, look) => {
-                look.now_ms = now_ms();
-                bar.set_message(frame::frame(now, look));
+            Screen::Live(bar, style) => {
+                style.now_ms = now_ms();
+                bar.set_message(frame::frame(now, style));
                 Ok(())
             }
-            Screen::Lines { out, look, before } => {
+            Screen::Lines { out, style, before } => {
                 let stamp = timestamp(now_ms());
-                for line in progress::lines(before.as_ref().as_ref(), now, look) {
+                for line in progress::lines(before.as_ref().as_ref(), now, style) {
                     out.text(&format!("{stamp} {line}"))?;
                 }
                 **before = Some(now.clone());
@@ -215,7 +215,7 @@ impl Screen {
     fn note(&self, note: &str) {
         match self {
             Screen::Live(bar, _) => bar.println(note),
-            Screen::Lines { .. } | Screen::Items(_) => talk(note),
+            Screen::Lines { .. } | Screen::Items(_) => notice(note),
         }
     }
 

@@ -4,9 +4,9 @@ use proto::api;
 
 use crate::render::table::table;
 use crate::render::text::{clean, key_values, or_dash, timestamp};
-use crate::render::{Look, Tone};
+use crate::render::{Style, Tone};
 
-pub fn tokens(response: &api::ListTokensResponse, look: &Look) -> String {
+pub fn tokens(response: &api::ListTokensResponse, style: &Style) -> String {
     if response.tokens.is_empty() {
         return "no tokens; `muster tokens create NAME` creates one\n".to_owned();
     }
@@ -15,7 +15,7 @@ pub fn tokens(response: &api::ListTokensResponse, look: &Look) -> String {
             "NAME", "KIND", "ROLE", "LABELS", "STATE", "EXPIRES", "AGE", "BY",
         ],
         response.tokens.iter().map(|token| {
-            let (tone, state) = token_state(token, look);
+            let (tone, state) = token_state(token, style);
             vec![
                 clean(&token.name).into(),
                 clean(&token.kind).into(),
@@ -24,9 +24,9 @@ pub fn tokens(response: &api::ListTokensResponse, look: &Look) -> String {
                     team => clean(&format!("{}@{team}", token.role)).into(),
                 },
                 key_values(&token.labels).into(),
-                look.cell(tone, &state),
+                style.cell(tone, &state),
                 timestamp(token.expires_ms).into(),
-                look.age(token.created_ms).into(),
+                style.age(token.created_ms).into(),
                 or_dash(&token.created_by).into(),
             ]
         }),
@@ -49,13 +49,13 @@ pub fn rotated(token: &api::Token) -> String {
     )
 }
 
-fn token_state(token: &api::Token, look: &Look) -> (Tone, String) {
+fn token_state(token: &api::Token, style: &Style) -> (Tone, String) {
     if token.revoked_ms != 0 {
         (
             Tone::Quiet,
-            format!("revoked {} ago", look.age(token.revoked_ms)),
+            format!("revoked {} ago", style.age(token.revoked_ms)),
         )
-    } else if token.expires_ms != 0 && token.expires_ms <= look.now_ms {
+    } else if token.expires_ms != 0 && token.expires_ms <= style.now_ms {
         (Tone::Quiet, "expired".to_owned())
     } else if token.overlap_until_ms != 0 {
         (
@@ -76,14 +76,14 @@ mod tests {
 
     #[test]
     fn token_is_valid_expired_or_revoked() {
-        let look = Look::at(100_000);
+        let style = Style::at(100_000);
         let token = |expires_ms, revoked_ms| api::Token {
             expires_ms,
             revoked_ms,
             ..Default::default()
         };
-        assert_eq!(token_state(&token(0, 0), &look).1, "valid");
-        assert_eq!(token_state(&token(100_000, 0), &look).1, "expired");
-        assert_eq!(token_state(&token(0, 40_000), &look).1, "revoked 1m ago");
+        assert_eq!(token_state(&token(0, 0), &style).1, "valid");
+        assert_eq!(token_state(&token(100_000, 0), &style).1, "expired");
+        assert_eq!(token_state(&token(0, 40_000), &style).1, "revoked 1m ago");
     }
 }

@@ -9,7 +9,7 @@ use crate::render::table::{facts, table};
 use crate::render::text::{
     assignment, clean, clean_lines, lines, or_dash, plural, prefixed, revision, short, timestamp,
 };
-use crate::render::{Look, Tone};
+use crate::render::{Style, Tone};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Part {
@@ -19,11 +19,11 @@ pub enum Part {
     Delivered,
 }
 
-pub fn detail(response: &api::AgentDetail, part: Part, look: &Look) -> String {
+pub fn detail(response: &api::AgentDetail, part: Part, style: &Style) -> String {
     match part {
         Part::Effective => files(&formats::import::in_effect(&response.effective)),
         Part::Delivered => files(&response.delivered),
-        Part::All => full(response, "", look),
+        Part::All => full(response, "", style),
     }
 }
 
@@ -35,7 +35,7 @@ pub fn why(response: &api::AgentDetail) -> String {
         .collect()
 }
 
-pub fn history(transitions: &[api::Transition], look: &Look) -> String {
+pub fn history(transitions: &[api::Transition], style: &Style) -> String {
     if transitions.is_empty() {
         return "nothing recorded\n".to_owned();
     }
@@ -45,7 +45,7 @@ pub fn history(transitions: &[api::Transition], look: &Look) -> String {
             let detail = clean(&t.detail);
             vec![
                 timestamp(t.at_ms),
-                look.age(t.at_ms),
+                style.age(t.at_ms),
                 clean(&t.kind),
                 or_dash(&t.from),
                 or_dash(&t.to),
@@ -56,22 +56,22 @@ pub fn history(transitions: &[api::Transition], look: &Look) -> String {
 }
 
 /// All sections of `agents get`. `usage` is the rendered usage section, or empty.
-pub fn full(response: &api::AgentDetail, usage: &str, look: &Look) -> String {
+pub fn full(response: &api::AgentDetail, usage: &str, style: &Style) -> String {
     let empty = api::Agent::default();
     let agent = response.agent.as_ref().unwrap_or(&empty);
     let refusal = |it: &api::Refusal| {
-        let (age, hash) = (look.age(it.at_ms), short(&it.hash));
+        let (age, hash) = (style.age(it.at_ms), short(&it.hash));
         format!("{age}  {hash}: {}\n", clean(&it.why))
     };
-    let health = response.health.as_ref().map(|health| tree(health, look));
-    let recent = (!response.history.is_empty()).then(|| history(&response.history, look));
+    let health = response.health.as_ref().map(|health| tree(health, style));
+    let recent = (!response.history.is_empty()).then(|| history(&response.history, style));
     let sections = [
         ("Claims", lines(&response.claims)),
         (
             "Collectors",
             super::bridge::collectors(&response.collectors),
         ),
-        ("Config", config(response, look)),
+        ("Config", config(response, style)),
         ("Drift", response.drift.iter().map(drift).collect()),
         ("Refused", response.refused.iter().map(refusal).collect()),
         ("Health", health.unwrap_or_default()),
@@ -81,10 +81,10 @@ pub fn full(response: &api::AgentDetail, usage: &str, look: &Look) -> String {
         ("Effective config", files(&response.effective)),
         ("Last transitions", recent.unwrap_or_default()),
     ];
-    head(agent, response, look) + usage + &look.sections(sections)
+    head(agent, response, style) + usage + &style.sections(sections)
 }
 
-fn head(agent: &api::Agent, response: &api::AgentDetail, look: &Look) -> String {
+fn head(agent: &api::Agent, response: &api::AgentDetail, style: &Style) -> String {
     let version = format!(
         "{} {} on {}/{}",
         clean(&agent.service),
@@ -99,16 +99,16 @@ fn head(agent: &api::Agent, response: &api::AgentDetail, look: &Look) -> String 
         .filter_map(|it| for_condition(&agent.uid, it));
     let connection = format!("{} {}", agent.transport, response.peer);
     facts([
-        ("Agent", look.paint(Tone::Title, &clean(&agent.name))),
+        ("Agent", style.paint(Tone::Title, &clean(&agent.name))),
         ("Uid", clean(&agent.uid)),
         ("Runs", version.trim().to_owned()),
         (
             "Role",
             assignment(&agent.family, &agent.role, agent.revision),
         ),
-        ("State", look.state(&agent.state)),
-        ("Health", look.paint(tone, &health)),
-        ("Error", look.paint(Tone::Bad, &clean(&agent.error))),
+        ("State", style.state(&agent.state)),
+        ("Health", style.paint(tone, &health)),
+        ("Error", style.paint(Tone::Bad, &clean(&agent.error))),
         ("Conditions", clean(&agent.conditions.join(", "))),
         ("To fix", clean(&fixes.collect::<Vec<_>>().join(", "))),
         ("Last seen", last_seen(agent)),
@@ -119,7 +119,7 @@ fn head(agent: &api::Agent, response: &api::AgentDetail, look: &Look) -> String 
     ])
 }
 
-fn config(response: &api::AgentDetail, look: &Look) -> String {
+fn config(response: &api::AgentDetail, style: &Style) -> String {
     let mut lines = Vec::new();
     if let Some(d) = &response.delivery {
         let offers = if d.offers > 1 {
@@ -130,7 +130,7 @@ fn config(response: &api::AgentDetail, look: &Look) -> String {
         let answered = if d.answered_ms == 0 {
             "no answer yet".into()
         } else {
-            format!("answered {} ago", look.age(d.answered_ms))
+            format!("answered {} ago", style.age(d.answered_ms))
         };
         let what = format!(
             "{}/{} {} {}",
@@ -143,13 +143,13 @@ fn config(response: &api::AgentDetail, look: &Look) -> String {
             "Delivered",
             format!(
                 "{what}, offered {} ago{offers}, {answered}",
-                look.age(d.offered_ms)
+                style.age(d.offered_ms)
             ),
         ));
-        lines.push(("State", look.state(&d.state)));
+        lines.push(("State", style.state(&d.state)));
         lines.push(("Rollout", clean(&d.rollout)));
         lines.push(("Effective", clean(&d.effective)));
-        lines.push(("Error", look.paint(Tone::Bad, &clean(&d.error))));
+        lines.push(("Error", style.paint(Tone::Bad, &clean(&d.error))));
     }
     if let Some(s) = response.status.as_ref().filter(|s| s.state != "unset") {
         let error = prefixed(": ", &s.error);
@@ -159,7 +159,7 @@ fn config(response: &api::AgentDetail, look: &Look) -> String {
                 "{} {} since {}{error}",
                 clean(&s.state),
                 short(&s.hash),
-                look.age(s.since_ms)
+                style.age(s.since_ms)
             ),
         ));
     }
@@ -259,7 +259,7 @@ mod tests {
             }],
             ..Default::default()
         };
-        let text = detail(&response, Part::All, &Look::at(100_000));
+        let text = detail(&response, Part::All, &Style::at(100_000));
         for line in [
             "Role        pii/agent r7\n",
             "  Delivered  pii/agent r7 abcdef012345, offered 1m ago, 2 offers, no answer yet\n",
@@ -284,7 +284,7 @@ mod tests {
             drift: vec![content],
             ..Default::default()
         };
-        let text = detail(&response, Part::All, &Look::default());
+        let text = detail(&response, Part::All, &Style::default());
         assert!(
             text.contains("\nDrift\n  content: 1 key differs\n    exporters.otlp.endpoint: a → b (edited by hand)\n    → reported\n"),
             "{text}"
@@ -302,13 +302,13 @@ mod tests {
             effective: vec![file("")],
             ..Default::default()
         };
-        assert_eq!(detail(&one, Part::Effective, &Look::default()), "a: 1\n");
+        assert_eq!(detail(&one, Part::Effective, &Style::default()), "a: 1\n");
         let two = api::AgentDetail {
             delivered: vec![file("a"), file("b")],
             ..Default::default()
         };
         assert_eq!(
-            detail(&two, Part::Delivered, &Look::default()),
+            detail(&two, Part::Delivered, &Style::default()),
             "# a\na: 1\n# b\na: 1\n"
         );
     }
@@ -322,7 +322,7 @@ mod tests {
             to: "failed".into(),
             detail: "bad key".into(),
         };
-        let text = history(&[t], &Look::at(1_788_271_380_000));
+        let text = history(&[t], &Style::at(1_788_271_380_000));
         assert!(
             text.ends_with("2026-09-01T14:02:00Z   1m    config   applying   failed   bad key\n"),
             "{text}"

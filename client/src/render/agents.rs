@@ -8,21 +8,21 @@ use proto::api::{self, AgentState, Connection};
 use crate::compat::{agent_state, connection};
 use crate::render::table::table;
 use crate::render::text::{age, assignment, clean, key_values, or_dash, plural, thousands};
-use crate::render::{Look, Tone};
+use crate::render::{Style, Tone};
 
 /// Column widths in characters. `-o wide` does not truncate.
 const ERROR_WIDTH: usize = 80;
 const LABELS_WIDTH: usize = 40;
 
 /// The LABELS and ERROR columns appear only if some agent has a value. `filtered` selects the hint for an empty list.
-pub fn list(response: &api::ListAgentsResponse, filtered: bool, look: &Look) -> String {
+pub fn list(response: &api::ListAgentsResponse, filtered: bool, style: &Style) -> String {
     let agents = &response.agents;
     if agents.is_empty() {
         return no_agents(filtered).to_owned();
     }
     let extra = Extra {
-        labels: look.wide || agents.iter().any(|agent| !agent.labels.is_empty()),
-        error: look.wide || agents.iter().any(|agent| !agent.error.is_empty()),
+        labels: style.wide || agents.iter().any(|agent| !agent.labels.is_empty()),
+        error: style.wide || agents.iter().any(|agent| !agent.error.is_empty()),
     };
     let mut headers = vec![
         "NAME",
@@ -33,12 +33,15 @@ pub fn list(response: &api::ListAgentsResponse, filtered: bool, look: &Look) -> 
         "HEALTH",
         "LAST SEEN",
     ];
-    if look.wide {
+    if style.wide {
         headers.extend(["UID", "SERVICE", "TRANSPORT", "CONDITIONS"]);
     }
     headers.extend(extra.labels.then_some("LABELS"));
     headers.extend(extra.error.then_some("ERROR"));
-    table(&headers, agents.iter().map(|agent| row(agent, extra, look)))
+    table(
+        &headers,
+        agents.iter().map(|agent| row(agent, extra, style)),
+    )
 }
 
 fn no_agents(filtered: bool) -> &'static str {
@@ -117,7 +120,7 @@ struct Extra {
     error: bool,
 }
 
-fn row(agent: &api::Agent, extra: Extra, look: &Look) -> Vec<Cell> {
+fn row(agent: &api::Agent, extra: Extra, style: &Style) -> Vec<Cell> {
     let platform = match (agent.os.as_str(), agent.arch.as_str()) {
         ("", "") => "-".to_owned(),
         (os, arch) => format!("{}/{}", or_dash(os), or_dash(arch)),
@@ -128,11 +131,11 @@ fn row(agent: &api::Agent, extra: Extra, look: &Look) -> Vec<Cell> {
         or_dash(&agent.version).into(),
         platform.into(),
         assignment(&agent.family, &agent.role, agent.revision).into(),
-        look.state_cell_with(&agent.state, &drift(agent)),
-        look.cell(tone, &health),
+        style.state_cell_with(&agent.state, &drift(agent)),
+        style.cell(tone, &health),
         last_seen(agent).into(),
     ];
-    if look.wide {
+    if style.wide {
         row.extend([
             clean(&agent.uid).into(),
             or_dash(&agent.service).into(),
@@ -141,10 +144,10 @@ fn row(agent: &api::Agent, extra: Extra, look: &Look) -> Vec<Cell> {
         ]);
     }
     if extra.labels {
-        row.push(look.fit(key_values(&agent.labels), LABELS_WIDTH).into());
+        row.push(style.fit(key_values(&agent.labels), LABELS_WIDTH).into());
     }
     if extra.error {
-        row.push(look.fit(or_dash(&agent.error), ERROR_WIDTH).into());
+        row.push(style.fit(or_dash(&agent.error), ERROR_WIDTH).into());
     }
     row
 }
@@ -194,7 +197,7 @@ pub mod tests {
             ..Default::default()
         };
         assert_eq!(
-            list(&response, false, &Look::default()),
+            list(&response, false, &Style::default()),
             "\
 NAME    VERSION   OS/ARCH       ROLE           STATE        HEALTH                         LAST SEEN
 web-1   0.160.0   linux/amd64   pii/agent r7   converged    healthy                        12s
@@ -216,13 +219,13 @@ db-2    0.160.0   linux/amd64   -              unassigned   unhealthy (StatusFat
             agents: vec![agent(), labelled],
             ..Default::default()
         };
-        let text = list(&response, false, &Look::default());
+        let text = list(&response, false, &Style::default());
         let lines: Vec<&str> = text.lines().collect();
         assert!(lines[0].ends_with("LAST SEEN   LABELS     ERROR"), "{text}");
         assert!(lines[1].ends_with("12s         -          -"), "{text}");
         assert!(lines[2].contains("12s         env=prod   eee"), "{text}");
         assert!(lines[2].ends_with("e…"), "{text}");
-        assert!(list(&response, false, &Look::wide()).contains(&"e".repeat(200)));
+        assert!(list(&response, false, &Style::wide()).contains(&"e".repeat(200)));
     }
 
     #[test]
@@ -236,7 +239,7 @@ db-2    0.160.0   linux/amd64   -              unassigned   unhealthy (StatusFat
             agents: vec![drifted("drifted"), drifted("converged")],
             ..Default::default()
         };
-        let text = list(&response, false, &Look::default());
+        let text = list(&response, false, &Style::default());
         let lines: Vec<&str> = text.lines().collect();
         assert!(lines[1].contains("drifted (content, version)   "), "{text}");
         assert!(
@@ -251,7 +254,7 @@ db-2    0.160.0   linux/amd64   -              unassigned   unhealthy (StatusFat
             agents: vec![agent()],
             ..Default::default()
         };
-        let text = list(&response, false, &Look::wide());
+        let text = list(&response, false, &Style::wide());
         assert!(
             text.contains("UID") && text.contains("0192f3a0-0000-7000-8000-000000000001"),
             "{text}"

@@ -4,17 +4,17 @@ use proto::api;
 
 use crate::compat::is_error;
 use crate::render::text::{clean, indent, plural, prefixed};
-use crate::render::{Look, Tone};
+use crate::render::{Style, Tone};
 
-pub fn applied(response: &api::ApplyResponse, look: &Look) -> String {
-    transferred(response, ADOPTED, look)
+pub fn applied(response: &api::ApplyResponse, style: &Style) -> String {
+    transferred(response, ADOPTED, style)
 }
 
 /// The server reports every change of owner as this value, whether a source gains or releases the object.
 const ADOPTED: &str = "adopted";
 
 /// Like [`applied`], but prints `outcome` for the objects whose owner changed.
-pub fn transferred(response: &api::ApplyResponse, outcome: &str, look: &Look) -> String {
+pub fn transferred(response: &api::ApplyResponse, outcome: &str, style: &Style) -> String {
     if response.results.is_empty() {
         return "no manifests\n".to_owned();
     }
@@ -30,9 +30,9 @@ pub fn transferred(response: &api::ApplyResponse, outcome: &str, look: &Look) ->
             change @ ("pruned" | "deleted" | "deactivated") => (Tone::Bad, change),
             change => (Tone::Good, change),
         };
-        text += &format!("{object} {}", look.paint(tone, &clean(change)));
+        text += &format!("{object} {}", style.paint(tone, &clean(change)));
         if result.draft {
-            text += &look.paint(Tone::Moving, ", a draft");
+            text += &style.paint(Tone::InProgress, ", a draft");
         }
         if !result.rollout.is_empty() {
             text += &format!(", rollout {} started", clean(&result.rollout));
@@ -46,7 +46,7 @@ pub fn transferred(response: &api::ApplyResponse, outcome: &str, look: &Look) ->
                 text += &format!("  no rollout started: {}\n", clean(why));
             }
         }
-        text += &indent(&findings(&result.findings, look), 2);
+        text += &indent(&findings(&result.findings, style), 2);
     }
     text
 }
@@ -60,18 +60,18 @@ pub fn keep_config(agents: u64) -> String {
 }
 
 /// One line for each validation error or warning.
-pub fn findings(findings: &[api::Finding], look: &Look) -> String {
+pub fn findings(findings: &[api::Finding], style: &Style) -> String {
     let line = |finding: &api::Finding| {
         let tone = if is_error(finding) {
             Tone::Bad
         } else {
-            Tone::Moving
+            Tone::InProgress
         };
         let role = prefixed(" role ", &finding.role);
         let path = prefixed(" ", &finding.path);
         format!(
             "{}{role}{path}: {}\n",
-            look.paint(tone, &clean(&finding.severity)),
+            style.paint(tone, &clean(&finding.severity)),
             clean(&finding.message)
         )
     };
@@ -102,7 +102,7 @@ mod tests {
             ],
         };
         assert_eq!(
-            applied(&response, &Look::default()),
+            applied(&response, &Style::default()),
             "\
 family/pii new revision, rollout r9 started
 family/web created
@@ -123,7 +123,7 @@ family/old pruned
         let results = vec![result];
         let outcome = "is no longer managed by git";
         assert_eq!(
-            transferred(&api::ApplyResponse { results }, outcome, &Look::default()),
+            transferred(&api::ApplyResponse { results }, outcome, &Style::default()),
             "family/logs is no longer managed by git\n"
         );
     }
@@ -146,7 +146,7 @@ family/old pruned
         };
         let results = vec![result];
         assert_eq!(
-            applied(&api::ApplyResponse { results }, &Look::default()),
+            applied(&api::ApplyResponse { results }, &Style::default()),
             "family/pii r1 created, a draft\n  error role agent: its config cannot be merged\n"
         );
     }
@@ -172,7 +172,7 @@ family/old pruned
             &api::ApplyResponse {
                 results: vec![result],
             },
-            &Look::default(),
+            &Style::default(),
         );
         assert_eq!(
             text,

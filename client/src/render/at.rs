@@ -3,29 +3,29 @@
 use comfy_table::Cell;
 use proto::api;
 
-use crate::render::Look;
+use crate::render::Style;
 use crate::render::table::table;
 use crate::render::text::{assignment, clean, or_dash, short, timestamp};
 
-pub fn at(response: &api::AgentsAtResponse, look: &Look) -> String {
+pub fn at(response: &api::AgentsAtResponse, style: &Style) -> String {
     let title = format!("at {}\n", timestamp(response.at_ms));
     if response.agents.is_empty() {
         return title + "no agents match\n";
     }
-    let notes = look.wide || response.agents.iter().any(|agent| !agent.note.is_empty());
+    let notes = style.wide || response.agents.iter().any(|agent| !agent.note.is_empty());
     let mut headers = vec!["NAME", "ROLE", "CONFIG", "STATE", "SINCE", "HEALTH", "LINK"];
     let ran = response.agents.iter().any(|agent| !agent.ran.is_empty());
     headers.extend(ran.then_some("RAN"));
-    headers.extend(look.wide.then_some("UID"));
+    headers.extend(style.wide.then_some("UID"));
     headers.extend(notes.then_some("NOTE"));
     let rows = response
         .agents
         .iter()
-        .map(|agent| row(agent, (ran, notes), look));
+        .map(|agent| row(agent, (ran, notes), style));
     title + &table(&headers, rows)
 }
 
-fn row(agent: &api::AgentAt, (ran, notes): (bool, bool), look: &Look) -> Vec<Cell> {
+fn row(agent: &api::AgentAt, (ran, notes): (bool, bool), style: &Style) -> Vec<Cell> {
     let role = assignment(&agent.family, &agent.role, agent.revision);
     let name = match agent.name.as_str() {
         "" => clean(&agent.uid),
@@ -33,7 +33,7 @@ fn row(agent: &api::AgentAt, (ran, notes): (bool, bool), look: &Look) -> Vec<Cel
     };
     let state = match agent.state.as_str() {
         "" => Cell::new("-"),
-        state => look.state_cell(state),
+        state => style.state_cell(state),
     };
     let mut row = vec![
         name.into(),
@@ -45,7 +45,7 @@ fn row(agent: &api::AgentAt, (ran, notes): (bool, bool), look: &Look) -> Vec<Cel
         or_dash(&agent.link).into(),
     ];
     row.extend(ran.then(|| Cell::new(or_dash(&agent.ran))));
-    row.extend(look.wide.then(|| Cell::new(clean(&agent.uid))));
+    row.extend(style.wide.then(|| Cell::new(clean(&agent.uid))));
     row.extend(notes.then(|| Cell::new(or_dash(&agent.note))));
     row
 }
@@ -79,7 +79,7 @@ mod tests {
             agents: vec![known, unknown],
         };
         assert_eq!(
-            at(&response, &Look::default()),
+            at(&response, &Style::default()),
             "\
 at 2026-09-01T14:02:00Z
 NAME    ROLE           CONFIG         STATE       SINCE                  HEALTH    LINK        NOTE
@@ -90,7 +90,7 @@ u2      -              -              -           -                      -      
         response.agents.truncate(1);
         response.agents[0].state = "rolled back by the agent".into();
         response.agents[0].ran = "pii/agent r2".into();
-        let shown = at(&response, &Look::default());
+        let shown = at(&response, &Style::default());
         assert!(
             shown.lines().nth(1).unwrap().ends_with("LINK        RAN"),
             "{shown}"
@@ -101,7 +101,7 @@ u2      -              -              -           -                      -      
         );
         response.agents.clear();
         assert_eq!(
-            at(&response, &Look::default()),
+            at(&response, &Style::default()),
             "at 2026-09-01T14:02:00Z\nno agents match\n"
         );
     }

@@ -5,7 +5,7 @@ use serde::Serialize;
 
 use crate::render::table::table;
 use crate::render::text::{clean, or_dash, short, thousands, timestamp};
-use crate::render::{Look, Tone};
+use crate::render::{Style, Tone};
 
 /// Width of the DETAIL column in characters. `-o wide` does not truncate.
 const DETAIL_WIDTH: usize = 100;
@@ -39,7 +39,7 @@ pub fn no_entries(filtered: bool) -> &'static str {
 }
 
 /// Shows agents by name. `-o wide` shows their UIDs instead.
-pub fn audit(response: &api::ListAuditResponse, look: &Look) -> String {
+pub fn audit(response: &api::ListAuditResponse, style: &Style) -> String {
     table(
         &["TIME", "ACTOR", "ACTION", "OBJECT", "DETAIL", "ENTRY"],
         response.entries.iter().map(|entry| {
@@ -50,7 +50,7 @@ pub fn audit(response: &api::ListAuditResponse, look: &Look) -> String {
                 short(&entry.hash)
             );
             let object = match agent_of(entry) {
-                Some(uid) if !look.wide => format!("agent/{}", look.names.of(uid)),
+                Some(uid) if !style.wide => format!("agent/{}", style.names.of(uid)),
                 _ => or_dash(&entry.object),
             };
             vec![
@@ -58,7 +58,7 @@ pub fn audit(response: &api::ListAuditResponse, look: &Look) -> String {
                 or_dash(&entry.actor),
                 clean(&entry.action),
                 object,
-                look.fit(clean(&entry.detail), DETAIL_WIDTH),
+                style.fit(clean(&entry.detail), DETAIL_WIDTH),
                 position,
             ]
         }),
@@ -66,14 +66,14 @@ pub fn audit(response: &api::ListAuditResponse, look: &Look) -> String {
 }
 
 /// The result of `audit verify`. Head hashes are printed in full, so that they can be compared with saved copies.
-pub fn verified(groups: &[api::VerifyAuditResponse], look: &Look) -> String {
+pub fn verified(groups: &[api::VerifyAuditResponse], style: &Style) -> String {
     table(
         &["GROUP", ">ENTRIES", "CHAIN", "HEAD"],
         groups.iter().map(|group| {
             let chain = if group.intact {
-                look.cell(Tone::Good, "intact")
+                style.cell(Tone::Good, "intact")
             } else {
-                look.cell(Tone::Bad, &format!("BROKEN: {}", or_dash(&group.problem)))
+                style.cell(Tone::Bad, &format!("BROKEN: {}", or_dash(&group.problem)))
             };
             vec![
                 clean(&group.group).into(),
@@ -86,7 +86,7 @@ pub fn verified(groups: &[api::VerifyAuditResponse], look: &Look) -> String {
 }
 
 /// The result of `audit check`.
-pub fn chains(chains: &[Chain], look: &Look) -> String {
+pub fn chains(chains: &[Chain], style: &Style) -> String {
     if chains.is_empty() {
         return String::new();
     }
@@ -94,8 +94,8 @@ pub fn chains(chains: &[Chain], look: &Look) -> String {
         &["GROUP", ">ENTRIES", ">FROM", ">TO", "CHAIN", "HEAD"],
         chains.iter().map(|chain| {
             let status = match chain.problem.as_str() {
-                "" => look.cell(Tone::Good, "intact"),
-                problem => look.cell(Tone::Bad, &format!("BROKEN: {}", clean(problem))),
+                "" => style.cell(Tone::Good, "intact"),
+                problem => style.cell(Tone::Bad, &format!("BROKEN: {}", clean(problem))),
             };
             vec![
                 clean(&chain.group).into(),
@@ -124,7 +124,7 @@ mod tests {
             problem: String::new(),
         };
         assert_eq!(
-            chains(&[chain], &Look::default()),
+            chains(&[chain], &Style::default()),
             "\
 GROUP     ENTRIES   FROM      TO   CHAIN    HEAD
 control     1,198      3   1,200   intact   ab12
@@ -141,7 +141,7 @@ control     1,198      3   1,200   intact   ab12
             intact: false,
             problem: "entry 7 was changed".into(),
         };
-        let text = verified(&[broken], &Look::default());
+        let text = verified(&[broken], &Style::default());
         assert_eq!(
             text.lines().nth(1).unwrap(),
             "control     1,200   BROKEN: entry 7 was changed   ab12"
@@ -160,13 +160,13 @@ control     1,198      3   1,200   intact   ab12
             entries: vec![entry],
             ..Default::default()
         };
-        let mut look = Look::default();
-        look.names.learn(uid.into(), "web-1".into());
-        let text = audit(&response, &look);
+        let mut style = Style::default();
+        style.names.insert(uid.into(), "web-1".into());
+        let text = audit(&response, &style);
         assert!(text.contains("agent/web-1 (…176c3ee3)   ddd"), "{text}");
         assert!(text.contains("d…"), "{text}");
-        look.wide = true;
-        let text = audit(&response, &look);
+        style.wide = true;
+        let text = audit(&response, &style);
         assert!(
             text.contains(uid) && text.contains(&"d".repeat(200)),
             "{text}"
@@ -189,7 +189,7 @@ control     1,198      3   1,200   intact   ab12
                 entries: vec![entry],
                 ..Default::default()
             },
-            &Look::default(),
+            &Style::default(),
         );
         assert!(
             text.lines()

@@ -3,7 +3,7 @@
 use proto::api::UnreadablePartition;
 use serde::Serialize;
 
-use crate::render::Look;
+use crate::render::Style;
 use crate::render::table::table;
 use crate::render::text::{clean, plural, short, thousands, timestamp};
 
@@ -40,7 +40,7 @@ pub struct Group {
     pub rows: u64,
 }
 
-pub fn report(report: &Report, _: &Look) -> String {
+pub fn report(report: &Report, _: &Style) -> String {
     let of = match report.name.as_str() {
         "" => short(&report.cluster).to_owned(),
         name => format!("{} ({})", clean(name), short(&report.cluster)),
@@ -107,7 +107,7 @@ mod tests {
                     rows: 56,
                 }],
             },
-            &Look::default(),
+            &Style::default(),
         );
         assert!(
             report.starts_with("backup of cluster prod (0f3a91c2"),

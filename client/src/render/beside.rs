@@ -10,13 +10,13 @@ use proto::api::{
 
 use crate::compat::rollout_state;
 use crate::render::text::{age, clean, plural, revision, timestamp};
-use crate::render::{Look, Tone};
+use crate::render::{Style, Tone};
 
 /// Longer times are shown in minutes or hours.
 const SECONDS_MAX_MS: u64 = 120_000;
 
 /// The lines above the counts.
-pub fn origin(rollout: &Rollout, look: &Look) -> Vec<String> {
+pub fn origin(rollout: &Rollout, style: &Style) -> Vec<String> {
     let mut lines = Vec::new();
     if rollout.back {
         let to = revision(rollout.to);
@@ -29,13 +29,13 @@ pub fn origin(rollout: &Rollout, look: &Look) -> Vec<String> {
         rollout
             .debt
             .as_ref()
-            .map(|debt| debt_words(rollout, debt, look)),
+            .map(|debt| debt_words(rollout, debt, style)),
     );
     lines
 }
 
 /// The lines below the counts.
-pub fn account(rollout: &Rollout, look: &Look) -> Vec<String> {
+pub fn account(rollout: &Rollout, style: &Style) -> Vec<String> {
     let mut lines = crate::render::unreadable::warnings(&rollout.unreadable);
     if rollout.left_behind > 0 {
         let agents = plural(rollout.left_behind, "agent");
@@ -64,7 +64,7 @@ pub fn account(rollout: &Rollout, look: &Look) -> Vec<String> {
             "late: {agents} joined after the start (not included in these counts)"
         ));
     }
-    lines.extend(rollout.window.as_ref().and_then(|w| window(w, look)));
+    lines.extend(rollout.window.as_ref().and_then(|w| window(w, style)));
     if matches!(
         rollout_state(rollout),
         RolloutState::Planned | RolloutState::AwaitingApproval
@@ -75,13 +75,13 @@ pub fn account(rollout: &Rollout, look: &Look) -> Vec<String> {
 }
 
 /// `p50 12 s, p99 31 s, last agent 40 s on web-7`; `None` until an agent has converged.
-pub fn window(window: &Window, look: &Look) -> Option<String> {
+pub fn window(window: &Window, style: &Style) -> Option<String> {
     if window.converged == 0 {
         return None;
     }
     let last = match window.last.as_str() {
         "" => String::new(),
-        uid => format!(" on {}", look.names.of(uid)),
+        uid => format!(" on {}", style.names.of(uid)),
     };
     let open = match window.open {
         0 => String::new(),
@@ -96,10 +96,10 @@ pub fn window(window: &Window, look: &Look) -> Option<String> {
 }
 
 /// The results of a wave's checks, without the one that it `waits` for, which has its own line.
-pub fn checks(wave: &WaveRollout, waits: Option<&Reason>, look: &Look) -> Vec<String> {
+pub fn checks(wave: &WaveRollout, waits: Option<&Reason>, style: &Style) -> Vec<String> {
     let is_new = |text: &str| waits.is_none_or(|waits| waits.message != text);
     let measured = evidence::of_wave(wave).filter(|(_, it)| is_new(&it.summary));
-    let measured = measured.map(|found| evidence::check(wave, found, look));
+    let measured = measured.map(|found| evidence::check(wave, found, style));
     let is_judged =
         [WaveState::InFlight, WaveState::Soaking, WaveState::Stopped].contains(&wave.wave_state());
     let line = |check: &CheckAnswer| {
@@ -117,16 +117,16 @@ pub fn checks(wave: &WaveRollout, waits: Option<&Reason>, look: &Look) -> Vec<St
             Outcome::Fail if !check.observe => (Tone::Bad, result.reason.clone()),
             Outcome::Pass | Outcome::Inconclusive if is_built_in => return None,
             Outcome::Pass => (Tone::Good, format!("Check {} passed", check.check)),
-            _ => (Tone::Moving, result.reason.clone()),
+            _ => (Tone::InProgress, result.reason.clone()),
         };
         let note = if check.observe { " (not enforced)" } else { "" };
-        Some(format!("{}{note}", look.paint(tone, &clean(&text))))
+        Some(format!("{}{note}", style.paint(tone, &clean(&text))))
     };
     let checks = wave.checks.iter().filter(|_| is_judged).filter_map(line);
     checks.chain(measured).collect()
 }
 
-fn debt_words(rollout: &Rollout, debt: &Debt, look: &Look) -> String {
+fn debt_words(rollout: &Rollout, debt: &Debt, style: &Style) -> String {
     let missing = match clean(&debt.missing) {
         missing if missing.is_empty() => missing,
         missing => format!(" ({missing})"),
@@ -139,7 +139,7 @@ fn debt_words(rollout: &Rollout, debt: &Debt, look: &Look) -> String {
     if debt.reviewed_ms == 0 && debt.reviewed_by.is_empty() {
         let id = clean(&rollout.id);
         let owed = format!("review pending: muster rollout review {id} --note TEXT");
-        return format!("{started}; {}", look.paint(Tone::Bad, &owed));
+        return format!("{started}; {}", style.paint(Tone::Bad, &owed));
     }
     let note = match clean(&debt.note) {
         note if note.is_empty() => note,
@@ -160,11 +160,11 @@ fn took(ms: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::render::frame::detail;
     use crate::render::frame::{
         frame,
         tests::{in_state, running},
     };
-    use crate::render::rollout::detail;
 
     #[test]
     fn window_names_the_last_agent() {
@@ -176,13 +176,13 @@ mod tests {
             open: 2,
             last: "u7".into(),
         };
-        let mut look = Look::default();
-        look.names.learn("u7".into(), "web-7".into());
+        let mut style = Style::default();
+        style.names.insert("u7".into(), "web-7".into());
         assert_eq!(
-            window(&converged, &look).unwrap(),
+            window(&converged, &style).unwrap(),
             "converged after: p50 12 s, p99 31 s, last agent 40 s on web-7 (…u7); 2 agents not converged"
         );
-        assert_eq!(window(&Window::default(), &look), None);
+        assert_eq!(window(&Window::default(), &style), None);
         assert_eq!(took(7_200_000), "2h");
     }
 
@@ -194,7 +194,7 @@ mod tests {
             late: 3,
             ..running()
         };
-        let text = frame(&rollout, &Look::default());
+        let text = frame(&rollout, &Style::default());
         assert!(
             text.contains("\n  goes back to r4, an earlier revision\n  replaces rollout r0\n"),
             "{text}"
@@ -220,7 +220,7 @@ mod tests {
             ..running()
         };
         assert_eq!(
-            origin(&owed, &Look::default()),
+            origin(&owed, &Style::default()),
             [
                 "started without approvals by alice: cards leak (0 of 1 approvals); review pending: muster rollout review r1 --note TEXT"
             ]
@@ -235,7 +235,7 @@ mod tests {
             ..running()
         };
         assert!(
-            origin(&paid, &Look::default())[0]
+            origin(&paid, &Style::default())[0]
                 .ends_with("; reviewed by bob at 2026-09-01T14:02:00Z: fine")
         );
     }
@@ -246,7 +246,7 @@ mod tests {
             schedule: vec!["1. agent wave 1/1: 1 agent".into()],
             ..in_state(RolloutState::AwaitingApproval)
         };
-        let text = detail(&waiting, &Look::default());
+        let text = detail(&waiting, &Style::default());
         assert!(
             text.contains("muster approve pii --revision 4 --plan careful\n"),
             "{text}"
@@ -256,8 +256,8 @@ mod tests {
             schedule: waiting.schedule,
             ..running()
         };
-        assert!(!detail(&runs, &Look::default()).contains("wave 1/1"));
-        assert!(!detail(&runs, &Look::default()).contains("muster approve"));
+        assert!(!detail(&runs, &Style::default()).contains("wave 1/1"));
+        assert!(!detail(&runs, &Style::default()).contains("muster approve"));
     }
 
     #[test]
@@ -297,17 +297,17 @@ mod tests {
             "3 lose data (not enforced)",
             "Needs approval",
         ];
-        assert_eq!(checks(wave, None, &Look::default()), all);
+        assert_eq!(checks(wave, None, &Style::default()), all);
         let waits = Reason {
             message: "Needs approval".into(),
             ..Reason::default()
         };
-        assert_eq!(checks(wave, Some(&waits), &Look::default()), all[..3]);
+        assert_eq!(checks(wave, Some(&waits), &Style::default()), all[..3]);
         let mut passed = wave.clone();
         passed.set_wave_state(WaveState::Passed);
-        assert!(checks(&passed, None, &Look::default()).is_empty());
+        assert!(checks(&passed, None, &Style::default()).is_empty());
         assert!(
-            frame(&rollout, &Look::default()).contains("\n           Check promql up passed\n")
+            frame(&rollout, &Style::default()).contains("\n           Check promql up passed\n")
         );
     }
 }

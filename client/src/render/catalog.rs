@@ -3,11 +3,11 @@
 use fleet::wording::plural;
 use proto::api::{self, CatalogChangeKind, CatalogEntry};
 
-use crate::render::Look;
+use crate::render::Style;
 use crate::render::table::table;
 use crate::render::text::{clean, or_dash, timestamp};
 
-pub fn changes(diff: &api::DiffCatalogResponse, look: &Look) -> String {
+pub fn changes(diff: &api::DiffCatalogResponse, style: &Style) -> String {
     let title = format!(
         "{} changed from {} to {}\n",
         plural(diff.changes.len() as u64, "agent"),
@@ -18,7 +18,7 @@ pub fn changes(diff: &api::DiffCatalogResponse, look: &Look) -> String {
         return title;
     }
     let mut headers = vec!["NAME", "CHANGE", "BEFORE", "AFTER"];
-    headers.extend(look.wide.then_some("UID"));
+    headers.extend(style.wide.then_some("UID"));
     let rows = diff.changes.iter().flat_map(|change| {
         change.kinds().map(move |kind| {
             let agent = change.after.as_ref().and_then(|entry| entry.agent.as_ref());
@@ -39,7 +39,8 @@ pub fn changes(diff: &api::DiffCatalogResponse, look: &Look) -> String {
                 side(&change.after),
             ];
             row.extend(
-                look.wide
+                style
+                    .wide
                     .then(|| clean(agent.map_or("", |agent| &agent.uid))),
             );
             row

@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use crate::render::table::facts;
 use crate::render::text::{clean, prefixed, revision, timestamp};
-use crate::render::{Look, Tone};
+use crate::render::{Style, Tone};
 
 /// The result of `rollout verify`. Its fields are the JSON output.
 #[derive(Serialize)]
@@ -19,7 +19,7 @@ pub struct Verified<'a> {
     pub excerpt: Option<&'a Line>,
 }
 
-pub fn summary(summary: &api::CertificateSummary, _: &Look) -> String {
+pub fn summary(summary: &api::CertificateSummary, _: &Style) -> String {
     let statuses = summary
         .statuses
         .iter()
@@ -43,7 +43,7 @@ pub fn summary(summary: &api::CertificateSummary, _: &Look) -> String {
     ]) + &caveats(summary.caveats.iter().cloned())
 }
 
-pub fn verified(verified: &Verified<'_>, look: &Look) -> String {
+pub fn verified(verified: &Verified<'_>, style: &Style) -> String {
     let statement = verified.statement;
     let scope = match verified.excerpt {
         Some(_) => format!(
@@ -90,7 +90,7 @@ pub fn verified(verified: &Verified<'_>, look: &Look) -> String {
     let caveats = caveats(statement.caveats.iter().cloned().map(Into::into));
     format!(
         "{}: {scope}\n{facts}{caveats}",
-        look.paint(Tone::Good, "verified")
+        style.paint(Tone::Good, "verified")
     )
 }
 

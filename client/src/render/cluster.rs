@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use proto::api;
 
-use crate::render::Look;
+use crate::render::Style;
 use crate::render::table::table;
 use crate::render::text::{clean, indent, lines, or_dash, plural};
 
-pub fn status(cluster: &api::Cluster, look: &Look) -> String {
+pub fn status(cluster: &api::Cluster, style: &Style) -> String {
     let nodes = node_table(&cluster.nodes) + "\n";
     let summary = health(cluster) + &notes(&cluster.remarks) + "\n";
-    summary + &nodes + &regions(cluster) + &gateways(&cluster.gateways) + &groups(cluster, look)
+    summary + &nodes + &regions(cluster) + &gateways(&cluster.gateways) + &groups(cluster, style)
 }
 
 fn health(cluster: &api::Cluster) -> String {
@@ -62,9 +62,9 @@ fn node_table(nodes: &[api::ClusterNode]) -> String {
     table(&headers, nodes.iter().map(row))
 }
 
-fn groups(cluster: &api::Cluster, look: &Look) -> String {
+fn groups(cluster: &api::Cluster, style: &Style) -> String {
     let mut headers = vec!["GROUP", "LEADER", ">TERM", ">ENTRIES", "REPLICAS"];
-    if look.wide {
+    if style.wide {
         headers.extend(["APPLIED", "COMPARED"]);
     }
     let row = |group: &api::ClusterGroup| {
@@ -79,7 +79,7 @@ fn groups(cluster: &api::Cluster, look: &Look) -> String {
             group.last_log.to_string(),
             replicas(group),
         ];
-        if look.wide {
+        if style.wide {
             row.extend([applied(group), compared(group)]);
         }
         row
@@ -161,7 +161,7 @@ fn gateways(gateways: &[api::ClusterGateway]) -> String {
     ) + "\n"
 }
 
-pub fn plan(plan: &api::ClusterPlan, _: &Look) -> String {
+pub fn plan(plan: &api::ClusterPlan, _: &Style) -> String {
     let mut text = steps(plan);
     match plan.steps.as_slice() {
         [] if !plan.undrained.is_empty() => text.push_str("no replica can be moved yet\n"),
@@ -336,7 +336,7 @@ mod tests {
             remarks: vec!["2 nodes left".into()],
         };
         assert_eq!(
-            status(&cluster, &Look::default()),
+            status(&cluster, &Style::default()),
             "\
 cluster prod is not healthy, according to node 1. It is waiting for:
   node 2 at 10.0.0.2:4322, which does not answer
@@ -353,7 +353,7 @@ GROUP     LEADER   TERM   ENTRIES   REPLICAS
 control   node 1      4        12   1 of 2 voters
 "
         );
-        let wide = Look::wide();
+        let wide = Style::wide();
         assert!(status(&cluster, &wide).contains("1: all, 2: silent"));
         assert!(status(&cluster, &wide).contains("not yet"));
     }

@@ -3,7 +3,7 @@
 use proto::api::Counts;
 
 use crate::render::text::thousands;
-use crate::render::{Look, Tone};
+use crate::render::{Style, Tone};
 
 /// Groups the agent states for colouring and summing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -11,7 +11,7 @@ pub enum Kind {
     /// The agent runs the config that it should.
     Good,
     /// The agent is being updated.
-    Moving,
+    InProgress,
     Failed,
     /// The agent counts as neither a success nor a failure, for example because it is pinned or was deleted.
     Excepted,
@@ -51,9 +51,9 @@ pub fn entries(counts: &Counts) -> [(u64, &'static str, Kind); 23] {
         (converged, "converged", Kind::Good),
         (unchanged, "unchanged", Kind::Good),
         (returned, "returned", Kind::Good),
-        (soaking, "soaking", Kind::Moving),
-        (applying, "applying", Kind::Moving),
-        (pending_pickup, "pending pickup", Kind::Moving),
+        (soaking, "soaking", Kind::InProgress),
+        (applying, "applying", Kind::InProgress),
+        (pending_pickup, "pending pickup", Kind::InProgress),
         (rejected, "rejected", Kind::Failed),
         (crashed, "crashed", Kind::Failed),
         (
@@ -87,12 +87,12 @@ pub fn sum(counts: &Counts, kind: Kind) -> u64 {
 }
 
 /// Lists the non-zero counts, such as `47 converged, 12 applying, 1 rejected`.
-pub fn words(counts: &Counts, look: &Look) -> String {
+pub fn words(counts: &Counts, style: &Style) -> String {
     let named: Vec<String> = entries(counts)
         .into_iter()
         .filter(|(number, _, _)| *number > 0)
         .map(|(number, name, kind)| {
-            look.paint(tone(kind), &format!("{} {name}", thousands(number)))
+            style.paint(tone(kind), &format!("{} {name}", thousands(number)))
         })
         .collect();
     if named.is_empty() {
@@ -103,12 +103,12 @@ pub fn words(counts: &Counts, look: &Look) -> String {
 }
 
 /// A progress bar of `width` characters. Each non-empty kind gets at least one, so that a single failure is visible.
-pub fn bar(counts: &Counts, width: usize, look: &Look) -> String {
+pub fn bar(counts: &Counts, width: usize, style: &Style) -> String {
     let kinds = [
         (Kind::Failed, '!'),
         (Kind::Good, '█'),
         (Kind::Excepted, '·'),
-        (Kind::Moving, '▒'),
+        (Kind::InProgress, '▒'),
         (Kind::Waiting, '░'),
     ];
     let total: u64 = kinds.iter().map(|(kind, _)| sum(counts, *kind)).sum();
@@ -133,7 +133,7 @@ pub fn bar(counts: &Counts, width: usize, look: &Look) -> String {
     }
     let part = |index: usize| {
         let (kind, mark) = kinds[index];
-        look.paint(tone(kind), &mark.to_string().repeat(cells[index]))
+        style.paint(tone(kind), &mark.to_string().repeat(cells[index]))
     };
     [1, 2, 0, 3, 4].map(part).concat()
 }
@@ -147,7 +147,7 @@ fn share(number: u64, total: u64, width: usize) -> usize {
 fn tone(kind: Kind) -> Tone {
     match kind {
         Kind::Good => Tone::Good,
-        Kind::Moving => Tone::Moving,
+        Kind::InProgress => Tone::InProgress,
         Kind::Failed => Tone::Bad,
         Kind::Excepted | Kind::Waiting => Tone::Quiet,
     }
@@ -182,10 +182,10 @@ mod tests {
             ..Default::default()
         };
         assert_eq!(
-            words(&counts, &Look::default()),
+            words(&counts, &Style::default()),
             "9,400 converged, 12 applying, 1 rejected"
         );
-        assert_eq!(words(&Counts::default(), &Look::default()), "no members");
+        assert_eq!(words(&Counts::default(), &Style::default()), "no members");
     }
 
     #[test]
@@ -196,7 +196,7 @@ mod tests {
             waiting: 1_000,
             ..Default::default()
         };
-        let bar = bar(&counts, 20, &Look::default());
+        let bar = bar(&counts, 20, &Style::default());
         assert_eq!(bar, format!("{}!{}", "█".repeat(18), "░"));
     }
 
@@ -218,7 +218,7 @@ mod tests {
                 ..Default::default()
             },
         ] {
-            assert_eq!(bar(&counts, 10, &Look::default()).chars().count(), 10);
+            assert_eq!(bar(&counts, 10, &Style::default()).chars().count(), 10);
         }
     }
 }

@@ -5,7 +5,7 @@ use std::fmt::Write;
 use fleet::wording::{plural, thousands};
 use proto::api::{self, GapKind, HostListFormat};
 
-use crate::render::Look;
+use crate::render::Style;
 use crate::render::table::table;
 use crate::render::text::{clean, or_dash};
 
@@ -19,17 +19,17 @@ pub fn kind(kind: GapKind) -> &'static str {
     }
 }
 
-pub fn report(report: &api::CoverageReport, look: &Look) -> String {
+pub fn report(report: &api::CoverageReport, style: &Style) -> String {
     let mut out = groups("ENVIRONMENT", &report.environments);
-    if look.wide {
+    if style.wide {
         out += &format!("\n{}", groups("EXPECTATION", &report.expectations));
     }
     if !report.gaps.is_empty() {
         let mut headers = vec!["ENVIRONMENT", "GAP", "NAME", "EXPECTATION", "DETAIL"];
-        headers.extend(look.wide.then_some("UID"));
+        headers.extend(style.wide.then_some("UID"));
         out += &format!(
             "\n{}",
-            table(&headers, report.gaps.iter().map(|gap| row(gap, look)))
+            table(&headers, report.gaps.iter().map(|gap| row(gap, style)))
         );
     }
     if report.undeclared > 0 {
@@ -72,7 +72,7 @@ fn groups(title: &str, groups: &[api::CoverageGroup]) -> String {
     )
 }
 
-fn row(gap: &api::CoverageGap, look: &Look) -> Vec<String> {
+fn row(gap: &api::CoverageGap, style: &Style) -> Vec<String> {
     let mut row = vec![
         or_dash(&gap.environment),
         kind(gap.kind()).to_owned(),
@@ -83,10 +83,10 @@ fn row(gap: &api::CoverageGap, look: &Look) -> Vec<String> {
         clean(&gap.expectation),
         match gap.since_ms {
             0 => clean(&gap.detail),
-            since_ms => format!("{} {} ago", clean(&gap.detail), look.age(since_ms)),
+            since_ms => format!("{} {} ago", clean(&gap.detail), style.age(since_ms)),
         },
     ];
-    row.extend(look.wide.then(|| or_dash(&gap.uid)));
+    row.extend(style.wide.then(|| or_dash(&gap.uid)));
     row
 }
 
@@ -99,7 +99,7 @@ fn expected(expectation: &api::Expectation) -> String {
     plural(expectation.expected, noun)
 }
 
-pub fn expectations(list: &api::ListExpectationsResponse, look: &Look) -> String {
+pub fn expectations(list: &api::ListExpectationsResponse, style: &Style) -> String {
     if list.expectations.is_empty() {
         return "no expectations; declare one with `muster coverage set`\n".to_owned();
     }
@@ -109,7 +109,7 @@ pub fn expectations(list: &api::ListExpectationsResponse, look: &Look) -> String
             expected(expectation),
             or_dash(&expectation.selector),
             or_dash(&expectation.environment),
-            look.age(expectation.updated_ms),
+            style.age(expectation.updated_ms),
             clean(&expectation.updated_by),
         ]
     });

@@ -7,17 +7,17 @@ use crate::render::applied::findings;
 use crate::render::family::drift;
 use crate::render::table::table;
 use crate::render::text::{clean, clean_lines, cut, indent, or_dash, revision, thousands};
-use crate::render::{Look, Tone};
+use crate::render::{Style, Tone};
 
 /// Summary lines of a diff are truncated to this many characters. The unified diff below them is complete.
 const CHANGE_WIDTH: usize = 160;
 
 /// The DRIFT, OUTSIDE and SOURCE columns appear only if some family has a value, or with `-o wide`.
-pub fn list(response: &api::ListFamiliesResponse, look: &Look) -> String {
+pub fn list(response: &api::ListFamiliesResponse, style: &Style) -> String {
     if response.families.is_empty() {
         return "no families; `muster apply -f FILE` creates one\n".to_owned();
     }
-    let has = |of: fn(&api::Family) -> bool| look.wide || response.families.iter().any(of);
+    let has = |of: fn(&api::Family) -> bool| style.wide || response.families.iter().any(of);
     let optional = [
         has(|family| !family.drift.is_empty()),
         has(|family| family.outside_versions > 0),
@@ -40,7 +40,7 @@ pub fn list(response: &api::ListFamiliesResponse, look: &Look) -> String {
     headers.extend(drifts.then_some("DRIFT"));
     headers.extend(outside.then_some(">OUTSIDE"));
     headers.extend(sources.then_some("SOURCE"));
-    if look.wide {
+    if style.wide {
         headers.extend([
             "VERSIONS",
             "VERSION POLICY",
@@ -50,10 +50,10 @@ pub fn list(response: &api::ListFamiliesResponse, look: &Look) -> String {
         ]);
     }
     let rows = response.families.iter();
-    table(&headers, rows.map(|family| row(family, optional, look)))
+    table(&headers, rows.map(|family| row(family, optional, style)))
 }
 
-fn row(family: &api::Family, [drifts, outside, sources]: [bool; 3], look: &Look) -> Vec<Cell> {
+fn row(family: &api::Family, [drifts, outside, sources]: [bool; 3], style: &Style) -> Vec<Cell> {
     let tone = match family.failed {
         0 => Tone::Quiet,
         _ => Tone::Bad,
@@ -68,13 +68,13 @@ fn row(family: &api::Family, [drifts, outside, sources]: [bool; 3], look: &Look)
         or_dash(&family.roles.join(",")).into(),
         thousands(family.owned).into(),
         thousands(family.converged).into(),
-        look.cell(tone, &thousands(family.failed)),
+        style.cell(tone, &thousands(family.failed)),
         or_dash(&family.rollout).into(),
     ];
     row.extend(drifts.then(|| Cell::new(or_dash(&drift(family)))));
     row.extend(outside.then(|| Cell::new(thousands(family.outside_versions))));
     row.extend(sources.then(|| Cell::new(or_dash(&family.source))));
-    if look.wide {
+    if style.wide {
         row.extend([
             or_dash(&family.versions).into(),
             or_dash(&family.version_policy).into(),
@@ -86,7 +86,7 @@ fn row(family: &api::Family, [drifts, outside, sources]: [bool; 3], look: &Look)
     row
 }
 
-pub fn diff(response: &api::DiffRevisionsResponse, look: &Look) -> String {
+pub fn diff(response: &api::DiffRevisionsResponse, style: &Style) -> String {
     let from = match response.from {
         0 => "nothing".to_owned(),
         from => revision(from),
@@ -97,26 +97,26 @@ pub fn diff(response: &api::DiffRevisionsResponse, look: &Look) -> String {
         .iter()
         .filter(|role| !role.text.is_empty() || !role.changes.is_empty())
         .collect();
-    text += &findings(&response.findings, look);
+    text += &findings(&response.findings, style);
     if !response.setting_changes.is_empty() {
-        text += &look.sections([("settings", settings(&response.setting_changes, look))]);
+        text += &style.sections([("settings", settings(&response.setting_changes, style))]);
     } else if roles.is_empty() {
         text += "no difference\n";
     }
     for role in roles {
         text += &format!(
             "\n{}\n",
-            look.paint(Tone::Title, &format!("role {}", clean(&role.role)))
+            style.paint(Tone::Title, &format!("role {}", clean(&role.role)))
         );
         for change in &role.changes {
             text += &indent(&cut(&clean(change), CHANGE_WIDTH), 2);
         }
-        text += &unified(&role.text, look);
+        text += &unified(&role.text, style);
     }
     text
 }
 
-pub fn settings(changes: &[api::ConfigChange], look: &Look) -> String {
+pub fn settings(changes: &[api::ConfigChange], style: &Style) -> String {
     let line = |change: &api::ConfigChange| {
         let [path, before, after] = [&change.path, &change.before, &change.after].map(|t| clean(t));
         match change.kind() {
@@ -125,16 +125,16 @@ pub fn settings(changes: &[api::ConfigChange], look: &Look) -> String {
             _ => format!("~ {path}: {before} → {after}\n"),
         }
     };
-    unified(&changes.iter().map(line).collect::<String>(), look)
+    unified(&changes.iter().map(line).collect::<String>(), style)
 }
 
 /// Colours the lines of a unified diff.
-pub fn unified(diff: &str, look: &Look) -> String {
+pub fn unified(diff: &str, style: &Style) -> String {
     let paint = |line: &str| match line.as_bytes() {
-        [b'+', b'+', b'+', ..] | [b'-', b'-', b'-', ..] => look.paint(Tone::Title, line),
-        [b'+', ..] => look.paint(Tone::Good, line),
-        [b'-', ..] => look.paint(Tone::Bad, line),
-        [b'@', b'@', ..] => look.paint(Tone::Quiet, line),
+        [b'+', b'+', b'+', ..] | [b'-', b'-', b'-', ..] => style.paint(Tone::Title, line),
+        [b'+', ..] => style.paint(Tone::Good, line),
+        [b'-', ..] => style.paint(Tone::Bad, line),
+        [b'@', b'@', ..] => style.paint(Tone::Quiet, line),
         _ => line.to_owned(),
     };
     clean_lines(diff)
@@ -163,7 +163,7 @@ mod tests {
                 families: vec![family],
                 ..Default::default()
             },
-            &Look::default(),
+            &Style::default(),
         );
         assert!(
             text.lines()
@@ -196,9 +196,9 @@ mod tests {
             families,
             ..Default::default()
         };
-        let without = list(&families(vec![plain.clone()]), &Look::default());
+        let without = list(&families(vec![plain.clone()]), &Style::default());
         assert!(without.lines().next().unwrap().ends_with("ROLLOUT"));
-        let with = list(&families(vec![plain.clone(), owned]), &Look::default());
+        let with = list(&families(vec![plain.clone(), owned]), &Style::default());
         let lines: Vec<&str> = with.lines().collect();
         assert!(
             lines[0].ends_with("ROLLOUT   DRIFT       OUTSIDE   SOURCE"),
@@ -212,7 +212,7 @@ mod tests {
             lines[2].ends_with("-         3 content         2   git"),
             "{with}"
         );
-        let wide = Look::wide();
+        let wide = Style::wide();
         assert!(list(&families(vec![plain]), &wide).contains("VERSION POLICY"));
     }
 
@@ -231,12 +231,12 @@ mod tests {
             ..Default::default()
         };
         assert_eq!(
-            diff(&response, &Look::default()),
+            diff(&response, &Style::default()),
             "r3 → r4\n\nrole agent\n  selector: `a` → `b`\n@@ -1 +1 @@\n-a: 1\n+a: 2\n"
         );
         let coloured = diff(
             &response,
-            &Look {
+            &Style {
                 colour: true,
                 ..Default::default()
             },
@@ -255,7 +255,7 @@ mod tests {
             ..Default::default()
         };
         assert_eq!(
-            diff(&response, &Look::default()),
+            diff(&response, &Style::default()),
             "r3 → r3\nno difference\n"
         );
     }

@@ -9,28 +9,28 @@ use crate::render::table::{facts, table};
 use crate::render::text::{
     agents_match, clean, clean_lines, indent, or_dash, plural, prefixed, revision, short, thousands,
 };
-use crate::render::{Look, Tone};
+use crate::render::{Style, Tone};
 
-pub fn detail(response: &api::FamilyDetail, with_config: bool, look: &Look) -> String {
+pub fn detail(response: &api::FamilyDetail, with_config: bool, style: &Style) -> String {
     let none = api::Family::default();
     let family = response.family.as_ref().unwrap_or(&none);
-    let mut text = head(family, look);
+    let mut text = head(family, style);
     if let Some(revision) = &response.revision {
-        text += &revision_section(revision, with_config, look);
+        text += &revision_section(revision, with_config, style);
     }
     if !response.revisions.is_empty() {
-        text += &look.sections([("Revisions", revisions(&response.revisions, family, look))]);
+        text += &style.sections([("Revisions", revisions(&response.revisions, family, style))]);
     }
     text
 }
 
-pub fn validated(family: &str, response: &api::RevisionSummary, look: &Look) -> String {
+pub fn validated(family: &str, response: &api::RevisionSummary, style: &Style) -> String {
     format!(
         "{} {} is {}\n{}",
         clean(family),
         revision(response.number),
-        look.state(&response.state),
-        indent(&findings(&response.findings, look), 2)
+        style.state(&response.state),
+        indent(&findings(&response.findings, style), 2)
     )
 }
 
@@ -41,7 +41,7 @@ pub fn drift(family: &api::Family) -> String {
     counts.collect::<Vec<_>>().join(", ")
 }
 
-fn head(family: &api::Family, look: &Look) -> String {
+fn head(family: &api::Family, style: &Style) -> String {
     let source = match family.source.as_str() {
         "" => String::new(),
         source => format!("{} (change the family there)", clean(source)),
@@ -52,13 +52,13 @@ fn head(family: &api::Family, look: &Look) -> String {
     };
     let outside = match family.outside_versions {
         0 => String::new(),
-        outside => look.paint(
+        outside => style.paint(
             Tone::Bad,
             &format!("; {} outside", plural(outside, "agent")),
         ),
     };
     facts([
-        ("Family", look.paint(Tone::Title, &clean(&family.name))),
+        ("Family", style.paint(Tone::Title, &clean(&family.name))),
         ("Owner", clean(&family.owner)),
         ("Source", source),
         ("Precedence", family.precedence.to_string()),
@@ -81,7 +81,7 @@ fn head(family: &api::Family, look: &Look) -> String {
                 policy => format!("{policy}{outside}"),
             },
         ),
-        ("Drift", look.paint(Tone::Bad, &drift(family))),
+        ("Drift", style.paint(Tone::Bad, &drift(family))),
         ("Drift policy", clean(&family.drift_policy)),
         ("Owner change", clean(&family.owner_change)),
         (
@@ -93,9 +93,9 @@ fn head(family: &api::Family, look: &Look) -> String {
     ])
 }
 
-fn revision_section(revision: &api::Revision, with_config: bool, look: &Look) -> String {
+fn revision_section(revision: &api::Revision, with_config: bool, style: &Style) -> String {
     let title = format!("Revision r{}, {}", revision.number, clean(&revision.state));
-    let mut text = format!("\n{}\n", look.paint(Tone::Title, &title));
+    let mut text = format!("\n{}\n", style.paint(Tone::Title, &title));
     text += &indent(
         &facts([
             ("Hash", clean(&revision.hash)),
@@ -104,22 +104,22 @@ fn revision_section(revision: &api::Revision, with_config: bool, look: &Look) ->
                 format!(
                     "{}, {} ago",
                     or_dash(&revision.author),
-                    look.age(revision.created_ms)
+                    style.age(revision.created_ms)
                 ),
             ),
             ("Commit", clean(&revision.commit)),
             ("Note", clean(&revision.note)),
             ("Policies", clean(&revision.policies.join("; "))),
             ("Settings", clean(&revision.settings)),
-            ("Approvals", approvals(revision, look)),
+            ("Approvals", approvals(revision, style)),
             (
                 "Rejected",
-                look.paint(Tone::Bad, &clean(&revision.rejected)),
+                style.paint(Tone::Bad, &clean(&revision.rejected)),
             ),
         ]),
         2,
     );
-    text += &indent(&findings(&revision.findings, look), 2);
+    text += &indent(&findings(&revision.findings, style), 2);
     for role in &revision.roles {
         text += &role_section(role, with_config);
     }
@@ -127,11 +127,11 @@ fn revision_section(revision: &api::Revision, with_config: bool, look: &Look) ->
 }
 
 /// For example `1/2: alice with plan careful, 3m ago`. Empty if no approvals are needed or given.
-fn approvals(revision: &api::Revision, look: &Look) -> String {
+fn approvals(revision: &api::Revision, style: &Style) -> String {
     match (revision.approvals, revision.given.as_slice()) {
         (0, []) => String::new(),
         (needed, []) => tally(needed, &[]),
-        (needed, all) => format!("{}: {}", tally(needed, all), given(all, look).join("; ")),
+        (needed, all) => format!("{}: {}", tally(needed, all), given(all, style).join("; ")),
     }
 }
 
@@ -154,7 +154,7 @@ fn role_section(role: &api::Role, with_config: bool) -> String {
 }
 
 /// The APPROVALS and COMMIT columns appear only if some revision has a value.
-fn revisions(revisions: &[api::RevisionSummary], family: &api::Family, look: &Look) -> String {
+fn revisions(revisions: &[api::RevisionSummary], family: &api::Family, style: &Style) -> String {
     let approvals = revisions
         .iter()
         .any(|r| r.approvals > 0 || !r.given.is_empty());
@@ -174,9 +174,9 @@ fn revisions(revisions: &[api::RevisionSummary], family: &api::Family, look: &Lo
             let mut row = vec![
                 revision(r.number).into(),
                 short(&r.hash).into(),
-                look.state_cell(&r.state),
+                style.state_cell(&r.state),
                 or_dash(&r.author).into(),
-                look.age(r.created_ms).into(),
+                style.age(r.created_ms).into(),
                 or_dash(&pointers.join(", ")).into(),
             ];
             row.extend(approvals.then(|| tally(r.approvals, &r.given).into()));
@@ -232,13 +232,15 @@ mod tests {
             }),
             ..Default::default()
         };
-        let text = detail(&response, false, &Look::default());
+        let text = detail(&response, false, &Style::default());
         assert!(
             text.contains("  role agent, after gateway: 9,412 agents match\n    role = agent\n"),
             "{text}"
         );
         assert!(!text.contains("a: 1"));
-        assert!(detail(&response, true, &Look::default()).contains("    # agent.yaml\n    a: 1\n"));
+        assert!(
+            detail(&response, true, &Style::default()).contains("    # agent.yaml\n    a: 1\n")
+        );
     }
 
     #[test]
@@ -267,12 +269,12 @@ mod tests {
             revisions: vec![summary.clone()],
             ..Default::default()
         };
-        let text = detail(&response, false, &Look::default());
+        let text = detail(&response, false, &Style::default());
         let finding = "  error role agent exporters.debug: policy says no\n";
         assert!(text.contains(finding), "{text}");
         assert!(text.contains("1 error; try\n"), "{text}");
         assert_eq!(
-            validated("pii", &summary, &Look::default()),
+            validated("pii", &summary, &Style::default()),
             format!("pii r4 is draft\n{finding}")
         );
     }
@@ -307,7 +309,7 @@ mod tests {
             family: Some(family),
             ..Default::default()
         };
-        let text = detail(&response, false, &Look::default());
+        let text = detail(&response, false, &Style::default());
         for line in [
             "Source          git (change the family there)\n",
             "Versions        12 × 0.151.0, 2 × 0.149.0\n",
@@ -357,8 +359,8 @@ mod tests {
             ],
             ..Default::default()
         };
-        let look = Look::at(60_001);
-        let text = detail(&response, false, &look);
+        let style = Style::at(60_001);
+        let text = detail(&response, false, &style);
         for expected in [
             "  Approvals  1/2: alice with plan careful, 1m ago: tried it\n",
             "  Rejected   by bob: too late\n",

@@ -1,27 +1,25 @@
-//! The picture of a rollout that `watch` redraws: bars for each role and wave, what it waits for, what went wrong.
+//! One screen of `muster rollout watch` and `rollout get`: a progress bar for each wave, the status and the errors.
 
 use proto::api::{Reason, RoleState, Rollout, RolloutState, WaveRollout, WaveState};
 
-use crate::compat::rollout_state;
+use crate::compat::{rollout_state, waits};
 use crate::render::beside::commands::commands;
 use crate::render::beside::{account, checks, evidence, origin};
 use crate::render::counts::{Kind, bar, sum, words};
-use crate::render::rollout::{change, error, waits};
-use crate::render::text::{age, clean, plural, thousands};
-use crate::render::{Look, Tone};
+use crate::render::rollout::{change, error};
+use crate::render::text::{age, clean, plural, thousands, timestamp};
+use crate::render::{Style, Tone};
 
-/// Characters of a bar.
 const BAR: usize = 24;
-/// Groups of errors; the first are the most frequent.
+/// The server sorts error groups by frequency, so the most common ones are shown.
 const ERRORS: usize = 8;
-/// Characters of an error.
 const ERROR_WIDTH: usize = 160;
 
-/// The whole picture, without a line end at its end.
-pub fn frame(rollout: &Rollout, look: &Look) -> String {
-    let mut lines = vec![title(rollout, look)];
+/// The result has no trailing newline.
+pub fn frame(rollout: &Rollout, style: &Style) -> String {
+    let mut lines = vec![title(rollout, style)];
     let below = |line: String| format!("  {line}");
-    lines.extend(origin(rollout, look).into_iter().map(below));
+    lines.extend(origin(rollout, style).into_iter().map(below));
     let waits = waits(rollout);
     // While it awaits approval, the cause only has an older count of the approvals.
     let is_outdated = rollout_state(rollout) == RolloutState::AwaitingApproval && !waits.is_empty();
@@ -29,28 +27,28 @@ pub fn frame(rollout: &Rollout, look: &Look) -> String {
         lines.push(below(clean(&rollout.cause)));
     }
     if !rollout.rolling_back.is_empty() {
-        lines.push(look.paint(
-            Tone::Moving,
+        lines.push(style.paint(
+            Tone::InProgress,
             &format!("  rolling back: {}", clean(&rollout.rolling_back)),
         ));
     }
     if is_being_prepared(rollout) {
         lines.push("  building member lists".to_owned());
     } else {
-        lines.extend(figures(rollout, &waits, look));
+        lines.extend(figures(rollout, &waits, style));
     }
     let outside_waves = waits.iter().filter(|reason| reason.wave == 0);
     lines.extend(outside_waves.map(|reason| below(clean(&reason.sentence()))));
     lines.extend(commands(rollout).into_iter().map(below));
-    lines.extend(account(rollout, look).into_iter().map(below));
+    lines.extend(account(rollout, style).into_iter().map(below));
     if !rollout.errors.is_empty() {
-        lines.push(look.paint(Tone::Title, "  errors"));
+        lines.push(style.paint(Tone::Title, "  errors"));
         lines.extend(
             rollout
                 .errors
                 .iter()
                 .take(ERRORS)
-                .map(|group| format!("    {}", error(group, ERROR_WIDTH, look))),
+                .map(|group| format!("    {}", error(group, ERROR_WIDTH, style))),
         );
         let more = rollout.errors.len().saturating_sub(ERRORS);
         if more > 0 {
@@ -60,13 +58,13 @@ pub fn frame(rollout: &Rollout, look: &Look) -> String {
     lines.join("\n")
 }
 
-fn title(rollout: &Rollout, look: &Look) -> String {
+fn title(rollout: &Rollout, style: &Style) -> String {
     let what = format!("{} {}", clean(&rollout.family), change(rollout));
     let mut facts = vec![
         format!(
             "{}  {}",
-            look.paint(Tone::Title, &what),
-            look.state(&rollout.state)
+            style.paint(Tone::Title, &what),
+            style.state(&rollout.state)
         ),
         clean(&rollout.id),
     ];
@@ -77,20 +75,43 @@ fn title(rollout: &Rollout, look: &Look) -> String {
         facts.push(format!("by {}", clean(&rollout.actor)));
     }
     if rollout.ended_ms != 0 {
-        facts.push(format!("ended {} ago", look.age(rollout.ended_ms)));
+        facts.push(format!("ended {} ago", style.age(rollout.ended_ms)));
     } else if rollout.started_ms != 0 {
-        facts.push(format!("for {}", look.age(rollout.started_ms)));
+        facts.push(format!("for {}", style.age(rollout.started_ms)));
     }
     facts.join("  ")
 }
 
-/// A rollout that was just started knows its members a moment later; until then every figure is 0.
+/// `rollout get`: the frame of `watch`, and the timestamps.
+pub fn detail(rollout: &Rollout, style: &Style) -> String {
+    let mut text = frame(rollout, style);
+    if !text.ends_with('\n') {
+        text.push('\n');
+    }
+    let mut times = vec![format!("created {}", timestamp(rollout.created_ms))];
+    if rollout.started_ms != 0 {
+        times.push(format!("started {}", timestamp(rollout.started_ms)));
+    }
+    if rollout.ended_ms != 0 {
+        times.push(format!("ended {}", timestamp(rollout.ended_ms)));
+        // A rollout that was aborted before it started has no duration.
+        if rollout.started_ms != 0 {
+            let took = rollout.ended_ms.saturating_sub(rollout.started_ms);
+            times.push(format!("took {}", age(took)));
+        }
+    }
+    text += &style.paint(Tone::Quiet, &times.join(", "));
+    text.push('\n');
+    text
+}
+
+/// Right after the start, the server is still listing the rollout's agents and every count is 0.
 fn is_being_prepared(rollout: &Rollout) -> bool {
     rollout_state(rollout) == RolloutState::Planned
         && rollout.total.unwrap_or_default().members == 0
 }
 
-fn figures(rollout: &Rollout, waits: &[Reason], look: &Look) -> Vec<String> {
+fn figures(rollout: &Rollout, waits: &[Reason], style: &Style) -> Vec<String> {
     let mut lines = Vec::new();
     for role in &rollout.roles {
         let state = match role.role_state() {
@@ -100,14 +121,14 @@ fn figures(rollout: &Rollout, waits: &[Reason], look: &Look) -> Vec<String> {
         lines.push(format!(
             "  role {}: {}, {}",
             clean(&role.role),
-            look.state(state),
+            style.state(state),
             plural(role.members, "agent")
         ));
         for w in &role.waves {
             let waits = waits
                 .iter()
                 .find(|it| it.role == role.role && it.wave == w.number);
-            lines.extend(wave(w, waits, look));
+            lines.extend(wave(w, waits, style));
         }
         lines.extend(
             role.cost
@@ -118,8 +139,8 @@ fn figures(rollout: &Rollout, waits: &[Reason], look: &Look) -> Vec<String> {
     if let Some(total) = &rollout.total {
         lines.push(format!(
             "  total   {}  {}",
-            bar(total, BAR, look),
-            words(total, look)
+            bar(total, BAR, style),
+            words(total, style)
         ));
     }
     lines
@@ -144,7 +165,7 @@ fn rollback_waits(counts: &proto::api::Counts) -> Option<String> {
     (!steps.is_empty()).then(|| format!("Waiting for {}", steps.join("; ")))
 }
 
-fn wave(wave: &WaveRollout, waits: Option<&Reason>, look: &Look) -> Vec<String> {
+fn wave(wave: &WaveRollout, waits: Option<&Reason>, style: &Style) -> Vec<String> {
     let counts = wave.counts.unwrap_or_default();
     let there = format!(
         "{}/{}",
@@ -159,15 +180,15 @@ fn wave(wave: &WaveRollout, waits: Option<&Reason>, look: &Look) -> Vec<String> 
     let mut line = format!(
         "    wave {} {}  {there}  {}{soak}",
         wave.number,
-        bar(&counts, BAR, look),
-        look.state(&wave.state)
+        bar(&counts, BAR, style),
+        style.state(&wave.state)
     );
-    // Of a wave that has not begun there is nothing more to say, of one that passed no more than its exceptions.
+    // The counts add nothing if all of the wave's agents are waiting or all have converged.
     if sum(&counts, Kind::Waiting) < wave.agents && sum(&counts, Kind::Good) < wave.agents {
         let counted = match counts == Default::default() {
-            // Its members are in partitions that could not be read.
+            // The wave's agents are in partitions that could not be read.
             true => "not counted".to_owned(),
-            false => words(&counts, look),
+            false => words(&counts, style),
         };
         line += &format!("  {counted}");
     }
@@ -176,7 +197,7 @@ fn wave(wave: &WaveRollout, waits: Option<&Reason>, look: &Look) -> Vec<String> 
         WaveState::RollingBack => rollback_waits(&counts),
         _ => waits.map(|reason| clean(&reason.message)),
     };
-    let below = below.into_iter().chain(checks(wave, waits, look));
+    let below = below.into_iter().chain(checks(wave, waits, style));
     lines.extend(below.map(|text| format!("           {text}")));
     lines
 }
@@ -302,7 +323,7 @@ pub mod tests {
     fn picture_shows_bars_counts_waits_and_errors() {
         let text = frame(
             &running(),
-            &Look {
+            &Style {
                 now_ms: 300_000,
                 ..Default::default()
             },
@@ -343,7 +364,7 @@ pub mod tests {
         };
         planned.waiting_reasons.clear();
         planned.errors.clear();
-        let text = frame(&planned, &Look::default());
+        let text = frame(&planned, &Style::default());
         assert!(text.ends_with("\n  building member lists"), "{text}");
     }
 
@@ -355,7 +376,7 @@ pub mod tests {
             rolling_back: "wave 1 of agent".into(),
             ..running()
         };
-        let text = frame(&halted, &Look::default());
+        let text = frame(&halted, &Style::default());
         assert!(
             text.contains("\n  1 failure in wave 1\n  rolling back: wave 1 of agent\n"),
             "{text}"
@@ -372,7 +393,7 @@ pub mod tests {
             soak_ms: 600_000,
             ..rollout.roles[0].waves[1].clone()
         };
-        assert!(frame(&rollout, &Look::default()).contains("soaking 3m of 10m"));
+        assert!(frame(&rollout, &Style::default()).contains("soaking 3m of 10m"));
     }
 
     #[test]
@@ -386,7 +407,7 @@ pub mod tests {
             }),
             ..Default::default()
         };
-        let lines = wave(&back, None, &Look::default());
+        let lines = wave(&back, None, &Style::default());
         assert!(
             lines[1].contains("Waiting for 1 agent to report APPLIED"),
             "{lines:?}"

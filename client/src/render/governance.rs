@@ -7,9 +7,9 @@ use proto::api::{self, WindowState};
 use crate::compat::{freeze_state, pin_state};
 use crate::render::table::table;
 use crate::render::text::{
-    clean, or_dash, plural, prefixed, revision, shell_word, short, thousands, timestamp,
+    clean, or_dash, plural, prefixed, revision, shell_quote, short, thousands, timestamp,
 };
-use crate::render::{Look, Tone};
+use crate::render::{Style, Tone};
 
 /// Width of the REASON column in characters. `-o wide` does not truncate.
 const REASON_WIDTH: usize = 60;
@@ -60,7 +60,7 @@ pub fn approval_prompt(
 }
 
 /// Confirms an approval, and says how many more a rollout with the same plan needs.
-pub fn approved(family: &str, response: &api::RevisionSummary, look: &Look) -> String {
+pub fn approved(family: &str, response: &api::RevisionSummary, style: &Style) -> String {
     let what = what(family, response);
     // The response lists all approvals, and the newest is the one just given.
     let given = response.given.iter().max_by_key(|given| given.at_ms);
@@ -83,7 +83,7 @@ pub fn approved(family: &str, response: &api::RevisionSummary, look: &Look) -> S
     let warnings = |path: &'static str| response.findings.iter().filter(move |it| it.path == path);
     let effect = match missing {
         0 if warnings("plan").next().is_some() => {
-            look.paint(Tone::Moving, "the waiting rollout does not start")
+            style.paint(Tone::InProgress, "the waiting rollout does not start")
         }
         0 => {
             let plan = with_plan(&given.plan);
@@ -91,16 +91,16 @@ pub fn approved(family: &str, response: &api::RevisionSummary, look: &Look) -> S
                 "muster rollout start {family} --revision {}{plan}",
                 response.number
             );
-            look.paint(
+            style.paint(
                 Tone::Good,
                 &format!("fully approved: a waiting rollout starts now; otherwise run {start}"),
             )
         }
-        missing => look.paint(Tone::Moving, &format!("{missing} still missing")),
+        missing => style.paint(Tone::InProgress, &format!("{missing} still missing")),
     };
     let warnings: String = warnings("plan")
         .chain(warnings("approver"))
-        .map(|it| look.paint(Tone::Bad, &format!("warning: {}", clean(&it.message))) + "\n")
+        .map(|it| style.paint(Tone::Bad, &format!("warning: {}", clean(&it.message))) + "\n")
         .collect();
     format!(
         "{what} approved with {}\n{found} of {} ({}); {effect}\n{warnings}",
@@ -110,12 +110,12 @@ pub fn approved(family: &str, response: &api::RevisionSummary, look: &Look) -> S
     )
 }
 
-pub fn rejected(family: &str, response: &api::RevisionSummary, look: &Look) -> String {
+pub fn rejected(family: &str, response: &api::RevisionSummary, style: &Style) -> String {
     let what = what(family, response);
     let reason = prefixed(": ", &response.rejected);
     format!(
         "{what} {}{reason}\nthis revision can no longer be rolled out\n",
-        look.paint(Tone::Bad, "rejected")
+        style.paint(Tone::Bad, "rejected")
     )
 }
 
@@ -129,14 +129,14 @@ pub fn tally(approvals: u32, given: &[api::Approval]) -> String {
 }
 
 /// Describes each approval, such as `alice with plan careful, 3m ago`.
-pub fn given(given: &[api::Approval], look: &Look) -> Vec<String> {
+pub fn given(given: &[api::Approval], style: &Style) -> Vec<String> {
     let line = |given: &api::Approval| {
         let reason = prefixed(": ", &given.reason);
         format!(
             "{} with {}, {} ago{reason}",
             or_dash(&given.by),
             plan_name(&given.plan),
-            look.age(given.at_ms)
+            style.age(given.at_ms)
         )
     };
     given.iter().map(line).collect()
@@ -146,11 +146,11 @@ pub fn given(given: &[api::Approval], look: &Look) -> Vec<String> {
 pub fn with_plan(plan: &str) -> String {
     match plan {
         "" | "default" => String::new(),
-        plan => format!(" --plan {}", shell_word(plan)),
+        plan => format!(" --plan {}", shell_quote(plan)),
     }
 }
 
-pub fn freezes(response: &api::ListFreezesResponse, past: bool, look: &Look) -> String {
+pub fn freezes(response: &api::ListFreezesResponse, past: bool, style: &Style) -> String {
     if response.freezes.is_empty() {
         return if past {
             "no freezes\n".to_owned()
@@ -165,19 +165,19 @@ pub fn freezes(response: &api::ListFreezesResponse, past: bool, look: &Look) -> 
             let tone = window_tone(freeze_state(freeze));
             vec![
                 clean(&freeze.name).into(),
-                look.cell(tone, &clean(&freeze.state)),
+                style.cell(tone, &clean(&freeze.state)),
                 timestamp(freeze.from_ms).into(),
                 timestamp(freeze.until_ms).into(),
                 families(&freeze.families).into(),
                 or_dash(&freeze.created_by).into(),
-                look.fit(or_dash(&freeze.reason), REASON_WIDTH).into(),
+                style.fit(or_dash(&freeze.reason), REASON_WIDTH).into(),
             ]
         }),
     )
 }
 
 /// Confirms `freeze set` or `freeze end`.
-pub fn freeze(freeze: &api::Freeze, _: &Look) -> String {
+pub fn freeze(freeze: &api::Freeze, _: &Style) -> String {
     let name = clean(&freeze.name);
     if freeze_state(freeze) == WindowState::Ended {
         return format!("freeze {name} has ended\n");
@@ -190,7 +190,7 @@ pub fn freeze(freeze: &api::Freeze, _: &Look) -> String {
     format!("freeze {name} blocks new waves of {blocked} from {from} until {until}\n")
 }
 
-pub fn pins(response: &api::ListPinsResponse, look: &Look) -> String {
+pub fn pins(response: &api::ListPinsResponse, style: &Style) -> String {
     if response.pins.is_empty() {
         return "no pins\n".to_owned();
     }
@@ -202,20 +202,20 @@ pub fn pins(response: &api::ListPinsResponse, look: &Look) -> String {
             vec![
                 clean(&pin.name).into(),
                 clean(&pin.family).into(),
-                held(pin, look).into(),
+                held(pin, style).into(),
                 revision(pin.revision).into(),
                 thousands(pin.agents).into(),
-                look.cell(window_tone(pin_state(pin)), &clean(&pin.state)),
+                style.cell(window_tone(pin_state(pin)), &clean(&pin.state)),
                 timestamp(pin.until_ms).into(),
                 or_dash(&pin.owner).into(),
-                look.fit(or_dash(&pin.reason), REASON_WIDTH).into(),
+                style.fit(or_dash(&pin.reason), REASON_WIDTH).into(),
             ]
         }),
     )
 }
 
 /// Confirms `pin set`.
-pub fn pin(pin: &api::Pin, look: &Look) -> String {
+pub fn pin(pin: &api::Pin, style: &Style) -> String {
     let elsewhere = match pin.elsewhere {
         some if some > 0 && !pin.selector.is_empty() => {
             let some = thousands(some);
@@ -228,7 +228,7 @@ pub fn pin(pin: &api::Pin, look: &Look) -> String {
     format!(
         "pin {} holds {} at {} {} until {}, now {}\n{elsewhere}",
         clean(&pin.name),
-        held(pin, look),
+        held(pin, style),
         clean(&pin.family),
         revision(pin.revision),
         timestamp(pin.until_ms),
@@ -236,7 +236,7 @@ pub fn pin(pin: &api::Pin, look: &Look) -> String {
     )
 }
 
-pub fn unpinned(pin: &api::Pin, _: &Look) -> String {
+pub fn unpinned(pin: &api::Pin, _: &Style) -> String {
     let (name, family) = (clean(&pin.name), clean(&pin.family));
     match pin.selector.as_str() {
         "" => format!("pin {name} removed; its agent follows family {family}\n"),
@@ -258,13 +258,13 @@ fn plan_name(plan: &str) -> String {
     }
 }
 
-fn held(pin: &api::Pin, look: &Look) -> String {
+fn held(pin: &api::Pin, style: &Style) -> String {
     if pin.agent.is_empty() {
         format!("`{}`", clean(&pin.selector))
-    } else if look.wide {
+    } else if style.wide {
         clean(&pin.agent)
     } else {
-        look.names.of(&pin.agent)
+        style.names.of(&pin.agent)
     }
 }
 
@@ -277,7 +277,7 @@ fn families(families: &[String]) -> String {
 
 fn window_tone(state: WindowState) -> Tone {
     match state {
-        WindowState::Active => Tone::Moving,
+        WindowState::Active => Tone::InProgress,
         WindowState::Ended => Tone::Quiet,
         WindowState::Scheduled | WindowState::Unspecified => Tone::Good,
     }
@@ -310,7 +310,7 @@ mod tests {
     fn approval_says_what_was_approved_and_how_many_are_missing() {
         let one = summary(2, vec![approval("alice", "careful", 5)]);
         assert_eq!(
-            approved("pii", &one, &Look::default()),
+            approved("pii", &one, &Style::default()),
             "pii r4 (0123456789ab) approved with plan careful\n1 of 2 approvals (alice); 1 still missing\n"
         );
     }
@@ -319,7 +319,7 @@ mod tests {
     fn an_unneeded_approval_is_reported_as_such() {
         for given in [vec![], vec![approval("alice", "careful", 5)]] {
             assert_eq!(
-                approved("pii", &summary(0, given), &Look::default()),
+                approved("pii", &summary(0, given), &Style::default()),
                 "pii r4 (0123456789ab) needs no approvals: muster rollout start pii --revision 4\n"
             );
         }
@@ -332,7 +332,7 @@ mod tests {
             approval("bob", "careful", 2),
             approval("carol", "careful", 3),
         ];
-        let text = approved("pii", &summary(2, given), &Look::default());
+        let text = approved("pii", &summary(2, given), &Style::default());
         assert!(
             text.ends_with("2 of 2 approvals (bob, carol); fully approved: a waiting rollout starts now; otherwise run muster rollout start pii --revision 4 --plan careful\n"),
             "{text}"
@@ -346,7 +346,7 @@ mod tests {
             ..summary(0, vec![])
         };
         assert_eq!(
-            rejected("pii", &response, &Look::default()),
+            rejected("pii", &response, &Style::default()),
             "pii r4 (0123456789ab) rejected: bob: drops the audit pipeline\nthis revision can no longer be rolled out\n"
         );
     }
@@ -356,9 +356,9 @@ mod tests {
         let twice = [approval("alice", "", 1), approval("alice", "careful", 2)];
         assert_eq!(tally(2, &twice), "1/2");
         assert_eq!(tally(0, &[]), "-");
-        let look = Look::at(60_002);
+        let style = Style::at(60_002);
         assert_eq!(
-            given(&twice, &look),
+            given(&twice, &style),
             [
                 "alice with the default plan, 1m ago",
                 "alice with plan careful, 1m ago"
@@ -385,14 +385,14 @@ mod tests {
             ..window()
         };
         assert_eq!(
-            freeze(&some, &Look::default()),
+            freeze(&some, &Style::default()),
             "freeze sales blocks new waves of web, db from 2026-09-01T12:00:00Z until 2026-09-01T14:02:00Z\n"
         );
         let over = api::Freeze {
             state: "over".into(),
             ..window()
         };
-        assert_eq!(freeze(&over, &Look::default()), "freeze sales has ended\n");
+        assert_eq!(freeze(&over, &Style::default()), "freeze sales has ended\n");
     }
 
     #[test]
@@ -401,7 +401,7 @@ mod tests {
             freezes: vec![window()],
             ..Default::default()
         };
-        let text = freezes(&response, false, &Look::default());
+        let text = freezes(&response, false, &Style::default());
         assert!(
             text.lines().nth(1).unwrap().starts_with(
                 "sales   holds   2026-09-01T12:00:00Z   2026-09-01T14:02:00Z   all        alice   rrr"
@@ -410,8 +410,8 @@ mod tests {
         );
         assert!(text.ends_with("r…\n"), "{text}");
         let none = api::ListFreezesResponse::default();
-        assert!(freezes(&none, false, &Look::default()).contains("--past"));
-        assert_eq!(freezes(&none, true, &Look::default()), "no freezes\n");
+        assert!(freezes(&none, false, &Style::default()).contains("--past"));
+        assert_eq!(freezes(&none, true, &Style::default()), "no freezes\n");
     }
 
     #[test]
@@ -434,18 +434,18 @@ mod tests {
             agents: 12,
             ..one.clone()
         };
-        let mut look = Look::default();
-        look.names.learn("u1".into(), "web-7".into());
+        let mut style = Style::default();
+        style.names.insert("u1".into(), "web-7".into());
         assert_eq!(
-            pin(&one, &look),
+            pin(&one, &style),
             "pin legacy holds web-7 (…u1) at web r3 until 2026-09-01T14:02:00Z, now 1 agent\n"
         );
         assert_eq!(
-            unpinned(&one, &look),
+            unpinned(&one, &style),
             "pin legacy removed; its agent follows family web\n"
         );
         assert_eq!(
-            unpinned(&many, &look),
+            unpinned(&many, &style),
             "pin legacy removed; its agents keep their revision until the next rollout of web\n"
         );
         let text = pins(
@@ -453,7 +453,7 @@ mod tests {
                 pins: vec![one, many],
                 ..Default::default()
             },
-            &look,
+            &style,
         );
         assert_eq!(
             text,
@@ -463,6 +463,6 @@ legacy   web      web-7 (…u1)   r3        1   holds   2026-09-01T14:02:00Z   e
 legacy   web      `env = lab`   r3       12   holds   2026-09-01T14:02:00Z   edge    old kernel
 "
         );
-        assert_eq!(pins(&api::ListPinsResponse::default(), &look), "no pins\n");
+        assert_eq!(pins(&api::ListPinsResponse::default(), &style), "no pins\n");
     }
 }

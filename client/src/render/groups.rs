@@ -4,7 +4,7 @@ use proto::api;
 
 use crate::render::table::table;
 use crate::render::text::{clean, clean_lines, head, indent, plural, thousands};
-use crate::render::{Look, Tone};
+use crate::render::{Style, Tone};
 
 /// An example error is truncated to this many lines.
 const EXAMPLE_LINES: usize = 6;
@@ -40,17 +40,17 @@ pub fn counts(response: &api::GroupAgentsResponse, by: &str) -> String {
 }
 
 /// Shows each distinct error once, with the number of affected agents and one example of its original text.
-pub fn errors(response: &api::ListErrorsResponse, look: &Look) -> String {
+pub fn errors(response: &api::ListErrorsResponse, style: &Style) -> String {
     if response.groups.is_empty() {
         return "no agent reports an error\n".to_owned();
     }
     let mut text = String::new();
     for group in &response.groups {
-        let count = look.paint(Tone::Bad, &plural(group.agents, "agent"));
+        let count = style.paint(Tone::Bad, &plural(group.agents, "agent"));
         text += &format!(
             "{count}: {}{}\n",
             clean(&group.error),
-            look.names.such_as(&group.examples)
+            style.names.examples(&group.examples)
         );
         if !same_text(&group.example_text, &group.error) {
             text += &indent(&head(&clean_lines(&group.example_text), EXAMPLE_LINES), 4);
@@ -118,7 +118,7 @@ total     1,203       1,203         2
                 groups: vec![group],
                 unreadable: vec![],
             },
-            &Look::default(),
+            &Style::default(),
         );
         assert_eq!(
             text,
@@ -138,6 +138,6 @@ total     1,203       1,203         2
             groups: vec![group],
             unreadable: vec![],
         };
-        assert_eq!(errors(&response, &Look::default()), "1 agent: bad  key\n");
+        assert_eq!(errors(&response, &Style::default()), "1 agent: bad  key\n");
     }
 }

@@ -3,19 +3,19 @@
 use proto::api;
 
 use crate::render::text::{clean, prefixed};
-use crate::render::{Look, Tone};
+use crate::render::{Style, Tone};
 
-pub fn tree(root: &api::Health, look: &Look) -> String {
+pub fn tree(root: &api::Health, style: &Style) -> String {
     let name = match root.name.as_str() {
         "" => "collector",
         name => name,
     };
-    let mut text = node("", name, root, look);
-    branches(root, "", look, &mut text);
+    let mut text = node("", name, root, style);
+    branches(root, "", style, &mut text);
     text
 }
 
-fn branches(parent: &api::Health, prefix: &str, look: &Look, text: &mut String) {
+fn branches(parent: &api::Health, prefix: &str, style: &Style, text: &mut String) {
     let last = parent.components.len().saturating_sub(1);
     for (index, child) in parent.components.iter().enumerate() {
         let (branch, below) = if index == last {
@@ -23,12 +23,12 @@ fn branches(parent: &api::Health, prefix: &str, look: &Look, text: &mut String) 
         } else {
             ("├─ ", "│  ")
         };
-        *text += &node(&format!("{prefix}{branch}"), &child.name, child, look);
-        branches(child, &format!("{prefix}{below}"), look, text);
+        *text += &node(&format!("{prefix}{branch}"), &child.name, child, style);
+        branches(child, &format!("{prefix}{below}"), style, text);
     }
 }
 
-fn node(prefix: &str, name: &str, health: &api::Health, look: &Look) -> String {
+fn node(prefix: &str, name: &str, health: &api::Health, style: &Style) -> String {
     let (tone, label) = if health.healthy {
         (Tone::Good, "ok")
     } else {
@@ -42,7 +42,7 @@ fn node(prefix: &str, name: &str, health: &api::Health, look: &Look) -> String {
     format!(
         "{prefix}{}  {}{status}{error}\n",
         clean(name),
-        look.paint(tone, label)
+        style.paint(tone, label)
     )
 }
 
@@ -75,7 +75,7 @@ mod tests {
             ],
         );
         assert_eq!(
-            tree(&root, &Look::default()),
+            tree(&root, &Style::default()),
             "\
 collector  unhealthy
 ├─ extensions  ok

@@ -39,7 +39,7 @@ use names::Names;
 
 /// The options and context for rendering.
 #[derive(Clone, Debug, Default)]
-pub struct Look {
+pub struct Style {
     pub colour: bool,
     /// Set by `-o wide`, which adds columns and turns off truncation.
     pub wide: bool,
@@ -53,13 +53,13 @@ pub struct Look {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tone {
     Good,
-    Moving,
+    InProgress,
     Bad,
     Quiet,
     Title,
 }
 
-impl Look {
+impl Style {
     /// Adds ANSI colour codes if colours are enabled.
     pub fn paint(&self, tone: Tone, text: &str) -> String {
         if !self.colour || text.is_empty() {
@@ -67,7 +67,7 @@ impl Look {
         }
         let ansi = match tone {
             Tone::Good => AnsiColor::Green.on_default(),
-            Tone::Moving => AnsiColor::Yellow.on_default(),
+            Tone::InProgress => AnsiColor::Yellow.on_default(),
             Tone::Bad => AnsiColor::Red.on_default(),
             Tone::Quiet => styling::Style::new().dimmed(),
             Tone::Title => styling::Style::new().bold(),
@@ -81,7 +81,7 @@ impl Look {
         match tone {
             _ if !self.colour => cell,
             Tone::Good => cell.fg(Color::DarkGreen),
-            Tone::Moving => cell.fg(Color::DarkYellow),
+            Tone::InProgress => cell.fg(Color::DarkYellow),
             Tone::Bad => cell.fg(Color::DarkRed),
             Tone::Quiet => cell.add_attribute(Attribute::Dim),
             Tone::Title => cell.add_attribute(Attribute::Bold),
@@ -137,24 +137,24 @@ fn tone_of(state: &str) -> Option<Tone> {
         "converged" | "completed" | "active" | "passed" | "done" | "unchanged" => Some(Tone::Good),
         "failed" | "halted" | "rolled back" | "aborted" | "rejected" | "refused" => Some(Tone::Bad),
         "running" | "applying" | "soaking" | "in flight" | "pending pickup" | "paused"
-        | "rolling back" | "awaiting approval" => Some(Tone::Moving),
+        | "rolling back" | "awaiting approval" => Some(Tone::InProgress),
         _ => None,
     }
 }
 
 #[cfg(test)]
-impl Look {
+impl Style {
     fn at(now_ms: u64) -> Self {
-        Look {
+        Style {
             now_ms,
-            ..Look::default()
+            ..Style::default()
         }
     }
 
     fn wide() -> Self {
-        Look {
+        Style {
             wide: true,
-            ..Look::default()
+            ..Style::default()
         }
     }
 }

@@ -12,11 +12,11 @@ const UID_END: usize = 8;
 pub struct Names(BTreeMap<String, String>);
 
 impl Names {
-    pub fn learn(&mut self, uid: String, name: String) {
+    pub fn insert(&mut self, uid: String, name: String) {
         self.0.insert(uid, name);
     }
 
-    pub fn know(&self, uid: &str) -> bool {
+    pub fn contains(&self, uid: &str) -> bool {
         self.0.contains_key(uid)
     }
 
@@ -33,7 +33,7 @@ impl Names {
     }
 
     /// A suffix that lists example agents, such as `, e.g. web-1, web-2`. Empty without examples.
-    pub fn such_as(&self, examples: &[String]) -> String {
+    pub fn examples(&self, examples: &[String]) -> String {
         if examples.is_empty() {
             return String::new();
         }
@@ -51,9 +51,9 @@ mod tests {
         let mut names = Names::default();
         let uid = "019a0000-0000-72bb-bd85-b5b5176c3ee3";
         assert_eq!(names.of(uid), uid);
-        names.learn(uid.into(), "web-1".into());
+        names.insert(uid.into(), "web-1".into());
         assert_eq!(
-            names.such_as(&[uid.into(), "u2".into()]),
+            names.examples(&[uid.into(), "u2".into()]),
             ", e.g. web-1 (…176c3ee3), u2"
         );
     }
@@ -61,7 +61,7 @@ mod tests {
     #[test]
     fn agent_that_is_called_by_its_uid_is_named_once() {
         let mut names = Names::default();
-        names.learn("u1".into(), "u1".into());
+        names.insert("u1".into(), "u1".into());
         assert_eq!(names.of("u1"), "u1");
     }
 }

@@ -3,11 +3,11 @@
 use proto::api::{self, WebhookDeliveryState, WebhookFormat};
 use proto::operator::{SUBSCRIBABLE, type_name};
 
-use crate::render::Look;
+use crate::render::Style;
 use crate::render::table::table;
 use crate::render::text::{age, clean, or_dash};
 
-pub fn webhooks(list: &api::ListWebhooksResponse, look: &Look) -> String {
+pub fn webhooks(list: &api::ListWebhooksResponse, style: &Style) -> String {
     if list.webhooks.is_empty() {
         return "no webhooks; add one with `muster notifications add`\n".to_owned();
     }
@@ -19,7 +19,7 @@ pub fn webhooks(list: &api::ListWebhooksResponse, look: &Look) -> String {
             } else {
                 &last.error
             };
-            format!("{} ago: {outcome}", look.age(last.attempted_ms))
+            format!("{} ago: {outcome}", style.age(last.attempted_ms))
         });
         vec![
             clean(&webhook.name),
@@ -52,7 +52,7 @@ pub fn webhooks(list: &api::ListWebhooksResponse, look: &Look) -> String {
     )
 }
 
-pub fn deliveries(list: &api::ListDeliveriesResponse, look: &Look) -> String {
+pub fn deliveries(list: &api::ListDeliveriesResponse, style: &Style) -> String {
     if list.deliveries.is_empty() {
         return "no deliveries\n".to_owned();
     }
@@ -65,11 +65,11 @@ pub fn deliveries(list: &api::ListDeliveriesResponse, look: &Look) -> String {
         "SUMMARY",
         "ERROR",
     ];
-    headers.extend(look.wide.then_some("ID"));
+    headers.extend(style.wide.then_some("ID"));
     let rows = list.deliveries.iter().map(|delivery| {
         let state = match delivery.state() {
-            WebhookDeliveryState::Pending if delivery.next_attempt_ms > look.now_ms => {
-                format!("retry in {}", age(delivery.next_attempt_ms - look.now_ms))
+            WebhookDeliveryState::Pending if delivery.next_attempt_ms > style.now_ms => {
+                format!("retry in {}", age(delivery.next_attempt_ms - style.now_ms))
             }
             WebhookDeliveryState::Pending => "pending".to_owned(),
             WebhookDeliveryState::Delivered => "delivered".to_owned(),
@@ -77,7 +77,7 @@ pub fn deliveries(list: &api::ListDeliveriesResponse, look: &Look) -> String {
             WebhookDeliveryState::Unspecified => "unknown".to_owned(),
         };
         let mut row = vec![
-            look.age(delivery.created_ms),
+            style.age(delivery.created_ms),
             clean(&delivery.webhook),
             type_name(delivery.event()).to_owned(),
             state,
@@ -85,7 +85,7 @@ pub fn deliveries(list: &api::ListDeliveriesResponse, look: &Look) -> String {
             clean(&delivery.summary),
             or_dash(&delivery.error),
         ];
-        row.extend(look.wide.then(|| clean(&delivery.id)));
+        row.extend(style.wide.then(|| clean(&delivery.id)));
         row
     });
     table(&headers, rows)

@@ -4,17 +4,17 @@ use proto::api;
 
 use crate::render::table::table;
 use crate::render::text::{clean, or_dash, short};
-use crate::render::{Look, Tone};
+use crate::render::{Style, Tone};
 
 /// The SOURCE column appears only if some plan has a source, or with `-o wide`.
-pub fn plans(response: &api::ListPlansResponse, look: &Look) -> String {
+pub fn plans(response: &api::ListPlansResponse, style: &Style) -> String {
     if response.plans.is_empty() {
         return "no plans; the default waves are 1, 1 %, 10 %, 50 %, rest\n".to_owned();
     }
-    let sources = look.wide || response.plans.iter().any(|plan| !plan.source.is_empty());
+    let sources = style.wide || response.plans.iter().any(|plan| !plan.source.is_empty());
     let mut headers = vec!["NAME", "WAVES", "ROLES", "ON STOP", "URGENT"];
     headers.extend(sources.then_some("SOURCE"));
-    headers.extend(look.wide.then_some("HASH"));
+    headers.extend(style.wide.then_some("HASH"));
     table(
         &headers,
         response.plans.iter().map(|plan| {
@@ -28,14 +28,14 @@ pub fn plans(response: &api::ListPlansResponse, look: &Look) -> String {
                 if plan.urgent { "yes" } else { "-" }.to_owned(),
             ];
             row.extend(sources.then(|| or_dash(&plan.source)));
-            row.extend(look.wide.then(|| short(&plan.hash)));
+            row.extend(style.wide.then(|| short(&plan.hash)));
             row
         }),
     )
 }
 
-pub fn plan(plan: &api::Plan, look: &Look) -> String {
-    let mut text = look.paint(Tone::Title, &clean(&plan.name));
+pub fn plan(plan: &api::Plan, style: &Style) -> String {
+    let mut text = style.paint(Tone::Title, &clean(&plan.name));
     if plan.urgent {
         text += ", urgent";
     }
@@ -99,7 +99,7 @@ mod tests {
             ..Default::default()
         };
         assert_eq!(
-            plan(&manual, &Look::default()),
+            plan(&manual, &Style::default()),
             "asks\nroles are updated one after the other\n  wave 1: 1 soak 1s; 99% converged, person `ben` passes\n  \
              wave 2: 100% soak 0s; 99% converged\nwhen a gate fails: hold\n"
         );
@@ -116,7 +116,7 @@ mod tests {
             }],
             ..Default::default()
         };
-        let text = plan(&limited, &Look::default());
+        let text = plan(&limited, &Style::default());
         let wave = "wave 1: 100% soak 1s where `region = eu` in zone eu-1;";
         assert!(text.contains(wave), "{text}");
     }
@@ -141,14 +141,14 @@ mod tests {
             plans: vec![careful, urgent],
         };
         assert_eq!(
-            plans(&response, &Look::default()),
+            plans(&response, &Style::default()),
             "\
 NAME      WAVES                       ROLES                 ON STOP   URGENT   SOURCE
 careful   1 soak 2m → 100 % soak 0s   one after the other   hold      -        -
 quick     1 soak 2m → 100 % soak 0s   wave by wave          hold      yes      git
 "
         );
-        let wide = Look::wide();
+        let wide = Style::wide();
         assert!(plans(&response, &wide).contains("0123456789ab"));
         let none = plans(&api::ListPlansResponse::default(), &wide);
         assert!(none.starts_with("no plans"), "{none}");

@@ -5,31 +5,34 @@ use proto::api;
 use crate::render::applied::findings;
 use crate::render::families::{settings, unified};
 use crate::render::text::{
-    agents_match, clean, head, indent, lines, plural, prefixed, shell_word, short, thousands,
+    agents_match, clean, head, indent, lines, plural, prefixed, shell_quote, short, thousands,
 };
-use crate::render::{Look, Tone};
+use crate::render::{Style, Tone};
 
 /// Diffs and agent lists are truncated to these numbers of lines, except with `--full`.
 const DIFF_LINES: usize = 40;
 const LIST_LINES: usize = 10;
 
 /// `rollout start` also prints this before it asks for confirmation.
-pub fn preview(preview: &api::PreviewResponse, full: bool, look: &Look) -> String {
+pub fn preview(preview: &api::PreviewResponse, full: bool, style: &Style) -> String {
     let limit = |lines: usize| if full { usize::MAX } else { lines };
     let list = |items: &[String]| head(&lines(items), limit(LIST_LINES));
     let compared = format!("Settings, compared with r{}", preview.compared_revision);
     let roles = (1..).zip(&preview.roles);
-    let roles = roles.map(|(number, it)| role(number, it, look));
+    let roles = roles.map(|(number, it)| role(number, it, style));
     let changes = preview.groups.iter();
-    let changes = changes.map(|group| diff_group(group, limit(DIFF_LINES), look));
+    let changes = changes.map(|group| diff_group(group, limit(DIFF_LINES), style));
     let left_out = preview.left_out.iter().map(|it| {
-        let (agents, examples) = (plural(it.agents, "agent"), look.names.such_as(&it.examples));
+        let (agents, examples) = (
+            plural(it.agents, "agent"),
+            style.names.examples(&it.examples),
+        );
         format!("{agents}: {}{examples}\n", clean(&it.why))
     });
     let sections = [
         ("Needs", lines(&preview.needs)),
-        ("Findings", findings(&preview.findings, look)),
-        (compared.as_str(), settings(&preview.setting_changes, look)),
+        ("Findings", findings(&preview.findings, style)),
+        (compared.as_str(), settings(&preview.setting_changes, style)),
         ("Agents that match two roles", list(&preview.conflicts)),
         ("Taken from other families", list(&preview.takeovers)),
         ("Order", roles.collect()),
@@ -37,7 +40,7 @@ pub fn preview(preview: &api::PreviewResponse, full: bool, look: &Look) -> Strin
         ("Changes", changes.collect()),
         ("Left out", left_out.collect()),
     ];
-    title(preview, look) + &look.sections(sections)
+    title(preview, style) + &style.sections(sections)
 }
 
 /// The UIDs of the example agents, whose names the caller looks up.
@@ -69,7 +72,7 @@ pub fn start_command(preview: &api::PreviewResponse, start: &api::StartRolloutRe
         ("reason", &start.reason),
     ];
     for (option, value) in options.into_iter().filter(|(_, value)| !value.is_empty()) {
-        command += &format!(" --{option} {}", shell_word(value));
+        command += &format!(" --{option} {}", shell_quote(value));
     }
     command += &format!(" --preview {id}");
     if needs_reach(preview) {
@@ -78,10 +81,10 @@ pub fn start_command(preview: &api::PreviewResponse, start: &api::StartRolloutRe
     command
 }
 
-fn title(preview: &api::PreviewResponse, look: &Look) -> String {
+fn title(preview: &api::PreviewResponse, style: &Style) -> String {
     let what = format!("{} r{}", clean(&preview.family), preview.revision);
     let reach = if needs_reach(preview) {
-        look.paint(Tone::Bad, &format!("needs --reach {}", preview.members))
+        style.paint(Tone::Bad, &format!("needs --reach {}", preview.members))
     } else {
         "within the limit".to_owned()
     };
@@ -92,7 +95,7 @@ fn title(preview: &api::PreviewResponse, look: &Look) -> String {
     format!(
         "Preview {} of {} ({})\n{}, {} changed; the family owns {} now; reach limit {}: {reach}\n{versions}",
         clean(&preview.id),
-        look.paint(Tone::Title, &what),
+        style.paint(Tone::Title, &what),
         short(&preview.revision_hash),
         plural(preview.members, "member"),
         thousands(preview.changed),
@@ -101,7 +104,7 @@ fn title(preview: &api::PreviewResponse, look: &Look) -> String {
     )
 }
 
-fn role(number: usize, role: &api::RolePreview, look: &Look) -> String {
+fn role(number: usize, role: &api::RolePreview, style: &Style) -> String {
     let (name, selector) = (clean(&role.role), clean(&role.selector));
     let matched = agents_match(role.matched);
     let mut text = format!("{number}. {name}: {matched} `{selector}`\n");
@@ -116,7 +119,7 @@ fn role(number: usize, role: &api::RolePreview, look: &Look) -> String {
             true => String::new(),
             false => format!(" ({size})"),
         };
-        let examples = look.names.such_as(&wave.examples);
+        let examples = style.names.examples(&wave.examples);
         text += &format!(
             "   wave {}: {}{size}{examples}{gate}\n",
             index + 1,
@@ -126,10 +129,10 @@ fn role(number: usize, role: &api::RolePreview, look: &Look) -> String {
     text
 }
 
-fn diff_group(group: &api::DiffGroup, lines: usize, look: &Look) -> String {
+fn diff_group(group: &api::DiffGroup, lines: usize, style: &Style) -> String {
     let agents = plural(group.agents, "agent");
     let agents = format!("{agents} of role {}", clean(&group.role));
-    let examples = look.names.such_as(&group.examples);
+    let examples = style.names.examples(&group.examples);
     let (be, get) = match group.agents {
         1 => ("is", "gets"),
         _ => ("are", "get"),
@@ -138,7 +141,7 @@ fn diff_group(group: &api::DiffGroup, lines: usize, look: &Look) -> String {
         return format!("{agents} {be} unchanged{examples}\n");
     }
     let against = prefixed(" against ", &group.against);
-    let diff = indent(&unified(&head(&group.diff, lines), look), 4);
+    let diff = indent(&unified(&head(&group.diff, lines), style), 4);
     format!("{agents} {get} this diff{against}{examples}\n{diff}")
 }
 
@@ -198,7 +201,7 @@ mod tests {
     #[test]
     fn preview_shows_waves_changes_and_excluded_agents() {
         assert_eq!(
-            preview(&example(), false, &Look::default()),
+            preview(&example(), false, &Style::default()),
             "\
 Preview p1 of pii r4 (0123456789ab)
 9,447 members, 9,443 changed; the family owns 9,400 now; reach limit 18,800: within the limit
@@ -231,7 +234,7 @@ Left out
             needs: vec!["1 more approval".into()],
             ..example()
         };
-        let text = preview(&conflict, false, &Look::default());
+        let text = preview(&conflict, false, &Style::default());
         let at = |what: &str| text.find(what).unwrap();
         assert!(at("match two roles\n  u1") < at("Order"));
         assert!(at("other families\n  12 agents from family web") < at("Order"));
@@ -248,7 +251,7 @@ Left out
             ],
             ..example()
         };
-        let text = preview(&scheduled, false, &Look::default());
+        let text = preview(&scheduled, false, &Style::default());
         let schedule =
             "Schedule\n  1. agent wave 1/1: 1 agent\n  a rollback goes: agent\n\nChanges\n";
         assert!(text.contains(schedule), "{text}");
@@ -280,7 +283,7 @@ Left out
     fn long_diff_is_truncated_without_full() {
         let mut long = example();
         long.groups[0].diff = "+x\n".repeat(100);
-        assert!(preview(&long, false, &Look::default()).contains("… 60 more lines"));
-        assert!(!preview(&long, true, &Look::default()).contains("more lines"));
+        assert!(preview(&long, false, &Style::default()).contains("… 60 more lines"));
+        assert!(!preview(&long, true, &Style::default()).contains("more lines"));
     }
 }

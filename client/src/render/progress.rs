@@ -2,15 +2,16 @@
 
 use proto::api::{ErrorGroup, Reason, ReasonKind, Rollout, WaveRollout, WaveState};
 
-use crate::render::Look;
+use crate::compat::waits;
+use crate::render::Style;
 use crate::render::beside::commands::commands;
 use crate::render::beside::window;
 use crate::render::counts::words;
-use crate::render::rollout::{change, error, state_and_cause, waits};
+use crate::render::rollout::{change, error, state_and_cause};
 use crate::render::text::{age, clean, plural};
 
 /// What changed since `before`, or the whole status without it.
-pub fn lines(before: Option<&Rollout>, now: &Rollout, look: &Look) -> Vec<String> {
+pub fn lines(before: Option<&Rollout>, now: &Rollout, style: &Style) -> Vec<String> {
     let mut lines = Vec::new();
     if before.is_none_or(|before| state_and_cause(before) != state_and_cause(now)) {
         let family = clean(&now.family);
@@ -18,7 +19,7 @@ pub fn lines(before: Option<&Rollout>, now: &Rollout, look: &Look) -> Vec<String
     }
     // Only at the end, since these figures change with every agent.
     if now.ended_ms != 0 && before.is_none_or(|before| before.ended_ms == 0) {
-        lines.extend(now.window.as_ref().and_then(|took| window(took, look)));
+        lines.extend(now.window.as_ref().and_then(|took| window(took, style)));
     }
     if !now.rolling_back.is_empty()
         && before.is_none_or(|before| before.rolling_back != now.rolling_back)
@@ -56,7 +57,7 @@ pub fn lines(before: Option<&Rollout>, now: &Rollout, look: &Look) -> Vec<String
         now.errors
             .iter()
             .filter(|group| !known(group))
-            .map(|group| format!("error: {}", error(group, usize::MAX, look))),
+            .map(|group| format!("error: {}", error(group, usize::MAX, style))),
     );
     lines
 }
@@ -73,7 +74,7 @@ fn figures(role: &str, wave: &WaveRollout) -> String {
         "{} wave {number} {}{soak}, {agents}: {}",
         clean(role),
         clean(&wave.state),
-        words(&counts, &Look::default()),
+        words(&counts, &Style::default()),
     )
 }
 
@@ -99,7 +100,7 @@ mod tests {
     #[test]
     fn first_look_tells_all_but_what_has_not_begun() {
         assert_eq!(
-            lines(None, &running(), &Look::default()),
+            lines(None, &running(), &Style::default()),
             [
                 "pii r3 → r4 running",
                 "agent wave 1 passed, 1 agent: 1 converged",
@@ -116,7 +117,7 @@ mod tests {
         soaked.roles[0].waves[1].soaked_ms += 1_000;
         soaked.waiting_reasons[0].why.as_mut().unwrap().done += 1;
         assert_eq!(
-            lines(Some(&running()), &soaked, &Look::default()),
+            lines(Some(&running()), &soaked, &Style::default()),
             Vec::<String>::new()
         );
     }
@@ -128,12 +129,12 @@ mod tests {
             ..running()
         };
         let [two, one] = [2, 1].map(|agents| waits(Waiting::Rollback { agents }));
-        assert!(lines(Some(&two), &one, &Look::default()).is_empty());
+        assert!(lines(Some(&two), &one, &Style::default()).is_empty());
         assert_eq!(
             lines(
                 Some(&one),
                 &waits(Waiting::Quota { agents: 1 }),
-                &Look::default()
+                &Style::default()
             ),
             [
                 "role agent: 1 agent is queued, because the budget or maxInFlight allows no more updates at once",
@@ -149,7 +150,7 @@ mod tests {
         wave.state = "soaking".into();
         wave.set_wave_state(WaveState::Soaking);
         wave.soak_ms = 600_000;
-        let told = lines(Some(&running()), &soaking, &Look::default());
+        let told = lines(Some(&running()), &soaking, &Style::default());
         assert_eq!(told.len(), 1);
         assert!(
             told[0].starts_with("agent wave 2 soaking for 10m, 99 agents: "),
@@ -164,7 +165,7 @@ mod tests {
             ..in_state(RolloutState::Halted)
         };
         assert_eq!(
-            lines(Some(&running()), &halted, &Look::default()),
+            lines(Some(&running()), &halted, &Style::default()),
             [
                 "pii r3 → r4 halted. 2 failures in wave 2",
                 "to resume: muster rollout resume r1",
@@ -176,7 +177,7 @@ mod tests {
     #[test]
     fn wait_for_approval_tells_the_way_on_and_an_end_how_long_it_took() {
         let waiting = in_state(RolloutState::AwaitingApproval);
-        let told = lines(Some(&running()), &waiting, &Look::default());
+        let told = lines(Some(&running()), &waiting, &Style::default());
         assert_eq!(told[0], "pii r3 → r4 awaiting approval");
         assert!(told[1].ends_with("muster approve pii --revision 4 --plan careful"));
         let ended = Rollout {
@@ -192,19 +193,19 @@ mod tests {
             ..running()
         };
         assert_eq!(
-            lines(Some(&running()), &ended, &Look::default()),
+            lines(Some(&running()), &ended, &Style::default()),
             [
                 "pii r3 → r4 completed",
                 "converged after: p50 1 s, p99 2 s, last agent 3 s"
             ]
         );
-        assert!(lines(Some(&ended), &ended, &Look::default()).is_empty());
+        assert!(lines(Some(&ended), &ended, &Style::default()).is_empty());
     }
 
     #[test]
     fn error_that_more_agents_have_is_no_new_error() {
         let mut more = running();
         more.errors[0].agents = 5;
-        assert!(lines(Some(&running()), &more, &Look::default()).is_empty());
+        assert!(lines(Some(&running()), &more, &Style::default()).is_empty());
     }
 }

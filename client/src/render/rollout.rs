@@ -1,16 +1,17 @@
 //! `rollout list` and `rollout get`.
 
 use comfy_table::Cell;
-use proto::api::{ErrorGroup, ListRolloutsResponse, Reason, Rollout, WaitingReason};
+use proto::api::{ErrorGroup, ListRolloutsResponse, Rollout};
 
+use crate::compat::waits;
 use crate::render::beside::evidence;
 use crate::render::counts::{Kind, sum};
 use crate::render::table::table;
-use crate::render::text::{age, clean, cut, or_dash, plural, revision, thousands, timestamp};
-use crate::render::{Look, Tone, frame};
+use crate::render::text::{age, clean, cut, or_dash, plural, revision, thousands};
+use crate::render::{Style, Tone};
 
 /// The table of `rollout list`.
-pub fn list(answer: &ListRolloutsResponse, look: &Look) -> String {
+pub fn list(answer: &ListRolloutsResponse, style: &Style) -> String {
     if answer.rollouts.is_empty() {
         return "no rollouts; start one: muster rollout start FAMILY\n".to_owned();
     }
@@ -37,49 +38,26 @@ pub fn list(answer: &ListRolloutsResponse, look: &Look) -> String {
                 clean(&rollout.family).into(),
                 change(rollout).into(),
                 or_dash(&rollout.plan).into(),
-                look.state_cell(&rollout.state),
+                style.state_cell(&rollout.state),
                 thousands(counts.members).into(),
                 thousands(counts.converged + counts.unchanged).into(),
                 thousands(sum(&counts, Kind::Failed).max(rollout.failed)).into(),
-                look.age(rollout.started_ms).into(),
+                style.age(rollout.started_ms).into(),
                 or_dash(&rollout.actor).into(),
             ];
-            row.extend(debts.then(|| review(rollout, look)));
+            row.extend(debts.then(|| review(rollout, style)));
             row
         }),
     )
 }
 
 /// Whether a rollout that was started without its approvals has been reviewed since.
-fn review(rollout: &Rollout, look: &Look) -> Cell {
+fn review(rollout: &Rollout, style: &Style) -> Cell {
     match &rollout.debt {
         None => Cell::new("-"),
-        Some(debt) if debt.reviewed_by.is_empty() => look.cell(Tone::Bad, "owed"),
+        Some(debt) if debt.reviewed_by.is_empty() => style.cell(Tone::Bad, "owed"),
         Some(debt) => Cell::new(format!("by {}", clean(&debt.reviewed_by))),
     }
-}
-
-/// `rollout get`: the picture of `watch`, and when things happened.
-pub fn detail(rollout: &Rollout, look: &Look) -> String {
-    let mut text = frame::frame(rollout, look);
-    if !text.ends_with('\n') {
-        text.push('\n');
-    }
-    let mut times = vec![format!("created {}", timestamp(rollout.created_ms))];
-    if rollout.started_ms != 0 {
-        times.push(format!("started {}", timestamp(rollout.started_ms)));
-    }
-    if rollout.ended_ms != 0 {
-        times.push(format!("ended {}", timestamp(rollout.ended_ms)));
-        // One that was given up before it began has taken no time.
-        if rollout.started_ms != 0 {
-            let took = rollout.ended_ms.saturating_sub(rollout.started_ms);
-            times.push(format!("took {}", age(took)));
-        }
-    }
-    text += &look.paint(Tone::Quiet, &times.join(", "));
-    text.push('\n');
-    text
 }
 
 /// `r3 → r4`; `r4` where there was nothing before.
@@ -91,7 +69,7 @@ pub fn change(rollout: &Rollout) -> String {
 }
 
 /// One group of equal errors in a line, the error cut after `width` characters.
-pub fn error(group: &ErrorGroup, width: usize, look: &Look) -> String {
+pub fn error(group: &ErrorGroup, width: usize, style: &Style) -> String {
     let text = match cut(&clean(&group.error), width) {
         text if text.is_empty() => text,
         text => format!(": {text}"),
@@ -100,7 +78,7 @@ pub fn error(group: &ErrorGroup, width: usize, look: &Look) -> String {
         "{} {}{text}{}",
         plural(group.agents, "agent"),
         clean(&group.kind),
-        look.names.such_as(&group.examples)
+        style.names.examples(&group.examples)
     )
 }
 
@@ -118,24 +96,6 @@ pub fn examples(rollout: &Rollout) -> impl Iterator<Item = &str> {
         .chain(failed.map(|example| example.uid.as_str()))
 }
 
-/// What the rollout waits for. The sentences of an older server become reasons without a kind.
-pub fn waits(rollout: &Rollout) -> Vec<Reason> {
-    let typed = |waiting: &WaitingReason| waiting.why.clone();
-    let untyped = |what| Reason {
-        message: format!("waits for {what}"),
-        ..Reason::default()
-    };
-    match rollout
-        .waiting_reasons
-        .iter()
-        .map(typed)
-        .collect::<Option<Vec<_>>>()
-    {
-        Some(reasons) if !reasons.is_empty() => reasons,
-        _ => rollout.waiting.iter().map(untyped).collect(),
-    }
-}
-
 /// `halted. agent wave 1: 1 agent rejected the new config`
 pub fn state_and_cause(rollout: &Rollout) -> String {
     let separator = if rollout.cause.is_empty() { "" } else { ". " };
@@ -145,6 +105,7 @@ pub fn state_and_cause(rollout: &Rollout) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::render::frame::detail;
     use crate::render::frame::tests::running;
 
     #[test]
@@ -158,7 +119,7 @@ mod tests {
                 rollouts: vec![running(), first],
                 ..Default::default()
             },
-            &Look {
+            &Style {
                 now_ms: 300_000,
                 ..Default::default()
             },
@@ -186,7 +147,7 @@ r1   pii      r4         careful   running     1,000          50        1   4m  
             rollouts: vec![with(debt("")), with(debt("bob")), running()],
             ..Default::default()
         };
-        let text = list(&answer, &Look::default());
+        let text = list(&answer, &Style::default());
         let ends: Vec<&str> = text
             .lines()
             .map(|line| line.rsplit("   ").next().unwrap())
@@ -223,7 +184,7 @@ r1   pii      r4         careful   running     1,000          50        1   4m  
             ..running()
         };
         assert!(
-            detail(&ended, &Look::default()).ends_with("ended 1970-01-01T02:01:00Z, took 2h\n")
+            detail(&ended, &Style::default()).ends_with("ended 1970-01-01T02:01:00Z, took 2h\n")
         );
     }
 }

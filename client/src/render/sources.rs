@@ -2,18 +2,18 @@
 
 use proto::api;
 
-use crate::render::Look;
+use crate::render::Style;
 use crate::render::table::table;
 use crate::render::text::{clean, or_dash, short};
 
 /// Width of the FAMILIES and PLANS columns in characters. `-o wide` does not truncate.
 const NAMES_WIDTH: usize = 50;
 
-pub fn sources(response: &api::ListSourcesResponse, look: &Look) -> String {
+pub fn sources(response: &api::ListSourcesResponse, style: &Style) -> String {
     if response.sources.is_empty() {
         return "no sources; `muster apply -f DIR --source NAME` creates one\n".to_owned();
     }
-    let names = |names: &[String]| look.fit(or_dash(&names.join(", ")), NAMES_WIDTH);
+    let names = |names: &[String]| style.fit(or_dash(&names.join(", ")), NAMES_WIDTH);
     table(
         &[
             "NAME",
@@ -30,8 +30,8 @@ pub fn sources(response: &api::ListSourcesResponse, look: &Look) -> String {
                 activates(source),
                 names(&source.families),
                 names(&source.plans),
-                commit(source, look),
-                look.age(source.applied_ms),
+                commit(source, style),
+                style.age(source.applied_ms),
                 or_dash(&source.applied_by),
             ]
         }),
@@ -54,8 +54,8 @@ pub fn set(source: &api::Source) -> String {
     }
 }
 
-fn commit(source: &api::Source, look: &Look) -> String {
-    if look.wide {
+fn commit(source: &api::Source, style: &Style) -> String {
+    if style.wide {
         or_dash(&source.commit)
     } else {
         short(&source.commit)
@@ -96,12 +96,12 @@ mod tests {
             set(&drafts),
             "source lab only stores revisions; operators start the rollouts\n"
         );
-        let look = Look::at(100_000);
+        let style = Style::at(100_000);
         let text = sources(
             &api::ListSourcesResponse {
                 sources: vec![git, drafts],
             },
-            &look,
+            &style,
         );
         assert_eq!(
             text,
@@ -111,7 +111,7 @@ git    with plan careful   pii, web   -       0123456789ab   1m        ci
 lab    drafts only         -          -       -              -         -
 "
         );
-        let none = sources(&api::ListSourcesResponse::default(), &look);
+        let none = sources(&api::ListSourcesResponse::default(), &style);
         assert!(none.contains("--source NAME"), "{none}");
     }
 }

@@ -56,7 +56,7 @@ pub fn facts<'a>(facts: impl IntoIterator<Item = (&'a str, String)>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::render::{Look, Tone};
+    use crate::render::{Style, Tone};
 
     #[test]
     fn columns_align_with_their_headers_without_borders() {
@@ -84,12 +84,12 @@ mod tests {
 
     #[test]
     fn colours_do_not_shift_columns() {
-        let look = Look {
+        let style = Style {
             colour: true,
             ..Default::default()
         };
         let rows = [
-            vec![look.cell(Tone::Good, "ok"), "x".into()],
+            vec![style.cell(Tone::Good, "ok"), "x".into()],
             vec!["failed".into(), "y".into()],
         ];
         let text = table(&["STATE", "NEXT"], rows);

@@ -66,7 +66,7 @@ pub fn clean_patch(text: &str) -> String {
 }
 
 /// Quotes `text` for a shell, if it needs quoting.
-pub fn shell_word(text: &str) -> String {
+pub fn shell_quote(text: &str) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_./:".contains(c);
     if !text.is_empty() && text.chars().all(plain) {
         text.to_owned()
@@ -225,10 +225,10 @@ mod tests {
 
     #[test]
     fn arguments_are_quoted_where_a_shell_would_split_them() {
-        assert_eq!(shell_word("careful"), "careful");
-        assert_eq!(shell_word("cards leak"), "'cards leak'");
-        assert_eq!(shell_word("it's"), r"'it'\''s'");
-        assert_eq!(shell_word(""), "''");
+        assert_eq!(shell_quote("careful"), "careful");
+        assert_eq!(shell_quote("cards leak"), "'cards leak'");
+        assert_eq!(shell_quote("it's"), r"'it'\''s'");
+        assert_eq!(shell_quote(""), "''");
     }
 
     #[test]

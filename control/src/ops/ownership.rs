@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::digest::Digest;
-use fleet::program::word::{self, Unsaid, Word};
+use fleet::program::overrides::{self, Override, OverrideError};
 use fleet::program::{Condition, Program, Reason};
 use partition::client::agents::GetRecord;
 use partition::client::{Located, Query, register};
@@ -128,13 +128,13 @@ pub fn resolve(
     keep: bool,
     program: &Program,
     columns: &Columns,
-) -> Result<(Said, String), Unsaid> {
+) -> Result<(Said, String), OverrideError> {
     let before = row(uid, agent);
     let places = places_of(columns, program, uid);
     let claims = program.claims(&before);
-    let decision = word::say(keep, before.whose(), &claims, &places, program)?;
+    let decision = overrides::decide(keep, before.whose(), &claims, &places, program)?;
     let decided = Said::of(&decision, &claims, &places, program);
-    let Word::Goes { to: (family, role) } = decision else {
+    let Override::Goes { to: (family, role) } = decision else {
         return Ok((decided, decision.to_string()));
     };
     let mut record = agent.clone();
@@ -144,7 +144,7 @@ pub fn resolve(
     // A stopped agent is judged as if it ran, since it moves when it is started.
     let is_stopped = std::mem::take(&mut after.stopped);
     if let Some(why) = obstacle(&after, program, columns) {
-        return Err(Unsaid::Blocked {
+        return Err(OverrideError::Blocked {
             to: format!("{family}/{role}"),
             why,
         });

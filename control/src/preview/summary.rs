@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 
 use fleet::membership::reach_limit;
-use fleet::rollout::{PlanSpec, WaveSpec};
-use fleet::waves::Size;
-use manifest::{duration_text, size_text};
+use fleet::rollout::PlanSpec;
+use manifest::size_text;
 use partition::Candidate;
 use partition::client::agents::GetRow;
 use proto::api;
@@ -115,34 +114,8 @@ fn planned_wave(plan: &PlanSpec, index: usize, first: bool) -> api::WavePreview 
             Some(_) => shown.size = size_text(wave.size),
             None => (spec.size, spec.selector, spec.zone) = Default::default(),
         }
-        shown.gate = gate_text(wave, first);
+        shown.gate = fleet::reasons::describe_gate(wave, first);
         shown.spec = Some(spec);
     }
     shown
-}
-
-/// Describes a wave's gate. The `first` wave has a stricter default failure limit.
-pub fn gate_text(wave: &WaveSpec, first: bool) -> String {
-    let failures = match wave.gate.max_failures {
-        None if first => "1 failure".to_owned(),
-        None => "1% failures".to_owned(),
-        Some(Size::Count(1)) => "1 failure".to_owned(),
-        Some(size) => format!("{} failures", size_text(size)),
-    };
-    let external = wave
-        .gate
-        .checks
-        .iter()
-        .filter(|spec| spec.check.is_external());
-    let external: String = external
-        .map(|spec| match spec.observe {
-            false => format!(", {} passes", spec.check),
-            true => format!(", {} is shown", spec.check),
-        })
-        .collect();
-    format!(
-        "{}% converged for {}{external}, stop at {failures}",
-        f64::from(wave.gate.success) / 1000.0,
-        duration_text(wave.soak_ms)
-    )
 }

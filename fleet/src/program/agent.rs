@@ -6,7 +6,7 @@ use crate::digest::Digest;
 use crate::family::stop_delivery;
 use crate::selector::Facts;
 
-/// The agent that a decision is about. `owner`, `delivery`, `revision` and `delivered_in` describe its last authorised
+/// The agent that a decision is about. `owner`, `delivery`, `revision` and `offered_by` describe its last authorised
 /// offer. The rules take that for what it runs, whatever it reports.
 #[derive(Clone, Copy, Debug)]
 pub struct Subject<'a, F> {
@@ -18,12 +18,12 @@ pub struct Subject<'a, F> {
     /// `None` if it was offered a baseline, or nothing yet.
     pub revision: Option<RevisionNumber>,
     /// The ID of the rollout that made the offer. Empty for an offer made outside any rollout.
-    pub delivered_in: &'a str,
+    pub offered_by: &'a str,
     /// When it joined its current family.
     pub owned_since: Option<Epoch>,
-    /// See [`Whose::granted`].
+    /// See [`Ownership::granted`].
     pub granted: Option<Owner<'a>>,
-    /// See [`Whose::resolved`].
+    /// See [`Ownership::resolved`].
     pub resolved: Option<Epoch>,
     /// The families that competed for it when an override kept it with its owner. A claim by any other family needs a new
     /// decision. Empty if the override predates this field, and then it covers every family.
@@ -32,13 +32,13 @@ pub struct Subject<'a, F> {
     pub stopped: bool,
     /// The components in its collector build, if it reports them.
     pub components: Option<&'a Available>,
-    /// Its assignment in a rollout, as chosen by [`super::Program::place_that_counts`].
+    /// Its assignment in a rollout, as chosen by [`super::Program::effective_assignment`].
     pub place: Option<Place<'a>>,
 }
 
 /// An agent's owner and its ownership override.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Whose<'a> {
+pub struct Ownership<'a> {
     pub owner: Option<Owner<'a>>,
     /// The owner that an operator chose. It is cleared when the agent changes owner.
     pub granted: Option<Owner<'a>>,
@@ -47,8 +47,8 @@ pub struct Whose<'a> {
 }
 
 impl<'a, F: Facts> Subject<'a, F> {
-    pub fn whose(&self) -> Whose<'a> {
-        Whose {
+    pub fn whose(&self) -> Ownership<'a> {
+        Ownership {
             owner: self.owner,
             granted: self.granted,
             resolved: self.resolved,
@@ -88,7 +88,7 @@ impl<'a, F: Facts> Subject<'a, F> {
     }
 }
 
-impl Whose<'_> {
+impl Ownership<'_> {
     /// Whether an override that is newer than the rollout keeps it from moving the agent to `listed_as`.
     pub(super) fn blocks_move(&self, rollout: &ProgramRollout, listed_as: Owner<'_>) -> bool {
         self.is_overridden_since(rollout.opened)

@@ -1,6 +1,6 @@
 //! Stops a family from bypassing another family's approvals by claiming its new agents with a higher precedence.
 
-use super::{Claim, Owner, Program, Whose};
+use super::{Claim, Owner, Ownership, Program};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Approvals {
@@ -19,7 +19,7 @@ impl Program {
 
     /// Moves to the front the first claim with as many approvals as every claim below it requires. This decides where a
     /// new agent goes and keeps it there; it never moves an agent that another family owns.
-    pub(super) fn prefer_approved(&self, claims: &mut [Claim<'_>], ownership: Whose<'_>) {
+    pub(super) fn prefer_approved(&self, claims: &mut [Claim<'_>], ownership: Ownership<'_>) {
         let satisfies_the_rest = |at: &usize| {
             let mut rest = claims[at + 1..].iter();
             rest.all(|lower| {

@@ -3,7 +3,7 @@
 //! Each rule is a method in `rules/`. ARCHITECTURE.md repeats the list.
 
 use super::rules::{Case, Claims, Member, Outcome, first_match};
-use super::{Desired, Fit, Placed, Program, ProgramRole, Subject, matching};
+use super::{Desired, Program, ProgramRole, ResolvedAssignment, RoleMatch, Subject, matching};
 use crate::selector::Facts;
 
 pub fn desired<F: Facts>(agent: &Subject<'_, F>, program: &Program) -> Desired {
@@ -15,20 +15,22 @@ pub fn desired_borrowed<'a, F: Facts>(
     agent: &Subject<'a, F>,
     program: &'a Program,
 ) -> Desired<&'a str> {
-    let placed = agent.place.and_then(|place| Placed::of(program, &place));
+    let placed = agent
+        .place
+        .and_then(|place| ResolvedAssignment::of(program, &place));
     let fit = |roles: &[ProgramRole], role: &ProgramRole| {
-        Fit::of(agent.matches(role), || matching(roles, agent.facts).len())
+        RoleMatch::of(agent.matches(role), || matching(roles, agent.facts).len())
     };
-    desired_placed(agent, placed.as_ref(), program, fit)
+    desired_for_member(agent, placed.as_ref(), program, fit)
 }
 
 /// Like [`desired_borrowed`], for callers that scan a whole rollout and cache the expensive lookups. `placed` is the agent's
 /// resolved assignment. `fit` matches the agent against the target's roles and its own role among them.
-pub fn desired_placed<'a, F: Facts>(
+pub fn desired_for_member<'a, F: Facts>(
     agent: &Subject<'a, F>,
-    placed: Option<&Placed<'a>>,
+    placed: Option<&ResolvedAssignment<'a>>,
     program: &'a Program,
-    fit: impl Fn(&[ProgramRole], &ProgramRole) -> Fit,
+    fit: impl Fn(&[ProgramRole], &ProgramRole) -> RoleMatch,
 ) -> Desired<&'a str> {
     let case = Case { agent, program };
     let as_member = || member_rules(&Member::of(&case, placed?)?, &fit);
@@ -51,7 +53,7 @@ pub fn desired_placed<'a, F: Facts>(
 /// `None` if the rollout no longer decides for the member.
 fn member_rules<'a, F: Facts>(
     member: &Member<'_, 'a, F>,
-    fit: impl Fn(&[ProgramRole], &ProgramRole) -> Fit,
+    fit: impl Fn(&[ProgramRole], &ProgramRole) -> RoleMatch,
 ) -> Outcome<'a> {
     // A member that missed an earlier rollback is rolled back without waiting for its wave.
     if let Some(decision) = member.missed_rollback() {

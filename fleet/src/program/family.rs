@@ -24,7 +24,7 @@ pub struct ProgramFamily {
     /// The open rollout, or the last one if it was rolled back.
     pub rollout: Option<ProgramRollout>,
     /// Recent rollouts that were rolled back. An agent that was offline then may still run their revision.
-    pub undone: Vec<Undone>,
+    pub undone: Vec<RolledBackRollout>,
     /// IDs of the rollouts started since the last completed one.
     pub unfinished: Vec<String>,
 }
@@ -54,7 +54,7 @@ pub enum OwnerChange {
 
 /// A rollout that was rolled back.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Undone {
+pub struct RolledBackRollout {
     pub rollout: String,
     pub to: RevisionNumber,
     /// See [`ProgramRollout::since`].
@@ -71,7 +71,7 @@ pub struct Claim<'p> {
 
 /// Whether a rollout member still matches the role that it was listed in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fit {
+pub enum RoleMatch {
     Not,
     Only,
     /// It matches that role and others.
@@ -157,7 +157,11 @@ impl ProgramFamily {
     }
 
     /// Looks up an agent's last offer among the rollouts that were rolled back.
-    pub fn undone(&self, rollout: &str, revision: Option<RevisionNumber>) -> Option<&Undone> {
+    pub fn undone(
+        &self,
+        rollout: &str,
+        revision: Option<RevisionNumber>,
+    ) -> Option<&RolledBackRollout> {
         let mut undone = self.undone.iter();
         undone.find(|undone| undone.rollout == rollout && Some(undone.to) == revision)
     }
@@ -185,13 +189,13 @@ impl<'p> Claim<'p> {
     }
 }
 
-impl Fit {
+impl RoleMatch {
     /// `count` returns the number of matching roles. It is called only if the member's own role `matches`.
     pub fn of(matches: bool, count: impl FnOnce() -> usize) -> Self {
         match matches {
-            false => Fit::Not,
-            true if count() > 1 => Fit::Ambiguous,
-            true => Fit::Only,
+            false => RoleMatch::Not,
+            true if count() > 1 => RoleMatch::Ambiguous,
+            true => RoleMatch::Only,
         }
     }
 }

@@ -15,15 +15,16 @@ pub mod overrides;
 mod rollout;
 mod snapshot;
 
-pub use agent::{Subject, Whose};
+pub use agent::{Ownership, Subject};
 pub use approvals::Approvals;
 pub use decision::{Condition, Desired, Reason};
-pub use desired::{desired, desired_borrowed, desired_placed};
-pub use family::{Claim, Fit, OwnerChange, ProgramFamily, ProgramRole, Undone, matching};
-pub use overrides as word;
-pub use rollout::{Place, Placed, ProgramRollout, RollBack, Scope};
-pub use rules::claimed_beside;
-pub use snapshot::{Epoch, Lapsed, PinTarget, Program, ProgramPin, RevisionNumber};
+pub use desired::{desired, desired_borrowed, desired_for_member};
+pub use family::{
+    Claim, OwnerChange, ProgramFamily, ProgramRole, RoleMatch, RolledBackRollout, matching,
+};
+pub use rollout::{Place, ProgramRollout, ResolvedAssignment, RollBack, Scope};
+pub use rules::competing_claims;
+pub use snapshot::{Epoch, ExpiredPin, PinTarget, Program, ProgramPin, RevisionNumber};
 
 /// A family's name and the name of one of its roles.
 type Owner<'a> = (&'a str, &'a str);

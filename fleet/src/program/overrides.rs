@@ -5,11 +5,11 @@
 
 use std::fmt;
 
-use super::{Claim, Owner, Place, Program, Whose};
+use super::{Claim, Owner, Ownership, Place, Program};
 
 /// A change to an agent's override, before it is stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Word<'a> {
+pub enum Override<'a> {
     /// The agent keeps its owner, which cancels the `instead_of` move.
     Stays {
         with: Owner<'a>,
@@ -35,7 +35,7 @@ pub enum PendingMove<'a> {
 
 /// Why an override is refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Unsaid {
+pub enum OverrideError {
     #[error("agent has no owner; it joins a matching family automatically")]
     Unowned,
     #[error(
@@ -61,14 +61,14 @@ pub enum Unsaid {
 
 /// Turns an operator's request to `keep` an agent's owner, or else to release the agent, into a change of its override.
 /// `claims` and `places` are all of the agent's claims and assignments in this snapshot.
-pub fn say<'a>(
+pub fn decide<'a>(
     keep: bool,
-    ownership: Whose<'a>,
+    ownership: Ownership<'a>,
     claims: &[Claim<'a>],
     places: &[Place<'a>],
     program: &'a Program,
-) -> Result<Word<'a>, Unsaid> {
-    let owner = ownership.owner.ok_or(Unsaid::Unowned)?;
+) -> Result<Override<'a>, OverrideError> {
+    let owner = ownership.owner.ok_or(OverrideError::Unowned)?;
     let pending = PendingMove::of(owner, places, program);
     match keep {
         true => keep_owner(owner, ownership.granted, claims.first(), pending),
@@ -81,18 +81,18 @@ fn keep_owner<'a>(
     granted: Option<Owner<'a>>,
     winner: Option<&Claim<'a>>,
     pending: Option<PendingMove<'a>>,
-) -> Result<Word<'a>, Unsaid> {
+) -> Result<Override<'a>, OverrideError> {
     if pending.is_some() || winner.and_then(Claim::only) != Some(owner) {
-        return Ok(Word::Stays {
+        return Ok(Override::Stays {
             with: owner,
             instead_of: pending,
         });
     }
     // Nothing competes for the agent, but an obsolete override to move it can still be deleted.
     let obsolete = granted.filter(|granted| *granted != owner);
-    let earlier = obsolete.ok_or_else(|| Unsaid::Uncontested(path(owner)))?;
+    let earlier = obsolete.ok_or_else(|| OverrideError::Uncontested(path(owner)))?;
     let resumes = None;
-    Ok(Word::Removed { earlier, resumes })
+    Ok(Override::Removed { earlier, resumes })
 }
 
 fn release<'a>(
@@ -100,28 +100,28 @@ fn release<'a>(
     granted: Option<Owner<'a>>,
     winner: Option<&Claim<'a>>,
     pending: Option<PendingMove<'a>>,
-) -> Result<Word<'a>, Unsaid> {
+) -> Result<Override<'a>, OverrideError> {
     let claimed_by = winner.and_then(Claim::only);
     let rival = claimed_by.filter(|to| *to != owner);
     if granted == Some(owner) && (pending.is_some() || rival.is_none()) {
-        return Ok(Word::Removed {
+        return Ok(Override::Removed {
             earlier: owner,
             resumes: pending,
         });
     }
-    let winner = winner.ok_or(Unsaid::Unclaimed)?;
-    let to = claimed_by.ok_or_else(|| Unsaid::Ambiguous {
+    let winner = winner.ok_or(OverrideError::Unclaimed)?;
+    let to = claimed_by.ok_or_else(|| OverrideError::Ambiguous {
         family: winner.family.to_owned(),
         roles: winner.roles.join(" and "),
     })?;
     match pending {
         // An override must not move the agent ahead of the wave or rollback that would move it anyway.
-        Some(pending) if to == owner || to == pending.to() => Err(Unsaid::AlreadyPending {
+        Some(pending) if to == owner || to == pending.to() => Err(OverrideError::AlreadyPending {
             owner: path(owner),
             pending: pending.to_string(),
         }),
-        _ if to == owner => Err(Unsaid::Uncontested(path(owner))),
-        _ => Ok(Word::Goes { to }),
+        _ if to == owner => Err(OverrideError::Uncontested(path(owner))),
+        _ => Ok(Override::Goes { to }),
     }
 }
 
@@ -129,7 +129,7 @@ fn path((family, role): Owner<'_>) -> String {
     format!("{family}/{role}")
 }
 
-impl<'a> Word<'a> {
+impl<'a> Override<'a> {
     /// The value to store as [`super::Subject::kept_from`]: every other family that claims the agent or is part of a takeover
     /// of it. If there is none the list holds one empty name, because an empty list would cover all future claims.
     pub fn kept_from(
@@ -138,7 +138,7 @@ impl<'a> Word<'a> {
         places: &[Place<'a>],
         program: &'a Program,
     ) -> Vec<&'a str> {
-        let Word::Stays { with, .. } = *self else {
+        let Override::Stays { with, .. } = *self else {
             return vec![];
         };
         let mut families: Vec<&str> = claims.iter().map(|claim| claim.family).collect();
@@ -156,20 +156,20 @@ impl<'a> Word<'a> {
         families
     }
 
-    /// The value to store as [`Whose::granted`].
+    /// The value to store as [`Ownership::granted`].
     pub fn granted(&self) -> Option<Owner<'a>> {
         match *self {
-            Word::Stays { with, .. } => Some(with),
-            Word::Goes { to } => Some(to),
-            Word::Removed { .. } => None,
+            Override::Stays { with, .. } => Some(with),
+            Override::Goes { to } => Some(to),
+            Override::Removed { .. } => None,
         }
     }
 }
 
-impl fmt::Display for Word<'_> {
+impl fmt::Display for Override<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match *self {
-            Word::Stays { with, instead_of } => {
+            Override::Stays { with, instead_of } => {
                 write!(f, "stays with {}", path(with))?;
                 let Some(cancelled) = instead_of else {
                     return Ok(());
@@ -184,8 +184,8 @@ impl fmt::Display for Word<'_> {
                     }
                 }
             }
-            Word::Goes { to } => write!(f, "goes to {}", path(to)),
-            Word::Removed { earlier, resumes } => {
+            Override::Goes { to } => write!(f, "goes to {}", path(to)),
+            Override::Removed { earlier, resumes } => {
                 write!(f, "ownership override for {} is removed", path(earlier))?;
                 resumes.map_or(Ok(()), |pending| write!(f, "; {pending}"))
             }

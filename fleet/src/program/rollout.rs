@@ -68,7 +68,7 @@ pub struct Place<'a> {
 
 /// An assignment resolved against the snapshot. It is the same for a whole wave of a role, so callers can cache it.
 #[derive(Clone, Copy, Debug)]
-pub struct Placed<'a> {
+pub struct ResolvedAssignment<'a> {
     pub family: &'a ProgramFamily,
     pub rollout: &'a ProgramRollout,
     /// The role in the rollout's `to` revision.
@@ -149,12 +149,12 @@ impl RollBack {
     }
 }
 
-impl<'a> Placed<'a> {
+impl<'a> ResolvedAssignment<'a> {
     /// `None` if the snapshot no longer has the rollout, or its target has no such role.
     pub fn of(program: &'a Program, place: &Place<'_>) -> Option<Self> {
         let (family, rollout) = program.rollout(place.rollout)?;
         let role = |revision| family.role(revision, place.role);
-        Some(Placed {
+        Some(ResolvedAssignment {
             family,
             rollout,
             target: role(rollout.to)?,

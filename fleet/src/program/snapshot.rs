@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Claim, Owner, Place, ProgramFamily, ProgramRollout, Whose};
+use super::{Claim, Owner, Ownership, Place, ProgramFamily, ProgramRollout};
 use crate::digest::Digest;
 use crate::selector::{Facts, Selector};
 
@@ -22,7 +22,7 @@ pub struct Program {
     pub pins: Vec<ProgramPin>,
     /// Selector pins that have ended since their family last completed a rollout. Their agents wait for the next rollout,
     /// so that an expiry does not update them all at once, unattended.
-    pub lapsed: Vec<Lapsed>,
+    pub lapsed: Vec<ExpiredPin>,
     /// The keys of each config map that is meant for an opamp-bridge, by delivery hash.
     pub resources: BTreeMap<Digest, BTreeSet<String>>,
 }
@@ -55,7 +55,7 @@ pub enum PinTarget {
 
 /// A selector pin that has expired or was removed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Lapsed {
+pub struct ExpiredPin {
     pub pin: ProgramPin,
     /// Agents that joined the family from this epoch on were never pinned.
     pub ended: Epoch,
@@ -83,7 +83,7 @@ impl Program {
 
     /// Whether both snapshots give every agent the same desired state, so that cached results stay valid. Many changes,
     /// such as recording soak time, only raise the epoch.
-    pub fn decides_as(&self, other: &Program) -> bool {
+    pub fn is_equivalent(&self, other: &Program) -> bool {
         self.epoch.incarnation() == other.epoch.incarnation()
             && self.families == other.families
             && self.pins == other.pins
@@ -92,9 +92,9 @@ impl Program {
 
     /// Picks the assignment that applies to an agent that is a member of several rollouts. A takeover applies once its wave
     /// is open, unless an override blocks it. Until then the rollout of the agent's owner applies.
-    pub fn place_that_counts<'a>(
+    pub fn effective_assignment<'a>(
         &self,
-        ownership: Whose<'_>,
+        ownership: Ownership<'_>,
         places: &[Place<'a>],
     ) -> Option<Place<'a>> {
         let memberships = || {

@@ -94,7 +94,7 @@ fn subject<'a>(facts: &'a Labels, owner: Option<&'a str>) -> Subject<'a, Labels>
         owner: owner.map(|family| (family, "agent")),
         delivery: owner.map(|family| hash(&format!("{family} 1"))),
         revision: owner.map(|_| RevisionNumber(1)),
-        delivered_in: "",
+        offered_by: "",
         owned_since: owner.map(|_| Epoch(1)),
         granted: None,
         resolved: None,
@@ -260,7 +260,7 @@ fn a_member_that_comes_to_match_two_roles_before_its_wave_keeps_what_it_runs() {
     );
     // Relabelling does not withdraw an offer.
     let offered = Subject {
-        delivered_in: "ro-1",
+        offered_by: "ro-1",
         ..member
     };
     assert_eq!(desired(&offered, &program).delivery, Some(hash("web 2")));
@@ -368,7 +368,7 @@ fn a_rollback_gives_a_taken_agent_back_to_its_family() {
             taken_from: Some(("db", "agent")),
             ..place(0).unwrap()
         }),
-        delivered_in: "ro-1",
+        offered_by: "ro-1",
         delivery: Some(hash("web 2")),
         ..subject(&facts, Some("web"))
     };
@@ -427,7 +427,7 @@ fn only_a_pin_on_one_agent_offers_its_revision() {
     // A member that was updated before the pin stays in its wave.
     let offered = Subject {
         delivery: Some(hash("web 2")),
-        delivered_in: "ro-1",
+        offered_by: "ro-1",
         ..member
     };
     assert!(matches!(
@@ -477,7 +477,7 @@ fn an_agent_whose_pin_ends_during_a_rollout_waits_for_the_next_one() {
     let mut web = family("web", 1, "app = web");
     web.rollout = Some(rollout());
     let mut program = program(vec![web]);
-    program.lapsed = vec![Lapsed {
+    program.lapsed = vec![ExpiredPin {
         pin: selecting(1),
         ended: Epoch(11),
     }];
@@ -529,7 +529,7 @@ fn a_rollback_releases_members_that_were_offered_nothing() {
     );
     let moved = labels("role=db");
     let relabelled = Subject {
-        delivered_in: "ro-0",
+        offered_by: "ro-0",
         place: place(3),
         ..subject(&moved, Some("web"))
     };
@@ -537,7 +537,7 @@ fn a_rollback_releases_members_that_were_offered_nothing() {
     assert!(matches!(conditions[..], [Condition::OwnerChanging { .. }]));
     let left_by_another = Subject {
         delivery: Some(hash("web 7")),
-        delivered_in: "ro-0",
+        offered_by: "ro-0",
         place: place(3),
         ..subject(&facts, Some("web"))
     };
@@ -606,7 +606,7 @@ fn a_rollback_overrules_a_selector_pin_but_not_a_pin_on_one_agent() {
     let facts = labels("role=web");
     let offered = Subject {
         delivery: Some(hash("web 2")),
-        delivered_in: "ro-1",
+        offered_by: "ro-1",
         place: place(0),
         ..subject(&facts, Some("web"))
     };
@@ -712,7 +712,7 @@ fn missing_components_block_the_target_but_not_a_rollback() {
     let offered = Subject {
         components: Some(&lacks),
         delivery: Some(hash("web 2")),
-        delivered_in: "ro-1",
+        offered_by: "ro-1",
         place: place(0),
         ..subject(&facts, Some("web"))
     };
@@ -735,7 +735,7 @@ struct Case {
     rollout: Option<ProgramRollout>,
     owner: Option<&'static str>,
     delivery: Option<&'static str>,
-    delivered_in: &'static str,
+    offered_by: &'static str,
     label: &'static str,
     wave: Option<u32>,
 }
@@ -783,16 +783,14 @@ fn any_case() -> impl Strategy<Value = Case> {
         proptest::sample::select(&["app=web", "app=base", "app=other", "app=web,tier=x"][..]),
         proptest::option::of(0u32..3),
     )
-        .prop_map(
-            |(rollout, owner, delivery, delivered_in, label, wave)| Case {
-                rollout,
-                owner,
-                delivery,
-                delivered_in,
-                label,
-                wave,
-            },
-        )
+        .prop_map(|(rollout, owner, delivery, offered_by, label, wave)| Case {
+            rollout,
+            owner,
+            delivery,
+            offered_by,
+            label,
+            wave,
+        })
 }
 
 proptest! {
@@ -804,7 +802,7 @@ proptest! {
         let facts = labels(case.label);
         let subject = Subject {
             delivery: case.delivery.map(hash),
-            delivered_in: case.delivered_in,
+            offered_by: case.offered_by,
             place: case.wave.and_then(place),
             ..subject(&facts, case.owner)
         };
@@ -821,7 +819,7 @@ proptest! {
             prop_assert!(open || rollout.is_some_and(|r| r.passed), "before its wave");
         }
         if let (Some((place, rollout)), Some("web") | None) = (at, case.owner)
-            && case.delivered_in == rollout.id
+            && case.offered_by == rollout.id
             && rollout.takes_back(place)
         {
             prop_assert_eq!(wanted.delivery, Some(hash("web 1")), "what it had before");

@@ -1,7 +1,7 @@
 //! What holds, whatever has been done.
 
 use fleet::digest::Digest;
-use fleet::program::{Condition, Desired, Lapsed, PinTarget, Reason};
+use fleet::program::{Condition, Desired, ExpiredPin, PinTarget, Reason};
 use fleet::rollout::{Direction, State};
 
 use super::Incident;
@@ -64,7 +64,7 @@ impl Incident {
         let has_it = last.is_some_and(|(_, before)| before == rollout);
         let mut lapsed = self.world.lapsed.iter();
         !has_it
-            && lapsed.any(|Lapsed { pin, ended }| {
+            && lapsed.any(|ExpiredPin { pin, ended }| {
                 let selects = match &pin.target {
                     PinTarget::Selected(selector) => selector.matches(&agent.labels),
                     PinTarget::Agent(_) => false,

@@ -17,7 +17,7 @@ use fleet::digest::Digest;
 use fleet::governance::freeze::{self, Freeze};
 use fleet::offer::{self, Decision, Receipt, Situation, State as OfferState};
 use fleet::program::{
-    Desired, Epoch, Lapsed, OwnerChange, Program, ProgramPin, Reason, RevisionNumber,
+    Desired, Epoch, ExpiredPin, OwnerChange, Program, ProgramPin, Reason, RevisionNumber,
 };
 use fleet::rollout::{Rollout, State, Step, plan};
 use fleet::selector::Selector;
@@ -166,7 +166,7 @@ pub struct World {
     pub rollouts: BTreeMap<String, Doc>,
     pub pins: Vec<ProgramPin>,
     /// Of selectors, and over, without a completed rollout since.
-    pub lapsed: Vec<Lapsed>,
+    pub lapsed: Vec<ExpiredPin>,
     pub freezes: Vec<Freeze>,
     pub budget: Option<Budget>,
     pub partitions: u32,
@@ -447,7 +447,7 @@ impl World {
         let doc = &self.rollouts[id];
         if to == State::Completed {
             let is_over =
-                |pin: &Lapsed| pin.pin.family == doc.family && Epoch(doc.opened) > pin.ended;
+                |pin: &ExpiredPin| pin.pin.family == doc.family && Epoch(doc.opened) > pin.ended;
             self.lapsed.retain(|pin| !is_over(pin));
             let family = self.families.get_mut(&doc.family).expect("it is there");
             let before = family.stable.replace(doc.to);

@@ -6,7 +6,7 @@ use fleet::governance::pin;
 use fleet::governance::supersede::{self, How, Last};
 use fleet::membership::enlist::{Applicant, enlist};
 use fleet::membership::{Reach, check_reach};
-use fleet::program::{Epoch, Lapsed, Place, ProgramPin, RevisionNumber, Scope, word};
+use fleet::program::{Epoch, ExpiredPin, Place, ProgramPin, RevisionNumber, Scope, overrides};
 use fleet::revisions::{Life, check_further, way_back};
 use fleet::roles::{self, Outline};
 use fleet::rollout::{Check, Direction, PlanSpec, Role, Rollout, State, WaveSpec};
@@ -428,7 +428,7 @@ impl World {
         self.epoch += 1;
         let ended = Epoch(self.epoch);
         self.lapsed
-            .extend(over.into_iter().map(|pin| Lapsed { pin, ended }));
+            .extend(over.into_iter().map(|pin| ExpiredPin { pin, ended }));
     }
 
     pub fn roll_back(&mut self, id: &str) -> bool {
@@ -484,7 +484,7 @@ impl World {
         let program = self.program();
         let (places, agent) = (self.places(id, &program), &self.agents[&id]);
         let claims = program.claims(&agent.labels);
-        let word = word::say(keep, self.whose(id), &claims, &places, &program);
+        let word = overrides::decide(keep, self.whose(id), &claims, &places, &program);
         let Ok(word) = word else {
             return false;
         };

@@ -5,8 +5,8 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use fleet::digest::Digest;
 use fleet::program::{
-    Desired, Epoch, Place, Program, ProgramFamily, ProgramRole, ProgramRollout, RevisionNumber,
-    Subject, Undone, Whose, desired,
+    Desired, Epoch, Ownership, Place, Program, ProgramFamily, ProgramRole, ProgramRollout,
+    RevisionNumber, RolledBackRollout, Subject, desired,
 };
 use fleet::rollout::{Role, State};
 
@@ -32,7 +32,7 @@ impl World {
     fn program_family(&self, name: &str, family: &Family) -> ProgramFamily {
         let undone = |(id, doc): (&String, &Doc)| {
             let is_undone = doc.family == name && doc.kept.state == State::RolledBack;
-            is_undone.then(|| Undone {
+            is_undone.then(|| RolledBackRollout {
                 rollout: id.clone(),
                 to: RevisionNumber(doc.to),
                 since: Epoch(doc.first),
@@ -127,7 +127,7 @@ impl World {
     /// What this agent should run.
     pub fn desired(&self, id: Id, program: &Program) -> Desired {
         let places = self.places(id, program);
-        let place = program.place_that_counts(self.whose(id), &places);
+        let place = program.effective_assignment(self.whose(id), &places);
         self.desired_at(id, place, program)
     }
 
@@ -138,9 +138,9 @@ impl World {
         places.collect()
     }
 
-    pub fn whose(&self, id: Id) -> Whose<'_> {
+    pub fn whose(&self, id: Id) -> Ownership<'_> {
         let agent = &self.agents[&id];
-        Whose {
+        Ownership {
             owner: borrowed(agent.owner.as_ref()),
             granted: borrowed(agent.granted.as_ref()),
             resolved: agent.resolved.map(Epoch),
@@ -171,7 +171,7 @@ impl World {
                 owner: whose.owner,
                 delivery: last.map(|d| d.hash),
                 revision: last.and_then(|d| d.revision),
-                delivered_in: last.map_or("", |d| &d.rollout),
+                offered_by: last.map_or("", |d| &d.rollout),
                 owned_since: agent.owned_since.map(Epoch),
                 granted: whose.granted,
                 resolved: whose.resolved,

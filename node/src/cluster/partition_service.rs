@@ -15,7 +15,7 @@ use tokio::sync::mpsc::{self, Sender};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
-use super::Door;
+use super::PeerService;
 use crate::ledger::Replica;
 use crate::local::Node;
 
@@ -112,7 +112,7 @@ fn respond(
 }
 
 #[tonic::async_trait]
-impl PartitionService for Door {
+impl PartitionService for PeerService {
     type QueryStream = ReplyStream;
     type ChangeStream = ReplyStream;
     type ExportStream = ReplyStream;

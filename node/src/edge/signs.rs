@@ -11,14 +11,14 @@ use proto::uid::Uid;
 use tokio::sync::mpsc;
 
 use super::TOGETHER;
-use crate::gateways::Signs;
+use crate::gateways::PresenceQueues;
 use crate::local::Node;
 
 /// The length of one partition's queue. Further signs are dropped: an agent that left times out, and one that is back
 /// reports again.
 const QUEUED_MAX: usize = 16_384;
 
-impl Signs {
+impl PresenceQueues {
     /// Returns at once. A background task stores the signs in order, unless the node stops first.
     pub fn queue(
         &self,
@@ -77,7 +77,7 @@ mod tests {
         stored.await.unwrap();
         let link = || partition.agent(uid).unwrap().unwrap().1.link();
 
-        let signs = Signs::default();
+        let signs = PresenceQueues::default();
         signs.queue(&node, &partition, vec![(uid, Sign::Back); QUEUED_MAX + 2]);
         assert_eq!((signs.waiting(), link()), (QUEUED_MAX, Link::Lost));
         assert_eq!(node.gateways.streams().unnoted, 2);

@@ -116,7 +116,7 @@ impl Partition {
             self.program.store(program.clone());
             (before, program, policy == re_offering)
         };
-        let same = before.decides_as(&program);
+        let same = before.is_equivalent(&program);
         if !(same && same_policy) && self.leads() {
             self.notify_pending(&program);
         }

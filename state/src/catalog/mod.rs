@@ -160,7 +160,7 @@ impl Catalog {
             changed.unwrap_or_else(|| columns.rows.keys().map(|uid| (*uid, true)).collect());
         let same_basis = before.is_some_and(|before| {
             before.builds_told == columns.builds_told
-                && (Arc::ptr_eq(&before.program, program) || before.program.decides_as(program))
+                && (Arc::ptr_eq(&before.program, program) || before.program.is_equivalent(program))
         });
         drop(columns);
         if !is_incremental {

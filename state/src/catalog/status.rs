@@ -13,7 +13,7 @@ use proto::store::{Link, Match};
 use crate::drift::{Norms, Seen};
 use crate::inventory::{Columns, Row};
 use crate::partition::{
-    Beside, claimed_beside, desired_of, excluded_text, is_quiet, place_of, state_of,
+    Beside, competing_claims, desired_of, excluded_condition, is_quiet, place_of, state_of,
 };
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
@@ -170,7 +170,7 @@ fn flags(
             row.word().doubt(program.epoch.incarnation()),
             Doubt::Unheard
         ),
-        place.is_some_and(|place| excluded_text(row, program, &place, desired).is_some()),
+        place.is_some_and(|place| excluded_condition(row, program, &place, desired).is_some()),
         is_new && crate::bridge::withheld(row, program, desired).is_some(),
         row.dropped_attributes(),
     ];
@@ -189,7 +189,7 @@ pub fn competing_claims(
 ) -> Vec<Condition> {
     match desired.reason {
         Reason::Wave { .. } | Reason::Waiting { .. } | Reason::RolledBack { .. } => {
-            claimed_beside(row, place, program)
+            competing_claims(row, place, program)
         }
         _ => vec![],
     }

@@ -7,8 +7,8 @@ use fleet::components::Used;
 use fleet::digest::Digest;
 use fleet::family::{ConfigMap, Role, delivery_hash};
 use fleet::program::{
-    Approvals, Epoch, Lapsed, OwnerChange, Program, ProgramFamily, ProgramRole, ProgramRollout,
-    RevisionNumber, Undone,
+    Approvals, Epoch, ExpiredPin, OwnerChange, Program, ProgramFamily, ProgramRole, ProgramRollout,
+    RevisionNumber, RolledBackRollout,
 };
 use fleet::rollout::{self, Rollout};
 use proto::store::{self, RolloutState};
@@ -49,7 +49,7 @@ pub fn build(documents: &Documents) -> Program {
             let pins = documents.pins.values();
             let lapsed = pins.filter(|pin| documents.is_lapsed(&pin.value));
             let lapsed = lapsed.filter_map(|pin| {
-                Some(Lapsed {
+                Some(ExpiredPin {
                     pin: convert::pin(&pin.value)?.held,
                     ended: Epoch::new(documents.incarnation(), pin.version),
                 })
@@ -175,12 +175,12 @@ fn approvals(
 }
 
 /// The family's newest rollouts that were rolled back.
-fn undone(documents: &Documents, family: &str) -> Vec<Undone> {
+fn undone(documents: &Documents, family: &str) -> Vec<RolledBackRollout> {
     let rollouts = documents.of_family(family).map(|rollout| &rollout.value);
     let undone = rollouts.filter(|rollout| rollout.state() == RolloutState::RolledBack);
     let undone = undone.take(UNDONE_MAX);
     let undone = undone.filter_map(|rollout| {
-        Some(Undone {
+        Some(RolledBackRollout {
             rollout: rollout.id.clone(),
             to: RevisionNumber::stored(rollout.to)?,
             since: first_epoch(rollout),

@@ -3,7 +3,7 @@
 use fleet::digest::Digest;
 use fleet::drift::{self, Identity};
 use fleet::offer::{Reported, State};
-use fleet::program::{Claim, Epoch, Place, Program, Whose, word};
+use fleet::program::{Claim, Epoch, Ownership, Place, Program, overrides};
 use fleet::restored::Word;
 use fleet::selector::Facts;
 use proto::opamp::AgentCapabilities;
@@ -105,9 +105,9 @@ pub fn owner(agent: &store::Agent) -> Option<(&str, &str)> {
 }
 
 /// Whose it is, and what a person has said last about that.
-pub fn whose(agent: &store::Agent) -> Whose<'_> {
+pub fn whose(agent: &store::Agent) -> Ownership<'_> {
     let granted = agent.granted.as_ref();
-    Whose {
+    Ownership {
         owner: owner(agent),
         granted: granted.map(|to| (to.family.as_str(), to.role.as_str())),
         resolved: resolved(agent.resolved_epoch),
@@ -119,7 +119,7 @@ pub fn whose(agent: &store::Agent) -> Whose<'_> {
 impl Said {
     /// A word that was said by this program. `claims` and `places`: the agent's, by it.
     pub fn of<'a>(
-        word: &word::Word<'a>,
+        word: &overrides::Override<'a>,
         claims: &[Claim<'a>],
         places: &[Place<'a>],
         program: &'a Program,

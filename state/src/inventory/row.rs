@@ -7,7 +7,7 @@ use std::sync::Arc;
 use fleet::bridge::{self, Managed};
 use fleet::digest::Digest;
 use fleet::offer::{Failure, Offer, Reported, State, failure_of};
-use fleet::program::{Epoch, Whose};
+use fleet::program::{Epoch, Ownership};
 use fleet::restored::Word;
 use fleet::rollout::loops_until;
 use fleet::selector::Facts;
@@ -405,8 +405,8 @@ impl Row {
     }
 
     /// Whose it is, and what a person has said last about that.
-    pub fn whose(&self) -> Whose<'_> {
-        Whose {
+    pub fn whose(&self) -> Ownership<'_> {
+        Ownership {
             owner: self.owner(),
             granted: self.granted.as_ref().map(|to| (&*to.0, &*to.1)),
             resolved: resolved(self.resolved),

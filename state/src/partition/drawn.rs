@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use fleet::digest::Digest;
 use fleet::program::{
-    Epoch, Lapsed, OwnerChange, PinTarget, Program, ProgramFamily, ProgramPin, ProgramRole,
+    Epoch, ExpiredPin, OwnerChange, PinTarget, Program, ProgramFamily, ProgramPin, ProgramRole,
     ProgramRollout, RevisionNumber, RollBack, Scope,
 };
 use fleet::selector::Selector;
@@ -130,7 +130,7 @@ pub(super) fn program(draw: &mut Draw) -> Program {
         1 => vec![pin(PinTarget::Selected(selector("env = lab")))],
         _ => vec![],
     };
-    let lapsed = draw.one_in(4).then(|| Lapsed {
+    let lapsed = draw.one_in(4).then(|| ExpiredPin {
         pin: pin(PinTarget::Selected(selector("env = lab"))),
         ended: Epoch(draw.of(&[5, 15])),
     });

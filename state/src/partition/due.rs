@@ -118,9 +118,9 @@ fn missed_revision(row: &Row, program: &Program) -> Option<RevisionNumber> {
     family.stable.filter(|_| !is_current)
 }
 
-/// Who claims it beside its owner: see [`fleet::program::claimed_beside`].
-pub fn claimed_beside(row: &Row, place: Option<Place<'_>>, program: &Program) -> Vec<Condition> {
-    fleet::program::claimed_beside(&subject_of(row, place), program)
+/// Who claims it beside its owner: see [`fleet::program::competing_claims`].
+pub fn competing_claims(row: &Row, place: Option<Place<'_>>, program: &Program) -> Vec<Condition> {
+    fleet::program::competing_claims(&subject_of(row, place), program)
 }
 
 /// A row as the domain decides about it.
@@ -141,7 +141,7 @@ pub(super) fn subject_of<'a>(row: &'a Row, place: Option<Place<'a>>) -> Subject<
             .delivery
             .as_ref()
             .and_then(|d| RevisionNumber::stored(d.revision)),
-        delivered_in: row.delivery.as_ref().map_or("", |d| &d.rollout),
+        offered_by: row.delivery.as_ref().map_or("", |d| &d.rollout),
         place,
     }
 }

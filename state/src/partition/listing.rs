@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use fleet::program::{
-    Desired, Fit, Place, Placed, Program, ProgramRole, ProgramRollout, desired_borrowed,
-    desired_placed,
+    Desired, Place, Program, ProgramRole, ProgramRollout, ResolvedAssignment, RoleMatch,
+    desired_borrowed, desired_for_member,
 };
 
 use super::subject_of;
@@ -18,7 +18,7 @@ pub struct Listing<'a> {
     /// Which roles of its target match.
     asked: Question<'a>,
     /// By role and wave, as far as members were found there; none: the target has no such role.
-    waves: BTreeMap<(u32, u32), Option<Placed<'a>>>,
+    waves: BTreeMap<(u32, u32), Option<ResolvedAssignment<'a>>>,
 }
 
 /// Every agent of a partition, in rising order, with the lists that may decide for it.
@@ -52,19 +52,19 @@ impl<'a> Listing<'a> {
         &mut self,
         row: &'m Row,
         member: &'m Member,
-    ) -> (Option<Placed<'a>>, Desired<&'m str>)
+    ) -> (Option<ResolvedAssignment<'a>>, Desired<&'m str>)
     where
         'a: 'm,
     {
         let Listing { program, asked, .. } = *self;
         let place = self.place(member);
-        let look_up = || Placed::of(program, place.as_ref()?);
+        let look_up = || ResolvedAssignment::of(program, place.as_ref()?);
         let wave = self.waves.entry((member.role, member.wave));
         let placed = *wave.or_insert_with(look_up);
         let fit = |_: &[ProgramRole], _: &ProgramRole| {
-            Fit::of(asked.holds(row, member.role), || asked.count(row))
+            RoleMatch::of(asked.holds(row, member.role), || asked.count(row))
         };
-        let desired = desired_placed(&subject_of(row, place), placed.as_ref(), program, fit);
+        let desired = desired_for_member(&subject_of(row, place), placed.as_ref(), program, fit);
         (placed, desired)
     }
 
@@ -119,7 +119,7 @@ impl<'a> Everybody<'a> {
                 self.places.push(place);
             }
         }
-        let counts = self.program.place_that_counts(row.whose(), &self.places);
+        let counts = self.program.effective_assignment(row.whose(), &self.places);
         let is = |place: &Place<'_>| counts.is_some_and(|counts| counts.rollout == place.rollout);
         match self.places.iter().position(is) {
             Some(found) => {

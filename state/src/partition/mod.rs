@@ -28,11 +28,11 @@ pub mod withdraw;
 use std::time::Duration;
 
 pub use config::{delivered_config, desired_config, merged_config, unstable_keys};
-pub use due::{Beside, claimed_beside, desired_of, is_due, is_failing, next_for, state_of};
+pub use due::{Beside, competing_claims, desired_of, is_due, is_failing, next_for, state_of};
 pub use evaluate::{SERVER_CAPABILITIES, history_key};
 pub use liveness::is_quiet;
 pub use place::{place_of, places_of};
-pub use stand::{doubt_text, excluded_text};
+pub use stand::{doubt_condition, excluded_condition};
 
 use due::subject_of;
 

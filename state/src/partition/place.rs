@@ -1,7 +1,7 @@
 //! An agent's place in a rollout: of all the lists that name it, the one that decides for it.
 
 use fleet::family::stop_delivery;
-use fleet::program::{Epoch, Place, Program, Whose};
+use fleet::program::{Epoch, Ownership, Place, Program};
 use proto::uid::Uid;
 
 use crate::inventory::{Columns, List, Owner, Row};
@@ -19,9 +19,9 @@ pub fn place_of<'a>(
     columns: &'a Columns,
     program: &'a Program,
     uid: Uid,
-    whose: Whose<'_>,
+    whose: Ownership<'_>,
 ) -> Option<Place<'a>> {
-    program.place_that_counts(whose, &places_of(columns, program, uid))
+    program.effective_assignment(whose, &places_of(columns, program, uid))
 }
 
 /// The agent's places in all rollouts that the program names, whether their waves are open or not.
@@ -188,9 +188,9 @@ mod tests {
         let columns = index.read();
         let decides = |open, owner: Option<&str>| {
             let program = program(open);
-            let whose = Whose {
+            let whose = Ownership {
                 owner: owner.map(|family| (family, "agent")),
-                ..Whose::default()
+                ..Ownership::default()
             };
             place_of(&columns, &program, uid(), whose).map(|place| place.rollout.to_owned())
         };
@@ -199,7 +199,7 @@ mod tests {
         assert_eq!(decides(1, Some("web")).as_deref(), Some("ro-2"));
         assert_eq!(decides(1, Some("gone")), None);
         let other = Uid::from_wire(&[8; 16]).unwrap();
-        assert!(place_of(&columns, &program(1), other, Whose::default()).is_none());
+        assert!(place_of(&columns, &program(1), other, Ownership::default()).is_none());
     }
 
     #[test]

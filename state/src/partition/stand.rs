@@ -9,8 +9,8 @@ use fleet::bucket::{Bucket, Presence, Sighting, bucket};
 use fleet::digest::Digest;
 use fleet::membership::{Circumstances, Exclusion, exclusion};
 use fleet::program::{
-    Condition, Desired, Epoch, Place, Placed, Program, Reason, RevisionNumber, desired_borrowed,
-    matching,
+    Condition, Desired, Epoch, Place, Program, Reason, ResolvedAssignment, RevisionNumber,
+    desired_borrowed, matching,
 };
 use fleet::reasons::AgentCondition;
 use fleet::restored::Doubt;
@@ -87,7 +87,7 @@ impl<'a> Stand<'a> {
             Some(listing) => listing.desired(row, member),
             None => (None, desired_borrowed(&subject_of(row, None), self.program)),
         };
-        let is = |what: fn(&Placed<'_>) -> bool| placed.as_ref().is_some_and(what);
+        let is = |what: fn(&ResolvedAssignment<'_>) -> bool| placed.as_ref().is_some_and(what);
         let covered = is(|placed| placed.covered);
         let taken_back = is(|placed| placed.taken_back);
         // A completed rollout has opened every wave; the program names it no more, and people still ask who was missing.
@@ -201,7 +201,7 @@ fn is_unfit(
     row: &Row,
     program: &Program,
     desired: &Desired<&str>,
-    target: Option<&Placed<'_>>,
+    target: Option<&ResolvedAssignment<'_>>,
 ) -> bool {
     let is_new = |hash| row.delivery.as_ref().is_none_or(|last| last.hash != hash);
     (row.many_collectors() || row.is_sdk())
@@ -294,7 +294,7 @@ fn excluded(
 }
 
 /// What a restore has left uncertain about an agent.
-pub fn doubt_text(row: &Row, program: &Program) -> Option<AgentCondition> {
+pub fn doubt_condition(row: &Row, program: &Program) -> Option<AgentCondition> {
     match row.word().doubt(program.epoch.incarnation()) {
         Doubt::None => None,
         Doubt::Unheard => Some(AgentCondition::AwaitingReport),
@@ -305,7 +305,7 @@ pub fn doubt_text(row: &Row, program: &Program) -> Option<AgentCondition> {
 }
 
 /// Why the open rollout that lists an agent cannot configure it.
-pub fn excluded_text(
+pub fn excluded_condition(
     row: &Row,
     program: &Program,
     place: &Place<'_>,

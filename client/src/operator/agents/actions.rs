@@ -10,7 +10,7 @@ use super::args::Selection;
 use super::uid;
 use crate::exit::{Code, Failure};
 use crate::operator::client::{Agents, Client, idempotency_key};
-use crate::output::{Output, confirm, talk};
+use crate::output::{Output, confirm, notice};
 use crate::render::text::{clean, plural};
 
 pub async fn label(
@@ -72,8 +72,8 @@ pub async fn retry(selection: Selection, client: &Client, out: Output) -> Result
         .call("retry agents", Agents::retry_agents, &request)
         .await?;
     changed(&response, "retry requested:", out)?;
-    if response.changed == 0 && !out.for_programs() {
-        talk(
+    if response.changed == 0 && !out.is_machine_readable() {
+        notice(
             "none of these agents has a refused or unanswered config, a duplicate UID or a conflict",
         );
     }

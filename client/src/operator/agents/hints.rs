@@ -2,7 +2,7 @@
 
 use fleet::selector::{Selector, Test};
 
-use crate::output::talk;
+use crate::output::notice;
 
 /// Explains two common mistakes: using a table column as a key, and quoting a wildcard.
 pub fn no_match(selector: &str) {
@@ -17,14 +17,14 @@ pub fn no_match(selector: &str) {
             ("name", _) => "`host.name` or --text",
             ("family" | "revision", _) => "`muster agents list --rollout FAMILY`",
             (_, Test::Equal(value)) if value.contains('*') => {
-                talk(format_args!(
+                notice(format_args!(
                     "hint: a quoted value of `{key}` is literal; remove the quotes to use * as a wildcard"
                 ));
                 continue;
             }
             _ => continue,
         };
-        talk(format_args!(
+        notice(format_args!(
             "hint: selectors match attributes and labels, not columns; instead of `{key}`, use {instead}"
         ));
     }

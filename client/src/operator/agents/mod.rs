@@ -12,7 +12,7 @@ use proto::api;
 use crate::exit::Failure;
 use crate::operator::client::{Agents, Client};
 use crate::operator::names;
-use crate::output::{Output, now_ms, talk, warn_unreadable};
+use crate::output::{Output, notice, now_ms, warn_unreadable};
 use crate::render::agent::{Part, detail, full, history, why};
 use crate::render::text::clean;
 use crate::render::{agents as render, at as render_at, groups};
@@ -36,8 +36,8 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
             };
             let action = format!("read the history of agent {agent}");
             let call = client.call(&action, Agents::agent_history, &request);
-            out.show(&call.await?, |response, look| {
-                history(&response.transitions, look)
+            out.show(&call.await?, |response, style| {
+                history(&response.transitions, style)
             })
         }
         Command::Label {
@@ -101,9 +101,9 @@ async fn count(args: CountArgs, client: &Client, out: Output) -> Result<(), Fail
     if response.total == 0 {
         hints::no_match(&request.selector);
     }
-    if !out.for_programs() && groups::without_values(&response) {
+    if !out.is_machine_readable() && groups::without_values(&response) {
         let key = clean(&request.by);
-        talk(format_args!(
+        notice(format_args!(
             "no agent has `{key}`; `muster agents get AGENT` shows the keys it has"
         ));
     }
@@ -112,7 +112,7 @@ async fn count(args: CountArgs, client: &Client, out: Output) -> Result<(), Fail
 
 async fn list(args: ListArgs, client: &Client, out: Output) -> Result<(), Failure> {
     let limit = match args.limit {
-        None if !out.for_programs() => DEFAULT_LIMIT,
+        None if !out.is_machine_readable() => DEFAULT_LIMIT,
         None | Some(0) => u64::MAX,
         Some(limit) => limit,
     };
@@ -129,12 +129,12 @@ async fn list(args: ListArgs, client: &Client, out: Output) -> Result<(), Failur
         ..Default::default()
     };
     let all = read_pages(request, limit, client).await?;
-    out.show(&all, |all, look| render::list(all, filtered, look))?;
+    out.show(&all, |all, style| render::list(all, filtered, style))?;
     if all.agents.is_empty() {
         hints::no_match(&args.selector);
     }
     if let Some(note) = render::list_note(&all) {
-        talk(note);
+        notice(note);
     }
     Ok(())
 }
@@ -191,14 +191,14 @@ async fn get(args: GetArgs, client: &Client, out: Output) -> Result<(), Failure>
         _ => Part::All,
     };
     let usage = match &response.agent {
-        Some(agent) if part == Part::All && !out.for_programs() => {
+        Some(agent) if part == Part::All && !out.is_machine_readable() => {
             usage::read_if_available(&agent.uid, client).await
         }
         _ => None,
     };
-    out.show(&response, |response, look| match &usage {
-        Some(usage) => full(response, &render::usage::section(usage, look), look),
-        None => detail(response, part, look),
+    out.show(&response, |response, style| match &usage {
+        Some(usage) => full(response, &render::usage::section(usage, style), style),
+        None => detail(response, part, style),
     })
 }
 

@@ -6,7 +6,7 @@ use super::actions::{changed, describe_selection, resolve, select};
 use super::args::{OwnerArgs, StartArgs, StopArgs};
 use crate::exit::Failure;
 use crate::operator::client::{Agents, Client, idempotency_key};
-use crate::output::{Output, confirm, talk};
+use crate::output::{Output, confirm, notice};
 
 pub async fn owner(args: OwnerArgs, client: &Client, out: Output) -> Result<(), Failure> {
     let keep = args.to.keep;
@@ -30,8 +30,8 @@ pub async fn owner(args: OwnerArgs, client: &Client, out: Output) -> Result<(), 
         )
         .await?;
     changed(&response, done, out)?;
-    if response.changed == 0 && !out.for_programs() {
-        talk("nothing was changed: these agents already have that ownership override");
+    if response.changed == 0 && !out.is_machine_readable() {
+        notice("nothing was changed: these agents already have that ownership override");
     }
     Ok(())
 }
@@ -52,7 +52,7 @@ pub async fn stop(args: StopArgs, client: &Client, out: Output) -> Result<(), Fa
     };
     let call = client.call("stop collectors", Agents::stop_collectors, &request);
     changed(&call.await?, "stop requested:", out)?;
-    talk("to start them again: muster agents start");
+    notice("to start them again: muster agents start");
     Ok(())
 }
 

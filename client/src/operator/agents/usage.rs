@@ -6,7 +6,7 @@ use proto::api::{self, UsageMetric};
 use super::{PAGE, hints};
 use crate::exit::Failure;
 use crate::operator::client::{Client, Usage};
-use crate::output::{Output, talk, warn_unreadable};
+use crate::output::{Output, notice, warn_unreadable};
 use crate::render::agents::usage as render;
 use crate::render::text::plural;
 
@@ -87,20 +87,20 @@ pub async fn top(args: TopArgs, client: &Client, out: Output) -> Result<(), Fail
             break;
         }
     }
-    out.show(&all, |all, look| match all.agents.is_empty() {
+    out.show(&all, |all, style| match all.agents.is_empty() {
         true => "no matching agent sends its own metrics\n".to_owned(),
-        false => render::top(all, by, look),
+        false => render::top(all, by, style),
     })?;
     if (all.agents.len() as u64) < all.total {
         let total = plural(all.total, "agent");
-        talk(format!(
+        notice(format!(
             "{} of {total}; --limit 0 prints all",
             all.agents.len()
         ));
     }
     if all.without_usage > 0 {
         let agents = plural(all.without_usage, "agent");
-        talk(format!(
+        notice(format!(
             "no metrics from {agents}; `muster agents usage AGENT` says why"
         ));
     } else if all.total == 0 {
@@ -136,11 +136,11 @@ pub async fn outliers(scope: Scope, client: &Client, out: Output) -> Result<(), 
     out.show(&all, render::outliers)?;
     if all.not_compared > 0 {
         let agents = plural(all.not_compared, "agent");
-        talk(format!(
+        notice(format!(
             "{agents} not compared: too few peers, or too few exports so far"
         ));
     } else if all.compared == 0 {
-        talk("no matching agent sends its own metrics; `muster agents usage AGENT` says why");
+        notice("no matching agent sends its own metrics; `muster agents usage AGENT` says why");
     }
     Ok(())
 }

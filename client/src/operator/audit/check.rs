@@ -22,7 +22,7 @@ const LINE_BYTES_MAX: u64 = 4 << 20;
 pub fn run(files: &[PathBuf], out: Output) -> Result<(), Failure> {
     let log = Log::of(files)?;
     let (partial, chains) = (log.partial(), log.end());
-    out.show(&chains, |chains, look| render::chains(chains, look))?;
+    out.show(&chains, |chains, style| render::chains(chains, style))?;
     check_intact(&names(files), &chains).and(super::check_complete(partial))
 }
 

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use crate::exit::{Code, Failure};
 use crate::operator::client::{Agents, Client, Families};
-use crate::output::{Output, talk};
+use crate::output::{Output, notice};
 use crate::render::text::clean;
 
 const HELP: &str = "\
@@ -65,7 +65,7 @@ pub async fn run(args: ImportArgs, client: &Client, out: Output) -> Result<(), F
     };
     let notes = notes(&import, clean);
     let manifest = manifest(&args.name, precedence, &selector, &import, &notes);
-    if out.for_programs() {
+    if out.is_machine_readable() {
         let variables: Vec<_> = import
             .variables
             .iter()
@@ -76,6 +76,6 @@ pub async fn run(args: ImportArgs, client: &Client, out: Output) -> Result<(), F
         );
     }
     out.text(&manifest)?;
-    notes.iter().for_each(talk);
+    notes.iter().for_each(notice);
     Ok(())
 }

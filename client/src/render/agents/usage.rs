@@ -4,12 +4,12 @@ use proto::api::{self, UsageComponentKind, UsageInterval, UsageMetric};
 
 use crate::render::table::{facts, table};
 use crate::render::text::{age, assignment, clean, plural, thousands};
-use crate::render::{Look, Tone};
+use crate::render::{Style, Tone};
 
 const BARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 
 /// The TREND column plots the metric that the table is sorted `by`.
-pub fn top(response: &api::ListTopAgentsResponse, by: UsageMetric, look: &Look) -> String {
+pub fn top(response: &api::ListTopAgentsResponse, by: UsageMetric, style: &Style) -> String {
     let mut headers = vec![
         "NAME",
         "ROLE",
@@ -21,7 +21,7 @@ pub fn top(response: &api::ListTopAgentsResponse, by: UsageMetric, look: &Look) 
         ">QUEUE",
         "TREND",
     ];
-    headers.extend(look.wide.then_some("UID"));
+    headers.extend(style.wide.then_some("UID"));
     let row = |agent: &api::AgentUsage| {
         let now = agent.current.unwrap_or_default();
         let mut row = vec![
@@ -35,13 +35,13 @@ pub fn top(response: &api::ListTopAgentsResponse, by: UsageMetric, look: &Look) 
             percent(now.queue_fill),
             sparkline(&agent.history, |interval| value(interval, by)),
         ];
-        row.extend(look.wide.then(|| clean(&agent.uid)));
+        row.extend(style.wide.then(|| clean(&agent.uid)));
         row
     };
     table(&headers, response.agents.iter().map(row))
 }
 
-pub fn outliers(response: &api::ListOutliersResponse, look: &Look) -> String {
+pub fn outliers(response: &api::ListOutliersResponse, style: &Style) -> String {
     if response.outliers.is_empty() {
         return format!(
             "no outliers among {}\n",
@@ -49,7 +49,7 @@ pub fn outliers(response: &api::ListOutliersResponse, look: &Look) -> String {
         );
     }
     let mut headers = vec!["NAME", "PEERS", ">USES", ">EXPECTED", ">IN/S", "FINDING"];
-    headers.extend(look.wide.then_some("UID"));
+    headers.extend(style.wide.then_some("UID"));
     let row = |outlier: &api::UsageOutlier| {
         let agent = outlier.agent.clone().unwrap_or_default();
         let amount = if outlier.metric() == UsageMetric::Cpu {
@@ -65,14 +65,14 @@ pub fn outliers(response: &api::ListOutliersResponse, look: &Look) -> String {
             rate(outlier.throughput),
             clean(&outlier.explanation),
         ];
-        row.extend(look.wide.then(|| clean(&agent.uid)));
+        row.extend(style.wide.then(|| clean(&agent.uid)));
         row
     };
     table(&headers, response.outliers.iter().map(row))
 }
 
 /// The output of `agents usage`, which is also a section of `agents get`.
-pub fn detail(response: &api::AgentUsageDetail, look: &Look) -> String {
+pub fn detail(response: &api::AgentUsageDetail, style: &Style) -> String {
     let Some(usage) = &response.usage else {
         return String::new();
     };
@@ -98,12 +98,12 @@ pub fn detail(response: &api::AgentUsageDetail, look: &Look) -> String {
         ("Queue", line(|i| i.queue_fill, percent, "")),
         (
             "History",
-            format!("{span}; last export {} ago", look.age(now.to_ms)),
+            format!("{span}; last export {} ago", style.age(now.to_ms)),
         ),
     ]);
     for outlier in &response.outliers {
         let finding = format!("Outlier: {}", clean(&outlier.explanation));
-        text += &format!("{}\n", look.paint(Tone::Bad, &finding));
+        text += &format!("{}\n", style.paint(Tone::Bad, &finding));
     }
     if !response.components.is_empty() {
         let headers = [
@@ -127,8 +127,8 @@ pub fn detail(response: &api::AgentUsageDetail, look: &Look) -> String {
     text
 }
 
-pub fn section(response: &api::AgentUsageDetail, look: &Look) -> String {
-    look.sections([("Usage", detail(response, look))])
+pub fn section(response: &api::AgentUsageDetail, style: &Style) -> String {
+    style.sections([("Usage", detail(response, style))])
 }
 
 fn component(component: &api::ComponentUsage) -> Vec<String> {

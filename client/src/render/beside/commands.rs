@@ -3,9 +3,9 @@
 use proto::api::{MemberStatus, Reason, ReasonKind as Kind, Rollout, RolloutState};
 
 use crate::compat::rollout_state;
+use crate::compat::waits;
 use crate::render::governance::with_plan;
-use crate::render::rollout::waits;
-use crate::render::text::{clean, shell_word};
+use crate::render::text::{clean, shell_quote};
 
 /// What an operator can run next, one `to resume: muster …` a line.
 pub fn commands(rollout: &Rollout) -> Vec<String> {
@@ -35,7 +35,7 @@ pub fn commands(rollout: &Rollout) -> Vec<String> {
 
 fn for_reason(rollout: &Rollout, reason: &Reason) -> Vec<(&'static str, String)> {
     let Rollout { id, family, to, .. } = rollout;
-    let (name, plan) = (shell_word(&reason.name), with_plan(&rollout.plan));
+    let (name, plan) = (shell_quote(&reason.name), with_plan(&rollout.plan));
     let roll_back = ("roll back", format!("rollout rollback {id}"));
     let accept = (
         "accept that",
@@ -66,7 +66,7 @@ fn for_reason(rollout: &Rollout, reason: &Reason) -> Vec<(&'static str, String)>
             let regions = reason
                 .name
                 .split(',')
-                .map(shell_word)
+                .map(shell_quote)
                 .collect::<Vec<_>>()
                 .join(",");
             vec![(

@@ -3,7 +3,7 @@
 use proto::api::{CheckEvidence, CheckKind, MeanUsage, Outcome, RevisionCost, WaveRollout};
 
 use crate::render::text::{clean, plural};
-use crate::render::{Look, Tone};
+use crate::render::{Style, Tone};
 
 /// The checks that have evidence.
 pub fn of_wave(wave: &WaveRollout) -> impl Iterator<Item = (CheckKind, &CheckEvidence)> {
@@ -21,7 +21,7 @@ pub fn of_wave(wave: &WaveRollout) -> impl Iterator<Item = (CheckKind, &CheckEvi
 pub fn check(
     wave: &WaveRollout,
     (kind, evidence): (CheckKind, &CheckEvidence),
-    look: &Look,
+    style: &Style,
 ) -> String {
     let mut specs = wave
         .spec
@@ -30,11 +30,18 @@ pub fn check(
         .flat_map(|gate| &gate.checks);
     let observed = specs.any(|spec| spec.kind() == kind && spec.observe);
     let (tone, outcome) = match evidence.outcome() {
-        _ if evidence.accepted => (Tone::Moving, "overridden by an operator"),
-        Outcome::Pass if evidence.passed == 0 => (Tone::Moving, "skipped"),
+        _ if evidence.accepted => (Tone::InProgress, "overridden by an operator"),
+        Outcome::Pass if evidence.passed == 0 => (Tone::InProgress, "skipped"),
         Outcome::Pass => (Tone::Good, "passed"),
-        Outcome::Fail => (if observed { Tone::Moving } else { Tone::Bad }, "failed"),
-        _ => (Tone::Moving, "undecided"),
+        Outcome::Fail => (
+            if observed {
+                Tone::InProgress
+            } else {
+                Tone::Bad
+            },
+            "failed",
+        ),
+        _ => (Tone::InProgress, "undecided"),
     };
     let name = if kind == CheckKind::Flow {
         "Data-flow"
@@ -45,11 +52,11 @@ pub fn check(
     let text = format!("{name} check {outcome}{note}. {}", clean(&evidence.summary));
     let examples: Vec<String> = evidence.examples.iter().map(|it| it.uid.clone()).collect();
     match examples.is_empty() {
-        true => look.paint(tone, &text),
+        true => style.paint(tone, &text),
         false => format!(
             "{}. Affected{}",
-            look.paint(tone, &text),
-            look.names.such_as(&examples)
+            style.paint(tone, &text),
+            style.names.examples(&examples)
         ),
     }
 }

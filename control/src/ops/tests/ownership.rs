@@ -1,7 +1,7 @@
 //! Takeovers, and the overrides that prevent them.
 
 use fleet::digest::Digest;
-use fleet::program::word::Unsaid;
+use fleet::program::overrides::OverrideError;
 use fleet::program::{Epoch, Program};
 use partition::control::build_program;
 use partition::ledger::{Mirror, entry, put, table};
@@ -136,7 +136,7 @@ fn an_override_is_decided_on_the_record_that_will_store_it() {
     let (decided, text) = keep(owned_by("web")).unwrap();
     assert_eq!(decided.granted, owner("web"));
     assert_contains(text, &["stays with web/agent; a rollback of ro-1"]);
-    assert_eq!(keep(store::Agent::default()), Err(Unsaid::Unowned));
+    assert_eq!(keep(store::Agent::default()), Err(OverrideError::Unowned));
 }
 
 #[test]

@@ -2,8 +2,8 @@
 
 use super::{Case, Outcome};
 use crate::program::{
-    Condition, Desired, Fit, Owner, Placed, ProgramFamily, ProgramRole, ProgramRollout, Reason,
-    Subject, matching,
+    Condition, Desired, Owner, ProgramFamily, ProgramRole, ProgramRollout, Reason,
+    ResolvedAssignment, RoleMatch, Subject, matching,
 };
 use crate::selector::Facts;
 
@@ -12,14 +12,14 @@ pub(in crate::program) struct Member<'c, 'a, F> {
     pub(super) agent: &'c Subject<'a, F>,
     pub(super) family: &'a ProgramFamily,
     pub(super) rollout: &'a ProgramRollout,
-    pub(super) wave: &'c Placed<'a>,
+    pub(super) wave: &'c ResolvedAssignment<'a>,
     /// The owner that a rollback returns the agent to, if the rollout moves it from another family or role.
     pub(super) taken_from: Option<Owner<'a>>,
 }
 
 impl<'c, 'a, F: Facts> Member<'c, 'a, F> {
     /// `None` if the agent's assignment is void, because an override or another family has moved it since it was listed.
-    pub fn of(case: &'c Case<'c, 'a, F>, wave: &'c Placed<'a>) -> Option<Self> {
+    pub fn of(case: &'c Case<'c, 'a, F>, wave: &'c ResolvedAssignment<'a>) -> Option<Self> {
         let (agent, family, rollout) = (case.agent, wave.family, wave.rollout);
         let (place, ownership) = (agent.place?, agent.whose());
         let listed_as = (family.name.as_str(), place.role);
@@ -45,17 +45,20 @@ impl<'c, 'a, F: Facts> Member<'c, 'a, F> {
     }
 
     /// Relabelling does not take the target away from a member that already has it.
-    pub fn role_mismatch(&self, fit: impl Fn(&[ProgramRole], &ProgramRole) -> Fit) -> Outcome<'a> {
+    pub fn role_mismatch(
+        &self,
+        fit: impl Fn(&[ProgramRole], &ProgramRole) -> RoleMatch,
+    ) -> Outcome<'a> {
         if !self.is_wave_offering() || self.was_offered() || self.keeps_target() {
             return None;
         }
         let roles = self.family.roles(self.rollout.to);
         let condition = match fit(roles, self.wave.target) {
-            Fit::Only => return None,
-            Fit::Not => Condition::Relabelled {
+            RoleMatch::Only => return None,
+            RoleMatch::Not => Condition::Relabelled {
                 rollout: self.rollout.id.clone(),
             },
-            Fit::Ambiguous => {
+            RoleMatch::Ambiguous => {
                 Condition::ambiguous_role(&self.family.name, &matching(roles, self.agent.facts))
             }
         };
@@ -149,7 +152,7 @@ impl<'a, F: Facts> Member<'_, 'a, F> {
     /// Whether this rollout has offered the member anything. A stop replaces the record of that offer, but a member that was
     /// taken over can only have reached its role through this rollout.
     pub(super) fn was_offered(&self) -> bool {
-        self.agent.delivered_in == self.rollout.id
+        self.agent.offered_by == self.rollout.id
             || self.taken_from.is_some()
                 && self.agent.was_stopped()
                 && (self.agent.owner.is_none() || self.is_in_listed_role())
@@ -178,7 +181,7 @@ impl<'a, F: Facts> Member<'_, 'a, F> {
     /// The member's role in the revision before the rollout, unless that role's config was never meant for it.
     pub(super) fn previous_role(&self) -> Option<&'a ProgramRole> {
         let previous = self.wave.previous.filter(|_| self.is_in_listed_role())?;
-        let never_had_it = self.agent.delivered_in.is_empty()
+        let never_had_it = self.agent.offered_by.is_empty()
             && !self.agent.runs(previous)
             && self.joined_by_new_selector();
         (!never_had_it).then_some(previous)
@@ -204,11 +207,11 @@ impl<'a, F: Facts> Member<'_, 'a, F> {
             return false;
         };
         // A newer revision from outside any rollout belongs to a late joiner of a superseded rollout, which missed nothing.
-        let is_outdated = current < stable || current > stable && !agent.delivered_in.is_empty();
+        let is_outdated = current < stable || current > stable && !agent.offered_by.is_empty();
         is_outdated
             && stable < self.rollout.to
             && !self.rollout.rejects_stable()
-            && !self.family.is_unfinished(agent.delivered_in)
+            && !self.family.is_unfinished(agent.offered_by)
             && self.wave.previous.is_some_and(|role| {
                 agent.matches(role) && agent.missing_components(&self.family.name, role).is_none()
             })

@@ -129,7 +129,7 @@ impl<'c, 'a, F: Facts> Claims<'c, 'a, F> {
 
     /// Whether the agent's config came from an earlier rollout that never completed. An override ends the wait.
     fn was_left_by_rollout(&self, family: &ProgramFamily) -> bool {
-        let id = self.agent.delivered_in;
+        let id = self.agent.offered_by;
         self.agent.granted.is_none()
             && family.is_unfinished(id)
             && family.rollout.as_ref().is_none_or(|open| open.id != id)
@@ -154,7 +154,7 @@ impl<'c, 'a, F: Facts> Claims<'c, 'a, F> {
 
 /// Conditions for the other families that claim a rollout member. The member rules leave these out, because matching every
 /// family's selectors is too slow for a scan of a million members.
-pub fn claimed_beside<F: Facts>(agent: &Subject<'_, F>, program: &Program) -> Vec<Condition> {
+pub fn competing_claims<F: Facts>(agent: &Subject<'_, F>, program: &Program) -> Vec<Condition> {
     let Some((owner, _)) = agent.owner else {
         return vec![];
     };

@@ -2,7 +2,7 @@
 
 use super::{Case, Outcome};
 use crate::governance::pin;
-use crate::program::{Desired, Lapsed, PinTarget, Placed, ProgramPin, Reason};
+use crate::program::{Desired, ExpiredPin, PinTarget, ProgramPin, Reason, ResolvedAssignment};
 use crate::selector::Facts;
 
 impl<'a, F: Facts> Case<'_, 'a, F> {
@@ -16,12 +16,12 @@ impl<'a, F: Facts> Case<'_, 'a, F> {
     /// The rollout's waves were sized without the pinned agents, so it would update all of them at once.
     pub fn pin_expired(
         &self,
-        placed: Option<&Placed<'a>>,
+        placed: Option<&ResolvedAssignment<'a>>,
         as_member: impl Fn() -> Outcome<'a>,
     ) -> Outcome<'a> {
         let (rollout, target) = placed.map(|placed| (placed.rollout, placed.target))?;
         let expired = self.expired_pin()?;
-        let is_updated = self.agent.delivered_in == rollout.id || self.agent.runs(target);
+        let is_updated = self.agent.offered_by == rollout.id || self.agent.runs(target);
         if !rollout.running || expired.ended <= rollout.opened || is_updated {
             return None;
         }
@@ -29,14 +29,17 @@ impl<'a, F: Facts> Case<'_, 'a, F> {
     }
 
     /// The ended selector pin that applied to the agent. An ownership override ends its effect.
-    pub(super) fn expired_pin(&self) -> Option<&'a Lapsed> {
+    pub(super) fn expired_pin(&self) -> Option<&'a ExpiredPin> {
         let agent = self.agent;
         let (family, _) = agent.owner.filter(|_| agent.granted.is_none())?;
-        self.program.lapsed.iter().find(|Lapsed { pin, ended }| {
-            pin.family == family
-                && agent.owned_since < Some(*ended)
-                && matches!(&pin.target, PinTarget::Selected(s) if s.matches(agent.facts))
-        })
+        self.program
+            .lapsed
+            .iter()
+            .find(|ExpiredPin { pin, ended }| {
+                pin.family == family
+                    && agent.owned_since < Some(*ended)
+                    && matches!(&pin.target, PinTarget::Selected(s) if s.matches(agent.facts))
+            })
     }
 
     fn apply_pin(&self, pin: &ProgramPin, as_member: impl Fn() -> Outcome<'a>) -> Outcome<'a> {

@@ -35,7 +35,7 @@ impl<'a, F: Facts> Member<'_, 'a, F> {
         }
         self.is_skipped()
             && !self.joined_superseded_rollout()
-            && (self.agent.delivered_in.is_empty()
+            && (self.agent.offered_by.is_empty()
                 || self.agent.delivery == self.previous_role().map(|role| role.delivery)
                 || self.missed_stable())
     }
@@ -117,11 +117,11 @@ impl<'a, F: Facts> Claims<'_, 'a, F> {
             Some((from, role)) => Destination::config(family, from, role),
             None => Destination::baseline(family, target),
         };
-        let needs_rollback = agent.delivered_in.is_empty()
+        let needs_rollback = agent.offered_by.is_empty()
             && agent.runs(target)
             && previous.is_none_or(|previous| previous.delivery != target.delivery);
         // The decision must outlast its own offer, which may not have reached the agent yet.
-        let was_rolled_back = agent.delivered_in == rollout.id && destination.is_reached(agent);
+        let was_rolled_back = agent.offered_by == rollout.id && destination.is_reached(agent);
         let joined_by_new_selector = destination.revision.is_none() && agent.matches(target);
         match self.winner {
             Some(winner) if needs_rollback && joined_by_new_selector => Some(self.join(winner)),
@@ -136,7 +136,7 @@ impl<'a, F: Facts> Case<'_, 'a, F> {
     pub fn missed_rollback(&self, taken_from: Option<Owner<'a>>) -> Outcome<'a> {
         let (agent, owner) = (self.agent, self.agent.owner?);
         let family = self.program.family(owner.0)?;
-        let undone = family.undone(agent.delivered_in, agent.revision)?;
+        let undone = family.undone(agent.offered_by, agent.revision)?;
         if agent.whose().is_overridden_since(undone.since) {
             return None;
         }
@@ -157,7 +157,7 @@ impl<'a, F: Facts> Case<'_, 'a, F> {
         });
         let role = family.role(undone.to, owner.1);
         let destination = config.or(role.map(|role| Destination::baseline(family, role)))?;
-        (!destination.is_reached(agent)).then(|| destination.decision(agent.delivered_in))
+        (!destination.is_reached(agent)).then(|| destination.decision(agent.offered_by))
     }
 
     /// Returns an agent to the family that it was taken from, which may have changed its roles since.

@@ -36,11 +36,11 @@ fn the_owners_rollout_applies_until_the_takeover_wave_opens() {
             ..place(0).unwrap()
         };
         let places = [taken(("db", "agent")).unwrap(), of_db];
-        let ownership = Whose {
+        let ownership = Ownership {
             owner,
-            ..Whose::default()
+            ..Ownership::default()
         };
-        let place = program.place_that_counts(ownership, &places);
+        let place = program.effective_assignment(ownership, &places);
         place.map(|place| place.rollout)
     };
     db.rollout = Some(ProgramRollout {
@@ -153,7 +153,7 @@ fn a_rollback_gives_an_agent_back_to_the_role_that_it_had() {
     let facts = labels("app=web");
     let moved = Subject {
         place: taken(("web", "gateway")),
-        delivered_in: "ro-1",
+        offered_by: "ro-1",
         delivery: Some(hash("web 2")),
         ..subject(&facts, Some("web"))
     };
@@ -187,7 +187,7 @@ fn an_agent_that_only_the_new_selector_matches_is_rolled_back_to_the_baseline() 
         let facts = labels(facts);
         let offered = Subject {
             place: place(0),
-            delivered_in: "ro-1",
+            offered_by: "ro-1",
             delivery: Some(hash("web 2")),
             owned_since: Some(Epoch(owned_since)),
             ..subject(&facts, Some("web"))
@@ -204,7 +204,7 @@ fn an_agent_that_only_the_new_selector_matches_is_rolled_back_to_the_baseline() 
         let facts = labels("app=web");
         let offered = Subject {
             place: place(0),
-            delivered_in: "ro-1",
+            offered_by: "ro-1",
             delivery: Some(hash("web 2")),
             owned_since: Some(Epoch(8)),
             ..subject(&facts, Some("web"))
@@ -234,7 +234,7 @@ fn a_late_joiner_is_rolled_back() {
         );
         let returned = Subject {
             delivery: Some(hash("baseline")),
-            delivered_in: "ro-1",
+            offered_by: "ro-1",
             ..late
         };
         // The decision stays the same after the offer, which may not have been sent yet.
@@ -373,7 +373,7 @@ fn a_finished_rollback_releases_the_members_that_it_has_restored() {
         (web.owner_change, db.owner_change) = (policy, policy);
         let back = Subject {
             place: place(0),
-            delivered_in: "ro-1",
+            offered_by: "ro-1",
             delivery: Some(hash(delivery)),
             owned_since: Some(Epoch(3)),
             ..subject(&facts, Some("web"))
@@ -400,7 +400,7 @@ fn other_claims_on_a_member_are_reported() {
     ]);
     let beside = |facts: &str| {
         let facts = labels(facts);
-        let found = claimed_beside(&subject(&facts, Some("web")), &program);
+        let found = competing_claims(&subject(&facts, Some("web")), &program);
         found.len()
     };
     assert_eq!((beside("app=web"), beside("app=top")), (1, 2));
@@ -408,7 +408,7 @@ fn other_claims_on_a_member_are_reported() {
         family: "db".into(),
     };
     let facts = labels("app=web");
-    let found = claimed_beside(&subject(&facts, Some("web")), &program);
+    let found = competing_claims(&subject(&facts, Some("web")), &program);
     assert_eq!(found, [shadowed]);
 }
 
@@ -430,7 +430,7 @@ fn a_stopped_takeover_returns_to_its_family_when_it_is_started() {
 fn overridden(facts: &Labels, resolved: u64) -> Subject<'_, Labels> {
     Subject {
         place: taken(("db", "agent")),
-        delivered_in: "ro-1",
+        offered_by: "ro-1",
         delivery: Some(hash("web 2")),
         resolved: Some(Epoch(resolved)),
         ..subject(facts, Some("web"))
@@ -489,7 +489,7 @@ fn a_newer_override_blocks_a_takeover() {
             ..agent
         };
         let places = [taken(("db", "agent")).unwrap(), of_db];
-        let place = program.place_that_counts(agent.whose(), &places);
+        let place = program.effective_assignment(agent.whose(), &places);
         desired(&Subject { place, ..agent }, &program).delivery
     };
     let stays = Some(("db", "agent"));
@@ -509,7 +509,7 @@ fn a_member_that_missed_a_rollback_is_rolled_back_before_its_next_wave() {
         open_waves: BTreeMap::new(),
         ..rollout()
     });
-    web.undone = vec![Undone {
+    web.undone = vec![RolledBackRollout {
         rollout: "ro-1".into(),
         to: RevisionNumber(3),
         since: Epoch(5),
@@ -518,7 +518,7 @@ fn a_member_that_missed_a_rollback_is_rolled_back_before_its_next_wave() {
     let offline = Subject {
         delivery: Some(hash("web 3")),
         revision: Some(RevisionNumber(3)),
-        delivered_in: "ro-1",
+        offered_by: "ro-1",
         place: Some(Place {
             rollout: "ro-2",
             ..place(0).unwrap()
@@ -552,7 +552,7 @@ fn an_agent_goes_back_to_the_role_that_matches_it_now_where_its_own_is_gone() {
         let facts = labels(facts);
         let taken = Subject {
             place: taken(("db", "agent")),
-            delivered_in: "ro-1",
+            offered_by: "ro-1",
             delivery: Some(hash("web 2")),
             ..subject(&facts, Some("web"))
         };
@@ -648,7 +648,7 @@ fn a_new_host_waits_for_the_family_that_lists_it_and_goes_back_to_the_role_that_
     split.revisions.insert(RevisionNumber(1), before);
     let offered = Subject {
         place: place(0),
-        delivered_in: "ro-1",
+        offered_by: "ro-1",
         delivery: Some(hash("web 2")),
         owned_since: Some(Epoch(12)),
         ..subject(&facts, Some("web"))

@@ -1,7 +1,7 @@
 //! Which ownership overrides are accepted, and what they do.
 
 use super::*;
-use crate::program::overrides::{PendingMove, Unsaid, Word, say};
+use crate::program::overrides::{Override, OverrideError, PendingMove, decide};
 
 const DB: (&str, &str) = ("db", "agent");
 const WEB: (&str, &str) = ("web", "agent");
@@ -46,14 +46,14 @@ fn resolve(
     facts: &str,
     places: &[Place<'static>],
     keep: bool,
-) -> Result<(Stored, String), Unsaid> {
+) -> Result<(Stored, String), OverrideError> {
     let facts = labels(facts);
-    let ownership = Whose {
+    let ownership = Ownership {
         owner: Some(owner),
         granted: before.granted,
         resolved: before.resolved,
     };
-    let change = say(keep, ownership, &program.claims(&facts), places, program)?;
+    let change = decide(keep, ownership, &program.claims(&facts), places, program)?;
     let known = |granted| [DB, WEB].into_iter().find(|known| *known == granted);
     let granted = change.granted().and_then(known);
     let stored = Stored {
@@ -71,7 +71,7 @@ fn wanted(program: &Program, stored: Stored) -> Option<Digest> {
         resolved: stored.resolved,
         ..subject(&facts, Some("db"))
     };
-    let place = program.place_that_counts(agent.whose(), &[taken()]);
+    let place = program.effective_assignment(agent.whose(), &[taken()]);
     desired(&Subject { place, ..agent }, program).delivery
 }
 
@@ -110,7 +110,7 @@ fn removing_an_override_lets_a_rollback_return_the_agent() {
         text,
         "stays with web/agent; a rollback of ro-1 does not give it back to db/agent"
     );
-    let ownership = |stored: Stored| Whose {
+    let ownership = |stored: Stored| Ownership {
         owner: Some(WEB),
         granted: stored.granted,
         resolved: stored.resolved,
@@ -172,7 +172,7 @@ fn releasing_twice_does_not_move_an_agent_ahead_of_its_wave_or_rollback() {
     assert_eq!(back.granted, None);
     let refused = resolve(&program, DB, back, "app=web", &[taken()], false);
     assert!(
-        matches!(refused, Err(Unsaid::AlreadyPending { .. })),
+        matches!(refused, Err(OverrideError::AlreadyPending { .. })),
         "{refused:?}"
     );
     // Only a rollback returns a canary to the family that still claims it.
@@ -185,7 +185,7 @@ fn releasing_twice_does_not_move_an_agent_ahead_of_its_wave_or_rollback() {
         false,
     );
     assert!(
-        matches!(canary, Err(Unsaid::AlreadyPending { .. })),
+        matches!(canary, Err(OverrideError::AlreadyPending { .. })),
         "{canary:?}"
     );
 }
@@ -220,7 +220,7 @@ fn a_takeover_from_another_owner_is_not_a_pending_move() {
         &[elsewhere],
         true,
     );
-    assert_eq!(nothing, Err(Unsaid::Uncontested("db/agent".into())));
+    assert_eq!(nothing, Err(OverrideError::Uncontested("db/agent".into())));
 }
 
 #[test]
@@ -242,7 +242,7 @@ fn refusals_give_the_cause_and_the_fix() {
         why("env=lab", &[], false),
         "no family matches the agent: change its labels, or pass --keep to keep the current owner"
     );
-    let unowned = say(true, Whose::default(), &[], &[], &program);
+    let unowned = decide(true, Ownership::default(), &[], &[], &program);
     assert_eq!(
         unowned.unwrap_err().to_string(),
         "agent has no owner; it joins a matching family automatically"
@@ -251,19 +251,19 @@ fn refusals_give_the_cause_and_the_fix() {
         family: "web",
         roles: vec!["agent", "gateway"],
     }];
-    let ownership = Whose {
+    let ownership = Ownership {
         owner: Some(DB),
-        ..Whose::default()
+        ..Ownership::default()
     };
     assert_eq!(
-        say(false, ownership, &two, &[], &program)
+        decide(false, ownership, &two, &[], &program)
             .unwrap_err()
             .to_string(),
         "agent matches roles agent and gateway of family web: make their selectors mutually exclusive"
     );
     assert_eq!(
-        say(true, ownership, &two, &[taken()], &program).unwrap(),
-        Word::Stays {
+        decide(true, ownership, &two, &[taken()], &program).unwrap(),
+        Override::Stays {
             with: DB,
             instead_of: Some(PendingMove::Takeover {
                 rollout: "ro-1",

@@ -38,7 +38,7 @@ impl Turn<'_> {
             owner: whose.owner,
             delivery: delivery.and_then(|d| Digest::from_slice(&d.hash)),
             revision: delivery.and_then(|d| RevisionNumber::stored(d.revision)),
-            delivered_in: delivery.map_or("", |d| d.rollout.as_str()),
+            offered_by: delivery.map_or("", |d| d.rollout.as_str()),
             place: self.ctx.place,
         };
         desired(&subject, self.fallback().unwrap_or(self.ctx.program))

@@ -163,7 +163,7 @@ impl Basis {
             && self.limits == other.limits
             && self.re_offering == other.re_offering
             && (Arc::ptr_eq(&self.program, &other.program)
-                || self.program.decides_as(&other.program))
+                || self.program.is_equivalent(&other.program))
     }
 }
 

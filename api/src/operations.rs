@@ -11,7 +11,7 @@ use partition::control::Documents;
 use proto::store;
 use tonic::{Code, Request, Status};
 
-use crate::{Api, details, not_stored, teams};
+use crate::{Api, details, teams, write_error};
 
 /// An operator whose role has been checked.
 pub(crate) struct Operator(pub Actor);
@@ -45,18 +45,18 @@ fn outside_team(refusal: Status) -> Denied {
 
 impl Api {
     pub(crate) fn operator<T>(&self, request: &Request<T>, act: Act) -> Result<Operator, Status> {
-        self.actor(request, act)?;
+        self.require(request, act)?;
         self.caller(request).map(Operator)
     }
 
     /// Commits the entry that `change` returns, if any, and calls it again after a conflict.
-    pub(crate) async fn decide<T>(
+    pub(crate) async fn update_control<T>(
         &self,
         key: &str,
         change: impl Fn(&Documents) -> Result<(Option<store::Entry>, T), Status>,
     ) -> Result<T, Status> {
         let attempt = move || change(&self.node.control.read());
-        ops::transaction::propose(&self.node, key, attempt, |error| not_stored(&error)).await
+        ops::transaction::propose(&self.node, key, attempt, |error| write_error(&error)).await
     }
 }
 
@@ -65,7 +65,7 @@ pub(crate) fn status(error: impl Into<Error>) -> Status {
     let error = error.into();
     let (mut reason, mut metadata) = (None, vec![]);
     let code = match &error {
-        Error::Store(cause) | Error::Verb(VerbError::Store(cause)) => return not_stored(cause),
+        Error::Store(cause) | Error::Verb(VerbError::Store(cause)) => return write_error(cause),
         Error::NotFound(_) | Error::Verb(VerbError::Unknown(_)) => Code::NotFound,
         Error::Invalid(_) => Code::InvalidArgument,
         Error::Refused(Refused::StalePreview { .. } | Refused::PreviewPlan { .. }) => {

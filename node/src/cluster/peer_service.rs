@@ -32,7 +32,7 @@ const PROGRAM: Duration = Duration::from_secs(2);
 
 /// Answers other nodes.
 #[derive(Clone)]
-pub struct Door {
+pub struct PeerService {
     cluster: Arc<Cluster>,
     fresh: bool,
     node: Arc<OnceLock<Arc<Node>>>,
@@ -40,11 +40,11 @@ pub struct Door {
     refused: Arc<LogOnce>,
 }
 
-impl Door {
+impl PeerService {
     /// Shut until the node runs. Snapshots are received into this store. `fresh`: the node's data directory was empty when
     /// the process began, so that there is nothing that it could remember of others.
     pub fn new(cluster: Arc<Cluster>, store: Store, fresh: bool) -> Self {
-        Door {
+        PeerService {
             cluster,
             fresh,
             node: Arc::default(),
@@ -86,14 +86,14 @@ impl Door {
     }
 
     /// As a gRPC service.
-    pub fn service(&self) -> PeerServer<Door> {
+    pub fn service(&self) -> PeerServer<PeerService> {
         PeerServer::new(self.clone())
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX)
     }
 
     /// The service through which other nodes read and change this node's partitions.
-    pub fn partition_service(&self) -> PartitionServiceServer<Door> {
+    pub fn partition_service(&self) -> PartitionServiceServer<PeerService> {
         PartitionServiceServer::new(self.clone())
             .max_decoding_message_size(partition::client::REQUEST_BYTES_MAX)
     }
@@ -232,7 +232,7 @@ fn not_led(group: u32) -> Status {
 }
 
 #[tonic::async_trait]
-impl Peer for Door {
+impl Peer for PeerService {
     async fn hello(&self, request: Request<HelloRequest>) -> Result<Response<HelloReply>, Status> {
         let (from, request) = (Shown::of(&request), request.into_inner());
         let caller = self.check(&from, request.caller.as_ref())?;
@@ -488,7 +488,7 @@ mod tests {
     use crate::peers::Config;
 
     /// The door of node 1 of the cluster `prod`, which was restored once.
-    fn door(dir: &std::path::Path, fresh: bool) -> Door {
+    fn door(dir: &std::path::Path, fresh: bool) -> PeerService {
         let config = Config {
             name: "prod".to_owned(),
             node: NodeId(1),
@@ -513,7 +513,7 @@ mod tests {
         mirror.publish();
         cluster.learn(&control.read());
         let store = Store::open(dir, StoreConfig::default()).unwrap();
-        Door::new(Arc::new(cluster), store, fresh)
+        PeerService::new(Arc::new(cluster), store, fresh)
     }
 
     #[tokio::test]

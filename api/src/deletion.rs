@@ -1,1 +1,0 @@
-//! Deletions are in [`control::ops::deletion`].
