@@ -3,11 +3,10 @@
 use comfy_table::Cell;
 use proto::api::{ErrorGroup, ListRolloutsResponse, Rollout};
 
-use crate::compat::waits;
 use crate::render::beside::evidence;
 use crate::render::counts::{Kind, sum};
 use crate::render::table::table;
-use crate::render::text::{age, clean, cut, or_dash, plural, revision, thousands};
+use crate::render::text::{clean, cut, or_dash, plural, revision, thousands};
 use crate::render::{Style, Tone};
 
 /// The table of `rollout list`.
@@ -105,6 +104,7 @@ pub fn state_and_cause(rollout: &Rollout) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::compat::waits;
     use crate::render::frame::detail;
     use crate::render::frame::tests::running;
 

@@ -23,7 +23,7 @@ pub use family::{
     Claim, OwnerChange, ProgramFamily, ProgramRole, RoleMatch, RolledBackRollout, matching,
 };
 pub use rollout::{Place, ProgramRollout, ResolvedAssignment, RollBack, Scope};
-pub use rules::competing_claims;
+pub use rules::other_claims;
 pub use snapshot::{Epoch, ExpiredPin, PinTarget, Program, ProgramPin, RevisionNumber};
 
 /// A family's name and the name of one of its roles.

@@ -45,9 +45,9 @@ pub use occupancy::{Count, Counted, Occupancy, Older, Room};
 pub use state::inventory::state_word;
 pub use state::partition::timing::{GRANT_LIFE, LEASE, LEASE_OVER};
 pub use state::partition::{
-    Beside, SERVER_CAPABILITIES, body, competing_claims, delivered_config, desired_config,
-    desired_of, doubt_condition, excluded_condition, history_key, is_failing, is_quiet, merge,
-    merged_config, millis, place_of, places_of, room, state_of, unstable_keys,
+    Beside, SERVER_CAPABILITIES, body, delivered_config, desired_config, desired_of,
+    doubt_condition, excluded_condition, history_key, is_failing, is_quiet, merge, merged_config,
+    millis, other_claims, place_of, places_of, room, state_of, unstable_keys,
 };
 pub use state::retention::Retention;
 pub use usage::{Recorded, Usages};

@@ -13,7 +13,7 @@ use proto::store::{Link, Match};
 use crate::drift::{Norms, Seen};
 use crate::inventory::{Columns, Row};
 use crate::partition::{
-    Beside, competing_claims, desired_of, excluded_condition, is_quiet, place_of, state_of,
+    Beside, desired_of, excluded_condition, is_quiet, other_claims, place_of, state_of,
 };
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
@@ -189,7 +189,7 @@ pub fn competing_claims(
 ) -> Vec<Condition> {
     match desired.reason {
         Reason::Wave { .. } | Reason::Waiting { .. } | Reason::RolledBack { .. } => {
-            competing_claims(row, place, program)
+            other_claims(row, place, program)
         }
         _ => vec![],
     }

@@ -118,9 +118,9 @@ fn missed_revision(row: &Row, program: &Program) -> Option<RevisionNumber> {
     family.stable.filter(|_| !is_current)
 }
 
-/// Who claims it beside its owner: see [`fleet::program::competing_claims`].
-pub fn competing_claims(row: &Row, place: Option<Place<'_>>, program: &Program) -> Vec<Condition> {
-    fleet::program::competing_claims(&subject_of(row, place), program)
+/// Who claims it beside its owner: see [`fleet::program::other_claims`].
+pub fn other_claims(row: &Row, place: Option<Place<'_>>, program: &Program) -> Vec<Condition> {
+    fleet::program::other_claims(&subject_of(row, place), program)
 }
 
 /// A row as the domain decides about it.

@@ -28,7 +28,7 @@ pub mod withdraw;
 use std::time::Duration;
 
 pub use config::{delivered_config, desired_config, merged_config, unstable_keys};
-pub use due::{Beside, competing_claims, desired_of, is_due, is_failing, next_for, state_of};
+pub use due::{Beside, desired_of, is_due, is_failing, next_for, other_claims, state_of};
 pub use evaluate::{SERVER_CAPABILITIES, history_key};
 pub use liveness::is_quiet;
 pub use place::{place_of, places_of};

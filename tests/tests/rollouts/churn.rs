@@ -418,7 +418,8 @@ async fn slow_a_thousand_churning_pods_complete_a_good_rollout_and_stop_a_killin
             ..Settings::default()
         },
     );
-    churn.during(tokio::time::sleep(interval * 5)).await; // until the silent records are lost
+    // So many silent pods look like overload, so they are lost after twelve intervals instead of three.
+    churn.during(tokio::time::sleep(interval * 14)).await;
     for (marker, state, waves) in [("two", "completed", 5), (BROKEN, "rolled back", 1)] {
         let hash = scene.store(marker).await;
         let (began, before) = (Instant::now(), churn.totals());

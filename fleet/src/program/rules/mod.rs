@@ -8,7 +8,7 @@ mod rollback;
 
 pub(super) use member::Member;
 pub(super) use ownership::Claims;
-pub use ownership::competing_claims;
+pub use ownership::other_claims;
 
 use super::{Condition, Desired, Owner, Program, Reason, Subject};
 use crate::family::stop_delivery;

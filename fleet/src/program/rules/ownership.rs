@@ -154,7 +154,7 @@ impl<'c, 'a, F: Facts> Claims<'c, 'a, F> {
 
 /// Conditions for the other families that claim a rollout member. The member rules leave these out, because matching every
 /// family's selectors is too slow for a scan of a million members.
-pub fn competing_claims<F: Facts>(agent: &Subject<'_, F>, program: &Program) -> Vec<Condition> {
+pub fn other_claims<F: Facts>(agent: &Subject<'_, F>, program: &Program) -> Vec<Condition> {
     let Some((owner, _)) = agent.owner else {
         return vec![];
     };

@@ -400,7 +400,7 @@ fn other_claims_on_a_member_are_reported() {
     ]);
     let beside = |facts: &str| {
         let facts = labels(facts);
-        let found = competing_claims(&subject(&facts, Some("web")), &program);
+        let found = other_claims(&subject(&facts, Some("web")), &program);
         found.len()
     };
     assert_eq!((beside("app=web"), beside("app=top")), (1, 2));
@@ -408,7 +408,7 @@ fn other_claims_on_a_member_are_reported() {
         family: "db".into(),
     };
     let facts = labels("app=web");
-    let found = competing_claims(&subject(&facts, Some("web")), &program);
+    let found = other_claims(&subject(&facts, Some("web")), &program);
     assert_eq!(found, [shadowed]);
 }
 
