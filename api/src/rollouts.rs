@@ -11,7 +11,7 @@ use control::{regions, typed};
 use fleet::bucket::{ALL, Counts};
 use fleet::governance::actor::Act;
 use fleet::governance::grants::Teams;
-use fleet::rollout::{Observed, PresenceQueues, State};
+use fleet::rollout::{Observed, Signs, State};
 use partition::MemberView;
 use partition::client::rollouts::{CountChunks, Failed};
 use partition::control::rollout_state;
@@ -319,7 +319,7 @@ fn final_counts(stored: &store::Rollout) -> Observed {
         waves[at] = Counts::from_members(&ended.members);
     }
     for (role, waves) in &observed.roles {
-        let signs = vec![PresenceQueues::default(); waves.len()];
+        let signs = vec![Signs::default(); waves.len()];
         observed.signs.insert(role.clone(), signs);
     }
     observed

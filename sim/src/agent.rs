@@ -235,6 +235,9 @@ impl Agent {
                     restarted: self.number.0 > 1 && self.number.1 == 1,
                     status: self.said().filter(|_| tells),
                 });
+                if tells && self.status.is_none() {
+                    self.watch.note(Fact::Unconfigured { agent: self.id });
+                }
                 self.full = false;
                 self.receive(&answer);
                 return;

@@ -31,7 +31,7 @@ pub fn source() -> &'static Path {
 }
 
 /// The collector's version, unless `build --newest` made the programs.
-fn supervisor_version() -> String {
+pub fn supervisor_version() -> String {
     let named = std::fs::read_to_string(programs().join("supervisor-version"));
     named.map_or_else(|_| COLLECTOR.to_owned(), |text| text.trim().to_owned())
 }

@@ -3,7 +3,7 @@
 use system_tests::manual::follow;
 use system_tests::network::in_own_network;
 
-use crate::peers::programs;
+use crate::peers::{programs, supervisor_version};
 
 #[test]
 fn the_quickstart_redacts_the_logs_of_a_real_collector_and_rolls_back_a_typo() {
@@ -13,7 +13,11 @@ fn the_quickstart_redacts_the_logs_of_a_real_collector_and_rolls_back_a_typo() {
         ("otelcol-contrib", programs().join("otelcol-test")),
     ];
     in_own_network(async {
-        let output = follow("quickstart.md", &programs);
+        let output = follow(
+            "quickstart.md",
+            &programs,
+            &[("SUPERVISOR_VERSION", &supervisor_version())],
+        );
         let logged: Vec<_> = output
             .lines()
             .filter(|line| line.starts_with("login by"))

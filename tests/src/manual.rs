@@ -12,7 +12,7 @@ use crate::server::binary;
 /// Runs the `sh` blocks of `docs/<page>` in one shell in an empty directory; every command must succeed. `muster` and
 /// `programs` are on the PATH. Pages use fixed ports, so call this inside [`crate::network::in_own_network`].
 /// Returns their stdout.
-pub fn follow(page: &str, programs: &[(&str, PathBuf)]) -> String {
+pub fn follow(page: &str, programs: &[(&str, PathBuf)], env: &[(&str, &str)]) -> String {
     let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs");
     let text = std::fs::read_to_string(docs.join(page)).unwrap();
     let blocks = text.split("```sh\n").skip(1);
@@ -36,6 +36,7 @@ pub fn follow(page: &str, programs: &[(&str, PathBuf)]) -> String {
         .current_dir(directory.path())
         .env_clear()
         .env("PATH", path)
+        .envs(env.iter().copied())
         .stdin(Stdio::null())
         .stdout(File::create(&stdout).unwrap())
         .stderr(File::create(&stderr).unwrap())

@@ -508,7 +508,7 @@ async fn no_wave_starts_in_a_freeze_and_a_rollback_does() {
     assert!(
         needs["needs"]
             .to_string()
-            .contains("freeze sale (black friday"),
+            .contains("Blocked by freeze `sale` (black friday)"),
         "{}",
         needs["needs"]
     );

@@ -9,7 +9,7 @@ use system_tests::server::binary;
 #[test]
 fn the_cluster_guide_works_as_printed() {
     in_own_network(async {
-        let output = follow("operate/cluster.md", &[]);
+        let output = follow("operate/cluster.md", &[], &[]);
         assert!(
             output.contains("inventory-7"),
             "no cluster status: {output}"

@@ -141,7 +141,7 @@ const COMMANDS: &[Refusal] = &[
         args: &["rollout", "back", "other", "1", "--yes"],
         says: &[
             "family other has no stable revision",
-            "revision 1 never was",
+            "revision 1 never ran",
             "muster rollout start",
         ],
     },
@@ -199,8 +199,8 @@ const COMMANDS: &[Refusal] = &[
         args: &["preview", "step", "--plan", "in-step"],
         says: &[
             "wave 1 of role agent would go before 1 members of role gateway",
-            "give the waves zones or selectors",
-            "leave `interleave` out",
+            "give each wave a zone or selector",
+            "remove `interleave`",
         ],
     },
     // governance

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use fleet::bucket::{Bucket, Counts};
 use fleet::offer::Failure;
 use fleet::program::Epoch;
-use fleet::rollout::{EVIDENCE_AGE_MS_MAX, Observed, PresenceQueues};
+use fleet::rollout::{EVIDENCE_AGE_MS_MAX, Observed, Signs};
 use proto::store;
 use state::partition::stand::verdicts::Pace;
 
@@ -148,7 +148,7 @@ fn without_members(stored: &store::Rollout) -> Observed {
             .insert(name.clone(), vec![Counts::default(); waves]);
         observed
             .signs
-            .insert(name.clone(), vec![PresenceQueues::default(); waves]);
+            .insert(name.clone(), vec![Signs::default(); waves]);
     }
     observed
 }
@@ -172,7 +172,7 @@ fn add(observed: &mut Observed, names: &[String], part: &Part) {
 }
 
 fn add_visible(
-    visible: &mut BTreeMap<(String, u32), (Counts, PresenceQueues)>,
+    visible: &mut BTreeMap<(String, u32), (Counts, Signs)>,
     names: &[String],
     part: &Part,
     is_region_complete: bool,

@@ -71,16 +71,16 @@ pub struct Finding {
 
 /// Signs of one wave's members that are no outcome by themselves.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub struct PresenceQueues {
+pub struct Signs {
     /// Reachable members without a failure that have not applied the config yet, or are not healthy with it.
     pub unhealthy: u64,
     /// Members in a restart loop: see [`loops_until`].
     pub restart_loops: u64,
 }
 
-impl PresenceQueues {
+impl Signs {
     /// Adds another partition's members.
-    pub fn merge(&mut self, other: &PresenceQueues) {
+    pub fn merge(&mut self, other: &Signs) {
         self.unhealthy += other.unhealthy;
         self.restart_loops += other.restart_loops;
     }

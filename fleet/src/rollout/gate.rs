@@ -1,6 +1,6 @@
 //! A wave's gate: pass, fail or inconclusive. Without fresh evidence it never passes.
 
-use super::checks::{Check, CheckSpec, Finding, PresenceQueues};
+use super::checks::{Check, CheckSpec, Finding, Signs};
 use super::spec::WaveSpec;
 use super::{EVIDENCE_AGE_MS_MAX, Forgiven, Load};
 use crate::bucket::{self, Bucket, Counts};
@@ -35,7 +35,7 @@ const BEHIND: [Bucket; 4] = [
 pub struct WaveView<'a> {
     pub counts: Counts,
     /// `None` if they were not collected.
-    pub signs: Option<PresenceQueues>,
+    pub signs: Option<Signs>,
     pub findings: &'a [Finding],
     /// It is the role's canary wave.
     pub first: bool,

@@ -30,9 +30,7 @@ use crate::program::{RollBack, Scope};
 use crate::reasons::{Cause, Waiting};
 
 pub use apply::Transition;
-pub use checks::{
-    Answer, Check, CheckSpec, Finding, PresenceQueues, RESTART_LOOP, UNREADABLE, loops_until,
-};
+pub use checks::{Answer, Check, CheckSpec, Finding, RESTART_LOOP, Signs, UNREADABLE, loops_until};
 pub use complete::Outstanding;
 pub use gate::{Gate, Verdict, WaveView};
 pub use go_back::Return;
@@ -142,7 +140,7 @@ pub struct Observed {
     /// Counts of each wave of each role.
     pub roles: BTreeMap<String, Vec<Counts>>,
     /// Signs of each wave of each role; what is missing was not looked at.
-    pub signs: BTreeMap<String, Vec<PresenceQueues>>,
+    pub signs: BTreeMap<String, Vec<Signs>>,
     /// What checks outside of the fleet's own state have found, by role and wave.
     pub findings: BTreeMap<(String, u32), Vec<Finding>>,
     /// Members between one pod and the next, by role and wave.
@@ -153,7 +151,7 @@ pub struct Observed {
     pub evidence_age_ms: Option<u64>,
     /// Set while `evidence_age_ms` is not: by role and wave, what the partitions with fresh evidence show. It can stop a
     /// wave, and never passes one.
-    pub visible: Option<BTreeMap<(String, u32), (Counts, PresenceQueues)>>,
+    pub visible: Option<BTreeMap<(String, u32), (Counts, Signs)>>,
     /// The counts lack members in regions that the rollout goes on without.
     pub skips_members: bool,
     /// The highest load among the partitions.

@@ -6,7 +6,7 @@ use fleet::bucket::{Bucket, Counts, Presence, Sighting, bucket};
 use fleet::membership::{Circumstances, Exclusion, exclusion};
 use fleet::program::{Epoch, Program, Reason, matching};
 use fleet::reasons::Cause;
-use fleet::rollout::{Check, Finding, Observed, PresenceQueues, State, Verdict};
+use fleet::rollout::{Check, Finding, Observed, Signs, State, Verdict};
 
 use super::agent::POLL_MS;
 use super::{Id, OFFER_TIMEOUT_MS, World};
@@ -44,7 +44,7 @@ impl World {
                 .insert(role.name.clone(), vec![Counts::default(); waves]);
             observed
                 .signs
-                .insert(role.name.clone(), vec![PresenceQueues::default(); waves]);
+                .insert(role.name.clone(), vec![Signs::default(); waves]);
         }
         for (id, member) in &doc.members {
             let found = self.stand(*id, rollout, program);

@@ -10,7 +10,7 @@ use fleet::governance::pin;
 use fleet::membership::enlist::{Applicant, LeftOut, enlist};
 use fleet::offer::{Failure, State};
 use fleet::program::{Condition, Epoch, Program, ProgramRole, RevisionNumber, matching};
-use fleet::rollout::PresenceQueues;
+use fleet::rollout::Signs;
 use fleet::waves;
 use proto::opamp::AgentCapabilities;
 use proto::store::{self, Link, Member, MemberChunk};
@@ -82,7 +82,7 @@ pub struct Candidate {
 #[derive(serde::Serialize, serde::Deserialize)]
 pub struct Counted {
     /// By role index and wave.
-    pub waves: BTreeMap<(u32, u32), (Counts, PresenceQueues)>,
+    pub waves: BTreeMap<(u32, u32), (Counts, Signs)>,
     /// By role index and wave.
     pub turnover: BTreeMap<(u32, u32), Turnover>,
     /// Entries of the list, those of replaced members included.

@@ -159,6 +159,10 @@ pub enum Fact {
         version: u64,
         reported: Said,
     },
+    /// An agent reported that it has no config.
+    Unconfigured {
+        agent: u32,
+    },
     /// An agent was declared lost: it is stored, and was decided then.
     Declared {
         agent: u32,

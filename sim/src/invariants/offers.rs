@@ -92,6 +92,13 @@ impl Offers {
                 }
                 Ok(())
             }
+            // The agent has dropped the offer that it was applying. If its FAILED was lost, the leader sees only that.
+            Fact::Unconfigured { agent } => {
+                let applying = |got: &Got| got.answer == Some(Reported::Applying);
+                self.got
+                    .retain(|(to, _), got| to != agent || !applying(got));
+                Ok(())
+            }
             // It has said nothing since, and may sleep again.
             Fact::Lost { agent } => {
                 self.answered_ms.insert(*agent, now_ms);

@@ -119,12 +119,12 @@ async fn agents_of_a_frozen_family_do_not_change_owner() {
     assert_refused(&team, "agents label a own=yes", "during freeze sale");
 
     site.apply(&team, &own("role = raw"));
-    let frozen = "on family base, whose agents it takes over";
+    let frozen = "Blocked by freeze `sale` (peak) on family base";
     assert_says(&team, "preview payments --plan now", frozen);
     ok(&team, "rollout start payments --plan now --reach 3 --yes");
     eventually(SOON, "the rollout to wait", async || {
         let said = ok(&team, "rollout get payments");
-        holds(said.contains("freeze sale") && said.contains(frozen), said)
+        holds(said.contains(frozen), said)
     })
     .await;
     for host in &mut hosts {

@@ -16,7 +16,7 @@ fn with_checks(checks: Vec<CheckSpec>) -> WaveSpec {
 fn good(findings: &[Finding]) -> WaveView<'_> {
     WaveView {
         counts: counts(&[(Bucket::Converged, 10)]),
-        signs: Some(PresenceQueues::default()),
+        signs: Some(Signs::default()),
         findings,
         first: true,
         proven: false,
@@ -41,9 +41,9 @@ fn a_wave_goes_on_soaking_while_a_minority_of_successors_catch_up() {
                 (Bucket::Converged, 10 - pending),
                 (Bucket::PendingPickup, pending),
             ]),
-            signs: Some(PresenceQueues {
+            signs: Some(Signs {
                 unhealthy: pending,
-                ..PresenceQueues::default()
+                ..Signs::default()
             }),
             catching_up,
             ..good(&[])
@@ -431,9 +431,9 @@ fn who_has_set_a_limit_for_the_unreachable_has_it_in_the_last_wave_too() {
 #[test]
 fn restart_loops_stop_like_crashes_and_need_to_be_looked_for() {
     let looping = WaveView {
-        signs: Some(PresenceQueues {
+        signs: Some(Signs {
             restart_loops: 1,
-            ..PresenceQueues::default()
+            ..Signs::default()
         }),
         ..good(&[])
     };
@@ -462,7 +462,7 @@ fn a_wave_whose_members_are_not_healthy_waits() {
     let spec = with_checks(vec![CheckSpec::gate(Check::Healthy), only_observed]);
     let judge = |of: [(Bucket, bool); 2]| {
         let mut wave = good(&[]);
-        let (mut counted, mut signs) = (Counts::default(), PresenceQueues::default());
+        let (mut counted, mut signs) = (Counts::default(), Signs::default());
         for (bucket, healthy) in of {
             counted.add(bucket);
             signs.add(bucket, healthy, false);

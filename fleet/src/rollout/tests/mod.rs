@@ -47,7 +47,7 @@ fn rollout(roles: Vec<Role>) -> Rollout {
 impl Observed {
     /// Fresh counts of a role, whose members show no bad signs.
     fn with(mut self, role: &str, waves: Vec<Counts>) -> Self {
-        let signs = vec![PresenceQueues::default(); waves.len()];
+        let signs = vec![Signs::default(); waves.len()];
         self.signs.insert(role.to_owned(), signs);
         self.roles.insert(role.to_owned(), waves);
         self.evidence_age_ms = Some(100);
@@ -63,7 +63,7 @@ fn judge(gate: &Gate, counts: &Counts, first: bool, forgiven: u64) -> Verdict {
     };
     spec.judge(&WaveView {
         counts: *counts,
-        signs: Some(PresenceQueues::default()),
+        signs: Some(Signs::default()),
         findings: &[],
         first,
         proven: false,

@@ -13,7 +13,7 @@ fn stops(rollout: &Rollout, observed: &Observed) -> bool {
 
 /// Only these members of one wave can be seen.
 fn partly(wave: u32, of: &[(Bucket, u64)]) -> Observed {
-    let visible = (counts(of), PresenceQueues::default());
+    let visible = (counts(of), Signs::default());
     Observed {
         visible: Some([(("agent".to_owned(), wave), visible)].into()),
         offer_open_ms: 600_000,

@@ -121,7 +121,7 @@ fn a_rollout_that_stands_still_waits_for_a_person() {
 fn the_answers_of_a_gate_are_shown_check_by_check() {
     let r = rollout(vec![role("agent", &[], &[1, 10], 1)]);
     let mut observed = seen("agent", vec![counts(&[(Bucket::Converged, 1)])]);
-    let loops = PresenceQueues {
+    let loops = Signs {
         restart_loops: 1,
         unhealthy: 1,
     };

@@ -147,6 +147,7 @@ impl<'de> Deserializer<'de> for Tracer<'_> {
         deserialize_u16: visit_u16(1) "u16",
         deserialize_u32: visit_u32(1) "u32",
         deserialize_u64: visit_u64(1) "u64",
+        deserialize_u128: visit_u128(1) "u128",
         deserialize_i32: visit_i32(1) "i32",
         deserialize_i64: visit_i64(1) "i64",
         deserialize_f32: visit_f32(1.0) "f32",

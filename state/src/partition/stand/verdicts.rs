@@ -12,7 +12,7 @@ use std::sync::Arc;
 use fleet::bucket::{Bucket, Counts, DRIFTED_AFTER_MS, UNHEALTHY_AFTER_MS, buckets};
 use fleet::churn::Turnover;
 use fleet::program::{Epoch, Program};
-use fleet::rollout::PresenceQueues;
+use fleet::rollout::Signs;
 use proto::store::{self, Match, RolloutState};
 use proto::uid::Uid;
 
@@ -214,8 +214,8 @@ impl Verdicts {
     }
 
     /// By role index and wave.
-    pub fn count(&self) -> BTreeMap<(u32, u32), (Counts, PresenceQueues)> {
-        let mut counted = vec![(Counts::default(), PresenceQueues::default()); self.lanes.len()];
+    pub fn count(&self) -> BTreeMap<(u32, u32), (Counts, Signs)> {
+        let mut counted = vec![(Counts::default(), Signs::default()); self.lanes.len()];
         for verdict in self.verdicts.iter().filter(|verdict| verdict.counted) {
             let Some((counts, signs)) = counted.get_mut(verdict.lane as usize) else {
                 continue;
