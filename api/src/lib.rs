@@ -15,7 +15,6 @@ pub mod governance;
 mod heavy;
 pub mod idempotency;
 pub mod long_errors;
-mod manual_checks;
 mod notifications;
 mod operations;
 mod pinned;

@@ -236,7 +236,7 @@ impl Api {
 
     /// Agents at another revision once the family's newest rollout has ended.
     fn left_behind(&self, stored: &store::Rollout) -> u64 {
-        let hfinal_counts = matches!(
+        let has_ended = matches!(
             rollout_state(stored.state()),
             State::RolledBack | State::Completed
         );
@@ -245,7 +245,7 @@ impl Api {
             let family = documents.families.get(&stored.family);
             family.is_some_and(|family| family.value.rollout == stored.id)
         };
-        match hfinal_counts && is_newest {
+        match has_ended && is_newest {
             true => self.node.left_behind(&stored.family),
             false => 0,
         }
@@ -438,7 +438,8 @@ impl RolloutService for Api {
 
     async fn answer_check(&self, request: Request<api::AnswerCheckRequest>) -> Reply<api::Rollout> {
         let actor = self.require(&request, Act::MoveRollout)?;
-        let id = self.answer(&actor, &request.into_inner()).await?;
+        let answered = ops::manual_checks::answer(&self.node, request.get_ref(), &actor);
+        let id = answered.await.map_err(status)?;
         Ok(Response::new(self.rollout_view(&self.stored_rollout(&id)?)))
     }
 

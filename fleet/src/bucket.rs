@@ -147,8 +147,6 @@ pub struct Sighting<'a> {
     pub offer_age_ms: u64,
     /// The effective config proves what was sent.
     pub proves: bool,
-    /// Its own telemetry left before the offer and leaves no more. False where nobody looks.
-    pub flow_lost: bool,
 }
 
 /// The one bucket this member is in.
@@ -254,9 +252,6 @@ fn applied(s: &Sighting<'_>) -> Bucket {
             (true, true) => Bucket::Failed(Failure::Unhealthy),
             (false, true) => Bucket::WasUnhealthy,
         };
-    }
-    if s.flow_lost {
-        return Bucket::Failed(Failure::FlowLost);
     }
     let names_it =
         s.reported.map(|(hash, status)| (Some(hash), status)) == Some((s.goal, Reported::Applied));

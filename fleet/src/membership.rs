@@ -1,13 +1,10 @@
-//! Who counts how: why a member is excluded, who is late, how far an activation may reach, and that figures add up.
+//! Who counts how: why a member is excluded, who is late, and how far an activation may reach.
 //!
 //! Members are the agents present when the rollout opens, and their replacements (see [`crate::churn`]). Each is counted
 //! under one name. Other agents that join are *late* and counted outside.
 
 pub mod enlist;
 
-use std::fmt;
-
-use crate::bucket::{ALL, Bucket, Counts};
 use crate::wording::plural;
 
 /// Why a member cannot be configured now, or belongs to the rollout no more.
@@ -191,47 +188,6 @@ pub fn check_reach(reach: &Reach, given: Option<u64>) -> Result<(), TooFar> {
     }
 }
 
-/// A rollout's figures at one instant.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Figures {
-    /// Length of its lists.
-    pub listed: u64,
-    /// Where the members stand.
-    pub counts: Counts,
-    /// Joined after the lists were made: outside of the counts.
-    pub late: u64,
-}
-
-// === impl Figures ===
-
-impl Figures {
-    /// Is every member in exactly one bucket?
-    pub fn add_up(&self) -> bool {
-        self.counts.members() == self.listed
-    }
-}
-
-impl fmt::Display for Figures {
-    /// `complete, 37 not reached` in the making: every bucket that is not empty, in order, and who is late.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&plural(self.listed, "member"))?;
-        let mut between = ": ";
-        let mut buckets: Vec<Bucket> = ALL.to_vec();
-        buckets.sort();
-        for bucket in buckets {
-            let members = self.counts.of(bucket);
-            if members > 0 {
-                write!(f, "{between}{members} {}", bucket.name())?;
-                between = ", ";
-            }
-        }
-        if self.late > 0 {
-            write!(f, "; {} late", self.late)?;
-        }
-        Ok(())
-    }
-}
-
 // === impl Exclusion ===
 
 impl Exclusion {
@@ -392,21 +348,5 @@ mod tests {
             ..takes
         };
         assert_eq!(check_reach(&small, None), Ok(()));
-    }
-
-    #[test]
-    fn figures_name_every_bucket_and_who_is_late() {
-        let mut figures = Figures {
-            listed: 40,
-            late: 2,
-            ..Figures::default()
-        };
-        (0..3).for_each(|_| figures.counts.add(Bucket::Converged));
-        (0..37).for_each(|_| figures.counts.add(Bucket::NotReached));
-        assert!(figures.add_up());
-        assert_eq!(
-            figures.to_string(),
-            "40 members: 3 converged, 37 not reached; 2 late"
-        );
     }
 }

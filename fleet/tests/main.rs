@@ -1,10 +1,5 @@
-//! Scenarios and simulations of the domain, in one binary so that they are linked once.
+//! Seeded tests of the flow and resource checks.
 
 mod evidence;
-mod incidents;
 mod random;
-mod resumed;
-mod scenarios;
 mod seeds;
-mod simulation;
-mod world;

@@ -24,9 +24,4 @@ impl Random {
     pub fn one_in(&mut self, times: u64) -> bool {
         self.below(times) == 0
     }
-
-    pub fn pick<T: Copy>(&mut self, from: &[T]) -> Option<T> {
-        let at = self.below(from.len().max(1) as u64);
-        from.get(usize::try_from(at).ok()?).copied()
-    }
 }

@@ -1,4 +1,4 @@
-//! A partition in memory, without other nodes, for unit tests.
+//! Groups in memory, without other nodes, for unit tests and scenarios.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::{BoxFuture, pending, ready};
-use proto::store::{ActRecord, Entry, Outcome, outcome};
+use proto::store::{Act, ActRecord, Entry, Outcome, outcome};
 use state::inventory::{Index, IndexMirror};
 use state::layout::Layout;
 use state::ledger::{Documents, apply};
@@ -41,7 +41,16 @@ pub async fn leader_with(config: Config) -> Arc<Partition> {
 
 /// A standalone process in which every partition is the same [`leader`].
 pub async fn partitions() -> Partitions {
-    Partitions::new(Control::default(), Arc::new(Standalone(leader().await)))
+    standalone(Control::default(), Arc::default(), vec![leader().await])
+}
+
+/// A process that leads every partition. If the layout has more of them than `leaders`, they repeat.
+pub fn standalone(
+    control: Control,
+    layout: Arc<Layout>,
+    leaders: Vec<Arc<Partition>>,
+) -> Partitions {
+    Partitions::new(control, Arc::new(Standalone { layout, leaders }))
 }
 
 /// A group with one voter.
@@ -52,7 +61,8 @@ struct State<M> {
     applied: u64,
     floor: u64,
     head: audit::Head,
-    documents: Tables,
+    documents: Arc<Tables>,
+    events: Vec<Act>,
     outcomes: BTreeMap<String, Outcome>,
 }
 
@@ -65,9 +75,15 @@ impl<M> MemoryLog<M> {
             applied: 0,
             floor: 0,
             head: audit::Head::genesis("memory"),
-            documents: Tables::new(),
+            documents: Arc::default(),
+            events: vec![],
             outcomes: BTreeMap::new(),
         }))
+    }
+
+    /// The audit log, without its first `skip` events.
+    pub fn events(&self, skip: usize) -> Vec<Act> {
+        self.state().events[skip..].to_vec()
     }
 
     fn state(&self) -> MutexGuard<'_, State<M>> {
@@ -141,6 +157,16 @@ impl<M: Mirror> Log for MemoryLog<M> {
     }
 }
 
+impl Snapshot for Arc<Tables> {
+    fn get(&self, table: u8, key: &[u8]) -> Result<Option<Stored>, Fatal> {
+        Snapshot::get(&**self, table, key)
+    }
+
+    fn scan(&self, table: u8, prefix: &[u8]) -> Scan<'_> {
+        Snapshot::scan(&**self, table, prefix)
+    }
+}
+
 impl Snapshot for Tables {
     fn get(&self, table: u8, key: &[u8]) -> Result<Option<Stored>, Fatal> {
         Ok(BTreeMap::get(self, &(table, key.to_vec())).cloned())
@@ -183,38 +209,43 @@ impl<M: Mirror> Documents for State<M> {
         if M::TABLES.contains(&table) {
             self.mirror.put(table, &key, version, &value);
         }
-        self.documents.insert((table, key), (version, value.into()));
+        Arc::make_mut(&mut self.documents).insert((table, key), (version, value.into()));
     }
 
     fn delete(&mut self, table: u8, key: Vec<u8>) {
         if M::TABLES.contains(&table) {
             self.mirror.delete(table, &key);
         }
-        self.documents.remove(&(table, key));
+        Arc::make_mut(&mut self.documents).remove(&(table, key));
     }
 
     fn head(&self) -> Result<audit::Head, Infallible> {
         Ok(self.head)
     }
 
-    fn chain(&mut self, _: Vec<ActRecord>, head: audit::Head) {
+    fn chain(&mut self, records: Vec<ActRecord>, head: audit::Head) {
+        self.events
+            .extend(records.into_iter().filter_map(|it| it.act));
         self.head = head;
     }
 }
 
-struct Standalone(Arc<Partition>);
+struct Standalone {
+    layout: Arc<Layout>,
+    leaders: Vec<Arc<Partition>>,
+}
 
 impl Transport for Standalone {
     fn layout(&self) -> Arc<Layout> {
-        Arc::new(Layout::of(&Control::default().read(), true))
+        self.layout.clone()
     }
 
     fn is_standalone(&self) -> bool {
         true
     }
 
-    fn local(&self, _: usize) -> Option<Arc<Partition>> {
-        Some(self.0.clone())
+    fn local(&self, partition: usize) -> Option<Arc<Partition>> {
+        Some(self.leaders[partition % self.leaders.len()].clone())
     }
 
     fn query(&self, _: Request) -> BoxFuture<'_, Option<Reply>> {

@@ -4,13 +4,12 @@
 //! It runs the server's partition leaders (`partition`), controller (`control`) and session table (`gateway`) on openraft.
 //! `log`, `transport` and `time` implement their traits. After each event the checker verifies the invariants.
 
+pub mod chance;
 pub mod fault;
 pub mod invariants;
+pub mod time;
 pub mod trouble;
 pub mod world;
-
-mod chance;
-mod time;
 
 mod disk;
 mod ledger;
@@ -33,3 +32,5 @@ mod message;
 mod operator;
 mod owners;
 mod settled;
+
+pub use transport::layout;

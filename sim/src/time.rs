@@ -1,6 +1,6 @@
 //! Virtual time, in milliseconds since the world began.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -54,10 +54,13 @@ pub fn wall_ms() -> u64 {
 
 thread_local! {
     static ENTROPY: RefCell<Chance> = RefCell::new(Chance::new(0));
+    static BATCH: Cell<usize> = const { Cell::new(0) };
 }
 
-/// Puts the server's code on this thread on virtual time, with random numbers from `seed`.
-pub fn simulate(seed: u64) {
+/// Puts the server's code on this thread on virtual time, with random numbers from `seed`. Work that the server
+/// spreads over several passes takes `batch` agents in each.
+pub fn simulate(seed: u64, batch: usize) {
+    BATCH.set(batch);
     ENTROPY.set(Chance::new(!seed));
     partition::runtime::simulate(&Virtual);
 }
@@ -82,6 +85,6 @@ impl partition::runtime::Runtime for Virtual {
     }
 
     fn batch(&self) -> usize {
-        4
+        BATCH.get()
     }
 }

@@ -37,21 +37,26 @@ pub struct SimTransport {
     layout: Arc<Layout>,
 }
 
+/// One region with two partitions.
+pub fn layout() -> Arc<Layout> {
+    let region = store::Region {
+        name: DEFAULT_REGION.to_owned(),
+        partitions: PARTITIONS,
+        ..store::Region::default()
+    };
+    let mut documents = Documents::default();
+    let stored = Some((1, region.encode_to_vec()));
+    documents.take(table::REGION, region_key(0).as_bytes(), stored);
+    Arc::new(Layout::of(&documents, false))
+}
+
 impl SimTransport {
     pub fn new(cluster: &Arc<Cluster>, process: &Arc<Process>, hosted: Hosted) -> Self {
-        let region = store::Region {
-            name: DEFAULT_REGION.to_owned(),
-            partitions: PARTITIONS,
-            ..store::Region::default()
-        };
-        let mut documents = Documents::default();
-        let stored = Some((1, region.encode_to_vec()));
-        documents.take(table::REGION, region_key(0).as_bytes(), stored);
         SimTransport {
             cluster: Arc::clone(cluster),
             process: Arc::clone(process),
             hosted,
-            layout: Arc::new(Layout::of(&documents, false)),
+            layout: layout(),
         }
     }
 

@@ -225,7 +225,7 @@ fn fold(trace: u64, text: &str) -> u64 {
 pub fn run(plan: Plan) -> Report {
     let watch = Watch::new(&plan);
     let mut runtime = SimRuntime::with_seed(plan.seed);
-    crate::time::simulate(plan.seed);
+    crate::time::simulate(plan.seed, 4);
     let nodes = match plan.dedicated {
         true => [[Duty::Control; 3], [Duty::Partitions; 3]].concat(),
         false => vec![Duty::All; if plan.seed % 5 == 4 { 5 } else { 3 }],

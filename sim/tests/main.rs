@@ -1,6 +1,9 @@
-//! Simulated clusters, in one binary so that they are linked once.
+//! Simulations, in one binary so that they are linked once.
 
 mod faults;
+mod incidents;
+mod scenarios;
 #[path = "../../fleet/tests/seeds.rs"]
 mod seeds;
+mod standalone;
 mod world;

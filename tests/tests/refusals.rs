@@ -198,7 +198,7 @@ const COMMANDS: &[Refusal] = &[
     Refusal {
         args: &["preview", "step", "--plan", "in-step"],
         says: &[
-            "wave 1 of role agent would go before 1 members of role gateway",
+            "wave 1 of role agent would go before 1 member of role gateway",
             "give each wave a zone or selector",
             "remove `interleave`",
         ],

@@ -27,7 +27,7 @@ use tokio_util::sync::CancellationToken;
 
 pub use board::Board;
 pub use observe::{observe, observe_paced};
-pub use steps::set_state;
+pub use steps::{restored, set_state};
 pub use verbs::{Verb, VerbError};
 
 use crate::approvals::still_missing;

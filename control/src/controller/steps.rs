@@ -180,12 +180,12 @@ fn perform(
     }
 }
 
-/// Returns the size of the wave.
+/// Returns how many agents this opens. After `--supersede continue`, the waves before it may open too.
 fn open_wave(progress: &mut store::RoleProgress, wave: u32) -> u64 {
-    progress.open_waves = wave + 1;
+    let first = std::mem::replace(&mut progress.open_waves, wave + 1).min(wave);
     (progress.soaked_ms, progress.open_ms, progress.quiet_ms) = (0, 0, 0);
     let end = |wave: u32| progress.wave_ends.get(wave as usize).copied().unwrap_or(0);
-    end(wave) - wave.checked_sub(1).map_or(0, end)
+    end(wave) - first.checked_sub(1).map_or(0, end)
 }
 
 /// The rollout only halts if other waves still run the revision. It keeps the cause of the rollback.
@@ -213,6 +213,15 @@ pub fn set_state(stored: &mut store::Rollout, next: State, cause: impl Into<Reas
     }
     stored.state = stored_rollout_state(next).into();
     stored.set_reasons([cause.into()]);
+}
+
+/// The rollout as a restore leaves it, if that changes it: halted, because the fleet has moved on since the backup.
+pub fn restored(stored: &store::Rollout) -> Option<store::Rollout> {
+    let next = rollout_state(stored.state()).restored()?;
+    let mut halted = stored.clone();
+    set_state(&mut halted, next, Cause::Restored);
+    halted.held_by_person = true;
+    Some(halted)
 }
 
 fn stored_scope(scope: &Scope) -> store::RollBack {

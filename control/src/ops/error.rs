@@ -69,6 +69,8 @@ pub enum NotFound {
     Revision { family: String, number: u64, latest: u64 },
     #[error("there is no rollout `{0}`: list them with `muster rollout list`")]
     Rollout(String),
+    #[error("rollout {0} has no pending manual check `{1}`: it is waiting for {2}")]
+    Check(String, String, String),
     #[error("there is no plan `{0}`: list them with `muster plans list`")]
     Plan(String),
     #[error("plan `{0}` is built in and cannot be deleted")]
@@ -204,6 +206,16 @@ pub enum Refused {
     RejectRolling(RevisionName, String),
     #[error("rollout {0} has no pending review: list those that do with `muster rollout list --unreviewed`")]
     NoPendingReview(String),
+
+    // Manual checks.
+    #[error("{0} started rollout {1}: another operator must approve this manual check")]
+    OwnCheck(String, String),
+    #[error("rollout {0} is {1} and has no pending manual check: resume it with `muster rollout resume {0}`, if possible")]
+    ChecksClosed(String, &'static str),
+    #[error("rollout {0} has no pending manual check: `muster rollout get {0}` shows what it waits for")]
+    NoPendingCheck(String),
+    #[error("rollout {0} has several pending manual checks: use --check with one of {1}")]
+    SeveralChecks(String, String),
 
     // Sources and deletion.
     #[error(transparent)]

@@ -9,7 +9,7 @@ use super::error::{Error, Result};
 use crate::Context;
 
 /// Attempts before a conflict with another writer is reported.
-const ATTEMPTS: usize = 5;
+const ATTEMPTS: usize = 10;
 
 /// Writes and audit events that were decided on one snapshot. Each write expects the version that its document has in
 /// the snapshot, so the log refuses them all if one of those documents has changed.

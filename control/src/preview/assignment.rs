@@ -313,7 +313,7 @@ mod tests {
         let refused = tried(&[None, None], false).err().unwrap();
         assert!(
             refused.contains(
-                "wave 1 of role agent would go before 2 members of role gateway that share its part of the fleet"
+                "wave 1 of role agent would go before 2 members of role gateway in its part of the fleet"
             ),
             "{refused}"
         );

@@ -14,7 +14,7 @@ use partition::control::{config_map, needs};
 use partition::{Candidate, Partition};
 use state::inventory::Build;
 
-const ABSENT: &str = "absent (left or lost): in no wave; an agent that returns is a late joiner";
+const ABSENT: &str = "absent (left or lost), and updated after the last wave if they return";
 
 /// Everyone the revision touches, by partition, and how many of them do not report their components.
 ///

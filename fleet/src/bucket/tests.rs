@@ -29,7 +29,6 @@ fn converged() -> Sighting<'static> {
         contradicts: false,
         offer_age_ms: DRIFTED_AFTER_MS,
         proves: true,
-        flow_lost: false,
     }
 }
 
@@ -163,12 +162,7 @@ fn a_member_has_returned_only_when_its_turn_to_go_back_has_come() {
 }
 
 #[test]
-fn a_member_without_flow_has_failed_and_a_pinned_one_is_named() {
-    let mute = Sighting {
-        flow_lost: true,
-        ..converged()
-    };
-    assert_eq!(bucket(&mute), Bucket::Failed(Failure::FlowLost));
+fn a_pinned_member_is_a_named_exception() {
     let pinned = Sighting {
         pinned: true,
         touched: false,

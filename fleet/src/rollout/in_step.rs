@@ -9,7 +9,8 @@ use super::{Role, Rollout, WaveSpec};
 /// Why a rollout may not be interleaved.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the plan interleaves roles, but wave {wave} of role {role} would go before {late} members of role {before} that share its part of the fleet: give each wave a zone or selector that covers both its agents and their gateways, or remove `interleave`"
+    "the plan interleaves roles, but wave {wave} of role {role} would go before {} of role {before} in its part of the fleet: give each wave a zone or selector that covers both its agents and their gateways, or remove `interleave`",
+    crate::wording::plural(*late, "member")
 )]
 pub struct OutOfStep {
     /// Who would go too early.

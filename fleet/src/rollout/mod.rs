@@ -1,14 +1,13 @@
 //! A rollout: its life cycle, its plan, its gates, and `plan(rollout, observed, elapsed) → Plan`, which says what
 //! follows.
 //!
-//! Pure: the controller observes, calls [`plan`], proposes what it says, and performs it with [`Rollout::apply`]. A step
+//! Pure: the controller observes, calls [`plan`], and commits the steps that it returns. A step
 //! that cannot go on says what it waits for. Nothing passes without fresh evidence.
 //!
 //! A *wave* passes when enough of its members have converged. The *rollout* is complete only when every member has
 //! converged, is unchanged, or is in a named exception: see [`Outstanding`].
 
 mod advance;
-mod apply;
 mod checks;
 mod complete;
 mod gate;
@@ -29,7 +28,6 @@ use crate::churn;
 use crate::program::{RollBack, Scope};
 use crate::reasons::{Cause, Waiting};
 
-pub use apply::Transition;
 pub use checks::{Answer, Check, CheckSpec, Finding, RESTART_LOOP, Signs, UNREADABLE, loops_until};
 pub use complete::Outstanding;
 pub use gate::{Gate, Verdict, WaveView};
@@ -187,6 +185,26 @@ pub enum Load {
 // === impl Rollout ===
 
 impl Rollout {
+    /// Whether resuming accepts the failures `seen` so far. Those that no gate has judged during a pause are not accepted,
+    /// and stop the rollout when it continues.
+    pub fn accepts(&self, seen: &Observed) -> bool {
+        let paused = self.state == State::Paused;
+        !paused || !self.held && advance::stops(self, seen).next().is_none()
+    }
+
+    /// Whether an operator or a restore has interrupted its rollback.
+    pub fn is_halted_on_its_way_back(&self) -> bool {
+        self.roll_back.as_ref().is_some_and(|back| back.halted)
+    }
+
+    /// Its state as its successor sees it: an interrupted rollback counts as finished.
+    pub fn lasting_state(&self) -> State {
+        match self.is_halted_on_its_way_back() {
+            true => State::RolledBack,
+            false => self.state,
+        }
+    }
+
     /// The spec of a wave; the implicit last one takes what the plan's last says.
     pub fn wave(&self, role: &Role, wave: u32) -> WaveSpec {
         let is_last = wave as usize + 1 >= role.wave_ends.len();

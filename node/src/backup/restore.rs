@@ -7,8 +7,7 @@
 use std::fs::File;
 use std::path::Path;
 
-use control::controller::set_state;
-use fleet::reasons::Cause;
+use control::controller::restored;
 use formats::backup::{Key, Summary, each_group, verify};
 use partition::control::{Control, Documents, IDENTITY_KEY};
 use partition::ledger::{Mirror, act, delete, entry, now_ms, put, table};
@@ -238,10 +237,7 @@ fn first_entry(documents: &Documents, identity: &store::Identity) -> (Entry, Vec
     }
     let mut halted = Vec::new();
     for (id, doc) in &documents.rollouts {
-        if let Some(to) = documents.domain(&doc.value).state.restored() {
-            let mut rollout = store::Rollout::clone(&doc.value);
-            set_state(&mut rollout, to, Cause::Restored);
-            rollout.held_by_person = true;
+        if let Some(rollout) = restored(&doc.value) {
             writes.push(put(table::ROLLOUT, id.as_str(), doc.version, &rollout));
             acts.push(act(
                 ACTOR,

@@ -176,7 +176,6 @@ impl<'a> Stand<'a> {
             excluded,
             pinned: is_pinned && (is_held || taken_back),
             target,
-            flow_lost: false,
             since: failures_since(rollout),
             refused: refuses.and_then(|hash| row.refusal(hash)),
             reports_status: row.can(AgentCapabilities::ReportsRemoteConfig),

@@ -1,5 +1,6 @@
 //! How a rollout moves, case by case.
 
+mod apply;
 mod gates;
 mod order;
 mod outages;

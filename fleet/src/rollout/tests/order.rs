@@ -214,7 +214,7 @@ fn interleaving_is_refused_where_a_wave_would_go_before_gateways_that_it_may_use
     r.plan.waves[0].zone = None;
     assert_eq!(
         r.check_in_step(late).unwrap_err().to_string(),
-        "the plan interleaves roles, but wave 1 of role agent would go before 4 members of role gateway that share its part of the fleet: give each wave a zone or selector that covers both its agents and their gateways, or remove `interleave`"
+        "the plan interleaves roles, but wave 1 of role agent would go before 4 members of role gateway in its part of the fleet: give each wave a zone or selector that covers both its agents and their gateways, or remove `interleave`"
     );
     r.plan.interleave = false;
     assert_eq!(r.check_in_step(late), Ok(()));
@@ -365,14 +365,10 @@ fn a_restored_rollout_is_halted_and_one_that_has_ended_stays_so() {
         State::Paused,
         State::RollingBack,
     ] {
-        let mut r = rollout(vec![]);
-        r.state = state;
-        assert!(r.restore().is_some());
-        assert_eq!(r.state, State::Halted);
+        assert_eq!(state.restored(), Some(State::Halted));
+        assert!(state.can_move_to(State::Halted));
     }
-    let mut r = rollout(vec![]);
-    r.state = State::Completed;
-    assert_eq!(r.restore(), None);
+    assert_eq!(State::Completed.restored(), None);
 }
 
 #[test]

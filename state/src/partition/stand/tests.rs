@@ -128,7 +128,6 @@ fn plainly(
         excluded,
         pinned: is_pinned && (is_held || taken_back),
         target,
-        flow_lost: false,
         since: Epoch(match rollout.failures_since {
             0 => rollout.opening_epoch,
             since => since,

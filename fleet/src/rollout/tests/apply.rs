@@ -1,0 +1,148 @@
+//! Applies a plan or an operator's action to the domain's rollout. The controller does the same to the stored one.
+
+use crate::program::{RollBack, Scope};
+use crate::reasons::Located;
+use crate::rollout::{Clock, Observed, Plan, Rollout, State, Step};
+
+/// A change of state: one audited entry.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Transition {
+    pub from: State,
+    pub to: State,
+    pub cause: String,
+}
+
+impl Rollout {
+    /// Returns the changes of state, in order.
+    pub fn apply(&mut self, plan: &Plan) -> Vec<Transition> {
+        for role in &mut self.roles {
+            if let Some(soaked) = plan.soaked_ms.get(&role.name) {
+                role.soaked_ms = *soaked;
+            }
+            if let Some(clock) = plan.clocks.get(&role.name) {
+                role.clock = *clock;
+            }
+            if let Some(forgiven) = plan.forgiven.get(&role.name) {
+                role.forgiven.clone_from(forgiven);
+            }
+        }
+        self.inconclusive_ms = plan.inconclusive_ms;
+        plan.steps
+            .iter()
+            .filter_map(|step| self.perform(step))
+            .collect()
+    }
+
+    fn perform(&mut self, step: &Step) -> Option<Transition> {
+        match step {
+            Step::OpenWave { role, wave } => {
+                let role = self.roles.iter_mut().find(|r| r.name == *role)?;
+                role.open_waves = wave + 1;
+                role.soaked_ms = 0;
+                role.clock = Clock {
+                    outcomes: role.clock.outcomes,
+                    ..Clock::default()
+                };
+                None
+            }
+            Step::FinishRole { role } => {
+                self.roles.iter_mut().find(|r| r.name == *role)?.done = true;
+                None
+            }
+            Step::Complete => self.set(State::Completed, "No agent is outstanding"),
+            Step::Stop {
+                role,
+                wave,
+                cause,
+                roll_back,
+            } => {
+                let cause = Located::wave(role, *wave, cause).to_string();
+                match roll_back {
+                    None => self.set(State::Halted, &cause),
+                    Some(scope) => self.roll_back(scope.clone(), &cause),
+                }
+            }
+            Step::Pause { cause, blocker } => {
+                let blocker = blocker
+                    .as_ref()
+                    .map_or(String::new(), |it| format!("{it}. "));
+                self.set(State::Paused, &format!("{blocker}{cause}"))
+            }
+            Step::OpenRollBack { role } => {
+                let back = self.roll_back.as_mut()?;
+                back.open_roles.push(role.clone());
+                None
+            }
+            Step::FinishRollBack(result) => {
+                let open: u32 = self.roles.iter().map(|role| role.open_waves).sum();
+                let everything = self
+                    .roll_back
+                    .as_ref()
+                    .is_none_or(|back| back.scope == Scope::All || open <= 1);
+                let next = match everything {
+                    true => State::RolledBack,
+                    false => State::Halted,
+                };
+                let moved = self.set(next, &result.cause().to_string());
+                if let Some(back) = &mut self.roll_back {
+                    back.halted = false;
+                }
+                moved
+            }
+        }
+    }
+
+    pub fn roll_back(&mut self, scope: Scope, cause: &str) -> Option<Transition> {
+        let transition = self.set(State::RollingBack, cause)?;
+        self.roll_back = Some(RollBack {
+            scope,
+            open_roles: vec![],
+            halted: false,
+        });
+        Some(transition)
+    }
+
+    /// Continues a started rollout or its rollback. The failures `seen` no longer count: see [`Rollout::accepts`].
+    pub fn resume(&mut self, seen: Option<&Observed>, cause: &str) -> Option<Transition> {
+        if self.is_halted_on_its_way_back() {
+            self.held = false;
+            return self.set(State::RollingBack, cause);
+        }
+        let transition = self.set(State::Running, cause)?;
+        for role in &mut self.roles {
+            if let Some(seen) = seen {
+                role.forgiven = seen.to_forgive(&role.name);
+            }
+            role.soaked_ms = 0;
+            role.clock = Clock::default();
+        }
+        self.inconclusive_ms = 0;
+        self.roll_back = None;
+        self.held = false;
+        Some(transition)
+    }
+
+    /// Pauses or halts it for an operator, which also suspends its gates.
+    pub fn hold(&mut self, to: State, cause: &str) -> Option<Transition> {
+        let moved = self.set(to, cause)?;
+        self.held = true;
+        Some(moved)
+    }
+
+    /// `None` if the life cycle has no such transition.
+    pub fn set(&mut self, to: State, cause: &str) -> Option<Transition> {
+        let from = self.state;
+        if !from.can_move_to(to) {
+            return None;
+        }
+        self.state = to;
+        if let Some(back) = &mut self.roll_back {
+            back.halted = (from, to) == (State::RollingBack, State::Halted);
+        }
+        Some(Transition {
+            from,
+            to,
+            cause: cause.to_owned(),
+        })
+    }
+}

@@ -1,0 +1,207 @@
+//! A Supervisor that polls over HTTP.
+
+use std::collections::BTreeMap;
+
+use proto::edge::{Answer, Report, Session, Transport};
+use proto::opamp::{
+    AgentCapabilities, AgentDescription, AgentDisconnect, AgentRemoteConfig, AgentToServer,
+    AnyValue, ComponentHealth, KeyValue, RemoteConfigStatus, RemoteConfigStatuses as Status,
+    ServerToAgentFlags, any_value,
+};
+use proto::uid::Uid;
+use sim::time::{now_ms, wall_ms};
+
+pub type Id = u32;
+
+pub const POLL_SECONDS: u32 = 5;
+pub const GATEWAY: &str = "gateway";
+
+/// From an offer to its outcome.
+const APPLY_MS: u64 = 6_000;
+
+const CAPABILITIES: u64 = AgentCapabilities::ReportsStatus as u64
+    | AgentCapabilities::AcceptsRemoteConfig as u64
+    | AgentCapabilities::ReportsRemoteConfig as u64
+    | AgentCapabilities::ReportsHealth as u64
+    | AgentCapabilities::ReportsHeartbeat as u64;
+
+/// How an agent fails with a config.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reaction {
+    Reject,
+    Crash,
+    /// Applies it and reports that it is unhealthy.
+    Unhealthy,
+    /// Never reports on it.
+    Ignore,
+    /// Reports a failure, then returns to its previous config.
+    FallBack,
+    RestartLoop,
+}
+
+#[derive(Default)]
+pub struct Agent {
+    id: Id,
+    pub labels: BTreeMap<String, String>,
+    pub offline: bool,
+    /// Its next message says goodbye.
+    pub leaving: bool,
+    /// The delivery hash of what its collector really runs.
+    pub running: Vec<u8>,
+    pub health: ComponentHealth,
+    status: RemoteConfigStatus,
+    /// The hash that it is applying, how that will end, and since when.
+    applying: Option<(Vec<u8>, Option<Reaction>, u64)>,
+    restarts: bool,
+    sequence: u64,
+    session: Option<Session>,
+    /// What the server already knows. None: the next message has the full state.
+    sent: Option<(ComponentHealth, RemoteConfigStatus)>,
+}
+
+pub fn host(id: Id) -> String {
+    format!("host-{id:02}")
+}
+
+/// The last ten bits select the partition, so odd and even hosts get different ones.
+pub fn uid(id: Id) -> Uid {
+    let number = u128::from(id) << 10 | u128::from(id % 2) << 9;
+    Uid::from_wire(&number.to_be_bytes()).expect("hosts are numbered from 1")
+}
+
+pub fn id_of(uid: Uid) -> Id {
+    Id::try_from(u128::from_be_bytes(*uid.as_bytes()) >> 10).expect("a host's uid")
+}
+
+impl Agent {
+    pub fn new(id: Id, labels: BTreeMap<String, String>) -> Self {
+        let health = ComponentHealth {
+            healthy: true,
+            start_time_unix_nano: wall_ms() * 1_000_000,
+            ..Default::default()
+        };
+        Agent {
+            id,
+            labels,
+            health,
+            ..Agent::default()
+        }
+    }
+
+    /// Its next message, as a gateway forwards it.
+    pub fn report(&mut self) -> Report {
+        self.finish_applying();
+        if self.restarts {
+            self.health.start_time_unix_nano = wall_ms() * 1_000_000;
+        }
+        self.sequence += 1;
+        self.offline = self.leaving;
+        let (health, status) = self
+            .sent
+            .replace((self.health.clone(), self.status.clone()))
+            .unzip();
+        let message = AgentToServer {
+            instance_uid: uid(self.id).as_bytes().to_vec().into(),
+            sequence_num: self.sequence,
+            capabilities: CAPABILITIES,
+            agent_description: health.is_none().then(|| self.description()),
+            health: Some(self.health.clone()).filter(|now| Some(now) != health.as_ref()),
+            remote_config_status: Some(self.status.clone())
+                .filter(|now| Some(now) != status.as_ref()),
+            agent_disconnect: std::mem::take(&mut self.leaving).then_some(AgentDisconnect {}),
+            ..Default::default()
+        };
+        Report {
+            instance_uid: message.instance_uid.clone(),
+            message: Some(Box::new(message)),
+            digest: u128::from(self.sequence).to_be_bytes().to_vec().into(),
+            session: self.session.take(),
+            transport: Transport::Http.into(),
+            connection: self.id.into(),
+            gateway: GATEWAY.to_owned(),
+            ..Default::default()
+        }
+    }
+
+    /// Returns the offer in the response, if it has one.
+    pub fn receive(&mut self, answer: Answer) -> Option<AgentRemoteConfig> {
+        self.session = answer.session;
+        let reply = answer.replies.into_iter().next()?;
+        if reply.flags & ServerToAgentFlags::ReportFullState as u64 != 0 {
+            self.sent = None;
+        }
+        reply.remote_config
+    }
+
+    pub fn begin(&mut self, hash: Vec<u8>, reaction: Option<Reaction>) {
+        self.applying = None;
+        match reaction {
+            Some(Reaction::Ignore) => {}
+            Some(Reaction::Reject) => {
+                self.set_status(hash, Status::Failed, "unknown key: exporters.otlp.endpiont")
+            }
+            _ => {
+                self.applying = Some((hash.clone(), reaction, now_ms()));
+                self.set_status(hash, Status::Applying, "");
+            }
+        }
+    }
+
+    fn finish_applying(&mut self) {
+        let Some((hash, reaction, since)) = self
+            .applying
+            .take_if(|(.., since)| now_ms() >= *since + APPLY_MS)
+        else {
+            return;
+        };
+        match reaction {
+            Some(Reaction::Crash) => {
+                self.health.healthy = false;
+                self.set_status(
+                    hash,
+                    Status::Failed,
+                    "process exited unexpectedly, exit code=1",
+                );
+            }
+            Some(Reaction::FallBack) if self.status.status() == Status::Applying => {
+                self.applying = Some((hash.clone(), reaction, since));
+                self.set_status(hash, Status::Failed, "unhealthy after apply");
+            }
+            Some(Reaction::FallBack) => self.set_status(self.running.clone(), Status::Applied, ""),
+            _ => {
+                self.health.healthy = reaction != Some(Reaction::Unhealthy);
+                self.restarts = reaction == Some(Reaction::RestartLoop);
+                self.running.clone_from(&hash);
+                self.set_status(hash, Status::Applied, "");
+            }
+        }
+    }
+
+    fn set_status(&mut self, hash: Vec<u8>, status: Status, error: &str) {
+        self.status = RemoteConfigStatus {
+            last_remote_config_hash: hash,
+            status: status.into(),
+            error_message: error.to_owned(),
+        };
+    }
+
+    fn description(&self) -> AgentDescription {
+        let text = |key: &str, value: &str| KeyValue {
+            key: key.to_owned(),
+            value: Some(AnyValue {
+                value: Some(any_value::Value::StringValue(value.to_owned())),
+            }),
+        };
+        AgentDescription {
+            identifying_attributes: vec![
+                text("service.name", "sim"),
+                text("host.name", &host(self.id)),
+            ],
+            non_identifying_attributes: self
+                .labels
+                .iter()
+                .map(|(key, value)| text(key, value))
+                .collect(),
+        }
+    }
+}

@@ -1,0 +1,78 @@
+//! A single server and its agents on virtual time, driven by commands in text.
+//!
+//! It runs the production partition leaders, controller and operator actions on logs in memory. Without Raft and a network,
+//! an hour takes a few seconds, so it suits long sequences of operator actions.
+
+mod agent;
+mod invariants;
+mod manifests;
+mod report;
+mod script;
+mod server;
+
+use std::collections::BTreeMap;
+
+use openraft::async_runtime::AsyncRuntime;
+use openraft_rt_sim::SimRuntime;
+use proto::store::Delivery;
+
+pub use agent::{Agent, Id, host};
+pub use script::Script;
+
+use agent::Reaction;
+use server::Server;
+
+pub struct World {
+    pub server: Server,
+    pub agents: BTreeMap<Id, Agent>,
+    /// By agent, family and revision. Every other config is applied.
+    reactions: BTreeMap<(Id, String, u64), Reaction>,
+}
+
+/// A config that an agent has just received.
+pub struct Offer {
+    agent: Id,
+    previous: Option<Delivery>,
+    delivery: Delivery,
+}
+
+/// Runs `test` against an empty server.
+pub fn run<T: Send>(test: impl AsyncFnOnce(&mut Script) -> T) -> T {
+    let mut runtime = SimRuntime::with_seed(0);
+    sim::time::simulate(0, 1_000);
+    runtime.block_on(Box::pin(async {
+        let world = World {
+            server: Server::start().await,
+            agents: BTreeMap::new(),
+            reactions: BTreeMap::new(),
+        };
+        test(&mut Script::new(world)).await
+    }))
+}
+
+impl World {
+    fn agent(&mut self, id: Id) -> &mut Agent {
+        self.agents.get_mut(&id).expect("the host exists")
+    }
+
+    async fn check_in(&mut self, id: Id) -> Option<Offer> {
+        let previous = self.server.delivery(id);
+        let report = self.agent(id).report();
+        let answer = self.server.report(id, &report).await;
+        self.agent(id).receive(answer)?;
+        let delivery = self
+            .server
+            .delivery(id)
+            .expect("an offer is stored before it is sent");
+        let reaction = self
+            .reactions
+            .get(&(id, delivery.family.clone(), delivery.revision))
+            .copied();
+        self.agent(id).begin(delivery.hash.clone(), reaction);
+        Some(Offer {
+            agent: id,
+            previous,
+            delivery,
+        })
+    }
+}
