@@ -168,7 +168,8 @@ pub fn bucket(s: &Sighting<'_>) -> Bucket {
     if s.covered && s.offer.is_none() && s.refused.is_some_and(|(by, _)| by >= s.since) {
         return Bucket::Returned;
     }
-    if s.unchanged && !s.pinned {
+    let runs_another_config = matches!(s.excluded, Some(Exclusion::ReOwned | Exclusion::Stopped));
+    if s.unchanged && !s.pinned && !runs_another_config {
         return Bucket::Unchanged;
     }
     if s.pinned {

@@ -70,7 +70,7 @@ impl Script {
         let mut output = match verb {
             "run" => self.run(duration_ms(rest)).await?,
             "agents" => self.add_agents(rest).await?,
-            "status" => report::status(&self.world, &self.rollout("")),
+            "status" => report::status(&self.world, &self.rollout(rest)),
             "list" => report::list(&self.world, &self.rollout(""), rest),
             "history" => report::history(&self.world, &self.rollout("")),
             "schedule" => {
