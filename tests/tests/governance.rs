@@ -94,7 +94,7 @@ async fn who_is_there_is_not_forgotten_to_get_around_approvals() {
     let said = scene.refused(&["agents", "forget", &uid]);
     assert!(
         said.contains(
-            "belongs to family edge, which requires 1 approvals: forget it after it disconnects"
+            "belongs to family edge, which requires approval: forget it after it disconnects"
         ),
         "{said}"
     );

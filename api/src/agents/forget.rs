@@ -23,7 +23,7 @@ fn check_approvals(documents: &Documents, uid: Uid, agent: &store::Agent) -> Res
     match (agent.link(), owner) {
         (Link::Connected, Some(family)) if approvals > 0 => {
             Err(Status::failed_precondition(format!(
-                "agent {uid} is connected and belongs to family {family}, which requires {approvals} approvals: forget it \
+                "agent {uid} is connected and belongs to family {family}, which requires approval: forget it \
              after it disconnects, or have a rollout of another family take it over"
             )))
         }

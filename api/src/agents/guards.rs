@@ -29,7 +29,6 @@ pub(super) struct Guards<'a> {
 /// The stable or target revision of a family that requires approvals.
 struct Guarded {
     family: String,
-    approvals: u32,
     precedence: i64,
     roles: Vec<(String, Selector)>,
     /// An open rollout is delivering this revision, and may take agents from other families.
@@ -56,7 +55,6 @@ fn guarded(documents: &Documents, caller: &Actor, family: &store::Family) -> Vec
         let role = |role: &store::Role| (role.name.clone(), Selector::from_stored(&role.selector));
         (approvals > 0).then(|| Guarded {
             family: family.name.clone(),
-            approvals,
             precedence: documents.precedence(revision),
             roles: revision.roles.iter().map(role).collect(),
             is_target: number != family.stable,
@@ -107,23 +105,21 @@ impl<'a> Guards<'a> {
     pub fn check_approvals(&self, before: &Row, after: &Row) -> Result<(), String> {
         let concerned = |it: &&Guarded| it.owns(before) || it.is_target || before.owner().is_none();
         for guarded in self.guarded.iter().filter(concerned) {
-            let Guarded {
-                family, approvals, ..
-            } = guarded;
+            let family = &guarded.family;
             let is_covered = |row: &Row| {
                 guarded.would_include(row, &self.program) || self.may_hand_over(guarded, row)
             };
             if is_covered(before) && !is_covered(after) {
                 return Err(format!(
-                    "these labels would leave it out of the rollouts of family {family}, which requires {approvals} \
-                     approvals: first roll out a revision of {family} that excludes it, or have another family take it over"
+                    "these labels would leave it out of the rollouts of family {family}, which requires approval: \
+                     first roll out a revision of {family} that excludes it, or have another family take it over"
                 ));
             }
             let is_pinned =
                 |row: &Row| pin::of(&self.program.pins, family, row.uid.as_bytes(), row).is_some();
             if !guarded.is_own && guarded.owns(before) && !is_pinned(before) && is_pinned(after) {
                 return Err(format!(
-                    "these labels would put it under a pin of family {family}, which requires {approvals} approvals: \
+                    "these labels would put it under a pin of family {family}, which requires approval: \
                      ask an operator whose role covers that family"
                 ));
             }
@@ -152,10 +148,8 @@ impl<'a> Guards<'a> {
             !it.owns(row) && it.family != granted && it.would_include(row, &self.program)
         }) {
             None => Ok(()),
-            Some(Guarded {
-                family, approvals, ..
-            }) => Err(format!(
-                "family {family}, which requires {approvals} approvals, is taking it over: ask an operator whose role \
+            Some(Guarded { family, .. }) => Err(format!(
+                "family {family}, which requires approval, is taking it over: ask an operator whose role \
                  covers that family"
             )),
         }

@@ -4,6 +4,7 @@
 //! in `metadata.owner`, as long as its stable revision and open rollouts select only that team's agents. A refusal does
 //! not reveal whether the object exists.
 
+use control::ops::lookup::is_open;
 use fleet::governance::actor::Act;
 use fleet::governance::grants::{TEAM_LABEL, Teams, is_confined, team_term};
 use fleet::rollout::State;
@@ -127,8 +128,17 @@ pub(crate) fn covers_freeze(
     teams: Option<&Teams>,
     freeze: &store::Freeze,
 ) -> bool {
-    let mut families = freeze.families.iter();
-    freeze.families.is_empty() || families.any(|name| owns_family(documents, teams, name))
+    let owns = |family: &String| owns_family(documents, teams, family);
+    // A takeover waits for the freezes of the families that lose agents to it.
+    let blocks_takeover = |family: &String| {
+        let mut rollouts = documents.rollouts.values().map(|doc| &doc.value);
+        rollouts.any(|it| it.takes_from.contains(family) && is_open(it) && owns(&it.family))
+    };
+    freeze.families.is_empty()
+        || freeze
+            .families
+            .iter()
+            .any(|it| owns(it) || blocks_takeover(it))
 }
 
 /// A team's role may apply only that team's families. The source must hold nothing else, because an apply can prune it.
@@ -378,5 +388,42 @@ impl<'a> Scope<'a> {
             true => self.narrow_given(&mut request.selector),
             false => self.narrow(&mut request.selector),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use partition::ledger::table;
+    use prost::Message;
+
+    use super::*;
+
+    #[test]
+    fn a_team_sees_the_freeze_that_blocks_its_takeover() {
+        let family = store::Family {
+            name: "shop".into(),
+            owner: "web".into(),
+            ..Default::default()
+        };
+        let freeze = store::Freeze {
+            families: vec!["base".into()],
+            ..Default::default()
+        };
+        let is_visible = |state: store::RolloutState| {
+            let rollout = store::Rollout {
+                family: "shop".into(),
+                takes_from: vec!["base".into()],
+                state: state.into(),
+                ..Default::default()
+            };
+            let mut documents = Documents::default();
+            documents.take(table::FAMILY, b"shop", Some((1, family.encode_to_vec())));
+            documents.take(table::ROLLOUT, b"ro-1", Some((2, rollout.encode_to_vec())));
+            ["web", "db"].map(|team| {
+                covers_freeze(&documents, Some(&Teams::from([team.to_owned()])), &freeze)
+            })
+        };
+        assert_eq!(is_visible(store::RolloutState::Running), [true, false]);
+        assert_eq!(is_visible(store::RolloutState::Completed), [false, false]);
     }
 }

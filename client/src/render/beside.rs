@@ -20,7 +20,7 @@ pub fn origin(rollout: &Rollout, style: &Style) -> Vec<String> {
     let mut lines = Vec::new();
     if rollout.back {
         let to = revision(rollout.to);
-        lines.push(format!("goes back to {to}, an earlier revision"));
+        lines.push(format!("returns agents to {to}"));
     }
     if !rollout.supersedes.is_empty() {
         lines.push(format!("replaces rollout {}", clean(&rollout.supersedes)));
@@ -196,7 +196,7 @@ mod tests {
         };
         let text = frame(&rollout, &Style::default());
         assert!(
-            text.contains("\n  goes back to r4, an earlier revision\n  replaces rollout r0\n"),
+            text.contains("\n  returns agents to r4\n  replaces rollout r0\n"),
             "{text}"
         );
         assert!(

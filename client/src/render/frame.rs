@@ -6,7 +6,7 @@ use crate::compat::{rollout_state, waits};
 use crate::render::beside::commands::commands;
 use crate::render::beside::{account, checks, evidence, origin};
 use crate::render::counts::{Kind, bar, sum, words};
-use crate::render::rollout::{change, error};
+use crate::render::rollout::{change, error, rollback_scope};
 use crate::render::text::{age, clean, plural, thousands, timestamp};
 use crate::render::{Style, Tone};
 
@@ -27,9 +27,8 @@ pub fn frame(rollout: &Rollout, style: &Style) -> String {
         lines.push(below(clean(&rollout.cause)));
     }
     if !rollout.rolling_back.is_empty() {
-        lines.push(style.paint(
-            Tone::InProgress,
-            &format!("  rolling back: {}", clean(&rollout.rolling_back)),
+        lines.push(below(
+            style.paint(Tone::InProgress, &rollback_scope(rollout)),
         ));
     }
     if is_being_prepared(rollout) {
@@ -152,10 +151,7 @@ fn rollback_waits(counts: &proto::api::Counts) -> Option<String> {
             counts.pending_pickup,
             "to pick up the earlier config at the next poll, or to restore it locally",
         ),
-        (
-            counts.applying,
-            "to report APPLIED, which takes the Supervisor's config_apply_timeout",
-        ),
+        (counts.applying, "to confirm the earlier config"),
         (counts.soaking, "to report healthy with the earlier config"),
     ];
     let steps = steps.into_iter().filter(|(agents, _)| *agents > 0);
@@ -378,7 +374,7 @@ pub mod tests {
         };
         let text = frame(&halted, &Style::default());
         assert!(
-            text.contains("\n  1 failure in wave 1\n  rolling back: wave 1 of agent\n"),
+            text.contains("\n  1 failure in wave 1\n  Rolling back wave 1 of agent\n"),
             "{text}"
         );
     }
@@ -409,7 +405,7 @@ pub mod tests {
         };
         let lines = wave(&back, None, &Style::default());
         assert!(
-            lines[1].contains("Waiting for 1 agent to report APPLIED"),
+            lines[1].contains("Waiting for 1 agent to confirm the earlier config"),
             "{lines:?}"
         );
     }

@@ -7,7 +7,7 @@ use crate::render::Style;
 use crate::render::beside::commands::commands;
 use crate::render::beside::window;
 use crate::render::counts::words;
-use crate::render::rollout::{change, error, state_and_cause};
+use crate::render::rollout::{change, error, rollback_scope, state_and_cause};
 use crate::render::text::{age, clean, plural};
 
 /// What changed since `before`, or the whole status without it.
@@ -24,7 +24,7 @@ pub fn lines(before: Option<&Rollout>, now: &Rollout, style: &Style) -> Vec<Stri
     if !now.rolling_back.is_empty()
         && before.is_none_or(|before| before.rolling_back != now.rolling_back)
     {
-        lines.push(format!("rolling back: {}", clean(&now.rolling_back)));
+        lines.push(rollback_scope(now));
     }
     for role in &now.roles {
         for wave in role

@@ -67,6 +67,14 @@ pub fn change(rollout: &Rollout) -> String {
     }
 }
 
+/// What is being rolled back. The API says `all`, or names a wave.
+pub fn rollback_scope(rollout: &Rollout) -> String {
+    match rollout.rolling_back.as_str() {
+        "all" => "Rolling back every agent that was updated".to_owned(),
+        wave => format!("Rolling back {}", clean(wave)),
+    }
+}
+
 /// One group of equal errors in a line, the error cut after `width` characters.
 pub fn error(group: &ErrorGroup, width: usize, style: &Style) -> String {
     let text = match cut(&clean(&group.error), width) {

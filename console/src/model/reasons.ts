@@ -75,7 +75,7 @@ const SENTENCES: Record<Exclude<Kind, Kind.UNSPECIFIED>, (reason: Reason, status
     `All waves passed, but ${agents(r.failed)} failed. Retry, or halt and resume to accept the failure`,
   [Kind.ROLLBACK]: (r) => `Waiting for ${agents(r.agents)} to return to the previous config`,
   [Kind.OUTAGE]: (r) =>
-    `${agents(r.agents)} stopped responding after the update, but so did ${count(r.peers)} of ${count(r.total)} outside this wave. The rollout waits for this outage to end`,
+    `${agents(r.agents)} stopped responding after the update, but so did ${count(r.peers)} of ${count(r.total)} other agents. The rollout waits for this outage to end`,
   [Kind.OVERLOADED]: () => 'Muster is overloaded. The rollout continues when it has caught up',
   [Kind.STATUS_UNAVAILABLE]: () => 'Muster cannot read the current status of some agents, and keeps trying',
   [Kind.REGION_UNAVAILABLE]: (r) => `Waiting for unavailable regions (${r.name.replaceAll(',', ', ')})`,
@@ -83,7 +83,7 @@ const SENTENCES: Record<Exclude<Kind, Kind.UNSPECIFIED>, (reason: Reason, status
   [Kind.METRICS]: (r) => `Waiting for metrics from ${agents(r.agents)}`,
   [Kind.TELEMETRY_OFF]: (r) => `The ${r.name} check needs \`telemetry: true\` in the family`,
   [Kind.SHARED_REGRESSION]: (r) =>
-    `Data flow got worse on ${agents(r.agents)} after the update, but also on ${count(r.peers)} of ${count(r.total)} outside this wave. The rollout waits, as the config may not be the cause`,
+    `Data flow got worse on ${agents(r.agents)} after the update, but also on ${count(r.peers)} of ${count(r.total)} other agents. The rollout waits, as the config may not be the cause`,
   [Kind.CHECK_PENDING]: (r) =>
     `Waiting for a result from check ${r.name}${r.durationMs > 0n ? ` (the last is ${time(r.durationMs)} old)` : ''}`,
   [Kind.CHECK_INCONCLUSIVE]: (r) => `Check ${r.name} is undecided and will be retried${aside(r.detail)}`,
@@ -125,7 +125,7 @@ const SENTENCES: Record<Exclude<Kind, Kind.UNSPECIFIED>, (reason: Reason, status
   [Kind.ABORTED]: (r) => `Cancelled by ${r.actor} before any agent was updated${aside(r.detail)}`,
   [Kind.SUPERSEDED]: (r) => `Replaced by rollout ${r.name} of ${revision(r.revision)}, which ${r.actor} started`,
 
-  [Kind.SHADOWED]: (r) => `Also matches family ${r.family}, which does not own it`,
+  [Kind.SHADOWED]: (r) => `Also matches family ${r.family}, but another has a higher precedence`,
   [Kind.OWNER_CHANGING]: (r) => `Owner changing, now claimed by ${r.family || 'no family'}`,
   [Kind.AMBIGUOUS_ROLE]: (r) => `Matches roles ${r.name} of ${r.family}`,
   [Kind.LATE]: (r) => `Joined while rollout ${r.name} was open`,

@@ -63,7 +63,7 @@ impl Board {
     }
 
     /// After an operator's action, the reasons are out of date until the next pass.
-    pub(super) fn clear(&self, rollout: &str) {
+    pub(crate) fn clear(&self, rollout: &str) {
         self.write(rollout, vec![]);
     }
 

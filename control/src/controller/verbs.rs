@@ -272,7 +272,7 @@ fn advice(verb: Verb, state: State, stored: &store::Rollout) -> String {
             format!("start a new one with `muster rollout start {family}`")
         }
         (_, State::RollingBack) => format!("`muster rollout halt {id}` stops the rollback"),
-        (Verb::Pause, _) => {
+        (Verb::Pause, State::Halted) => {
             format!("it is already stopped, and continues with `muster rollout resume {id}`")
         }
         _ => format!("see what it waits for with `muster rollout get {id}`"),

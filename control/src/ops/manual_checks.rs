@@ -48,9 +48,11 @@ pub async fn answer(
         }
         record_answer(&mut stored, &waiting, actor, request);
         tx.save(&stored, ACTION, detail);
-        Ok(stored.id)
+        Ok(())
     })
-    .await
+    .await?;
+    cx.waiting.clear(&id);
+    Ok(id)
 }
 
 /// Finds the pending checks that `check` names. They may span waves, but must share one role and one approver.

@@ -83,7 +83,8 @@ impl Inputs<'_> {
 
     /// The agents that the rollout would not update, grouped by reason.
     fn left_out(&self) -> Vec<api::LeftOut> {
-        const PINNED: &str = "pins hold them where they are: see `muster pin list`";
+        const PINNED: &str =
+            "held by a pin, which `muster pin list` shows to the team that owns it";
         let mut groups: BTreeMap<&str, api::LeftOut> = BTreeMap::new();
         for candidate in self.all_candidates() {
             let pinned = (candidate.pinned && !candidate.unchanged).then_some(PINNED);

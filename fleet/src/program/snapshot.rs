@@ -142,7 +142,7 @@ impl Epoch {
         Epoch(self.0.saturating_add(1))
     }
 
-    /// How often the cluster had been restored from a backup.
+    /// The number of restores from a backup before this epoch.
     pub fn incarnation(self) -> u16 {
         u16::try_from(self.0 >> COUNTER_BITS).unwrap_or(u16::MAX)
     }

@@ -5,7 +5,9 @@ use crate::program::Condition;
 /// of `ListAgents`, which released clients match.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, thiserror::Error)]
 pub enum AgentCondition {
-    #[error("shadowed: family {family} also selects this agent, but does not own it")]
+    #[error(
+        "shadowed: family {family} also selects this agent, but another has a higher precedence"
+    )]
     Shadowed { family: String },
     #[error("owner changing: claimed by {}", if family.is_empty() { "no family" } else { family })]
     OwnerChanging { family: String },
@@ -15,7 +17,7 @@ pub enum AgentCondition {
     Late { name: String },
     #[error("relabelled: no longer matches its role in rollout {name}")]
     Relabelled { name: String },
-    #[error("left behind: a replaced rollout or an ended pin left it on an old config, until the next rollout of {family}{}", clause(revision, format!(" or a return to r{revision}")))]
+    #[error("left behind: a replaced rollout or an ended pin left it on another revision, until the next rollout of {family}{}", clause(revision, format!(" or a return to r{revision}")))]
     LeftBehind { family: String, revision: u64 },
     #[error("lacks components: {detail}, which family {family} needs; upgrade it")]
     LacksComponents { family: String, detail: String },

@@ -1,6 +1,6 @@
 //! Describes a gate, and the metrics that its checks rest on.
 
-use super::{count, time};
+use super::{clause, count, time};
 use crate::evidence::{Example, Mean, Report, Symptom, Tally};
 use crate::rollout::WaveSpec;
 use crate::waves::Size;
@@ -15,8 +15,8 @@ pub fn describe_gate(wave: &WaveSpec, first: bool) -> String {
         Size::Percent(limit) => format!("when {}% fail", percent(limit)),
     };
     let (success, soak) = (percent(wave.gate.success), time(&wave.soak_ms));
-    let mut text =
-        format!("Passes once {success}% have run the new config for {soak}; stops {limit}");
+    let soak = clause(&wave.soak_ms, format!(" for {soak}"));
+    let mut text = format!("Passes once {success}% have run the new config{soak}; stops {limit}");
     for spec in wave
         .gate
         .checks

@@ -93,7 +93,7 @@ pub enum Waiting {
 
     // Outages.
     #[error(
-        "{} stopped responding after the update, but so did {peers} of {total} outside this wave. The rollout waits for this outage to end",
+        "{} stopped responding after the update, but so did {peers} of {total} other agents. The rollout waits for this outage to end",
         count(agents)
     )]
     Outage { agents: u64, peers: u64, total: u64 },
@@ -115,7 +115,7 @@ pub enum Waiting {
     #[error("The {name} check needs `telemetry: true` in the family")]
     TelemetryOff { name: String },
     #[error(
-        "Data flow got worse on {} after the update, but also on {peers} of {total} outside this wave. The rollout waits, as the config may not be the cause",
+        "Data flow got worse on {} after the update, but also on {peers} of {total} other agents. The rollout waits, as the config may not be the cause",
         count(agents)
     )]
     SharedRegression { agents: u64, peers: u64, total: u64 },

@@ -97,6 +97,7 @@ pub fn for_condition(uid: &str, condition: &Reason) -> Option<String> {
         Kind::LeftBehind if *revision > 0 => {
             Some(format!("muster rollout back {family} {revision}"))
         }
+        Kind::OwnerChanging => Some(format!("muster agents owner {uid} --accept, or --keep")),
         Kind::Conflict => Some(format!("muster agents retry {uid}")),
         _ => None,
     }
