@@ -131,7 +131,7 @@ fn who_resumes_a_way_back_that_was_halted_goes_on_with_it_and_accepts_nothing() 
     );
     for halt in [
         |r: &mut Rollout| r.set(State::Halted, "by anna"),
-        Rollout::restore,
+        |r: &mut Rollout| r.hold(r.state.restored()?, "restored"),
     ] {
         let mut r = rollout(vec![role("agent", &[], &[2, 9], 2)]);
         let wave = Scope::Wave {
