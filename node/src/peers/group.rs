@@ -92,7 +92,9 @@ impl<M: StateMachine> AnyGroup for Group<M> {
 
     async fn propose(&self, entry: Bytes) -> Result<(Vec<u8>, u64), ProposeError> {
         let response = Group::propose(self, entry).await?;
-        Ok((response, Group::status(self).applied.unwrap_or(0)))
+        // The status is updated after the response, so its index may not include this entry yet.
+        let view = self.view().map_err(|_| ProposeError::Unknown)?;
+        Ok((response, view.applied_index().unwrap_or(0)))
     }
 
     async fn linearize(&self) -> Result<u64, ReadError> {
@@ -128,4 +130,29 @@ fn to_voters(half: &[NodeId]) -> Voters {
 
 pub fn any<M: StateMachine>(group: &Group<M>) -> Arc<dyn AnyGroup> {
     Arc::new(group.clone())
+}
+
+#[cfg(test)]
+mod tests {
+    use partition::ledger::{entry, put_any, table, version_of};
+    use prost::Message;
+    use proto::store::{Outcome, Plan};
+
+    use super::*;
+    use crate::local::Node;
+
+    /// The forwarding node waits for this index before it reads what it has written.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn the_index_returned_for_a_forwarded_entry_includes_that_entry() {
+        let directory = tempfile::tempdir().unwrap();
+        let node = Node::standalone(directory.path()).await.unwrap();
+        let group = any(node.control_ledger.group());
+        let change = entry(vec![put_any(table::PLAN, "a", &Plan::default())], vec![]);
+        for _ in 0..200 {
+            let (outcome, applied) = group.propose(change.encode_to_vec().into()).await.unwrap();
+            let index = version_of("", Outcome::decode(outcome.as_slice()).unwrap()).unwrap();
+            assert!(applied >= index, "{applied} is before entry {index}");
+        }
+        node.stop().await;
+    }
 }
