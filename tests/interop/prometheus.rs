@@ -307,7 +307,7 @@ async fn a_rollout_halts_at_ten_thousand_failures_and_keeps_showing_why() {
             .as_str()
             .unwrap();
         assert!(
-            answer.starts_with("fail: ") && answer.ends_with("expected < 1"),
+            answer.starts_with("fail: ") && answer.ends_with("is 10000, expected < 1)"),
             "{answer}"
         );
     }
