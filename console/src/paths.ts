@@ -1,6 +1,8 @@
-import type { ListAgentsRequest } from './gen/muster/v1/agents_pb'
+import type { ConfigSearch, ListAgentsRequest } from './gen/muster/v1/agents_pb'
 
-/** The filters of the agent catalog. Each is a URL parameter and a field of ListAgentsRequest. */
+export const CONFIG_FILTERS = ['has', 'lacks', 'pipeline', 'sendsTo', 'unknown'] satisfies (keyof ConfigSearch)[]
+
+/** The filters of the agent catalog. Each is a URL parameter, and a field of ListAgentsRequest or of its search. */
 export const AGENT_FILTERS = [
   'selector',
   'text',
@@ -9,7 +11,8 @@ export const AGENT_FILTERS = [
   'error',
   'rollout',
   'bucket',
-] satisfies (keyof ListAgentsRequest)[]
+  ...CONFIG_FILTERS,
+] satisfies (keyof ListAgentsRequest | keyof ConfigSearch)[]
 export type AgentFilter = Partial<Record<(typeof AGENT_FILTERS)[number], string>>
 
 type Params = Record<string, string | bigint | undefined>

@@ -11,6 +11,7 @@ use crate::value::{Map, Value};
 use std::collections::BTreeSet;
 use std::fmt;
 
+pub(crate) use aliases::canonical as canonical_type;
 use aliases::{canonical, is_renamed};
 
 mod aliases;

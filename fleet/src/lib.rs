@@ -20,6 +20,7 @@ pub mod host;
 pub mod import;
 pub mod merge;
 pub mod redact;
+pub mod search;
 mod spelling;
 pub mod validate;
 pub mod value;

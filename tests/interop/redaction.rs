@@ -5,6 +5,8 @@ use serde_json::Value;
 use crate::fleet::{COLLECTOR, FAMILY, Fleet, Transport};
 use crate::logs::{MASKED, PERSONAL};
 
+const UNREDACTED_LOGS: &[&str] = &["--lacks", "processor:redaction", "--pipeline", "logs"];
+
 #[test]
 fn redaction_rolls_out_over_websocket_and_every_new_record_is_masked() {
     redaction_rolls_out(Transport::Ws);
@@ -26,6 +28,16 @@ fn redaction_rolls_out(transport: Transport) {
         .iter()
         .for_each(|personal| assert!(before.contains(personal), "{personal} is not in {before}"));
 
+    assert_eq!(found(&fleet, UNREDACTED_LOGS), 4);
+    // The collector has resolved the agents' reference to the gateway.
+    assert_eq!(
+        found(
+            &fleet,
+            &["--sends-to", "127.0.0.1", "--has", "exporter:otlp_http"]
+        ),
+        3
+    );
+
     let manifests = fleet.manifest("gateway-redacted", "agent-redacted");
     let written = fleet
         .alice
@@ -37,6 +49,7 @@ fn redaction_rolls_out(transport: Transport) {
     rollout.completed();
     assert_eq!(rollout.rollout["total"]["converged"], 4, "{rollout:#?}");
     runs_what_was_sent(&fleet, 2);
+    assert_eq!(found(&fleet, UNREDACTED_LOGS), 0);
 
     let offset = fleet.sink.len();
     let after = fleet.sink.after(offset, &fleet.send("after", 10));
@@ -48,6 +61,12 @@ fn redaction_rolls_out(transport: Transport) {
         .for_each(|masked| assert!(after.contains(masked), "{masked} is not in {after}"));
 
     is_audited(&fleet, rollout.rollout["id"].as_str().unwrap());
+}
+
+fn found(fleet: &Fleet, search: &[&str]) -> Value {
+    let listed = fleet.alice.json(&[&["agents", "list"], search].concat());
+    assert_eq!(listed["config"]["unknown"], 0, "{listed:#}");
+    listed["total"].clone()
 }
 
 /// Version, OS, health tree, components and effective config of every collector, before anything was delivered.

@@ -1,6 +1,7 @@
 //! Diffs, previews, imports and lists say what is true.
 
 mod agents;
+mod search;
 mod settings;
 
 use system_tests::manifest::{family, role};

@@ -1,11 +1,12 @@
 //! What a large fleet costs the state cluster, on a real node: `tick` is one look of the controller at a rollout,
-//! `preview` a preview with grouped diffs, `query` pages and counts of agents.
+//! `preview` a preview with grouped diffs, `query` pages and counts of agents, `search` a config search.
 //! Each prints one JSON object; `scripts/bench` runs them.
 //!
-//! Usage: fleet tick|preview|query AGENTS ROUNDS
+//! Usage: fleet tick|preview|query|search AGENTS ROUNDS
 
 mod preview;
 mod query;
+mod search;
 mod tick;
 mod world;
 
@@ -34,6 +35,7 @@ fn main() {
         Some("tick") => runtime.block_on(tick::run(number(1, 1_000_000), number(2, 10))),
         Some("preview") => runtime.block_on(preview::run(number(1, 100_000), number(2, 5))),
         Some("query") => runtime.block_on(query::run(number(1, 1_000_000), number(2, 100))),
+        Some("search") => runtime.block_on(search::run(number(1, 1_000_000), number(2, 25))),
         // `cargo test --benches` runs it without a word: nothing is measured there.
         None => return,
         Some(_) => usage(),
@@ -42,7 +44,7 @@ fn main() {
 }
 
 fn usage() -> ! {
-    eprintln!("usage: fleet tick|preview|query AGENTS ROUNDS");
+    eprintln!("usage: fleet tick|preview|query|search AGENTS ROUNDS");
     std::process::exit(2);
 }
 

@@ -154,7 +154,7 @@ fn percentiles(mut values: Vec<f64>) -> serde_json::Value {
     serde_json::json!({"p50": at(50), "p99": at(99), "max": at(100)})
 }
 
-fn as_viewer<T>(message: T) -> tonic::Request<T> {
+pub fn as_viewer<T>(message: T) -> tonic::Request<T> {
     let mut request = tonic::Request::new(message);
     request
         .extensions_mut()

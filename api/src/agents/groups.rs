@@ -13,6 +13,7 @@ use state::catalog::{Cohort, Column, Owner, Table, Texts};
 use tonic::Status;
 
 use super::filter::Filter;
+use super::search::{self, ConfigFilter, Unknown};
 use super::show::link_name;
 use super::top::Top;
 use crate::Api;
@@ -40,6 +41,18 @@ impl Counts {
         }
     }
 
+    fn group(self, value: &str) -> api::group_agents_response::Group {
+        let [agents, connected, healthy, failed, drifted] = self.0.map(u64::from);
+        api::group_agents_response::Group {
+            value: value.to_owned(),
+            agents,
+            connected,
+            healthy,
+            failed,
+            drifted,
+        }
+    }
+
     fn agents(self) -> u32 {
         self.0[0]
     }
@@ -51,6 +64,8 @@ impl Counts {
 struct Groups {
     values: Texts,
     counts: Vec<Counts>,
+    #[serde(default)]
+    unknown_configs: Unknown,
 }
 
 #[derive(serde::Serialize, serde::Deserialize)]
@@ -59,6 +74,8 @@ struct GroupBy {
     norms: Norms,
     by: String,
     prefix: String,
+    #[serde(default)]
+    config: Option<ConfigFilter>,
 }
 
 /// How to compute a built-in key such as `state`. `None` if `by` is an attribute or label.
@@ -92,8 +109,13 @@ impl Query for GroupBy {
     fn run(&self, partition: &Partition) -> Groups {
         let catalog = partition.catalog();
         let selection = self.filter.select(&catalog, &self.norms);
+        let (selection, unknown_configs) =
+            search::narrow(self.config.as_ref(), partition, selection);
         let each = catalog.by_class(Counts::of);
-        let mut groups = Groups::default();
+        let mut groups = Groups {
+            unknown_configs,
+            ..Groups::default()
+        };
         if let Some(value) = built_in(&self.by) {
             let mut counts = vec![Counts::default(); each.len()];
             for (table, slots) in selection.tables() {
@@ -213,12 +235,20 @@ impl Api {
             norms: control::drift::norms(&self.node),
             by: request.by.clone(),
             prefix: request.prefix.clone(),
+            config: ConfigFilter::parse(request.config.as_ref())?,
         };
-        let parts = self.node.gather(&query);
-        let parts = parts.map(|part| (part.values, part.counts));
+        let parts: Vec<_> = self.node.gather(&query).collect();
+        let config = search::result(
+            query.config.as_ref(),
+            parts.iter().map(|it| it.unknown_configs),
+        )?;
+        let parts = parts.into_iter().map(|part| (part.values, part.counts));
         let (values, mut counts): (Vec<_>, Vec<_>) = parts.unzip();
         merge(&values, &mut counts);
-        let mut response = api::GroupAgentsResponse::default();
+        let mut response = api::GroupAgentsResponse {
+            config,
+            ..Default::default()
+        };
         let limit = Some(request.limit as usize).filter(|limit| *limit > 0);
         let mut top = Top::new(limit.unwrap_or(usize::MAX), Ord::cmp);
         for (values, counts) in values.iter().zip(&counts) {
@@ -229,18 +259,10 @@ impl Api {
                 top.offer((Reverse(counts.agents()), values.get(index), counts.0));
             }
         }
-        let group = |(_, value, counts): (_, &str, [u32; 5])| {
-            let [agents, connected, healthy, failed, drifted] = counts.map(u64::from);
-            api::group_agents_response::Group {
-                value: value.to_owned(),
-                agents,
-                connected,
-                healthy,
-                failed,
-                drifted,
-            }
-        };
-        response.groups = top.into_sorted().into_iter().map(group).collect();
+        let sorted = top.into_sorted().into_iter();
+        response.groups = sorted
+            .map(|(_, value, counts)| Counts(counts).group(value))
+            .collect();
         Ok(response)
     }
 }

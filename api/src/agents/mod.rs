@@ -13,6 +13,7 @@ mod guards;
 mod owner;
 mod page;
 mod replay;
+mod search;
 mod show;
 mod summary;
 mod top;

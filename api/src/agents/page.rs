@@ -17,6 +17,7 @@ use state::catalog::{Cohort, Selection};
 use tonic::Status;
 
 use super::filter::Filter;
+use super::search::{self, ConfigFilter, Unknown};
 use super::show::{Describe, Described, link_name};
 use super::top::Top;
 use crate::Api;
@@ -66,6 +67,8 @@ struct Scan {
     descending: bool,
     after: Option<Rank<'static>>,
     size: usize,
+    #[serde(default)]
+    config: Option<ConfigFilter>,
 }
 
 #[derive(Default, serde::Serialize, serde::Deserialize)]
@@ -76,6 +79,8 @@ struct Scanned {
     remaining: usize,
     /// Whether any matching agent has the attribute to sort by.
     has_key: bool,
+    #[serde(default)]
+    unknown_configs: Unknown,
 }
 
 partition::client::register!(Scan, "scan");
@@ -98,6 +103,8 @@ impl Query for Scan {
             Some(members) => selection.among(&members),
             None => (selection, vec![]),
         };
+        let (selection, unknown_configs) =
+            search::narrow(self.config.as_ref(), partition, selection);
         let class_keys = class_key(&self.by).map(|key| catalog.by_class(key));
         let (mut total, mut remaining) = (0, 0);
         let mut top = Top::new(self.size, |a: &Rank<'_>, b: &Rank<'_>| {
@@ -115,7 +122,10 @@ impl Query for Scan {
             }
         };
         // A rollout still counts members that were forgotten or got a new uid, so list them too.
-        for uid in unknown.into_iter().filter(|_| self.filter.matches_all()) {
+        for uid in unknown
+            .into_iter()
+            .filter(|_| self.filter.matches_all() && self.config.is_none())
+        {
             offer((Key::default(), uid));
         }
         self.rank(&selection, class_keys.as_deref(), offer);
@@ -124,6 +134,7 @@ impl Query for Scan {
             first: top.into_sorted().into_iter().map(owned).collect(),
             total,
             remaining,
+            unknown_configs,
             has_key: selection
                 .tables()
                 .any(|(table, _)| table.column(&self.by).is_some()),
@@ -132,6 +143,21 @@ impl Query for Scan {
 }
 
 impl Scan {
+    /// Merges the partitions' replies. Also returns the partition of each agent in `first`.
+    fn merge(&self, replies: Vec<Option<Scanned>>) -> (Scanned, Vec<usize>) {
+        let (mut all, mut first) = (Scanned::default(), Vec::new());
+        for (at, part) in replies.into_iter().enumerate() {
+            let part = part.unwrap_or_default();
+            first.extend(part.first.into_iter().map(|rank| (rank, at)));
+            all.total += part.total;
+            all.remaining += part.remaining;
+            all.has_key |= part.has_key;
+        }
+        first.sort_by(|a, b| compare(&a.0, &b.0, self.descending));
+        let (first, partitions) = first.into_iter().take(self.size).unzip();
+        (Scanned { first, ..all }, partitions)
+    }
+
     fn rank<'a>(
         &self,
         selection: &Selection<'a>,
@@ -203,7 +229,12 @@ impl Api {
     ) -> Result<api::ListAgentsResponse, Status> {
         let (scan, cursor) = self.scan_query(request)?;
         let by = scan.by.as_str();
-        let (found, partitions) = self.scan(&scan);
+        let replies = self.node.gather_each(&scan);
+        let config = search::result(
+            scan.config.as_ref(),
+            replies.iter().flatten().map(|it| it.unknown_configs),
+        )?;
+        let (found, partitions) = scan.merge(replies);
         if !found.has_key && !COLUMNS.contains(&by) && found.total > 0 {
             return Err(Status::invalid_argument(format!(
                 "no agent has `{by}` to sort by: use name, version, state, link, family, health, seen, or an attribute or \
@@ -232,6 +263,7 @@ impl Api {
                 .map(|last| cursor.token(&position(last, by)))
                 .unwrap_or_default(),
             total: found.total,
+            config,
             ..api::ListAgentsResponse::default()
         })
     }
@@ -263,9 +295,10 @@ impl Api {
             .then(|| self.listable(rollout, &in_bucket))
             .transpose()?;
         let by = sort.strip_prefix('-').unwrap_or(sort);
-        let cursor = Cursor::new(&[
-            "agents", selector, text, sort, state, rollout, bucket, error, family,
-        ]);
+        let search = request.config.as_ref().map(|search| format!("{search:?}"));
+        let filters = [selector, text, sort, state, rollout, bucket, error, family];
+        let filters = filters.into_iter().chain(&search).map(String::as_str);
+        let cursor = Cursor::new(&["agents"].into_iter().chain(filters).collect::<Vec<_>>());
         let after = cursor.position(&request.page_token)?.map(|position| {
             self.rank_at(position, by)
                 .ok_or_else(|| cursor::invalid(&request.page_token))
@@ -278,23 +311,9 @@ impl Api {
             descending: by != sort,
             after: after.transpose()?,
             size: cursor::page_size(request.page_size),
+            config: ConfigFilter::parse(request.config.as_ref())?,
         };
         Ok((scan, cursor))
-    }
-
-    /// Merges the partitions' replies. Also returns the partition of each agent in `first`.
-    fn scan(&self, scan: &Scan) -> (Scanned, Vec<usize>) {
-        let (mut all, mut first) = (Scanned::default(), Vec::new());
-        for (at, part) in self.node.gather_each(scan).into_iter().enumerate() {
-            let part = part.unwrap_or_default();
-            first.extend(part.first.into_iter().map(|rank| (rank, at)));
-            all.total += part.total;
-            all.remaining += part.remaining;
-            all.has_key |= part.has_key;
-        }
-        first.sort_by(|a, b| compare(&a.0, &b.0, scan.descending));
-        let (first, partitions) = first.into_iter().take(scan.size).unzip();
-        (Scanned { first, ..all }, partitions)
     }
 
     fn rank_at(&self, position: Position, by: &str) -> Option<Rank<'static>> {

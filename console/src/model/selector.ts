@@ -54,3 +54,9 @@ export function completionAt(text: string): Completion | undefined {
   const [, name = '', prefix = ''] = value
   return { kind: 'value', key: name, prefix, from: text.length - prefix.length }
 }
+
+/** The keys that a selector's terms test, each once. */
+export function selectorKeys(selector: string): string[] {
+  const terms = selector.replace(/"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'/g, '').replace(/\([^)]*\)|[{}]/g, '')
+  return [...new Set(terms.split(',').flatMap((term) => /^\s*!?(?:label:)?(\w[\w./-]*)/.exec(term)?.[1] ?? []))]
+}

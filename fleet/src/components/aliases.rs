@@ -5,7 +5,7 @@
 use super::Kind;
 
 /// The same text for every name of one type.
-pub(super) fn canonical(kind: Kind, name: &str) -> String {
+pub(crate) fn canonical(kind: Kind, name: &str) -> String {
     match (kind, name) {
         (Kind::Exporter, "otlp") => "otlpgrpc".to_owned(),
         _ => name.replace('_', ""),

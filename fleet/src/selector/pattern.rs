@@ -68,6 +68,11 @@ impl Pattern {
         Self::anchored(&alternatives.join("|"), Source::AnyOf(operands))
     }
 
+    /// `None` if it is too complex.
+    pub(crate) fn glob(text: String) -> Option<Self> {
+        Self::any_of(BTreeSet::from([Operand::Glob(text)])).ok()
+    }
+
     /// The same list with each operand replaced by its `spellings`. A regular expression stays as it is.
     pub(super) fn respelled(&self, spellings: impl Fn(&Operand) -> Vec<Operand>) -> Self {
         match &self.source {
@@ -90,7 +95,7 @@ impl Pattern {
         3 * limit.unwrap_or(COMPILED_BYTES_MAX)
     }
 
-    pub(super) fn matches(&self, value: &str) -> bool {
+    pub(crate) fn matches(&self, value: &str) -> bool {
         self.compiled.is_match(value.as_bytes())
     }
 

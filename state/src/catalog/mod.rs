@@ -77,6 +77,9 @@ pub struct Catalog {
     vacant: usize,
     known: Vec<Known>,
     numbers: HashMap<Arc<Status>, u32>,
+    /// Each value of [`Row::effective`] that was seen, and its index.
+    configs: Vec<Arc<str>>,
+    config_numbers: HashMap<Arc<str>, u32>,
     /// When a status changes by time alone.
     expiries: BTreeSet<(u64, Uid)>,
     basis: Option<Basis>,
@@ -113,7 +116,8 @@ impl Catalog {
             .iter()
             .filter(|known| known.agents == [0, 0])
             .count();
-        if self.vacant + unused > self.positions.uids.len() + SLACK {
+        let limit = self.positions.uids.len() + SLACK;
+        if self.vacant + unused > limit || self.configs.len() > 2 * limit {
             *self = Catalog::default();
         }
         let (mut added, mut removed) = (Vec::new(), Vec::new());
@@ -203,6 +207,16 @@ impl Catalog {
             _ => row.link_since_ms,
         };
         table.versions[at.slot as usize] = row.version;
+        let config = &mut table.configs[at.slot as usize];
+        if self.configs.get(*config as usize) != Some(&row.effective) {
+            *config = *self
+                .config_numbers
+                .entry(row.effective.clone())
+                .or_insert_with(|| {
+                    self.configs.push(row.effective.clone());
+                    self.configs.len() as u32 - 1
+                });
+        }
         let status = self.number(status);
         self.classify(row.uid, at, status);
         at

@@ -1,5 +1,7 @@
 //! Narrows the catalog to the agents that a query is about.
 
+use std::sync::Arc;
+
 use fleet::selector::{Selector, Term};
 use memchr::memmem::Finder;
 use proto::uid::Uid;
@@ -62,6 +64,27 @@ impl<'a> Selection<'a> {
             }
         }
         self
+    }
+
+    /// Keeps the agents whose effective config `judge` gives the `wanted` answer for, and counts those without an answer.
+    /// `judge` is called once for each distinct config, with its key and an agent that has it.
+    pub fn with_config(
+        mut self,
+        mut judge: impl FnMut(&Arc<str>, Uid) -> Option<bool>,
+        wanted: Option<bool>,
+    ) -> (Self, u64) {
+        let configs = &self.catalog.configs;
+        let (mut answers, mut unknown) = (vec![None; configs.len()], 0);
+        for (table, slots) in self.tables_mut() {
+            keep(slots, |slot| {
+                let config = table.configs[slot as usize] as usize;
+                let answer = *answers[config]
+                    .get_or_insert_with(|| judge(&configs[config], table.uid(slot)));
+                unknown += u64::from(answer.is_none());
+                answer == wanted
+            });
+        }
+        (self, unknown)
     }
 
     /// Keeps these agents, which come in rising order. Also returns those that the catalog does not have.

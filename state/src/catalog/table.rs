@@ -19,6 +19,8 @@ pub struct Table {
     pub(super) classes: Vec<Class>,
     pub(super) absent_since_ms: Vec<u64>,
     pub(super) versions: Vec<u64>,
+    /// Indexes into the catalog's effective configs.
+    pub(super) configs: Vec<u32>,
 }
 
 pub struct Column {
@@ -48,6 +50,7 @@ impl Table {
             classes: Vec::new(),
             absent_since_ms: Vec::new(),
             versions: Vec::new(),
+            configs: Vec::new(),
         }
     }
 
@@ -60,6 +63,7 @@ impl Table {
         self.classes.push(Class::VACANT);
         self.absent_since_ms.push(u64::MAX);
         self.versions.push(row.version);
+        self.configs.push(0);
         self.uids.len() as u32 - 1
     }
 

@@ -28,7 +28,7 @@ pub use record::{
     RecordFacts, Said, is_healthy, owner, reported, resolved, reverted, state, state_word,
     state_word_stored, stored_state, whose, word,
 };
-pub use row::{Delivery, Interner, NAME_KEYS, Row, RowFields, Shape};
+pub use row::{Delivery, Interner, NAME_KEYS, Row, RowFields, Shape, effective_key};
 pub use watched::Watched;
 
 use crate::ledger::{Mirror, table};

@@ -326,7 +326,7 @@ impl Row {
                 .as_ref()
                 .and_then(|c| interner.build(&c.hash)),
             alias: !agent.alias_of.is_empty(),
-            effective: interner.get(&effective(agent)),
+            effective: interner.get(&effective_key(agent)),
         }))
     }
 
@@ -533,7 +533,8 @@ pub(super) fn owner(
     )))
 }
 
-fn effective(agent: &store::Agent) -> String {
+/// The value of [`Row::effective`] for this record.
+pub fn effective_key(agent: &store::Agent) -> String {
     let files = agent
         .effective
         .iter()

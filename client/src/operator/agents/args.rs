@@ -2,6 +2,7 @@
 
 use clap::{Args, Subcommand};
 
+use super::search::SearchArgs;
 use super::usage::{Scope, TopArgs};
 use crate::operator::moment::Moment;
 
@@ -9,6 +10,7 @@ const LIST_EXAMPLES: &str = "\
 Examples:
   muster agents list -l 'role = agent, env in (prod, staging)'
   muster agents list --state failed -o wide
+  muster agents list --lacks processor:redaction --pipeline logs
   muster agents list --rollout pii-redaction --bucket rejected
   muster agents list --limit 0 -o json | jq -r '.agents[].uid'
 
@@ -158,7 +160,7 @@ pub enum Command {
     },
     /// Count agents by attribute, label or column
     #[command(
-        after_help = "Examples:\n  muster agents count --by service.version\n  muster agents count --by state -l 'env = prod'"
+        after_help = "Examples:\n  muster agents count --by service.version\n  muster agents count --by state -l 'env = prod'\n  muster agents count --sends-to '*.vendor.example'"
     )]
     Count(CountArgs),
     /// List the collectors that use the most CPU or memory, or move or lose the most data
@@ -214,6 +216,8 @@ pub struct ListArgs {
     /// Maximum number of agents to print, or 0 for all [default: 500 for tables, all for json and yaml]
     #[arg(long)]
     pub limit: Option<u64>,
+    #[command(flatten)]
+    pub search: SearchArgs,
 }
 
 #[derive(Args)]
@@ -300,7 +304,7 @@ pub struct AtArgs {
 #[derive(Args)]
 pub struct CountArgs {
     /// Attribute, label or column to group by
-    #[arg(long, value_name = "KEY")]
+    #[arg(long, value_name = "KEY", default_value = "family")]
     pub by: String,
     /// Only agents that match this selector
     #[arg(short = 'l', long, default_value = "", hide_default_value = true)]
@@ -311,4 +315,6 @@ pub struct CountArgs {
     /// Only agents in this state
     #[arg(long, default_value = "", hide_default_value = true)]
     pub state: String,
+    #[command(flatten)]
+    pub search: SearchArgs,
 }

@@ -1,8 +1,39 @@
-//! Hints for a selector that matched no agent.
+//! Hints for a selector that may not mean what its author thinks.
 
-use fleet::selector::{Selector, Test};
+use std::collections::BTreeSet;
 
+use fleet::selector::{Selector, Term, Test};
+use proto::api::ListAttributeKeysRequest;
+
+use crate::operator::client::{Agents, Client};
 use crate::output::notice;
+
+/// Each key takes one request.
+const KEYS_CHECKED_MAX: usize = 8;
+
+/// A misspelled key silently matches no agent or, with `!=`, every agent.
+pub async fn unknown_keys(selector: &str, client: &Client) {
+    let Ok(selector) = Selector::parse(selector) else {
+        return;
+    };
+    let keys: BTreeSet<&str> = selector.terms().iter().map(Term::key).collect();
+    for key in keys.into_iter().take(KEYS_CHECKED_MAX) {
+        let request = ListAttributeKeysRequest {
+            prefix: key.to_owned(),
+            ..Default::default()
+        };
+        let known = client
+            .call("list keys", Agents::list_attribute_keys, &request)
+            .await;
+        if known.is_ok_and(|known| {
+            known.unreadable.is_empty() && known.keys.iter().all(|it| it.key != key)
+        }) {
+            notice(format_args!(
+                "warning: no agent has the key `{key}`; `muster agents get AGENT` shows the keys that one has"
+            ));
+        }
+    }
+}
 
 /// Explains two common mistakes: using a table column as a key, and quoting a wildcard.
 pub fn no_match(selector: &str) {

@@ -4,6 +4,7 @@ mod actions;
 mod args;
 mod hints;
 mod overrides;
+mod search;
 mod usage;
 
 use indicatif::{ProgressBar, ProgressStyle};
@@ -89,19 +90,23 @@ async fn count(args: CountArgs, client: &Client, out: Output) -> Result<(), Fail
         text: args.text,
         by: args.by,
         state: args.state,
+        config: args.search.into_request(),
         ..Default::default()
     };
     let response = client
         .call("count agents", Agents::group_agents, &request)
         .await?;
+    search::check_supported(request.config.as_ref(), response.config)?;
     warn_unreadable(&response.unreadable);
     out.show(&response, |response, _| {
         groups::counts(response, &request.by)
     })?;
+    search::warn_unknown(request.config.as_ref(), response.config);
+    hints::unknown_keys(&request.selector, client).await;
     if response.total == 0 {
         hints::no_match(&request.selector);
     }
-    if !out.is_machine_readable() && groups::without_values(&response) {
+    if !out.is_machine_readable() && request.by != "family" && groups::without_values(&response) {
         let key = clean(&request.by);
         notice(format_args!(
             "no agent has `{key}`; `muster agents get AGENT` shows the keys it has"
@@ -117,7 +122,8 @@ async fn list(args: ListArgs, client: &Client, out: Output) -> Result<(), Failur
         Some(limit) => limit,
     };
     let filters = [&args.selector, &args.text, &args.state, &args.rollout];
-    let filtered = filters.iter().any(|filter| !filter.is_empty());
+    let config = args.search.into_request();
+    let filtered = config.is_some() || filters.iter().any(|filter| !filter.is_empty());
     let request = api::ListAgentsRequest {
         selector: args.selector.clone(),
         text: args.text,
@@ -125,11 +131,14 @@ async fn list(args: ListArgs, client: &Client, out: Output) -> Result<(), Failur
         state: args.state,
         rollout: args.rollout,
         bucket: args.bucket,
+        config: config.clone(),
         page_size: u32::try_from(limit.min(PAGE.into())).unwrap_or(PAGE),
         ..Default::default()
     };
     let all = read_pages(request, limit, client).await?;
     out.show(&all, |all, style| render::list(all, filtered, style))?;
+    search::warn_unknown(config.as_ref(), all.config);
+    hints::unknown_keys(&args.selector, client).await;
     if all.agents.is_empty() {
         hints::no_match(&args.selector);
     }
@@ -151,7 +160,8 @@ async fn read_pages(
         let page = client
             .call("list agents", Agents::list_agents, &request)
             .await?;
-        all.total = page.total;
+        search::check_supported(request.config.as_ref(), page.config)?;
+        (all.total, all.config) = (page.total, page.config);
         all.unreadable_partitions = all.unreadable_partitions.max(page.unreadable_partitions);
         all.agents.extend(page.agents);
         for partition in page.unreadable {

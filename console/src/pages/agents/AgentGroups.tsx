@@ -7,6 +7,7 @@ import type { GroupAgentsResponse_Group } from '../../gen/muster/v1/agents_pb'
 import { locationKey } from '../../model/fleetMap'
 import { count, plural } from '../../model/format'
 import { GROUP_COLUMNS, narrow } from '../../model/selector'
+import { withSearch } from '../../model/search'
 import type { AgentFilter } from '../../paths'
 import { DataTable, type Column } from '../../ui/DataTable'
 import { Select } from '../../ui/fields'
@@ -14,6 +15,7 @@ import { useUrlState } from '../../ui/hooks'
 import { Loaded } from '../../ui/Loaded'
 import { Meter } from '../../ui/Meter'
 import { Empty } from '../../ui/Notice'
+import { FilterNotices } from './FilterNotices'
 import { useAttributeKeys } from './useAttributeKeys'
 
 const TILES_MAX = 60
@@ -52,7 +54,7 @@ export function AgentGroups({ filter, asMap }: { filter: AgentFilter; asMap: boo
   const by = url.get('by') || locationKey(names)
   const query = useApi(
     rpc.groupAgents,
-    { ...filter, by, limit: asMap ? TILES_MAX : ROWS_MAX },
+    { ...withSearch(filter), by, limit: asMap ? TILES_MAX : ROWS_MAX },
     { poll: (data) => fleetPoll(data?.total), enabled: !isPending || url.get('by') !== '' },
   )
   const { data } = query
@@ -76,6 +78,7 @@ export function AgentGroups({ filter, asMap }: { filter: AgentFilter; asMap: boo
         )}
       </header>
       <Unreadable partitions={query.data?.unreadable} />
+      <FilterNotices filter={filter} response={data} />
       <Loaded query={query}>
         {(response) => {
           if (response.groups.length === 0) return <Empty title="No agents match" />

@@ -14,6 +14,7 @@ import { Pager } from '../../ui/Pager'
 import { ColumnPicker } from './ColumnPicker'
 import { chosenColumns, USAGE_PRESET } from './columns'
 import { ExportCsv } from './ExportCsv'
+import { FilterNotices } from './FilterNotices'
 import { useAgentRows } from './useAgentRows'
 
 const SELECTED_MAX = 1000
@@ -41,6 +42,7 @@ export function AgentList({ filter }: { filter: AgentFilter }) {
   return (
     <>
       <Unreadable partitions={query.data?.unreadable} />
+      <FilterNotices filter={filter} response={query.data} />
       {cannotRank && (
         <Notice tone="info" title="Sorted by name">
           Sorting by usage works with a selector and a family. Remove the other filters.

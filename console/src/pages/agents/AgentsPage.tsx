@@ -2,7 +2,7 @@ import { X } from 'lucide-react'
 import { useDenial } from '../../api/caller'
 import { SelectorInput } from '../../components/SelectorInput'
 import { Permission } from '../../gen/muster/v1/types_pb'
-import { paths } from '../../paths'
+import { CONFIG_FILTERS, paths } from '../../paths'
 import { Button, LinkButton } from '../../ui/Button'
 import { useDraft, useUrlState } from '../../ui/hooks'
 import { Empty } from '../../ui/Notice'
@@ -15,7 +15,7 @@ import { useAgentFilter } from './useAgentFilter'
 import { useRowsPending } from './useAgentRows'
 
 const VIEWS = { list: 'List', groups: 'Groups', map: 'Map' }
-const CHIP_FILTERS = ['state', 'family', 'error', 'rollout', 'bucket'] as const
+const CHIP_FILTERS = ['state', 'family', 'error', 'rollout', 'bucket', ...CONFIG_FILTERS] as const
 
 export default function AgentsPage() {
   const view = useTab('view', VIEWS)

@@ -3,10 +3,12 @@ import { Link } from 'react-router'
 import { rpc } from '../../api/client'
 import { POLL, useApi } from '../../api/query'
 import { count } from '../../model/format'
+import { withSearch } from '../../model/search'
 import { narrow } from '../../model/selector'
 import type { AgentFilter } from '../../paths'
 import { useUrlState } from '../../ui/hooks'
 import { Loaded } from '../../ui/Loaded'
+import { ConfigFacet } from './ConfigFacet'
 import { useAttributeKeys } from './useAttributeKeys'
 
 const FACETS_MAX = 14
@@ -29,6 +31,7 @@ export function Facets(props: Props) {
     <aside className="facets" aria-label="Facets">
       <Facet label="Status" by="state" {...props} initiallyOpen={wide} />
       <Facet label="Family" by="family" {...props} initiallyOpen={wide} />
+      <ConfigFacet {...props} />
       <Facet label="Version" by="version" {...props} />
       <Facet label="Connection" by="link" {...props} />
       {keys.map(({ key }) => (
@@ -54,7 +57,7 @@ function Facet({
   const [open, setOpen] = useState(initiallyOpen)
   const query = useApi(
     rpc.groupAgents,
-    { ...filter, by, limit: VALUES_SHOWN },
+    { ...withSearch(filter), by, limit: VALUES_SHOWN },
     { poll: POLL.slow, freshMs: POLL.normal, enabled: open && !deferred, keepPrevious: true },
   )
   return (

@@ -1,8 +1,9 @@
 import { create } from '@bufbuild/protobuf'
 import { call, rpc } from '../../api/client'
-import { AgentSchema, type Agent } from '../../gen/muster/v1/agents_pb'
+import { AgentSchema, type Agent, type ConfigSearchResult } from '../../gen/muster/v1/agents_pb'
 import type { UnreadablePartition } from '../../gen/muster/v1/types_pb'
 import type { AgentUsage } from '../../gen/muster/v1/usage_pb'
+import { withSearch } from '../../model/search'
 import { usageOrder } from '../../model/usage'
 import type { AgentFilter } from '../../paths'
 
@@ -15,6 +16,7 @@ interface Rows {
   nextPageToken: string
   total: bigint
   unreadable: UnreadablePartition[]
+  config?: ConfigSearchResult
   /** Matching agents that an order by usage leaves out. */
   withoutUsage: bigint
 }
@@ -36,7 +38,7 @@ export async function fetchRows(
     return { ...top, agents }
   }
 
-  const list = { ...(await call(rpc.listAgents, { ...request, ...page }, signal)), withoutUsage: 0n }
+  const list = { ...(await call(rpc.listAgents, { ...withSearch(request), ...page }, signal)), withoutUsage: 0n }
   if (!withUsage || list.agents.length === 0) return list
   const batch = await call(rpc.batchGetAgentUsage, { uids: list.agents.map(({ uid }) => uid) }, signal)
   const usages = new Map(batch.agents.map((usage) => [usage.uid, usage]))

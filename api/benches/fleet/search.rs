@@ -1,0 +1,108 @@
+//! Config search beside a selector query, over agents that have 1,000 distinct configs.
+
+use std::time::Instant;
+
+use api::Api;
+use partition::body::{Remembered, effective_file};
+use partition::ledger::{Mirror, entry, put_any, table};
+use prost::Message;
+use proto::api::agent_service_server::AgentService;
+use proto::api::{ConfigSearch, ListAgentsRequest};
+use proto::store;
+
+use super::query::as_viewer;
+use super::{figure, ms, world};
+
+const CONFIGS: usize = 1000;
+
+pub async fn run(agents: usize, rounds: usize) -> serde_json::Value {
+    let dir = tempfile::tempdir().expect("a directory");
+    let node = world::start(dir.path()).await;
+    let (api, partitions) = (Api::new(node.clone()), node.hosted());
+    let files: Vec<_> = (0..CONFIGS)
+        .map(|number| effective_file("", config(number).as_bytes(), &[], &Remembered::default()))
+        .collect();
+    let record = |i: usize| store::Agent {
+        effective: Some(store::EffectiveConfig {
+            files: vec![files[i % CONFIGS].file.clone()],
+            at_ms: 1,
+        }),
+        ..world::agent(i, None)
+    };
+    let time = async |request: &ListAgentsRequest| {
+        let began = Instant::now();
+        let page = api
+            .list_agents(as_viewer(request.clone()))
+            .await
+            .expect("a page")
+            .into_inner();
+        assert!(page.total > 0 && page.config.unwrap_or_default().unknown == 0);
+        ms(began.elapsed())
+    };
+    // Both match two agents in five.
+    let selector = ListAgentsRequest {
+        selector: "env = prod, service.version < 0.153.0".into(),
+        ..Default::default()
+    };
+    let config = ConfigSearch {
+        lacks: vec!["processor:redaction".into()],
+        pipeline: "logs".into(),
+        ..Default::default()
+    };
+    let search = ListAgentsRequest {
+        config: Some(config),
+        ..Default::default()
+    };
+
+    // One agent of each config is really stored, so the first search reads and parses them all. The rest are only in memory.
+    for (i, file) in files.iter().enumerate() {
+        let writes = file.write.iter().cloned().chain([put_any(
+            table::AGENT,
+            *world::uid(i).as_bytes(),
+            &record(i),
+        )]);
+        let ledger = &partitions[node.partition_index(world::uid(i))].ledger;
+        ledger
+            .propose(entry(writes.collect(), vec![]))
+            .await
+            .expect("it is stored");
+    }
+    let parse_ms = time(&search).await;
+    let mut mirrors: Vec<_> = partitions
+        .iter()
+        .map(|partition| partition.index().mirror())
+        .collect();
+    for i in CONFIGS..agents {
+        let mirror = &mut mirrors[node.partition_index(world::uid(i))];
+        mirror.put(
+            table::AGENT,
+            world::uid(i).as_bytes(),
+            1,
+            &record(i).encode_to_vec(),
+        );
+        mirror.publish();
+    }
+    time(&selector).await;
+    let (mut selected, mut searched) = (vec![], vec![]);
+    for _ in 0..rounds {
+        selected.push(time(&selector).await);
+        searched.push(time(&search).await);
+    }
+    node.stop().await;
+    serde_json::json!({
+        "agents": agents,
+        "configs": CONFIGS,
+        "parse_ms": parse_ms.round(),
+        "selector_ms": figure(selected),
+        "search_ms": figure(searched),
+    })
+}
+
+/// Three in five redact their logs.
+fn config(number: usize) -> String {
+    let body = world::config(&format!("team-{number}"), 1)[""].body.clone();
+    match number % 5 < 3 {
+        true => body.replace("batch]", "redaction]"),
+        false => body,
+    }
+}

@@ -1,0 +1,29 @@
+import { button, heading } from './support/console'
+import { family, plan } from './support/manifests'
+import { expect, test } from './support/test'
+
+test('logs without redaction are found, and fall to zero during a rollout', async ({ page, server }) => {
+  await server.simulate({ agent: 3 })
+  await server.apply(`${plan('quick')}---\n${family()}`)
+  await server.rollOut('logs', 'quick')
+  const facets = page.getByRole('complementary', { name: 'Facets' })
+  const unredacted = (agents: number) => facets.getByRole('link', { name: `Logs without redaction ${agents}` })
+
+  await page.goto('/agents?selector=rolle+!%3D+gateway')
+  await expect(page.getByText('No agent has the key rolle')).toBeVisible()
+  await facets.getByText('Config', { exact: true }).click()
+  await expect(facets.getByRole('link', { name: 'Traces without redaction 0' })).toBeVisible()
+  await unredacted(3).click()
+  await expect(page).toHaveURL(/lacks=processor%3Aredaction&pipeline=logs/)
+  await expect(heading(page, '3 agents')).toBeVisible()
+
+  await server.apply(family({ processors: 'redaction, batch' }))
+  await server.rollOut('logs', 'quick')
+  await expect(unredacted(0)).toBeVisible()
+  await expect(heading(page, '0 agents')).toBeVisible()
+
+  await facets.getByLabel('Lacks').fill('')
+  await facets.getByLabel('Has').fill('processor:redaction, exporter:debug')
+  await button(facets, 'Find').click()
+  await expect(heading(page, '3 agents')).toBeVisible()
+})

@@ -1,0 +1,302 @@
+use super::*;
+use crate::value::Value;
+
+fn map(entries: impl IntoIterator<Item = (impl Into<String>, Value)>) -> Value {
+    Value::Map(
+        entries
+            .into_iter()
+            .map(|(key, value)| (key.into(), value))
+            .collect(),
+    )
+}
+
+fn text(text: &str) -> Value {
+    Value::String(text.to_owned())
+}
+
+/// Pipelines are written `logs: otlp > redaction batch > debug`. `forward` and `count` are connectors.
+fn config(pipelines: &[&str], exporter: Value) -> Value {
+    let pipeline = |written: &&str| {
+        let (id, stages) = written.split_once(':').unwrap();
+        let stages = stages
+            .split('>')
+            .map(|ids| Value::List(ids.split_whitespace().map(text).collect()));
+        (
+            id.to_owned(),
+            map(["receivers", "processors", "exporters"]
+                .into_iter()
+                .zip(stages)),
+        )
+    };
+    let service = [
+        ("pipelines", map(pipelines.iter().map(pipeline))),
+        ("extensions", Value::List(vec![text("health_check")])),
+    ];
+    map([
+        (
+            "connectors",
+            map([("forward", Value::Null), ("count", Value::Null)]),
+        ),
+        (
+            "processors",
+            map([("redaction", Value::Null), ("filter/unused", Value::Null)]),
+        ),
+        (
+            "exporters",
+            map([
+                ("otlp", exporter),
+                ("debug", Value::Null),
+                ("kafka", map([("brokers", text("unused:9092"))])),
+            ]),
+        ),
+        ("service", map(service)),
+    ])
+}
+
+/// `query` is pairs of a flag and its value.
+fn parse(query: &str) -> Result<Search, Error> {
+    let words: Vec<&str> = query.split(' ').collect();
+    let all = |flag| {
+        words
+            .chunks(2)
+            .filter(|pair| pair[0] == flag)
+            .map(|pair| pair[1].to_owned())
+            .collect::<Vec<_>>()
+    };
+    Search::parse(
+        &all("has"),
+        &all("lacks"),
+        &all("pipeline").concat(),
+        &all("sends-to"),
+    )
+}
+
+fn matches(query: &str, config: &Value) -> Option<bool> {
+    parse(query).unwrap().matches(&Topology::of(config)?)
+}
+
+#[test]
+fn a_gap_is_a_path_from_a_receiver_to_an_exporter_without_the_processor() {
+    for (pipelines, has_gap) in [
+        (&["logs: otlp > batch > otlp"][..], true),
+        (&["logs: otlp > redaction/emails batch > otlp"], false),
+        (
+            &["logs: otlp > redaction > otlp", "logs/2: filelog > > debug"],
+            true,
+        ),
+        (
+            &["logs: otlp > redaction > otlp", "traces: otlp > > otlp"],
+            false,
+        ),
+        (&["logs: otlp > > nop"], false),
+        (
+            &[
+                "logs/in: otlp > redaction > forward",
+                "logs/out: forward > > otlp",
+            ],
+            false,
+        ),
+        (
+            &[
+                "logs/in: otlp > > forward",
+                "logs/out: forward > redaction > otlp",
+            ],
+            false,
+        ),
+        (
+            &[
+                "logs/in: otlp > > forward debug",
+                "logs/out: forward > redaction > otlp",
+            ],
+            true,
+        ),
+        (
+            &[
+                "logs/in: otlp > redaction > forward",
+                "logs/out: forward filelog > > otlp",
+            ],
+            true,
+        ),
+        (
+            &[
+                "logs/in: otlp > > forward",
+                "logs/a: forward > redaction > otlp",
+                "logs/b: forward > > debug",
+            ],
+            true,
+        ),
+        // Converted data keeps attributes, in either direction.
+        (&["logs: otlp > > count", "metrics: count > > otlp"], true),
+        (&["traces: otlp > > count", "logs: count > > otlp"], true),
+        (
+            &["traces: otlp > redaction > count", "logs: count > > otlp"],
+            false,
+        ),
+        (&["logs/loop: otlp forward > > forward"], false),
+    ] {
+        let config = config(pipelines, Value::Null);
+        assert_eq!(
+            matches("lacks processor:redaction pipeline logs", &config),
+            Some(has_gap),
+            "{pipelines:?}"
+        );
+    }
+}
+
+#[test]
+fn only_components_in_use_count_under_any_name_of_their_type() {
+    let config = config(
+        &[
+            "logs: filelog > redaction/a > forward",
+            "logs/2: forward > > otlp",
+            "traces: otlp > > debug",
+        ],
+        Value::Null,
+    );
+    for (query, expected) in [
+        ("has processor:redaction", true),
+        ("has processors:redaction/a", true),
+        ("has processor:redaction/b", false),
+        ("has processor:filter", false),
+        ("has receiver:file_log", true),
+        ("has exporter:otlp_grpc", true),
+        ("has connector:forward", true),
+        ("has exporter:forward", false),
+        ("has connector:count", false),
+        ("has extension:health_check pipeline logs", true),
+        ("has exporter:debug pipeline logs", false),
+        ("lacks exporter:debug pipeline logs", true),
+        ("lacks exporter:debug", false),
+        ("lacks processor:redaction", true),
+        ("lacks exporter:debug pipeline metrics", false),
+        ("has receiver:otlp has receiver:kafka", false),
+        ("pipeline traces", true),
+    ] {
+        assert_eq!(matches(query, &config), Some(expected), "{query}");
+    }
+}
+
+#[test]
+fn a_destination_matches_by_address_or_host() {
+    let endpoint = |address| map([("endpoint", text(address))]);
+    let resolver = map([(
+        "resolver",
+        map([(
+            "static",
+            map([("hostnames", Value::List(vec![text("a:1"), text("b:1")]))]),
+        )]),
+    )]);
+    let split = map([
+        ("endpoint", text("https://all.example")),
+        ("logs_endpoint", text("https://logs.example/v1")),
+    ]);
+    for (settings, query, expected) in [
+        (
+            endpoint("https://API.vendor.example:443/v1"),
+            "*.Vendor.example",
+            Some(true),
+        ),
+        (
+            endpoint("https://api.vendor.example:443/v1"),
+            "api.vendor.example:443",
+            Some(true),
+        ),
+        (
+            endpoint("https://api.vendor.example/v1"),
+            "https://*",
+            Some(true),
+        ),
+        (
+            endpoint("https://api.vendor.example.org"),
+            "*.vendor.example",
+            Some(false),
+        ),
+        (endpoint("dns:///gateway:4317"), "gateway", Some(true)),
+        (endpoint("[::1]:4317"), "::1", Some(true)),
+        (endpoint("gateway:4317"), "unused", Some(false)),
+        (
+            endpoint("https://app:hunter2hunter2@db/x"),
+            "*hunter*",
+            Some(false),
+        ),
+        (
+            endpoint("https://app:hunter2hunter2@db/x"),
+            "db",
+            Some(true),
+        ),
+        (endpoint("${env:BACKEND}"), "gateway", None),
+        (endpoint("agent-specific-text:4317"), "gateway", None),
+        (text("${file:exporter.yaml}"), "gateway", None),
+        (
+            endpoint("${env:BACKEND}"),
+            "gateway has receiver:kafka",
+            Some(false),
+        ),
+        (
+            map([
+                ("hostname", text("sender")),
+                ("api", map([("site", text("vendor.example"))])),
+            ]),
+            "sender",
+            Some(false),
+        ),
+        (resolver, "b", Some(true)),
+        (split.clone(), "logs.example pipeline logs", Some(true)),
+        (split.clone(), "all.example pipeline logs", Some(false)),
+        (split.clone(), "logs.example pipeline traces", Some(false)),
+        (split, "all.example", Some(true)),
+    ] {
+        let config = config(&["logs: otlp > > otlp", "traces: otlp > > otlp"], settings);
+        assert_eq!(
+            matches(&format!("sends-to {query}"), &config),
+            expected,
+            "{query}"
+        );
+    }
+}
+
+#[test]
+fn a_config_whose_pipelines_cannot_be_read_is_unknown() {
+    let with = |pipelines| map([("service", map([("pipelines", pipelines)]))]);
+    for config in [
+        Value::Null,
+        with(text("${file:pipelines.yaml}")),
+        with(map([("logs", text("${file:logs.yaml}"))])),
+        with(map([(
+            "logs",
+            map([("processors", text("${env:PROCESSORS}"))]),
+        )])),
+        config(&["logs: otlp > ${PROCESSOR} > otlp"], Value::Null),
+    ] {
+        assert!(Topology::of(&config).is_none(), "{config:?}");
+    }
+}
+
+#[test]
+fn a_term_that_could_match_nothing_is_refused() {
+    for term in [
+        "redaction",
+        "procesor:redaction",
+        "processor:",
+        "processor:a,b",
+        "processor:red*",
+        "processor:a/",
+    ] {
+        assert_eq!(
+            parse(&format!("lacks {term}")).unwrap_err(),
+            Error::Component(term.to_owned())
+        );
+    }
+    assert_eq!(
+        parse("pipeline log").unwrap_err(),
+        Error::Signal("log".to_owned())
+    );
+    assert_eq!(
+        parse("sends-to ").unwrap_err(),
+        Error::Destination(String::new())
+    );
+    assert_eq!(
+        parse(&["has receiver:otlp"; 17].join(" ")).unwrap_err(),
+        Error::TooLarge
+    );
+}

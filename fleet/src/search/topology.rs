@@ -1,0 +1,194 @@
+//! A config reduced to its pipelines, and the connectors that join them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::Component;
+use super::destinations::{self, Destination};
+use crate::components::{Kind, type_of};
+use crate::selector::Pattern;
+use crate::spelling::has_reference;
+use crate::value::Value;
+
+/// Holds only the components that are in use.
+#[derive(Debug)]
+pub struct Topology {
+    pipelines: Vec<Pipeline>,
+    /// For each connector, the pipelines that receive from it.
+    connectors: Vec<Vec<usize>>,
+    extensions: Vec<Component>,
+    /// For each exporter.
+    destinations: Vec<Vec<Destination>>,
+}
+
+#[derive(Debug)]
+struct Pipeline {
+    signal: String,
+    components: Vec<Component>,
+    /// It has a receiver that is not a connector.
+    receives: bool,
+    /// Indexes into [`Topology::destinations`]. Connectors and `nop` are not exporters.
+    exporters: Vec<usize>,
+    /// Indexes into [`Topology::connectors`].
+    connectors: Vec<usize>,
+}
+
+impl Topology {
+    /// `None` if this is not a collector's config, or if a reference hides a part of its pipelines.
+    pub fn of(config: &Value) -> Option<Self> {
+        let section = |name: &str| {
+            config
+                .at(&[name])
+                .filter(|it| !it.is_null())
+                .map_or(Some(None), |it| it.as_map().map(Some))
+        };
+        let connectors: BTreeMap<&str, usize> = section("connectors")?
+            .into_iter()
+            .flat_map(|it| it.keys())
+            .map(String::as_str)
+            .zip(0..)
+            .collect();
+        let extensions = ids(config.at(&["service", "extensions"]))?;
+        let mut topology = Topology {
+            pipelines: vec![],
+            connectors: vec![vec![]; connectors.len()],
+            extensions: extensions
+                .into_iter()
+                .map(|id| Component::new(Kind::Extension, id))
+                .collect(),
+            destinations: vec![],
+        };
+        let mut exporters = BTreeMap::new();
+        for (index, (id, stages)) in config
+            .at(&["service", "pipelines"])?
+            .as_map()?
+            .iter()
+            .enumerate()
+        {
+            let stages = stages.as_map().filter(|_| !has_reference(id))?;
+            let mut pipeline = Pipeline {
+                signal: type_of(id).to_owned(),
+                components: vec![],
+                receives: false,
+                exporters: vec![],
+                connectors: vec![],
+            };
+            for kind in [Kind::Receiver, Kind::Processor, Kind::Exporter] {
+                for id in ids(stages.get(kind.section()))? {
+                    let connector = connectors.get(id).filter(|_| kind != Kind::Processor);
+                    pipeline.components.push(Component::new(
+                        connector.map_or(kind, |_| Kind::Connector),
+                        id,
+                    ));
+                    match (kind, connector) {
+                        (Kind::Receiver, Some(connector)) => {
+                            topology.connectors[*connector].push(index)
+                        }
+                        (Kind::Receiver, None) => pipeline.receives = true,
+                        (Kind::Exporter, Some(connector)) => pipeline.connectors.push(*connector),
+                        (Kind::Exporter, None) if type_of(id) != "nop" => {
+                            pipeline
+                                .exporters
+                                .push(*exporters.entry(id).or_insert_with(|| {
+                                    topology.destinations.push(destinations::of(config, id));
+                                    topology.destinations.len() - 1
+                                }));
+                        }
+                        _ => {}
+                    }
+                }
+            }
+            topology.pipelines.push(pipeline);
+        }
+        Some(topology)
+    }
+
+    pub(super) fn uses(&self, signal: &str, term: &Component) -> bool {
+        let carrying = self.carrying(signal, None);
+        let in_pipelines = carrying.iter().flat_map(|pipeline| &pipeline.components);
+        in_pipelines
+            .chain(&self.extensions)
+            .any(|it| it.is_named_by(term))
+    }
+
+    /// Whether the signal can get from a receiver to an exporter, without passing the `avoided` processor.
+    pub(super) fn exports(&self, signal: &str, avoided: Option<&Component>) -> bool {
+        self.carrying(signal, avoided)
+            .iter()
+            .any(|pipeline| !pipeline.exporters.is_empty())
+    }
+
+    /// `None` if no destination matches, but one is not fully known.
+    pub(super) fn sends_to(&self, signal: &str, glob: &Pattern) -> Option<bool> {
+        let carrying = self.carrying(signal, None);
+        let uses = carrying.iter().flat_map(|pipeline| {
+            pipeline
+                .exporters
+                .iter()
+                .map(|exporter| (*exporter, &pipeline.signal))
+        });
+        let mut answer = Some(false);
+        for (exporter, signal) in uses.collect::<BTreeSet<_>>() {
+            for destination in self.destinations[exporter]
+                .iter()
+                .filter(|it| it.takes(signal))
+            {
+                if destination.matches(glob) {
+                    return Some(true);
+                }
+                answer = answer.filter(|_| destination.is_known());
+            }
+        }
+        answer
+    }
+
+    /// The pipelines that received data can reach as this signal, or after a connector has converted it to another. An
+    /// empty signal stands for all.
+    fn carrying(&self, signal: &str, avoided: Option<&Component>) -> Vec<&Pipeline> {
+        // A pipeline is visited at most twice: before the data has been of the signal, and after.
+        let mut seen = vec![[false; 2]; self.pipelines.len()];
+        let mut crossed = vec![[false; 2]; self.connectors.len()];
+        let sources = self
+            .pipelines
+            .iter()
+            .enumerate()
+            .filter(|(_, pipeline)| pipeline.receives);
+        let mut pending: Vec<_> = sources
+            .map(|(index, _)| (index, signal.is_empty()))
+            .collect();
+        let mut carrying = vec![];
+        while let Some((index, was_signal)) = pending.pop() {
+            let pipeline = &self.pipelines[index];
+            let is_signal = was_signal || pipeline.signal == signal;
+            let is_avoided = || {
+                avoided
+                    .is_some_and(|term| pipeline.components.iter().any(|it| it.is_named_by(term)))
+            };
+            if std::mem::replace(&mut seen[index][usize::from(is_signal)], true) || is_avoided() {
+                continue;
+            }
+            carrying.extend(is_signal.then_some(pipeline));
+            for connector in &pipeline.connectors {
+                if !std::mem::replace(&mut crossed[*connector][usize::from(is_signal)], true) {
+                    pending.extend(
+                        self.connectors[*connector]
+                            .iter()
+                            .map(|next| (*next, is_signal)),
+                    );
+                }
+            }
+        }
+        carrying
+    }
+}
+
+/// A list of component IDs. `None` if it is a reference, or contains one.
+fn ids(list: Option<&Value>) -> Option<Vec<&str>> {
+    match list {
+        None | Some(Value::Null) => Some(vec![]),
+        Some(list) => list
+            .as_list()?
+            .iter()
+            .map(|id| id.as_str().filter(|id| !has_reference(id)))
+            .collect(),
+    }
+}
