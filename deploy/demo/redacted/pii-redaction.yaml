@@ -1,5 +1,5 @@
-# The same family, revision 2: e-mail addresses and card numbers are masked before they leave a host, and once more
-# in the gateways. The policy keeps it so: a later revision without the processor is refused.
+# The same family, revision 2: the redaction processor runs on each host and again in the gateways. It misses some fields,
+# such as nested attributes and span names. The policy refuses a later revision without the processor.
 apiVersion: muster/v1
 kind: Family
 metadata: { name: pii-redaction, owner: platform-security }
