@@ -353,7 +353,8 @@ async fn a_rollout_completes_under_autoscaling_and_drains() {
 
 const LIVE: usize = 1_000;
 const DEPARTED: usize = 10_000;
-const SHARES: [usize; 5] = [1, 10, 100, 500, LIVE];
+/// Pods that stop without a goodbye in two minutes. Those that are not lost yet at the start are members too.
+const SILENT_MAX: usize = 50;
 
 /// Follows a rollout until it no longer moves. Returns it with the most live agents that had been sent `hash`, by the
 /// newest open wave. Agents are counted before the waves are read, so an opening wave cannot look like an excess.
@@ -423,9 +424,12 @@ async fn slow_a_thousand_churning_pods_complete_a_good_rollout_and_stop_a_killin
     for (marker, state, waves) in [("two", "completed", 5), (BROKEN, "rolled back", 1)] {
         let hash = scene.store(marker).await;
         let (began, before) = (Instant::now(), churn.totals());
-        let run =
-            async { follow(&scene, &scene.start("staged").await, &hash, interval * 120).await };
-        let (rollout, most) = churn.during(run).await;
+        let run = async {
+            let id = scene.start("staged").await;
+            let members = scene.state(&id, "running").await.causes[0].agents as usize;
+            (members, follow(&scene, &id, &hash, interval * 120).await)
+        };
+        let (members, (rollout, most)) = churn.during(run).await;
         let (replaced, died) = (
             churn.totals().replaced - before.replaced,
             churn.totals().died - before.died,
@@ -440,12 +444,15 @@ async fn slow_a_thousand_churning_pods_complete_a_good_rollout_and_stop_a_killin
             "  {} absent, {replaced} pods replaced, {died} killed by the config",
             rollout.absent
         );
-        println!("  most live agents on it, by open wave: {most:?}; shares: {SHARES:?}");
+        assert!(members <= LIVE + SILENT_MAX, "{members} members");
+        let share = |percent: usize| (members * percent).div_ceil(100);
+        let shares = [1, share(1), share(10), share(50), LIVE];
+        println!("  most live agents on it, by open wave: {most:?}; shares: {shares:?}");
         assert_eq!(
             (rollout.state.as_str(), open_waves(&rollout)),
             (state, waves)
         );
         assert!(rollout.absent >= DEPARTED as u64);
-        assert!(most.iter().zip(SHARES).all(|(most, share)| *most <= share));
+        assert!(most.iter().zip(shares).all(|(most, share)| *most <= share));
     }
 }
