@@ -4,7 +4,7 @@ import { GovernanceService } from '../src/gen/muster/v1/governance_pb'
 import { RolloutService } from '../src/gen/muster/v1/rollouts_pb'
 import { expectAccessible, loadAxe, open } from './support/axe'
 import { button, heading, signIn } from './support/console'
-import { family, plan } from './support/manifests'
+import { family, OVERLAY, plan, POLICY } from './support/manifests'
 import { OFTEN } from './support/server'
 import { expect, test } from './support/test'
 
@@ -22,6 +22,9 @@ test('no page has a serious accessibility finding in either theme', async ({ pag
   const failed = async () => (await server.api(AgentService).listAgents({ state: 'failed' })).agents[0]?.uid
   await expect.poll(failed, OFTEN).toBeDefined()
   const agent = `/agents/${await failed()}`
+  await server.apply(`${OVERLAY}---\n${POLICY}`)
+  const overlayPreview = await server.api(FamilyService).preview({ family: 'overlay/mask', plan: 'quick' })
+  await server.api(RolloutService).startRollout({ family: 'overlay/mask', plan: 'quick' })
   const window = { name: 'incident', reason: 'Investigating', untilMs: BigInt(Date.now() + 3_600_000) }
   await server.api(GovernanceService).setFreeze(window)
   await server.api(GovernanceService).setPin({ ...window, family: 'logs', selector: 'role = gateway' })
@@ -48,6 +51,12 @@ test('no page has a serious accessibility finding in either theme', async ({ pag
     '/families/logs?tab=settings': 'Deactivate or delete',
     '/families/logs/edit': 'No problems found',
     [`/previews/${preview.id}`]: 'Config changes',
+    '/overlays': 'security',
+    '/overlays/mask': 'busy',
+    '/overlays/mask/edit': 'No problems found',
+    [`/previews/${overlayPreview.id}`]: 'Leak tests',
+    '/compliance': 'agent-000002',
+    '/compliance/policies/redact/edit': 'No problems found',
     '/rollouts': completed,
     [`/rollouts/${halted.id}`]: 'invalid exporter',
     '/plans': 'No budget',

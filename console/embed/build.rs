@@ -83,6 +83,13 @@ fn build(out: &Path) -> Result<PathBuf, Box<dyn Error>> {
         &out.join("proto/muster/v1"),
     )?;
 
+    // The editor's template for a new overlay.
+    remove(&out.join("deploy"))?;
+    copy(
+        Path::new("../../deploy/overlays"),
+        &out.join("deploy/overlays"),
+    )?;
+
     let (lock, installed) = (
         fs::read(console.join("package-lock.json"))?,
         modules.join(".installed-lock"),

@@ -1,4 +1,5 @@
 import type { ConfigSearch, ListAgentsRequest } from './gen/muster/v1/agents_pb'
+import { overlayName } from './model/overlay'
 
 export const CONFIG_FILTERS = ['has', 'lacks', 'pipeline', 'sendsTo', 'unknown'] satisfies (keyof ConfigSearch)[]
 
@@ -25,16 +26,30 @@ function withParams(path: string, params: Params = {}): string {
 
 const segment = encodeURIComponent
 
-// `_new` cannot be the name of a family or a plan.
+const overlay = (name: string, version?: bigint) => withParams(`/overlays/${segment(name)}`, { version })
+const editOverlay = (name: string) => `${overlay(name)}/edit`
+
+// `_new` cannot be the name of an object. Like the API, `family` and `editFamily` accept `overlay/NAME`.
 export const paths = {
   agents: (params?: AgentFilter & { view?: string; by?: string }) => withParams('/agents', params),
   agent: (uid: string) => `/agents/${segment(uid)}`,
   agentUsage: (uid: string) => `/agents/${segment(uid)}?tab=usage`,
   usage: (params?: { view?: 'outliers'; family?: string }) => withParams('/usage', params),
-  family: (name: string, params?: { revision?: bigint; from?: bigint; tab?: string }) =>
-    withParams(`/families/${segment(name)}`, params),
+  family(this: void, name: string, params?: { revision?: bigint; from?: bigint; tab?: string }) {
+    const named = overlayName(name)
+    return named ? overlay(named, params?.revision) : withParams(`/families/${segment(name)}`, params)
+  },
   newFamily: (params?: { selector?: string; agent?: string; name?: string }) => withParams('/families/_new', params),
-  editFamily: (name: string) => `/families/${segment(name)}/edit`,
+  editFamily(name: string) {
+    const named = overlayName(name)
+    return named ? editOverlay(named) : `/families/${segment(name)}/edit`
+  },
+  overlay,
+  newOverlay: () => '/overlays/_new',
+  editOverlay,
+  compliance: (params?: { rule?: string }) => withParams('/compliance', params),
+  newPolicy: () => '/compliance/policies/_new',
+  editPolicy: (name: string) => `/compliance/policies/${segment(name)}/edit`,
   preview: (id: string) => `/previews/${segment(id)}`,
   rollout: (id: string) => `/rollouts/${segment(id)}`,
   newPlan: () => '/plans/_new',

@@ -8,6 +8,7 @@ spec:
 
 export const family = ({
   name = 'logs',
+  role = 'agent',
   processors = 'batch',
   exporter = 'debug',
   precedence = 100,
@@ -19,8 +20,8 @@ spec:
   precedence: ${precedence}
   ${spec}
   roles:
-    - name: agent
-      selector: role = agent
+    - name: ${role}
+      selector: role = ${role}
       config: |
         receivers:
           otlp: {protocols: {grpc: {endpoint: "localhost:4317"}}}
@@ -35,4 +36,22 @@ spec:
               receivers: [otlp]
               processors: [${processors}]
               exporters: [${exporter}]
+`
+
+export const OVERLAY = `apiVersion: muster/v1
+kind: Overlay
+metadata: {name: mask, owner: security}
+spec:
+  config: |
+    processors:
+      redaction/mask: {allow_all_keys: true, blocked_values: ["[a-z]+@[a-z.]+"]}
+  insert: [{processor: redaction/mask, pipelines: [logs]}]
+  tests: [{neverExports: jane@example.com}]
+`
+
+export const POLICY = `apiVersion: muster/v1
+kind: Policy
+metadata: {name: redact, owner: security}
+spec:
+  rules: [{require: {pipeline: logs, processor: redaction}}]
 `

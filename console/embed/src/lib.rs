@@ -21,12 +21,14 @@ static COMPRESSED: [OnceLock<Option<Vec<u8>>>; FILES.len()] =
     [const { OnceLock::new() }; FILES.len()];
 
 /// The console's top-level routes. The browser resolves what is below them.
-const SECTIONS: [&str; 16] = [
+const SECTIONS: [&str; 18] = [
     "agents",
     "usage",
     "coverage",
     "history",
     "families",
+    "overlays",
+    "compliance",
     "previews",
     "rollouts",
     "audit",

@@ -8,6 +8,7 @@ import { CoverageService } from '../gen/muster/v1/coverage_pb'
 import { FamilyService } from '../gen/muster/v1/families_pb'
 import { GovernanceService } from '../gen/muster/v1/governance_pb'
 import { NotificationService } from '../gen/muster/v1/notifications_pb'
+import { OverlayService } from '../gen/muster/v1/overlays_pb'
 import { ProofService, type CertificateFormat } from '../gen/muster/v1/proof_pb'
 import { RolloutService } from '../gen/muster/v1/rollouts_pb'
 import { UsageService } from '../gen/muster/v1/usage_pb'
@@ -33,6 +34,7 @@ export const rpc = {
   ...FamilyService.method,
   ...GovernanceService.method,
   ...NotificationService.method,
+  ...OverlayService.method,
   ...ProofService.method,
   ...RolloutService.method,
   ...UsageService.method,

@@ -1,6 +1,7 @@
 import { call, rpc } from '../api/client'
 import { Permission } from '../gen/muster/v1/types_pb'
-import { revision as revisionLabel, shortHash } from '../model/format'
+import { shortHash } from '../model/format'
+import { revisionOf } from '../model/overlay'
 import { Action } from '../ui/Action'
 import { TextField } from '../ui/fields'
 
@@ -13,7 +14,7 @@ export function Approve({
   disabledReason,
   ...request
 }: Subject & { plan: string; revisionHash: string; disabledReason?: string }) {
-  const name = `${request.family} ${revisionLabel(request.revision)}`
+  const name = `${request.family} ${revisionOf(request.family, request.revision)}`
   return (
     <Action
       label="Approve"
@@ -33,7 +34,7 @@ export function Approve({
 }
 
 export function Reject({ disabledReason, ...request }: Subject & { disabledReason?: string }) {
-  const name = `${request.family} ${revisionLabel(request.revision)}`
+  const name = `${request.family} ${revisionOf(request.family, request.revision)}`
   return (
     <Action
       label="Reject"

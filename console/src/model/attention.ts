@@ -2,7 +2,8 @@ import type { FleetSummary } from '../gen/muster/v1/agents_pb'
 import type { Rollout } from '../gen/muster/v1/rollouts_pb'
 import { RolloutState, WaitingKind } from '../gen/muster/v1/types_pb'
 import { paths } from '../paths'
-import { plural, revision } from './format'
+import { plural } from './format'
+import { revisionOf } from './overlay'
 import { describeCause, describeWaiting } from './reasons'
 import { needsOperator } from './rollout'
 import { agentStatus, rolloutStatus, type Tone } from './status'
@@ -44,7 +45,7 @@ export function attentionItems(
     const isStopped = [RolloutState.PAUSED, RolloutState.HALTED].includes(rollout.rolloutState)
     items.push({
       tone: rollout.rolloutState === RolloutState.HALTED ? 'bad' : 'warn',
-      title: `${rollout.family} ${revision(rollout.to)} is ${running ? 'waiting for an operator' : rolloutStatus(rollout.rolloutState).label}`,
+      title: `${rollout.family} ${revisionOf(rollout.family, rollout.to)} is ${running ? 'waiting for an operator' : rolloutStatus(rollout.rolloutState).label}`,
       detail: (!isStopped && waiting) || describeCause(rollout),
       to: paths.rollout(rollout.id),
     })

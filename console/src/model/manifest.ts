@@ -57,12 +57,16 @@ export function readManifest(text: string) {
       }
     })
 
+  const names = (kind: string) =>
+    documents
+      .filter(({ contents }) => textAt(contents, ['kind']) === kind)
+      .map(({ contents }) => textAt(contents, ['metadata', 'name']))
+
   return {
     families,
-
-    plans: documents
-      .filter(({ contents }) => textAt(contents, ['kind']) === 'Plan')
-      .map(({ contents }) => textAt(contents, ['metadata', 'name'])),
+    plans: names('Plan'),
+    overlays: names('Overlay'),
+    policies: names('Policy'),
 
     syntaxErrors: documents.flatMap(({ errors }) =>
       errors.map((error): Problem => ({

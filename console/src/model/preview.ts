@@ -1,4 +1,5 @@
 import type { PreviewResponse, Requirement } from '../gen/muster/v1/families_pb'
+import type { OverlayPreview } from '../gen/muster/v1/overlay_types_pb'
 import { RequirementKind } from '../gen/muster/v1/types_pb'
 
 const { REJECTED, DRAFT, OLDER_REVISION, POLICY, COMPONENTS } = RequirementKind
@@ -14,7 +15,23 @@ export function startBlocker(preview: PreviewResponse): string | undefined {
   const blocking = preview.requirements.find(isBlocking)
   if (blocking) return blocking.message
   if (preview.conflicts.length > 0) return 'Some agents match two roles.'
+  if (requires(preview, RequirementKind.OPEN_ROLLOUT) && preview.overlay) return 'The overlay has an open rollout.'
   if (requires(preview, RequirementKind.OPEN_ROLLOUT) && !preview.request?.supersede)
     return 'The family has an open rollout. Choose how to replace it.'
   return undefined
+}
+
+/** The families that cannot get an overlay, which its start must skip. */
+export const blockedFamilies = ({ overlay }: PreviewResponse) =>
+  (overlay?.families ?? []).filter(({ blocked }) => blocked).map(({ family }) => family)
+
+/** Each family with its stage, from 1. Blocked families come first, and have none. */
+export function withStages({ families, stages }: OverlayPreview) {
+  const slots = stages.flatMap((size, index) => Array<number>(size).fill(index + 1))
+  return [
+    ...families.filter(({ blocked }) => blocked).map((family) => ({ ...family, stage: undefined })),
+    ...families
+      .filter(({ blocked }) => !blocked)
+      .map((family, index) => ({ ...family, stage: slots[index] ?? stages.length })),
+  ]
 }

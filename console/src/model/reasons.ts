@@ -4,6 +4,7 @@ import { MemberStatus, ReasonKind as Kind, type Reason, type Verdict } from '../
 import { count, duration, plural, revision, timestamp } from './format'
 
 const agents = (number: bigint) => plural(number, 'agent')
+const families = (number: bigint) => plural(number, 'family', 'families')
 const are = (number: bigint) => plural(number, 'agent is', 'agents are')
 const aside = (detail: string) => detail && ` (${detail})`
 /** Rounds up to seconds, so that a countdown never shows 0 while it runs. */
@@ -94,6 +95,7 @@ const SENTENCES: Record<Exclude<Kind, Kind.UNSPECIFIED>, (reason: Reason, status
   [Kind.DECISION]: () => 'No more agents are updated until you resume or roll back',
   [Kind.ROLLBACK_HALTED]: () => 'The rollback is stopped until you resume it',
   [Kind.NOT_STARTED]: () => 'No agent has been updated. Resume the rollout, or roll back to cancel it',
+  [Kind.FAMILIES]: (r) => `${count(r.done)} of ${families(r.needed)} done`,
 
   [Kind.FAILURES]: (r, status) =>
     `${agents(r.failed)} ${r.agents < r.failed ? `failed, of which ${count(r.agents)} ` : ''}${status}`,
@@ -124,6 +126,10 @@ const SENTENCES: Record<Exclude<Kind, Kind.UNSPECIFIED>, (reason: Reason, status
   [Kind.ROLLED_BACK]: (r) => `Rolled back by ${r.actor}${aside(r.detail)}`,
   [Kind.ABORTED]: (r) => `Cancelled by ${r.actor} before any agent was updated${aside(r.detail)}`,
   [Kind.SUPERSEDED]: (r) => `Replaced by rollout ${r.name} of ${revision(r.revision)}, which ${r.actor} started`,
+  [Kind.FAMILY_STOPPED]: (r) => `Stopped in family ${r.family}${r.detail && `. ${r.detail}`}`,
+  [Kind.OVERLAY_STARTED]: (r) => `Started on ${families(r.total)}`,
+  [Kind.OVERLAY_COMPLETED]: (r) => `Completed in ${count(r.done)} of ${families(r.total)}`,
+  [Kind.OVERLAY_ROLLED_BACK]: (r) => `Rolled back in ${families(r.done)}`,
 
   [Kind.SHADOWED]: (r) => `Also matches family ${r.family}, but another has a higher precedence`,
   [Kind.OWNER_CHANGING]: (r) => `Owner changing, now claimed by ${r.family || 'no family'}`,

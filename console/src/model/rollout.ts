@@ -1,6 +1,7 @@
 import type { Counts, Rollout } from '../gen/muster/v1/rollouts_pb'
 import { CheckKind, RolloutState, WaitingKind } from '../gen/muster/v1/types_pb'
-import { count, plural, revision } from './format'
+import { count, plural } from './format'
+import { revisionOf } from './overlay'
 import { rolloutStatus, type Tone } from './status'
 
 type CountField = Exclude<keyof Counts, '$typeName' | '$unknown' | 'members'>
@@ -49,7 +50,7 @@ export function buckets(counts: Counts | undefined, open: boolean) {
 }
 
 export const rolloutTitle = ({ family, from, to }: Rollout) =>
-  `${family} ${from > 0n ? `${revision(from)} → ` : ''}${revision(to)}`
+  `${family} ${from > 0n ? `${revisionOf(family, from)} → ` : ''}${revisionOf(family, to)}`
 
 export const done = (counts: Counts | undefined) => (counts ? counts.converged + counts.unchanged : 0n)
 

@@ -1,5 +1,6 @@
 import { GapKind } from '../gen/muster/v1/coverage_pb'
 import { WebhookDeliveryState, type WebhookDelivery } from '../gen/muster/v1/notifications_pb'
+import { FamilyStatus, GapCause, TestOutcome } from '../gen/muster/v1/overlay_types_pb'
 import {
   AgentState,
   Connection,
@@ -82,6 +83,24 @@ export const gapStatus = statusOf<GapKind>(GapKind, {
   info: [GapKind.OUTDATED],
   warn: [GapKind.SILENT],
   bad: [GapKind.MISSING],
+})
+
+export const familyStatus = statusOf<FamilyStatus>(FamilyStatus, {
+  ok: [FamilyStatus.DONE],
+  info: [FamilyStatus.RUNNING],
+  warn: [FamilyStatus.BUSY, FamilyStatus.SKIPPED, FamilyStatus.ROLLING_BACK, FamilyStatus.ROLLED_BACK],
+  bad: [FamilyStatus.STOPPED],
+})
+
+export const testStatus = statusOf<TestOutcome>(TestOutcome, {
+  ok: [TestOutcome.PASSED],
+  warn: [TestOutcome.INCONCLUSIVE, TestOutcome.NOT_TESTED],
+  bad: [TestOutcome.FAILED],
+})
+
+export const causeStatus = (cause: GapCause): Status => ({
+  label: enumLabel(GapCause, cause),
+  tone: cause === GapCause.EXCLUDED ? 'muted' : cause === GapCause.UNKNOWN_CONFIG ? 'warn' : 'bad',
 })
 
 const deliveryStateStatus = statusOf<WebhookDeliveryState>(WebhookDeliveryState, {

@@ -43,3 +43,16 @@ spec:
     - size: 100%
   onStop: hold
 `
+
+export const POLICY_TEMPLATE = `apiVersion: muster/v1
+kind: Policy
+metadata:
+  name: redact-logs
+spec:
+  # warn: violations are reported. enforce: they also block a family's apply and start.
+  mode: warn
+  rules:
+    - require: {pipeline: logs, processor: redaction}
+  # Exporters may send only to these hosts.
+  # destinations: ["*.example.com"]
+`

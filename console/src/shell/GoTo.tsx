@@ -43,6 +43,7 @@ function GoToDialog({ onClose }: { onClose: () => void }) {
   const text = input.trim().toLowerCase()
   const settled = useDebounced(text, 250)
   const families = useApi(rpc.listFamilies, { pageSize: 1000 }, { poll: POLL.never })
+  const overlays = useApi(rpc.listOverlays, {}, { poll: POLL.never })
   const agents = useApi(
     rpc.listAgents,
     { text: settled, pageSize: 6 },
@@ -52,6 +53,7 @@ function GoToDialog({ onClose }: { onClose: () => void }) {
   const named = [
     ...NAVIGATION.flatMap(({ pages }) => pages).map(({ label, to }) => ({ label, to, note: 'Page' })),
     ...(families.data?.families ?? []).map(({ name }) => ({ label: name, to: paths.family(name), note: 'Family' })),
+    ...(overlays.data?.overlays ?? []).map(({ name }) => ({ label: name, to: paths.overlay(name), note: 'Overlay' })),
   ].filter(({ label }) => label.toLowerCase().includes(text))
   const found = (settled === text ? (agents.data?.agents ?? []) : []).map(({ name, uid }) => ({
     label: name,

@@ -1,5 +1,6 @@
 import {
   Bell,
+  Blend,
   Boxes,
   Gauge,
   History,
@@ -13,6 +14,7 @@ import {
   Radar,
   Rocket,
   ScrollText,
+  ShieldCheck,
   Snowflake,
 } from 'lucide-react'
 
@@ -23,6 +25,7 @@ export const NAVIGATION = [
       { label: 'Overview', to: '/', Icon: LayoutDashboard },
       { label: 'Agents', to: '/agents', Icon: Boxes },
       { label: 'Families', to: '/families', Icon: Layers },
+      { label: 'Overlays', to: '/overlays', Icon: Blend },
       { label: 'Rollouts', to: '/rollouts', Icon: Rocket },
     ],
   },
@@ -31,6 +34,7 @@ export const NAVIGATION = [
     pages: [
       { label: 'Usage', to: '/usage', Icon: Gauge },
       { label: 'Coverage', to: '/coverage', Icon: Radar },
+      { label: 'Compliance', to: '/compliance', Icon: ShieldCheck },
       { label: 'History', to: '/history', Icon: History },
     ],
   },

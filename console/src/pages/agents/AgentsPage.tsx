@@ -28,6 +28,11 @@ export default function AgentsPage() {
       actions={
         <>
           <Tabs compact label="View" param="view" options={VIEWS} />
+          {filter.lacks && (
+            <LinkButton variant="primary" to={paths.newOverlay()} disabledReason={denial}>
+              Fix with an overlay
+            </LinkButton>
+          )}
           <LinkButton
             to={paths.newFamily({ selector: filter.selector })}
             disabledReason={denial ?? (filter.selector ? undefined : 'Enter a selector first.')}

@@ -15,16 +15,18 @@ import { PAGE_SIZE, Pager } from '../../ui/Pager'
 import { Tabs } from '../../ui/Tabs'
 import { VerifyAudit } from './VerifyAudit'
 
-const KINDS = { '': 'All', 'family/': 'Families', 'rollout/': 'Rollouts', 'agent/': 'Agents' }
+const KINDS = { '': 'All', 'family/': 'Families', 'overlay/': 'Overlays', 'rollout/': 'Rollouts', 'agent/': 'Agents' }
 
 const OBJECT_PAGES = new Map<string, (name: string) => string>([
   ['agent', paths.agent],
   ['family', paths.family],
+  ['overlay', paths.overlay],
   ['rollout', paths.rollout],
 ])
 
 function AuditObject({ object }: { object: string }) {
-  const [kind = '', name] = object.split('/')
+  const [kind = '', ...rest] = object.split('/')
+  const name = rest.join('/')
   const to = name && OBJECT_PAGES.get(kind)?.(name)
   return to ? (
     <Link to={to} title={object}>

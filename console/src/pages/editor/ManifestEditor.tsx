@@ -5,8 +5,9 @@ import { useDenial } from '../../api/caller'
 import { call, rpc } from '../../api/client'
 import { Permission } from '../../gen/muster/v1/types_pb'
 import { diffTexts, parseUnified } from '../../model/diff'
-import { count, revision } from '../../model/format'
+import { count } from '../../model/format'
 import { readManifest, type Problem } from '../../model/manifest'
+import { overlayKey, revisionOf } from '../../model/overlay'
 import { paths } from '../../paths'
 import { Action, type Submission } from '../../ui/Action'
 import { Button } from '../../ui/Button'
@@ -21,7 +22,7 @@ import { Card, Page } from '../../ui/Page'
 import { YamlEditor, type EditorHandle } from '../../ui/YamlEditor'
 import { LeaveGuard, SAVED } from './LeaveGuard'
 import { RoleMatches } from './RoleMatches'
-import { asManifests, refuseExistingPlans, validate } from './validate'
+import { asManifests, refuseExistingPlans, refuseExistingPolicies, validate } from './validate'
 
 const DEBOUNCE_MS = 500
 const PROBLEMS_SHOWN = 50
@@ -31,7 +32,7 @@ interface Props {
   parent: { label: string; to: string }
   /** Read once: a later value does not replace the user's edits. */
   initialText: string
-  /** What is being edited; unset for a new object. A plan has revision 0. */
+  /** What is being edited; unset for a new object. An overlay or a policy has its prefix. A plan or a policy has revision 0. */
   existing?: { name: string; revision: bigint; source: string; redacted: boolean }
   children?: ReactNode
 }
@@ -65,9 +66,12 @@ export function ManifestEditor({ title, parent, initialText, existing, children 
 
   async function save({ value, idempotencyKey }: Submission) {
     // Any other object in the text must be new, so that a changed name cannot overwrite one.
-    const { families, plans } = readManifest(text)
+    const { families, plans, overlays, policies } = readManifest(text)
     await refuseExistingPlans(plans.filter((name) => name !== existing?.name))
-    const expected = families.map(({ name }) => [name, name === existing?.name ? existing.revision : 0n] as const)
+    await refuseExistingPolicies(policies.filter((name) => `policy/${name}` !== existing?.name))
+    const expected = [...families.map(({ name }) => name), ...overlays.map(overlayKey)].map(
+      (name) => [name, name === existing?.name ? existing.revision : 0n] as const,
+    )
     const { results } = await call(rpc.apply, {
       manifests: asManifests(text),
       note: value('note'),
@@ -75,9 +79,10 @@ export function ManifestEditor({ title, parent, initialText, existing, children 
       expectedRevisions: Object.fromEntries(expected),
       idempotencyKey,
     })
-    const family = results.find((result) => result.revision > 0n)
-    await navigate(family ? paths.family(family.name) : parent.to, { state: SAVED })
-    return family ? `Saved ${family.name} ${revision(family.revision)}. Preview it to start a rollout.` : 'Saved.'
+    const saved = results.find((result) => result.revision > 0n)
+    const family = saved && (saved.kind === 'Overlay' ? overlayKey(saved.name) : saved.name)
+    await navigate(family ? paths.family(family) : parent.to, { state: SAVED })
+    return family ? `Saved ${family} ${revisionOf(family, saved.revision)}. Preview it to start a rollout.` : 'Saved.'
   }
 
   return (
@@ -89,7 +94,7 @@ export function ManifestEditor({ title, parent, initialText, existing, children 
           <Button
             variant="primary"
             disabledReason={blocker() ?? (checked?.patch ? undefined : 'The edit changes nothing.')}
-            onClick={() => download(`${existing.name}.patch`, 'text/x-diff', [checked?.patch ?? ''])}
+            onClick={() => download(`${existing.name.replace('/', '-')}.patch`, 'text/x-diff', [checked?.patch ?? ''])}
           >
             Download patch
           </Button>

@@ -54,3 +54,11 @@ export async function refuseExistingPlans(names: string[]) {
   const taken = (await call(rpc.listPlans, {})).plans.find(({ name }) => names.includes(name))
   if (taken) throw new Error(`The plan ${taken.name} already exists. Choose another name, or edit it under Plans.`)
 }
+
+/** Policies have no revisions either. */
+export async function refuseExistingPolicies(names: string[]) {
+  if (names.length === 0) return
+  const taken = (await call(rpc.listPolicies, {})).policies.find(({ name }) => names.includes(name))
+  if (taken)
+    throw new Error(`The policy ${taken.name} already exists. Choose another name, or edit it under Compliance.`)
+}

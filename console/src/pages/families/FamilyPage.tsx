@@ -2,11 +2,13 @@ import { Link, useParams } from 'react-router'
 import { useDenial } from '../../api/caller'
 import { rpc } from '../../api/client'
 import { fleetPoll, useApi } from '../../api/query'
+import { OverlayLinks, RevisionLink } from '../../components/links'
 import { RolloutTable } from '../../components/RolloutTable'
 import { usePreview } from '../../components/usePreview'
-import type { Family, Revision } from '../../gen/muster/v1/families_pb'
+import type { Family, Revision, RevisionSummary } from '../../gen/muster/v1/families_pb'
 import { Permission } from '../../gen/muster/v1/types_pb'
 import { parseRevision, revision } from '../../model/format'
+import { isEarlier } from '../../model/overlay'
 import { paths } from '../../paths'
 import { Badge } from '../../ui/Badge'
 import { Button, LinkButton } from '../../ui/Button'
@@ -31,7 +33,8 @@ export default function FamilyPage() {
     { name, revision: parseRevision(useUrlState().get('revision')) },
     { poll: (data) => fleetPoll(data?.family?.owned), keepPrevious: true },
   )
-  const { family, revision: shown } = query.data ?? {}
+  const { family, revision: shown, revisions = [] } = query.data ?? {}
+  const stable = revisions.find(({ number }) => number === family?.stable)
 
   return (
     <Page
@@ -49,16 +52,22 @@ export default function FamilyPage() {
           </>
         )
       }
-      actions={family && shown && <Actions family={family} shown={shown} />}
+      actions={family && shown && <Actions family={family} shown={shown} revisions={revisions} />}
     >
       <Loaded query={query}>
-        {({ revisions }) =>
+        {() =>
           family &&
           shown && (
             <>
               {family.rollout && (
                 <Notice tone="info">
                   Rollout <Link to={paths.rollout(family.rollout)}>{family.rollout}</Link> is open.
+                </Notice>
+              )}
+              {stable && stable.overlays.length > 0 && stable.number !== shown.number && (
+                <Notice tone="info">
+                  The stable revision <RevisionLink family={name} number={stable.number} /> is{' '}
+                  {revision(stable.original)} with <OverlayLinks overlays={stable.overlays} />
                 </Notice>
               )}
               <div className="with-aside">
@@ -79,9 +88,9 @@ export default function FamilyPage() {
   )
 }
 
-function Actions({ family, shown }: { family: Family; shown: Revision }) {
+function Actions({ family, shown, revisions }: { family: Family; shown: Revision; revisions: RevisionSummary[] }) {
   const preview = usePreview()
-  const back = shown.number < family.stable
+  const back = isEarlier(revisions, shown.number, family.stable)
   return (
     <>
       <LinkButton to={paths.editFamily(family.name)} disabledReason={useDenial(Permission.EDIT)}>

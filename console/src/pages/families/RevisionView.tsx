@@ -2,9 +2,12 @@ import { Link } from 'react-router'
 import { call, rpc } from '../../api/client'
 import { ConfigFiles } from '../../components/ConfigFiles'
 import { Findings } from '../../components/Findings'
+import { OverlayLinks, RevisionLink } from '../../components/links'
+import type { ConfigFile } from '../../gen/muster/v1/agents_pb'
 import type { Family, Revision } from '../../gen/muster/v1/families_pb'
 import { Permission, RevisionState } from '../../gen/muster/v1/types_pb'
 import { duration, plural, revision as revisionLabel, shortHash, timestamp } from '../../model/format'
+import { GENERATED_FILE, version } from '../../model/overlay'
 import { revisionStatus } from '../../model/status'
 import { paths } from '../../paths'
 import { Action } from '../../ui/Action'
@@ -16,6 +19,9 @@ import { Card, Facts } from '../../ui/Page'
 export function RevisionView({ family, revision }: { family: Family; revision: Revision }) {
   const name = revisionLabel(revision.number)
   const approvals = revision.given.map(({ by, plan, reason }) => `${by}, with plan ${plan}${reason && `: ${reason}`}`)
+  const origins = revision.overlays.map((overlay) => `${overlay.name} ${version(overlay.version)}`).join(', ')
+  const withOrigin = (file: ConfigFile) =>
+    file.name === GENERATED_FILE ? { ...file, note: `read-only, generated from the overlays ${origins}` } : file
   return (
     <>
       {revision.rejected && (
@@ -50,6 +56,8 @@ export function RevisionView({ family, revision }: { family: Family; revision: R
             Created: `${timestamp(revision.createdMs)} by ${revision.author}`,
             Hash: <code title={revision.hash}>{shortHash(revision.hash)}</code>,
             Commit: revision.commit && <code>{revision.commit}</code>,
+            'Composed from': revision.original > 0n && <RevisionLink family={family.name} number={revision.original} />,
+            Overlays: revision.overlays.length > 0 && <OverlayLinks overlays={revision.overlays} />,
             Telemetry:
               revision.telemetryIntervalMs > 0n ? (
                 <>
@@ -88,7 +96,7 @@ export function RevisionView({ family, revision }: { family: Family; revision: R
             </>
           }
         >
-          <ConfigFiles label={`Config of role ${role}`} files={config} />
+          <ConfigFiles label={`Config of role ${role}`} files={config.map(withOrigin)} />
         </Card>
       ))}
     </>

@@ -13,6 +13,7 @@ export const EVENTS = [
   EventType.APPROVAL_NEEDED,
   EventType.OUTLIER_FOUND,
   EventType.COVERAGE_GAP,
+  EventType.POLICY_VIOLATED,
 ]
 
 export interface IssuedSecret {

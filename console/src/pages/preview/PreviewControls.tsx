@@ -6,8 +6,9 @@ import { Approve, Reject } from '../../components/ReviewActions'
 import { usePreview } from '../../components/usePreview'
 import type { PreviewResponse } from '../../gen/muster/v1/families_pb'
 import { Permission, RequirementKind } from '../../gen/muster/v1/types_pb'
-import { plural, revision } from '../../model/format'
-import { requires, startBlocker } from '../../model/preview'
+import { plural } from '../../model/format'
+import { revisionOf } from '../../model/overlay'
+import { blockedFamilies, requires, startBlocker } from '../../model/preview'
 import { paths } from '../../paths'
 import { Action } from '../../ui/Action'
 import { Button } from '../../ui/Button'
@@ -39,7 +40,7 @@ export function PreviewOptions({ preview }: { preview: PreviewResponse }) {
         value={planName(shown)}
         onChange={(event) => next.open({ ...request, plan: event.target.value })}
       />
-      {(request.supersede || requires(preview, RequirementKind.OPEN_ROLLOUT)) && (
+      {!preview.overlay && (request.supersede || requires(preview, RequirementKind.OPEN_ROLLOUT)) && (
         <Select
           label="Open rollout"
           options={[
@@ -67,6 +68,8 @@ export function PreviewActions({ preview }: { preview: PreviewResponse }) {
   const plans = useApi(rpc.listPlans, {}, { poll: POLL.never }).data?.plans
   const urgent = plans?.find(({ name }) => name === planName(request))?.urgent
   const mayBreakGlass = useDenial(Permission.BREAK_GLASS) === undefined
+  const blocked = blockedFamilies(preview)
+  const leftOut = [...preview.missingRegions, ...blocked]
 
   return (
     <>
@@ -80,7 +83,7 @@ export function PreviewActions({ preview }: { preview: PreviewResponse }) {
       <Action
         label="Start rollout"
         variant="primary"
-        title={`Roll out ${preview.family} ${revision(preview.revision)}`}
+        title={`Roll out ${preview.family} ${revisionOf(preview.family, preview.revision)}`}
         description={`Changes the config of ${plural(preview.changed, 'agent')} with the plan ${planName(request)}.${needsApproval ? ' The rollout waits for its approvals.' : ''}`}
         permission={Permission.MOVE_ROLLOUT}
         disabledReason={startBlocker(preview)}
@@ -91,10 +94,13 @@ export function PreviewActions({ preview }: { preview: PreviewResponse }) {
             reach: BigInt(value('reach')),
             breakGlass: value('breakGlass'),
             withoutRegions: preview.missingRegions,
+            skipFamilies: blocked,
             reason: value('reason'),
             idempotencyKey,
           })
-          await navigate(paths.rollout(id))
+          await navigate(
+            preview.overlay ? paths.family(preview.family, { revision: preview.revision }) : paths.rollout(id),
+          )
           return undefined
         }}
       >
@@ -109,11 +115,15 @@ export function PreviewActions({ preview }: { preview: PreviewResponse }) {
             autoFocus
           />
         )}
-        {preview.missingRegions.length > 0 && (
+        {leftOut.length > 0 && (
           <TextField
-            label={`Reason to proceed without ${preview.missingRegions.join(', ')}`}
+            label={`Reason to proceed without ${leftOut.join(', ')}`}
             name="reason"
-            hint="Needs an admin. Those agents are updated when their region returns, and the certificate names the region."
+            hint={
+              preview.missingRegions.length > 0
+                ? 'Needs an admin. Those agents are updated when their region returns, and the certificate names the region.'
+                : 'These families cannot get the overlay. They are skipped, and the certificate names them.'
+            }
             required
           />
         )}

@@ -3,10 +3,13 @@ import { rpc } from '../../api/client'
 import { POLL, useApi } from '../../api/query'
 import { AgentLinks } from '../../components/AgentLinks'
 import { Findings } from '../../components/Findings'
+import { LeakTests } from '../../components/LeakTests'
+import { OverlayLinks } from '../../components/links'
 import { SettingChanges } from '../../components/SettingChanges'
 import type { PreviewResponse } from '../../gen/muster/v1/families_pb'
 import { RequirementKind } from '../../gen/muster/v1/types_pb'
-import { capitalize, count, plural, revision, shortHash, sum, timestamp } from '../../model/format'
+import { capitalize, count, plural, shortHash, sum, timestamp } from '../../model/format'
+import { revisionOf } from '../../model/overlay'
 import { isBlocking } from '../../model/preview'
 import { paths } from '../../paths'
 import { DataTable } from '../../ui/DataTable'
@@ -15,6 +18,7 @@ import { Notice } from '../../ui/Notice'
 import { Card, Page } from '../../ui/Page'
 import { Stat } from '../../ui/Stat'
 import { DiffGroups } from './DiffGroups'
+import { OverlayPreviewCards } from './OverlayPreviewCards'
 import { PreviewActions, PreviewOptions } from './PreviewControls'
 import { RolePreviewCard } from './RolePreviewCard'
 
@@ -24,7 +28,11 @@ export default function PreviewPage() {
   const { data } = query
   return (
     <Page
-      title={data ? `Preview of ${data.request?.back ? 'rollback to ' : ''}${revision(data.revision)}` : 'Preview'}
+      title={
+        data
+          ? `Preview of ${data.request?.back ? 'rollback to ' : ''}${revisionOf(data.family, data.revision)}`
+          : 'Preview'
+      }
       parent={
         data
           ? { label: data.family, to: paths.family(data.family, { revision: data.revision }) }
@@ -42,13 +50,16 @@ export default function PreviewPage() {
 }
 
 function Preview({ preview }: { preview: PreviewResponse }) {
-  const { members, changed, leftOut, takeoverCounts, conflicts } = preview
+  const { members, takeoverCounts, conflicts, overlay } = preview
   return (
     <>
       <PreviewOptions preview={preview} />
       {preview.requirements.map((requirement, index) => (
-        <Notice key={index} tone={isBlocking(requirement) ? 'bad' : 'info'}>
-          {requirement.kind === RequirementKind.OPEN_ROLLOUT ? (
+        <Notice
+          key={index}
+          tone={isBlocking(requirement) ? 'bad' : requirement.kind === RequirementKind.BLOCKED_FAMILY ? 'warn' : 'info'}
+        >
+          {requirement.kind === RequirementKind.OPEN_ROLLOUT && !overlay ? (
             <>
               This family has an <Link to={paths.family(preview.family, { tab: 'rollouts' })}>open rollout</Link>.
               Finish it, roll it back, or choose above how to replace it.
@@ -75,6 +86,29 @@ function Preview({ preview }: { preview: PreviewResponse }) {
         </Notice>
       )}
       <Findings findings={preview.findings} />
+      {overlay ? <OverlayPreviewCards preview={preview} overlay={overlay} /> : <FamilyPreviewCards preview={preview} />}
+      {preview.schedule.length > 0 && (
+        <Card title="Order and rollback">
+          <ul className="schedule">
+            {preview.schedule.map((step, index) => (
+              <li key={index}>{step}</li>
+            ))}
+          </ul>
+        </Card>
+      )}
+    </>
+  )
+}
+
+function FamilyPreviewCards({ preview }: { preview: PreviewResponse }) {
+  const { members, changed, leftOut, takeoverCounts, overlays } = preview
+  return (
+    <>
+      {overlays.length > 0 && (
+        <Notice tone="info" title="Delivered with overlays">
+          <OverlayLinks overlays={overlays} />
+        </Notice>
+      )}
       <div className="stats">
         <Stat label="Members" value={members} note={`${count(preview.owned)} owned now`} />
         <Stat label="Changed" value={changed} tone="info" note="get a new config" />
@@ -112,18 +146,12 @@ function Preview({ preview }: { preview: PreviewResponse }) {
           />
         </Card>
       )}
+      <LeakTests tests={preview.tests} />
       <SettingChanges from={preview.comparedRevision} changes={preview.settingChanges} />
       <DiffGroups preview={preview} />
       {preview.roles.map((role) => (
         <RolePreviewCard key={role.role} role={role} />
       ))}
-      <Card title="Order and rollback">
-        <ul className="schedule">
-          {preview.schedule.map((step, index) => (
-            <li key={index}>{step}</li>
-          ))}
-        </ul>
-      </Card>
     </>
   )
 }

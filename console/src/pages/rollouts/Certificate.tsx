@@ -26,7 +26,7 @@ async function certificateFile(rollout: string, format: CertificateFormat) {
 
 export function Certificate({ rollout }: { rollout: string }) {
   const query = useApi(rpc.getCertificate, { rollout }, { poll: POLL.never })
-  const stem = `certificate-${rollout}`
+  const stem = `certificate-${rollout.replaceAll('/', '-')}`
   return (
     <Card
       title="Certificate"
@@ -80,6 +80,8 @@ function Summary({ summary }: { summary: CertificateSummary }) {
     <Facts
       facts={{
         Recorded: timestamp(summary.observedMs),
+        Families: summary.families > 0 && count(summary.families),
+        'Leak tests passed': summary.testsPassed > 0 && count(summary.testsPassed),
         Members: statuses || 'none',
         Exceptions: count(summary.exceptions),
         'Late joiners': count(summary.lateJoiners),

@@ -10,7 +10,7 @@ import { VerbAction } from './RolloutActions'
 /** The buttons that resolve a reason, or lead to the page that does. */
 export function ReasonActions({ rollout, reason: { kind, name } }: { rollout: Rollout; reason: Reason }) {
   const { id, family } = rollout
-  const agents = <LinkButton to={paths.agents({ rollout: id })}>Show agents</LinkButton>
+  const agents = !rollout.overlay && <LinkButton to={paths.agents({ rollout: id })}>Show agents</LinkButton>
   const rollBack = <VerbAction rollout={rollout} verb="rollback" label="Roll back now" />
   const resume = <VerbAction rollout={rollout} verb="resume" label="Resume now" />
   switch (kind) {
@@ -41,7 +41,7 @@ export function ReasonActions({ rollout, reason: { kind, name } }: { rollout: Ro
     case ReasonKind.UNTESTABLE:
     case ReasonKind.REFILL:
     case ReasonKind.REGION_SKIPPED:
-      return <Restart rollout={rollout} />
+      return !rollout.parent && !rollout.overlay && <Restart rollout={rollout} />
     case ReasonKind.ROLE_BEHIND:
     case ReasonKind.TOO_MANY_UNREACHABLE:
     case ReasonKind.OUTAGE:
@@ -55,7 +55,7 @@ export function ReasonActions({ rollout, reason: { kind, name } }: { rollout: Ro
     case ReasonKind.UNSUPPORTED:
       return <LinkButton to="/cluster">Show the cluster</LinkButton>
     case ReasonKind.TELEMETRY_OFF:
-      return <LinkButton to={paths.editFamily(family)}>Edit the family</LinkButton>
+      return !rollout.overlay && <LinkButton to={paths.editFamily(family)}>Edit the family</LinkButton>
     default:
       return null
   }

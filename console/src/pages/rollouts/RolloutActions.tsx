@@ -36,12 +36,14 @@ export function RolloutActions({ rollout }: { rollout: Rollout }) {
 /** `label` tells a second button for the same verb from the one in the page's header. */
 export function VerbAction({ rollout, verb, label }: { rollout: Rollout; verb: Verb; label?: string }) {
   const { label: name, method, description } = VERBS[verb]
+  // The overlay's rollout controls the ones that it started. A family's team can only halt it.
+  if (rollout.parent && verb !== 'halt') return null
   return (
     <Action
       label={label ?? name}
       variant={verb === 'rollback' ? 'danger' : 'default'}
       title={`${name} ${rolloutTitle(rollout)}`}
-      description={description}
+      description={rollout.parent ? "Halts the overlay's rollout in every family." : description}
       permission={Permission.MOVE_ROLLOUT}
       disabledReason={verbBlocker(rollout, verb)}
       run={async ({ value, idempotencyKey }) => {

@@ -8,6 +8,7 @@ import { Unreadable } from '../../components/Unreadable'
 import type { Rollout, WaitingReason } from '../../gen/muster/v1/rollouts_pb'
 import { Permission, ReasonKind, RolloutState, WaitingKind } from '../../gen/muster/v1/types_pb'
 import { capitalize, plural } from '../../model/format'
+import { overlayName } from '../../model/overlay'
 import { describeCause, describeWaiting } from '../../model/reasons'
 import { rolloutStatus } from '../../model/status'
 import { paths } from '../../paths'
@@ -87,7 +88,9 @@ export function RolloutNotices({ rollout }: { rollout: Rollout }) {
                   <code className="block prewrap">{error}</code>
                   <span className="muted">{plural(agents, 'agent')}: </span>
                   <AgentLinks uids={examples} />{' '}
-                  {agents > 3n && <Link to={paths.agents({ rollout: id, bucket: kind })}>and more</Link>}
+                  {agents > 3n && !rollout.overlay && (
+                    <Link to={paths.agents({ rollout: id, bucket: kind })}>and more</Link>
+                  )}
                 </div>
               </li>
             ))}
@@ -98,9 +101,16 @@ export function RolloutNotices({ rollout }: { rollout: Rollout }) {
   )
 }
 
+function useRevisionHash(family: string, number: bigint) {
+  const name = overlayName(family)
+  const ofFamily = useApi(rpc.getFamily, { name: family, revision: number }, { poll: POLL.never, enabled: !name })
+  const ofOverlay = useApi(rpc.getOverlay, { name, version: number }, { poll: POLL.never, enabled: Boolean(name) })
+  return (ofFamily.data?.revision ?? ofOverlay.data?.versions.find((summary) => summary.number === number))?.hash
+}
+
 function Approval({ rollout: { family, to, plan, back, supersedes } }: { rollout: Rollout }) {
   const preview = usePreview()
-  const hash = useApi(rpc.getFamily, { name: family, revision: to }, { poll: POLL.never }).data?.revision?.hash
+  const hash = useRevisionHash(family, to)
   return (
     <>
       <Button
@@ -121,9 +131,9 @@ function Approval({ rollout: { family, to, plan, back, supersedes } }: { rollout
   )
 }
 
-function SkipRegions({ rollout: { id, rolloutState, awaitedRegions } }: { rollout: Rollout }) {
+function SkipRegions({ rollout: { id, parent, rolloutState, awaitedRegions } }: { rollout: Rollout }) {
   // Resuming a halted rollout also accepts its failures, which is a separate decision.
-  if (awaitedRegions.length === 0 || rolloutState === RolloutState.HALTED) return null
+  if (parent || awaitedRegions.length === 0 || rolloutState === RolloutState.HALTED) return null
   const label = `Proceed without ${awaitedRegions.join(', ')}`
   const method = rolloutState === RolloutState.ROLLING_BACK ? rpc.rollbackRollout : rpc.resumeRollout
   return (

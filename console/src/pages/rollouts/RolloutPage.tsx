@@ -1,65 +1,67 @@
 import { Link, useParams } from 'react-router'
-import { rpc } from '../../api/client'
-import { isLarge, POLL, useApi } from '../../api/query'
 import { FamilyLink, RevisionLink, RolloutLink } from '../../components/links'
 import type { Rollout } from '../../gen/muster/v1/rollouts_pb'
 import { RolloutState } from '../../gen/muster/v1/types_pb'
 import { count, duration, percent, plural } from '../../model/format'
 import { onStopLabel } from '../../model/plan'
 import { buckets, done, isOpen, rolloutTitle } from '../../model/rollout'
-import { rolloutStatus } from '../../model/status'
 import { paths } from '../../paths'
-import { Badge } from '../../ui/Badge'
 import { Loaded } from '../../ui/Loaded'
 import { Legend, Meter } from '../../ui/Meter'
+import { Notice } from '../../ui/Notice'
 import { Card, Facts, Page } from '../../ui/Page'
 import { Time } from '../../ui/Time'
+import { OverlayRollout } from '../overlays/OverlayRollout'
 import { Certificate } from './Certificate'
 import { ConvergenceChart } from './ConvergenceChart'
 import { RevisionCosts } from './RevisionCosts'
 import { RoleWaves } from './RoleWaves'
 import { RolloutActions } from './RolloutActions'
 import { RolloutNotices } from './RolloutNotices'
+import { RolloutStatus } from './RolloutStatus'
+import { useRollout } from './useRollout'
 
 export default function RolloutPage() {
   const { id = '' } = useParams()
-  const query = useApi(
-    rpc.getRollout,
-    { id },
-    { poll: (rollout) => (rollout && isOpen(rollout) && !isLarge(rollout.total?.members) ? POLL.live : POLL.normal) },
-  )
+  const query = useRollout(id)
   const { data } = query
   return (
     <Page
       title={data ? rolloutTitle(data) : id}
       parent={{ label: 'Rollouts', to: '/rollouts' }}
-      status={
-        <span role="status" aria-label="Rollout status">
-          {data && <Badge {...rolloutStatus(data.rolloutState)} />}
-        </span>
-      }
+      status={<RolloutStatus rollout={data} />}
+      description={data?.overlay && <Link to={paths.family(data.family, { revision: data.to })}>Show the overlay</Link>}
       actions={data && <RolloutActions rollout={data} />}
     >
       <Loaded query={query}>
-        {(rollout) => (
-          <>
-            <RolloutNotices rollout={rollout} />
-            <div className="with-aside wide">
-              <div className="stack">
-                <Progress rollout={rollout} />
-                {rollout.roles.map((role) => (
-                  <RoleWaves key={role.role} rollout={rollout} role={role} />
-                ))}
-                <RevisionCosts rollout={rollout} />
-                {rollout.rolloutState === RolloutState.COMPLETED && <Certificate rollout={rollout.id} />}
+        {(rollout) =>
+          rollout.overlay ? (
+            <OverlayRollout rollout={rollout} />
+          ) : (
+            <>
+              {rollout.parent && (
+                <Notice tone="info">
+                  Part of the overlay rollout <RolloutLink id={rollout.parent} />. Pause, resume or roll it back there.
+                </Notice>
+              )}
+              <RolloutNotices rollout={rollout} />
+              <div className="with-aside wide">
+                <div className="stack">
+                  <Progress rollout={rollout} />
+                  {rollout.roles.map((role) => (
+                    <RoleWaves key={role.role} rollout={rollout} role={role} />
+                  ))}
+                  <RevisionCosts rollout={rollout} />
+                  {rollout.rolloutState === RolloutState.COMPLETED && <Certificate rollout={rollout.id} />}
+                </div>
+                <div className="stack">
+                  <ConvergenceChart rollout={rollout} />
+                  <Details rollout={rollout} />
+                </div>
               </div>
-              <div className="stack">
-                <ConvergenceChart rollout={rollout} />
-                <Details rollout={rollout} />
-              </div>
-            </div>
-          </>
-        )}
+            </>
+          )
+        }
       </Loaded>
     </Page>
   )

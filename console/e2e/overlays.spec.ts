@@ -1,0 +1,104 @@
+import { readFile } from 'node:fs/promises'
+import { act, button, card, goTo, heading, link, rolloutStatus, signIn, typeManifest } from './support/console'
+import { family, plan } from './support/manifests'
+import { expect, test } from './support/test'
+
+test.use({ requireTokens: true })
+
+const SHIPPED = new URL('../../deploy/overlays/mask-emails.yaml', import.meta.url)
+
+test('one overlay takes two families from a violation to a certificate', async ({ page, server }) => {
+  await server.simulate({ gateway: 1, agent: 3 })
+  await server.apply(
+    [
+      plan('quick'),
+      plan('reviewed', '{size: 100%, gate: {checks: [converged, {person: security}]}}'),
+      family(),
+      family({ name: 'edge', role: 'gateway', precedence: 200 }),
+    ].join('---\n'),
+  )
+  await Promise.all([server.rollOut('logs', 'quick'), server.rollOut('edge', 'quick')])
+  await page.goto('/compliance')
+  await signIn(page, await server.operatorToken('editor'))
+  const facets = page.getByRole('complementary', { name: 'Facets' })
+  const unredacted = (agents: number) => facets.getByRole('link', { name: `Logs without redaction ${agents}` })
+  const row = (name: RegExp) => card(page, 'Families').getByRole('row', { name })
+
+  await test.step('find', async () => {
+    await link(page, 'New policy').click()
+    await expect(card(page, 'Validation')).toContainText('No problems found')
+    await act(page, 'Save')
+    await expect(card(page, 'Violations').getByRole('row', { name: /policy\/redact-logs/ })).toHaveCount(4)
+    await goTo(page, 'Agents')
+    await facets.getByText('Config', { exact: true }).click()
+    await unredacted(4).click()
+  })
+
+  await test.step('fix', async () => {
+    await link(page, 'Fix with an overlay').click()
+    await expect(page.getByRole('textbox', { name: 'Manifest' })).toContainText('name: mask-emails')
+    await typeManifest(page, (await readFile(SHIPPED, 'utf8')).replace('\nspec:\n', '\nspec:\n  approvals: 1\n'))
+    await expect(button(page, 'Save')).toBeEnabled()
+    await act(page, 'Save', { Note: 'Audit finding' })
+    await button(page, 'Preview v1').click()
+    await expect(heading(page, 'Preview of v1')).toBeVisible()
+    const first = page.url()
+    await page.getByLabel('Plan', { exact: true }).selectOption('reviewed')
+    await expect(page).not.toHaveURL(first)
+    await row(/logs/).getByText('Role agent').click()
+    await expect(row(/logs/)).toContainText('redaction/mask-emails')
+    await expect(card(page, 'Leak tests')).toContainText('not tested')
+    await act(page, 'Start rollout')
+    await expect(rolloutStatus(page)).toHaveText('awaiting approval')
+  })
+
+  await test.step('approve', async () => {
+    await button(page, 'Sign out').click()
+    await page.waitForURL('/')
+    await signIn(page, await server.operatorToken('approver'))
+    await card(page, 'Needs attention')
+      .getByRole('link', { name: /overlay\/mask-emails v1 is awaiting approval/ })
+      .click()
+    await link(page, 'Show the overlay').click()
+    await expect(heading(page, 'Version v1')).toBeVisible()
+    await act(page, 'Approve', { Reason: 'Checked the pattern' })
+  })
+
+  await test.step("watch the stages, and pass each family's manual check", async () => {
+    for (const waiting of [1, 0]) {
+      await expect(card(page, 'Progress')).toContainText(`${1 - waiting} of 2 families done`)
+      await expect(row(/pending/)).toHaveCount(waiting)
+      await row(/running/)
+        .getByRole('link')
+        .last()
+        .click()
+      await expect(page.getByText('Part of the overlay rollout')).toBeVisible()
+      await expect(button(page, 'Halt')).toBeEnabled()
+      await expect(page.getByRole('button', { name: /^(Pause|Resume|Roll back)$/ })).toHaveCount(0)
+      await act(page, 'Pass security', { Reason: 'No addresses arrive' })
+      await page.goBack()
+    }
+    await expect(rolloutStatus(page)).toHaveText('completed')
+    await expect(card(page, 'Adoption')).toContainText('2 of 2')
+  })
+
+  await test.step('download the certificate', async () => {
+    const download = page.waitForEvent('download')
+    await button(card(page, 'Certificate'), 'Download HTML').click()
+    const certificate = await readFile(await (await download).path(), 'utf8')
+    for (const text of ['mask-emails', 'edge', 'not tested']) expect(certificate.toLowerCase()).toContain(text)
+  })
+
+  await test.step('see the overlay in a family, and no gap left', async () => {
+    await link(card(page, 'Adoption'), 'logs').click()
+    await card(page, 'Revisions')
+      .getByRole('link', { name: /r1 with mask-emails v1/ })
+      .click()
+    await expect(card(page, 'Role agent')).toContainText('generated from the overlays mask-emails v1')
+    await goTo(page, 'Compliance')
+    await expect(card(page, 'Violations')).toContainText('No violations')
+    await goTo(page, 'Agents')
+    await facets.getByText('Config', { exact: true }).click()
+    await expect(unredacted(0)).toBeVisible()
+  })
+})

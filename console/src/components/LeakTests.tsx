@@ -1,0 +1,64 @@
+import { TestOutcome, type LeakTestResult } from '../gen/muster/v1/overlay_types_pb'
+import { capitalize, count, shortHash } from '../model/format'
+import { testStatus } from '../model/status'
+import { Badge } from '../ui/Badge'
+import type { Column } from '../ui/DataTable'
+import { LongTable } from '../ui/LongTable'
+import { Message } from '../ui/Message'
+import { Card } from '../ui/Page'
+import { Chips } from './Chips'
+import { Owner, RuleLink } from './links'
+
+const WORST_FIRST = [TestOutcome.FAILED, TestOutcome.INCONCLUSIVE, TestOutcome.NOT_TESTED, TestOutcome.PASSED]
+
+const COLUMNS: Column<LeakTestResult>[] = [
+  { header: 'Role', cell: ({ family, role }) => <Owner family={family} role={role} /> },
+  {
+    header: 'Never exports',
+    layout: 'wrap',
+    cell: ({ value, origin }) => (
+      <>
+        <code className="block">{value}</code>
+        <small>
+          <RuleLink rule={origin} />
+        </small>
+      </>
+    ),
+  },
+  { header: 'Result', cell: ({ outcome }) => <Badge {...testStatus(outcome)} /> },
+  { header: 'Detail', layout: 'wrap', cell: (test) => <Detail test={test} /> },
+]
+
+export function LeakTests({ tests }: { tests: LeakTestResult[] }) {
+  if (tests.length === 0) return null
+  const passed = tests.filter(({ outcome }) => outcome === TestOutcome.PASSED).length
+  const binaries = new Set(
+    tests.flatMap(({ binary }) => (binary ? [`${binary.version || binary.name} (${shortHash(binary.sha256)})`] : [])),
+  )
+  return (
+    <Card title="Leak tests" aside={`${count(passed)} of ${count(tests.length)} passed`} flush>
+      <LongTable
+        label="Leak tests"
+        rows={tests.toSorted((a, b) => WORST_FIRST.indexOf(a.outcome) - WORST_FIRST.indexOf(b.outcome))}
+        rowId={(_, index) => String(index)}
+        columns={COLUMNS}
+      />
+      {binaries.size > 0 && <p className="pager muted">Tested with {[...binaries].join(', ')}.</p>}
+    </Card>
+  )
+}
+
+function Detail({ test: { detail, leaks, accepted, bypassed } }: { test: LeakTestResult }) {
+  return (
+    <>
+      <Message text={capitalize(detail)} />
+      {leaks.map(({ exporter, fields }) => (
+        <div key={exporter}>
+          Reached <code>{exporter}</code> in <Chips items={fields} />
+        </div>
+      ))}
+      {accepted.length > 0 && <div className="muted">Accepted leaks: {accepted.join(', ')}</div>}
+      {bypassed.length > 0 && <div className="muted">Not run: {bypassed.join(', ')}</div>}
+    </>
+  )
+}

@@ -1,0 +1,24 @@
+import type { RevisionSummary } from '../gen/muster/v1/families_pb'
+import { revision } from './format'
+
+const PREFIX = 'overlay/'
+
+/** The name that previews, approvals and rollouts take in place of a family's. */
+export const overlayKey = (name: string) => PREFIX + name
+
+/** The name of the overlay that `family` stands for, or `undefined` for an ordinary family. */
+export const overlayName = (family: string) => (family.startsWith(PREFIX) ? family.slice(PREFIX.length) : undefined)
+
+export const version = (number: bigint) => (number > 0n ? `v${number}` : 'none')
+
+/** `r3` for a family, and `v3` for an overlay. */
+export const revisionOf = (family: string, number: bigint) => (overlayName(family) ? version : revision)(number)
+
+/** The file that Muster generates in each role of a revision that has overlays. */
+export const GENERATED_FILE = '~muster-overlays.yaml'
+
+/** A composed revision gets a new number, so its age is that of the team's revision that it was made from. */
+export function isEarlier(revisions: Pick<RevisionSummary, 'number' | 'original'>[], number: bigint, than: bigint) {
+  const origin = (wanted: bigint) => revisions.find((candidate) => candidate.number === wanted)?.original || wanted
+  return origin(number) < origin(than)
+}

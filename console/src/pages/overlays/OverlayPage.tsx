@@ -1,0 +1,158 @@
+import { useParams } from 'react-router'
+import { useDenial } from '../../api/caller'
+import { call, rpc } from '../../api/client'
+import { useApi } from '../../api/query'
+import { FamilyLink } from '../../components/links'
+import { RevisionList } from '../../components/RevisionList'
+import { usePreview } from '../../components/usePreview'
+import type { Adoption, Overlay } from '../../gen/muster/v1/overlays_pb'
+import { Permission } from '../../gen/muster/v1/types_pb'
+import { count, parseRevision } from '../../model/format'
+import { overlayKey, version } from '../../model/overlay'
+import { rolloutTitle } from '../../model/rollout'
+import { paths } from '../../paths'
+import { Action } from '../../ui/Action'
+import { Badge } from '../../ui/Badge'
+import { Button, LinkButton } from '../../ui/Button'
+import { TextField } from '../../ui/fields'
+import { useUrlState } from '../../ui/hooks'
+import { Loaded } from '../../ui/Loaded'
+import { LongTable } from '../../ui/LongTable'
+import { Empty, Notice } from '../../ui/Notice'
+import { Card, Page } from '../../ui/Page'
+import { RolloutActions } from '../rollouts/RolloutActions'
+import { RolloutStatus } from '../rollouts/RolloutStatus'
+import { useRollout } from '../rollouts/useRollout'
+import { OverlayRollout } from './OverlayRollout'
+import { VersionView } from './VersionView'
+
+export default function OverlayPage() {
+  const { name = '' } = useParams()
+  const url = useUrlState()
+  const requested = parseRevision(url.get('version'))
+  const query = useApi(rpc.getOverlay, { name, version: requested }, { keepPrevious: true })
+  const last = useApi(rpc.listRollouts, { family: overlayKey(name), pageSize: 1 }).data?.rollouts[0]
+  const overlay = query.data?.overlay
+  const number = requested || (overlay?.latest ?? 0n)
+  const rollout = overlay?.rollout || last?.id
+  const shown = query.isPlaceholderData ? undefined : query.data?.versions.find((summary) => summary.number === number)
+
+  return (
+    <Page
+      title={name}
+      parent={{ label: 'Overlays', to: '/overlays' }}
+      status={
+        overlay && (
+          <>
+            <Badge tone={overlay.stable > 0n ? 'ok' : 'muted'} label={`stable: ${version(overlay.stable)}`} />
+            {overlay.owner && <Badge tone="muted" label={`team: ${overlay.owner}`} />}
+            {overlay.source && <Badge tone="muted" label={`Git: ${overlay.source}`} />}
+          </>
+        )
+      }
+      actions={overlay && <Actions overlay={overlay} shown={number} />}
+    >
+      <Loaded query={query}>
+        {({ manifest, versions, families }) => (
+          <div className="with-aside">
+            <div className="stack">
+              {overlay?.deleting && !overlay.rollout && (
+                <Notice tone="warn" title="The deletion is not rolled out">
+                  Families keep the overlay until you preview and roll out {version(overlay.latest)}.
+                </Notice>
+              )}
+              {rollout && <LastRollout id={rollout} />}
+              {shown && <VersionView name={name} summary={shown} manifest={manifest} />}
+            </div>
+            <div className="stack">
+              <RevisionList
+                title="Versions"
+                family={overlayKey(name)}
+                revisions={versions}
+                current={number}
+                href={(other) => url.href({ version: String(other) })}
+              />
+              <Adoptions families={families} />
+            </div>
+          </div>
+        )}
+      </Loaded>
+    </Page>
+  )
+}
+
+function Actions({ overlay: { name, stable, source, rollout, deleting }, shown }: { overlay: Overlay; shown: bigint }) {
+  const preview = usePreview()
+  const url = useUrlState()
+  const back = shown < stable
+  const removed = deleting ? 'The latest version removes the overlay.' : undefined
+  const open = rollout ? `Rollout ${rollout} is open.` : undefined
+  return (
+    <>
+      <Action
+        label="Delete"
+        variant="danger"
+        title={`Delete the overlay ${name}`}
+        description="Stores a version that selects no family. Families keep the overlay until you roll that version out."
+        permission={Permission.EDIT}
+        disabledReason={source ? `The source ${source} owns this overlay.` : (removed ?? open)}
+        run={async ({ value, idempotencyKey }) => {
+          await call(rpc.deleteOverlay, { name, reason: value('reason'), idempotencyKey })
+          url.set({ version: '' })
+          return `Stored the removal of ${name}.`
+        }}
+      >
+        <TextField label="Reason" name="reason" required autoFocus />
+      </Action>
+      <LinkButton to={paths.editOverlay(name)} disabledReason={useDenial(Permission.EDIT) ?? removed}>
+        Edit
+      </LinkButton>
+      <Button
+        variant="primary"
+        disabledReason={preview.busyReason}
+        onClick={() => preview.open({ family: overlayKey(name), revision: shown, back })}
+      >
+        {back ? 'Preview rollback to' : 'Preview'} {version(shown)}
+      </Button>
+    </>
+  )
+}
+
+function LastRollout({ id }: { id: string }) {
+  return (
+    <Loaded query={useRollout(id)}>
+      {(rollout) => (
+        <>
+          <div className="row between">
+            <div className="row">
+              <h2>Rollout of {rolloutTitle(rollout)}</h2>
+              <RolloutStatus rollout={rollout} />
+            </div>
+            <div className="row">
+              <RolloutActions rollout={rollout} />
+            </div>
+          </div>
+          <OverlayRollout rollout={rollout} />
+        </>
+      )}
+    </Loaded>
+  )
+}
+
+function Adoptions({ families }: { families: Adoption[] }) {
+  const adopted = families.filter((family) => family.version > 0n).length
+  return (
+    <Card title="Adoption" aside={`${count(adopted)} of ${count(families.length)}`} flush>
+      <LongTable
+        label="Adoption"
+        rows={families.toSorted((a, b) => Number(a.version - b.version))}
+        rowId={({ family }) => family}
+        empty={<Empty title="It selects no family" />}
+        columns={[
+          { header: 'Family', layout: 'wrap', cell: ({ family }) => <FamilyLink name={family} /> },
+          { header: 'Version', cell: (family) => version(family.version) },
+        ]}
+      />
+    </Card>
+  )
+}

@@ -1,0 +1,64 @@
+import { Link } from 'react-router'
+import { useDenial } from '../../api/caller'
+import { rpc } from '../../api/client'
+import { useApi } from '../../api/query'
+import { RolloutLink } from '../../components/links'
+import type { Overlay } from '../../gen/muster/v1/overlays_pb'
+import { Permission } from '../../gen/muster/v1/types_pb'
+import { count } from '../../model/format'
+import { version } from '../../model/overlay'
+import { paths } from '../../paths'
+import { Badge } from '../../ui/Badge'
+import { LinkButton } from '../../ui/Button'
+import type { Column } from '../../ui/DataTable'
+import { Loaded } from '../../ui/Loaded'
+import { LongTable } from '../../ui/LongTable'
+import { Empty } from '../../ui/Notice'
+import { Page } from '../../ui/Page'
+
+const COLUMNS: Column<Overlay>[] = [
+  { header: 'Overlay', cell: ({ name }) => <Link to={paths.overlay(name)}>{name}</Link> },
+  { header: 'Team', cell: ({ owner }) => owner },
+  { header: 'Stable', cell: ({ stable }) => version(stable) },
+  {
+    header: 'Latest',
+    cell: ({ latest, deleting }) => (
+      <>
+        {version(latest)} {deleting && <Badge tone="warn" label="removal" />}
+      </>
+    ),
+  },
+  { header: 'Selected families', layout: 'number', cell: ({ selected }) => count(selected) },
+  { header: 'Families that have it', layout: 'number', cell: ({ adopted }) => count(adopted) },
+  { header: 'Open rollout', cell: ({ rollout }) => rollout && <RolloutLink id={rollout} /> },
+  { header: 'Git source', cell: ({ source }) => source },
+]
+
+export default function OverlaysPage() {
+  const query = useApi(rpc.listOverlays, {})
+  return (
+    <Page
+      title="Overlays"
+      description="An overlay adds components to many families. Their teams cannot remove it."
+      actions={
+        <LinkButton variant="primary" to={paths.newOverlay()} disabledReason={useDenial(Permission.EDIT)}>
+          New overlay
+        </LinkButton>
+      }
+    >
+      <div className="card">
+        <Loaded query={query}>
+          {({ overlays }) => (
+            <LongTable
+              label="Overlays"
+              rows={overlays}
+              rowId={({ name }) => name}
+              columns={COLUMNS}
+              empty={<Empty title="No overlays yet">A new overlay starts from one that masks email addresses.</Empty>}
+            />
+          )}
+        </Loaded>
+      </div>
+    </Page>
+  )
+}

@@ -1,0 +1,54 @@
+import { Link } from 'react-router'
+import { Findings } from '../../components/Findings'
+import type { RevisionSummary } from '../../gen/muster/v1/families_pb'
+import { shortHash, timestamp } from '../../model/format'
+import { overlayKey, version } from '../../model/overlay'
+import { revisionStatus } from '../../model/status'
+import { paths } from '../../paths'
+import { Badge } from '../../ui/Badge'
+import { Empty, Notice } from '../../ui/Notice'
+import { Card, Facts } from '../../ui/Page'
+import { YamlEditor } from '../../ui/YamlEditor'
+
+export function VersionView({ name, summary, manifest }: { name: string; summary: RevisionSummary; manifest: string }) {
+  const given = summary.given.map(({ by, plan, reason }) => `${by}, with plan ${plan}${reason && `: ${reason}`}`)
+  const required = `${summary.approvals || 'None'} required, or more if one of its families requires more`
+  return (
+    <>
+      {summary.rejected && (
+        <Notice tone="bad" title="Rejected">
+          {summary.rejected}
+        </Notice>
+      )}
+      <Findings findings={summary.findings} />
+      <Card
+        title={`Version ${version(summary.number)}`}
+        flush
+        aside={
+          <>
+            <Badge {...revisionStatus(summary.revisionState)} />
+            <Link to={paths.compliance({ rule: overlayKey(name) })}>Compliance</Link>
+            <Link to={paths.audit({ object: overlayKey(name) })}>Audit events</Link>
+          </>
+        }
+      >
+        <div className="card-body">
+          <Facts
+            facts={{
+              Note: summary.note,
+              Created: `${timestamp(summary.createdMs)} by ${summary.author}`,
+              Hash: <code title={summary.hash}>{shortHash(summary.hash)}</code>,
+              Commit: summary.commit && <code>{summary.commit}</code>,
+              Approvals: <span className="prewrap">{[required, ...given].join('\n')}</span>,
+            }}
+          />
+        </div>
+        {manifest ? (
+          <YamlEditor label="Overlay manifest" initialText={manifest} />
+        ) : (
+          <Empty title="This version removes the overlay from every family" />
+        )}
+      </Card>
+    </>
+  )
+}

@@ -1,0 +1,87 @@
+import { ConfigChanges } from '../../components/ConfigChanges'
+import { GapGroups } from '../../components/GapGroups'
+import { LeakTests } from '../../components/LeakTests'
+import { FamilyLink } from '../../components/links'
+import type { PreviewResponse } from '../../gen/muster/v1/families_pb'
+import type { FamilyPreview, OverlayPreview } from '../../gen/muster/v1/overlay_types_pb'
+import { capitalize, count, plural, sum } from '../../model/format'
+import { blockedFamilies, withStages } from '../../model/preview'
+import { Badge } from '../../ui/Badge'
+import { LongTable } from '../../ui/LongTable'
+import { Message } from '../../ui/Message'
+import { Empty, Notice } from '../../ui/Notice'
+import { Card } from '../../ui/Page'
+import { Stat } from '../../ui/Stat'
+import { YamlEditor } from '../../ui/YamlEditor'
+
+export function OverlayPreviewCards({ preview, overlay }: { preview: PreviewResponse; overlay: OverlayPreview }) {
+  const { families, stages, escapes, excluded, manifest, removal } = overlay
+  const blocked = blockedFamilies(preview).length
+  return (
+    <>
+      {removal && <Notice tone="warn">This rollout removes the overlay from every family.</Notice>}
+      <div className="stats">
+        <Stat
+          label="Families"
+          value={BigInt(families.length - blocked)}
+          note={`in ${plural(stages.length, 'stage')}`}
+        />
+        <Stat label="Blocked" value={BigInt(blocked)} tone="bad" note="families must be skipped" />
+        <Stat label="Members" value={preview.members} note="connected agents" />
+        <Stat label="Changed" value={preview.changed} tone="info" note="get a new config" />
+        <Stat label="Escapes" value={sum(escapes.map(({ agents }) => agents))} tone="warn" note="agents not covered" />
+      </div>
+      <Card title="Families" aside={excluded.length > 0 && `Not selected: ${excluded.join(', ')}`} flush>
+        <LongTable
+          label="Families"
+          rows={withStages(overlay)}
+          rowId={({ family }) => family}
+          empty={<Empty title="No family needs a change" />}
+          columns={[
+            { header: 'Stage', cell: ({ stage }) => stage ?? <Badge tone="bad" label="blocked" /> },
+            { header: 'Family', cell: ({ family }) => <FamilyLink name={family} /> },
+            { header: 'Team', cell: ({ owner }) => owner },
+            {
+              header: 'Changed agents',
+              layout: 'number',
+              cell: ({ changed, agents }) => `${count(changed)} / ${count(agents)}`,
+            },
+            { header: 'Changes', layout: 'wrap', cell: (family) => <Changes family={family} /> },
+          ]}
+        />
+      </Card>
+      <LeakTests tests={preview.tests} />
+      {escapes.length > 0 && (
+        <Card title="Escapes" aside="Agents that the overlay would not cover" flush>
+          <GapGroups label="Escapes" groups={escapes} />
+        </Card>
+      )}
+      {manifest && (
+        <Card title="Manifest" flush>
+          <YamlEditor label="Overlay manifest" initialText={manifest} />
+        </Card>
+      )}
+    </>
+  )
+}
+
+function Changes({ family: { family, blocked, waitsFor, roles } }: { family: FamilyPreview }) {
+  if (blocked) return <Message text={capitalize(blocked)} />
+  return (
+    <>
+      {waitsFor && (
+        <p>
+          <Badge tone="warn" label="waits" /> <Message text={capitalize(waitsFor)} />
+        </p>
+      )}
+      {roles.map(({ role, changes }) => (
+        <details key={role}>
+          <summary>
+            Role {role}: {plural(changes.length, 'change')}
+          </summary>
+          <ConfigChanges label={`Changes to role ${role} of ${family}`} changes={changes} />
+        </details>
+      ))}
+    </>
+  )
+}
