@@ -8,6 +8,7 @@ use control::checks;
 use fleet::selector::{Selector, Test};
 use fleet::value::Value;
 use manifest::{self, FamilySpec, Manifest};
+use partition::control::overlays::authored_hash;
 use partition::control::{Documents, digest};
 use prost::Message;
 use proto::{api, yaml};
@@ -150,7 +151,7 @@ impl Totals {
     fn add_family(&mut self, family: &FamilySpec, stored: &Documents) -> Result<(), String> {
         let latest = stored.revision(&family.name, 0);
         let is_changed =
-            latest.is_none_or(|latest| digest(&latest.value.hash) != family.revision_hash());
+            latest.is_none_or(|it| digest(authored_hash(&it.value)) != family.revision_hash());
         self.changed += usize::from(is_changed);
         let too_large = || {
             format!(

@@ -83,6 +83,7 @@ impl GovernanceService for Api {
 
     async fn set_pin(&self, request: Request<api::SetPinRequest>) -> Reply<api::Pin> {
         let actor = self.require(&request, Act::Pin)?;
+        let is_team = self.caller(&request)?.teams.is_some();
         let request = request.get_ref();
         let target = match (request.agent.as_str(), selector(&request.selector)?) {
             ("", Some(selector)) => PinTarget::Selected(selector),
@@ -94,6 +95,9 @@ impl GovernanceService for Api {
                 )));
             }
         };
+        if is_team {
+            pins::check_overlays(&self.node.control.read(), request, &target).map_err(status)?;
+        }
         let pin = pins::set(&self.node, request, &target, &actor, teams::team_of).await;
         Ok(Response::new(self.pin_view(&pin.map_err(status)?)))
     }

@@ -6,6 +6,7 @@ mod agents;
 mod apply_limits;
 mod audit;
 mod cluster;
+mod compliance;
 mod coverage;
 mod cursor;
 pub mod details;
@@ -17,6 +18,7 @@ pub mod idempotency;
 pub mod long_errors;
 mod notifications;
 mod operations;
+mod overlays;
 mod pinned;
 mod proof;
 mod rollouts;
@@ -40,6 +42,7 @@ use proto::api::coverage_service_server::CoverageServiceServer;
 use proto::api::family_service_server::FamilyServiceServer;
 use proto::api::governance_service_server::GovernanceServiceServer;
 use proto::api::notification_service_server::NotificationServiceServer;
+use proto::api::overlay_service_server::OverlayServiceServer;
 use proto::api::proof_service_server::ProofServiceServer;
 use proto::api::rollout_service_server::RolloutServiceServer;
 use proto::api::usage_service_server::UsageServiceServer;
@@ -56,7 +59,7 @@ pub struct Api {
 }
 
 /// Full names of the services, for health checks.
-pub const SERVICES: [&str; 10] = [
+pub const SERVICES: [&str; 11] = [
     "muster.v1.AgentService",
     "muster.v1.FamilyService",
     "muster.v1.RolloutService",
@@ -67,6 +70,7 @@ pub const SERVICES: [&str; 10] = [
     "muster.v1.CoverageService",
     "muster.v1.ProofService",
     "muster.v1.NotificationService",
+    "muster.v1.OverlayService",
 ];
 
 /// Applies and host lists carry whole files, so their services accept larger requests.
@@ -93,6 +97,7 @@ impl Api {
                 CoverageServiceServer::new(self.clone())
                     .max_decoding_message_size(REQUEST_BYTES_MAX),
             )
+            .add_service(OverlayServiceServer::new(self.clone()))
             .add_service(ProofServiceServer::new(self.clone()))
             .add_service(NotificationServiceServer::new(self.clone()));
         routes.routes()

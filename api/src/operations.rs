@@ -110,9 +110,12 @@ pub(crate) fn status(error: impl Into<Error>) -> Status {
 }
 
 fn preview_code(error: &preview::Error) -> Code {
-    use preview::Error::{Family, Plan, Read, Revision, Store, Unassignable, Unreadable};
+    use preview::Error::{
+        Compose, Family, Overlay, Plan, Read, Revision, Store, Unassignable, Unreadable,
+    };
     match error {
-        Family(_) | Revision { .. } | Plan(_) => Code::NotFound,
+        Family(_) | Overlay(_) | Revision { .. } | Plan(_) => Code::NotFound,
+        Compose(_) => Code::FailedPrecondition,
         Unassignable(_) => Code::InvalidArgument,
         Read(_) => Code::Internal,
         Unreadable(_) | Store(_) => Code::Unavailable,

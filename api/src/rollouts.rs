@@ -1,5 +1,6 @@
 //! Handlers for rollouts, and rollouts as the API shows them.
 
+mod overlay;
 mod waves;
 
 use std::time::Duration;
@@ -97,6 +98,7 @@ impl Api {
             .roll_back
             .as_ref()
             .filter(|_| domain.state == State::RollingBack);
+        let is_parent = stored.overlay.is_some();
         let waiting = self.node.waiting.of(&stored.id);
         let waiting = waiting.iter().filter(|_| !domain.state.is_final());
         let waiting_reasons: Vec<_> = waiting.map(typed::waiting).collect();
@@ -122,7 +124,7 @@ impl Api {
             ended_ms: stored.ended_ms,
             rolling_back: going_back.map(back_text).unwrap_or_default(),
             on_stop: on_stop_word(domain.plan.on_stop).to_owned(),
-            window: stored.prepared.then(|| window::view(&self.node, stored)),
+            window: (stored.prepared && !is_parent).then(|| window::view(&self.node, stored)),
             back: stored.back,
             absent: stored.absent,
             late: match domain.state.is_final() {
@@ -131,11 +133,23 @@ impl Api {
             },
             debt: stored.debt.as_ref().map(debt_view),
             supersedes: stored.supersedes.clone(),
-            schedule: schedule_lines(&domain),
+            schedule: if is_parent {
+                vec![]
+            } else {
+                schedule_lines(&domain)
+            },
+            parent: stored.parent.clone(),
             skipped_regions: (stored.skipped_regions.iter())
                 .map(|skipped| skipped.region.clone())
                 .collect(),
             ..self.count_members(stored, &domain)
+        }
+    }
+
+    fn observed(&self, stored: &store::Rollout) -> Observed {
+        match stored.ended_counts.is_empty() {
+            true => observe(&self.node, stored),
+            false => final_counts(stored),
         }
     }
 
@@ -145,25 +159,16 @@ impl Api {
         stored: &store::Rollout,
         domain: &fleet::rollout::Rollout,
     ) -> api::Rollout {
-        let mut observed = if stored.ended_counts.is_empty() {
-            observe(&self.node, stored)
-        } else {
-            final_counts(stored)
-        };
+        if stored.overlay.is_some() {
+            return self.count_families(stored);
+        }
+        let mut observed = self.observed(stored);
         observed.findings = self.node.asker.shown_findings(stored, domain);
         observed.churn = self.node.waiting.churn(&stored.id);
         let measured = self.node.evidence.shown(stored);
         evidence::add_findings(&measured, &mut observed.findings);
-        let mut total = Counts::default();
-        for counts in observed.roles.values().flatten() {
-            total.merge(counts);
-        }
-        let stopped_for = stored.stopped_errors.iter().map(|group| group.agents);
-        let failed = match domain.state {
-            // After a resume, the agents that had failed may have recovered.
-            State::Running | State::Completed => total.failures(),
-            _ => total.failures().max(stopped_for.sum()),
-        };
+        let total = observed.total();
+        let failed = failed(stored, &total);
         let mut members = Vec::new();
         if total.failures() > 0 {
             members.extend(self.node.gather(&Failed(stored.clone())).flatten());
@@ -203,8 +208,8 @@ impl Api {
         let stored: Vec<_> = {
             let documents = self.node.control.read();
             let family = &request.family;
-            let is_known = documents.families.contains_key(family)
-                || documents.of_family(family).next().is_some();
+            let is_known =
+                documents.head(family).is_some() || documents.of_family(family).next().is_some();
             if !family.is_empty() && !is_known {
                 return Err(status(NotFound::Family(family.clone())));
             }
@@ -212,7 +217,9 @@ impl Api {
                 |it: &store::Rollout| it.debt.as_ref().is_some_and(|it| it.reviewed_ms == 0);
             let newest_first = documents.rollouts.values().rev().map(|doc| &doc.value);
             let wanted = newest_first.filter(|rollout| {
-                (family.is_empty() || rollout.family == *family)
+                // A team's role cannot see the rollout of an overlay, so it gets the children instead.
+                (family.is_empty() && (own.is_some() || rollout.parent.is_empty())
+                    || rollout.family == *family)
                     && (!request.open_only || lookup::is_open(rollout))
                     && (!request.unreviewed || is_unreviewed(rollout))
                     && teams::owns_rollout(&documents, own, rollout)
@@ -282,6 +289,16 @@ impl Api {
 
     fn reply(&self, rollout: ops::Result<store::Rollout>) -> Reply<api::Rollout> {
         Ok(Response::new(self.rollout_view(&rollout.map_err(status)?)))
+    }
+}
+
+/// The members that fail now, or had failed when a gate stopped the rollout.
+fn failed(stored: &store::Rollout, total: &Counts) -> u64 {
+    let stopped_for = stored.stopped_errors.iter().map(|group| group.agents);
+    match rollout_state(stored.state()) {
+        // After a resume, the agents that had failed may have recovered.
+        State::Running | State::Completed => total.failures(),
+        _ => total.failures().max(stopped_for.sum()),
     }
 }
 
@@ -398,7 +415,10 @@ impl RolloutService for Api {
             convergence: window::curve(&self.node, &stored),
             ..self.describe_rollout(&stored)
         };
-        let shown = heavy::run(|| self.with_unreadable(&stored, describe));
+        let mut shown = heavy::run(|| self.with_unreadable(&stored, describe));
+        if let Some(progress) = &mut shown.overlay {
+            progress.tests = overlay::tests(&stored);
+        }
         Ok(Response::new(shown))
     }
 

@@ -5,10 +5,24 @@ use fleet::rollout::PlanSpec;
 use partition::control::{self, Documents};
 use proto::store;
 
+use crate::preview::Preview;
+
 /// A takeover needs as many approvals as the strictest of the families that lose agents.
 pub fn takeover_approvals(documents: &Documents, takeovers: &[(String, u64)]) -> u32 {
     let required = takeovers.iter().map(|(from, _)| documents.asked_for(from));
     required.max().unwrap_or(0)
+}
+
+/// The least number of approvals that the agents' current families demand of a previewed rollout. An overlay needs as many
+/// as the strictest of its families, except to return to an earlier version.
+pub fn demanded(documents: &Documents, preview: &Preview, back: bool) -> u32 {
+    let families = preview
+        .overlay
+        .iter()
+        .filter(|_| !back)
+        .flat_map(|it| &it.families);
+    let of_families = families.map(|it| documents.asked_for(&it.family));
+    of_families.fold(takeover_approvals(documents, &preview.takeovers), u32::max)
 }
 
 /// What a rollout of the revision with this plan needs. `at_least` comes from [`takeover_approvals`].
@@ -22,6 +36,7 @@ pub fn approval_request(
     at_least: u32,
     back: bool,
 ) -> approval::Request {
+    let revision = documents.original(revision);
     let own = revision
         .approvals
         .max(documents.asked_for(&revision.family));
@@ -42,16 +57,18 @@ pub fn check_approvals(
     at_least: u32,
     back: bool,
 ) -> Result<(), approval::Refused> {
-    approval_request(documents, revision, plan, at_least, back).check(&given(revision))
+    approval_request(documents, revision, plan, at_least, back)
+        .check(&given(documents.original(revision)))
 }
 
 pub fn given(revision: &store::Revision) -> Vec<Approval> {
     revision.given.iter().map(control::approval).collect()
 }
 
-/// The approvals that a rollout still waits for. One that was started with `--break-glass` waits for none.
+/// The approvals that a rollout still waits for. One that was started with `--break-glass` waits for none, and
+/// the approvals of an overlay cover its children.
 pub fn still_missing(documents: &Documents, rollout: &store::Rollout) -> Option<approval::Refused> {
-    if rollout.debt.is_some() {
+    if rollout.debt.is_some() || !rollout.parent.is_empty() {
         return None;
     }
     let revision = &documents.revision(&rollout.family, rollout.to)?.value;

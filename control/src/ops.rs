@@ -13,6 +13,7 @@ pub mod freezes;
 pub mod lookup;
 pub mod manual_checks;
 mod objects;
+pub mod overlays;
 pub mod ownership;
 pub mod pins;
 mod preview;

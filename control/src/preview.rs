@@ -27,7 +27,7 @@ use partition::ledger::now_ms;
 use prost::Message;
 use proto::{api, store};
 
-use crate::{Context, regions};
+use crate::{Context, overlays, regions};
 pub use assignment::{Assignment, Unassignable, assign, put_ahead};
 use groups::Comparer;
 pub use kept::{KEPT_MS, differences, keep, kept, shown, shown_bytes};
@@ -43,6 +43,10 @@ const ID_LETTERS: &[u8] = b"abcdefghijkmnpqrstuvwxyz23456789";
 pub enum Error {
     #[error("there is no family `{0}`: list them with `muster families list`")]
     Family(String),
+    #[error("there is no `{0}`: list the overlays with `muster overlays list`")]
+    Overlay(String),
+    #[error(transparent)]
+    Compose(#[from] manifest::ComposeError),
     #[error("family {family} has no revision {revision}: its latest is {latest}")]
     Revision {
         family: String,
@@ -74,6 +78,10 @@ pub struct Preview {
     pub against: Vec<String>,
     /// The record that a later start is compared with.
     pub kept: store::Preview,
+    /// What would be delivered: the requested revision, with the overlays that its family has now.
+    pub revision: Arc<store::Revision>,
+    /// Set in the preview of an overlay.
+    pub overlay: Option<overlays::preview::Planned>,
 }
 
 /// The revision to preview and the agents that it affects.
@@ -123,6 +131,9 @@ pub fn make_with(
 }
 
 fn compute(cx: &Context, request: &api::PreviewRequest, plan: PlanSpec) -> Result<Preview, Error> {
+    if overlays::is_overlay(&request.family) {
+        return overlays::preview::compute(cx, request, plan);
+    }
     let inputs = Inputs::load(cx, request)?;
     let (revision, candidates) = (&inputs.revision, &inputs.candidates);
     let mut shown = inputs.empty_response();
@@ -157,6 +168,8 @@ fn compute(cx: &Context, request: &api::PreviewRequest, plan: PlanSpec) -> Resul
         blocked,
         rollout: assignment.rollout,
         against,
+        revision: revision.clone(),
+        overlay: None,
     })
 }
 
@@ -172,7 +185,12 @@ impl<'a> Inputs<'a> {
             latest: family.latest,
         };
         let revision = documents.revision(name, request.revision);
-        let revision = revision.ok_or_else(unknown)?.value.clone();
+        let requested = &revision.ok_or_else(unknown)?.value;
+        // A revision that must be composed again gets its own number only when its rollout starts.
+        let revision = Arc::new(store::Revision {
+            number: requested.number,
+            ..overlays::revisions::deliverable(&documents, requested)?
+        });
         let precedence = documents.precedence(&revision);
         let (mut candidates, unknown_builds) = cx
             .complete(|| candidates(cx, name, precedence, &revision))?
@@ -210,6 +228,7 @@ impl<'a> Inputs<'a> {
             family: self.request.family.clone(),
             revision: self.revision.number,
             revision_hash: control::digest(&self.revision.hash).to_string(),
+            overlays: overlays::revisions::refs(&self.revision),
             request: Some(api::PreviewRequest {
                 revision: self.revision.number,
                 ..self.request.clone()

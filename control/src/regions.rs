@@ -36,7 +36,7 @@ pub fn can_match(cx: &Context, family: &str, revision: u64, region: &Region) -> 
     let documents = cx.control.read();
     documents.revision(family, revision).is_none_or(|revision| {
         let mut roles = revision.value.roles.iter().filter_map(role);
-        roles.any(|role| admits(&role.selector, &region.name))
+        revision.value.overlay.is_some() || roles.any(|role| admits(&role.selector, &region.name))
     })
 }
 

@@ -167,7 +167,7 @@ pub fn waiting_kind(waiting: &Waiting) -> api::WaitingKind {
         Waiting::EarlierRole { .. } => Kind::Role,
         Waiting::EarlierWave { .. } => Kind::Wave,
         Waiting::Freeze { .. } => Kind::Freeze,
-        Waiting::Converging { .. } => Kind::Members,
+        Waiting::Converging { .. } | Waiting::Families { .. } => Kind::Members,
         Waiting::Quota { .. } => Kind::Quota,
         Waiting::Unreachable { .. } => Kind::Unreachable,
         Waiting::Soak { .. } => Kind::Soak,

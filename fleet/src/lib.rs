@@ -19,6 +19,9 @@ pub mod family;
 pub mod host;
 pub mod import;
 pub mod merge;
+pub mod leak_test;
+pub mod overlay;
+pub mod policy;
 pub mod redact;
 pub mod search;
 mod spelling;
@@ -46,6 +49,7 @@ pub mod waves;
 
 pub mod compliance;
 pub mod drift;
+pub mod gaps;
 
 pub mod audit;
 pub mod certificate;

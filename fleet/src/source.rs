@@ -11,7 +11,9 @@ use crate::digest::Digest;
 pub enum Kind {
     Budget,
     Family,
+    Overlay,
     Plan,
+    Policy,
 }
 
 /// Displays as `family web`.
@@ -222,7 +224,13 @@ pub fn check_activation(
 
 #[allow(missing_docs)]
 impl Kind {
-    pub const ALL: [Kind; 3] = [Kind::Budget, Kind::Family, Kind::Plan];
+    pub const ALL: [Kind; 5] = [
+        Kind::Budget,
+        Kind::Family,
+        Kind::Overlay,
+        Kind::Plan,
+        Kind::Policy,
+    ];
 
     pub fn named(self, name: &str) -> Object {
         let name = name.to_owned();
@@ -236,7 +244,9 @@ impl fmt::Display for Kind {
         f.write_str(match self {
             Kind::Budget => "budget",
             Kind::Family => "family",
+            Kind::Overlay => "overlay",
             Kind::Plan => "plan",
+            Kind::Policy => "policy",
         })
     }
 }

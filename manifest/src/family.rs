@@ -43,6 +43,7 @@ pub(super) fn family(
         "missingComponents",
         "identity",
         "telemetry",
+        "tests",
     ];
     reader.known(spec, "spec", &keys);
     let name = reader.text(metadata, "metadata", "name")?;
@@ -79,6 +80,7 @@ pub(super) fn family(
         paths: config_paths(spec, &roles),
         roles,
         policies,
+        tests: super::leak_tests::read(spec, reader),
         approvals,
         settings,
     })
@@ -114,7 +116,7 @@ fn precedence(spec: &Map, reader: &mut Reader) -> Option<i64> {
     }
 }
 
-fn approvals(spec: &Map, reader: &mut Reader) -> u32 {
+pub(super) fn approvals(spec: &Map, reader: &mut Reader) -> u32 {
     let count = match spec.get("approvals") {
         None => Some(0),
         Some(value) => integer(value),
@@ -281,7 +283,7 @@ fn role(
 }
 
 /// `config: |` text, `config: {name: text}`, or `configFile: path`.
-fn body(
+pub(super) fn body(
     map: &Map,
     at: &str,
     key: &str,
@@ -315,6 +317,10 @@ fn body(
             let mut config = ConfigMap::new();
             for (name, value) in named {
                 match value.as_str() {
+                    _ if name == fleet::overlay::FILE => reader.mistake(format!(
+                        "{} has the file `{name}`, which Muster generates from overlays: remove it",
+                        join(at, key)
+                    )),
                     Some(text) => {
                         config.insert(name.clone(), file(text));
                     }
@@ -338,7 +344,7 @@ fn body(
     }
 }
 
-fn policy(value: &Value, at: &str, reader: &mut Reader) -> Option<Policy> {
+pub(super) fn policy(value: &Value, at: &str, reader: &mut Reader) -> Option<Policy> {
     let map = reader.map(value, at)?;
     reader.known(map, at, &["require", "forbid", "where"]);
     let only = match map.contains_key("where") {

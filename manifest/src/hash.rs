@@ -7,6 +7,7 @@
 
 use fleet::components::{self, Kind};
 use fleet::digest::Digest;
+use fleet::leak_test::LeakTest;
 use fleet::program::OwnerChange;
 use fleet::telemetry::Telemetry;
 use fleet::validate::{Policy, Rule};
@@ -25,6 +26,14 @@ impl FamilySpec {
         if self.settings != Settings::default() {
             parts.push(settings(&self.settings));
         }
+        let test = |it: &LeakTest| {
+            format!(
+                "never exports {} except {}",
+                yaml(&it.never_exports),
+                it.except.join(" ")
+            )
+        };
+        parts.extend(self.tests.iter().map(test));
         fleet::family::revision_hash(self.precedence, &self.roles, &parts)
     }
 }

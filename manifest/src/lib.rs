@@ -5,7 +5,10 @@ mod changes;
 mod family;
 mod hash;
 mod inline;
+mod leak_tests;
+mod overlay;
 mod plan;
+mod policy;
 mod reader;
 mod safeguards;
 mod scalar;
@@ -19,12 +22,16 @@ use std::collections::BTreeMap;
 use fleet::budget::Budget;
 pub use fleet::duration::duration_text;
 use fleet::family::Role;
+use fleet::leak_test::LeakTest;
+use fleet::overlay::Overlay;
+use fleet::policy::FleetPolicy;
 use fleet::rollout::PlanSpec;
 use fleet::validate::Policy;
 
 pub use changes::{change_text, changes, setting_changes};
 pub use family::policy_text;
 pub use inline::inline;
+pub use overlay::{ComposeError, compose, exempt_roles, overlay_manifest};
 pub use plan::size_text;
 pub use safeguards::{weakened, weakened_plan};
 pub use settings::{
@@ -33,7 +40,7 @@ pub use settings::{
 pub use write::{files, patch};
 
 use proto::store;
-use state::control::{Settings, policy, revision_settings, role};
+use state::control::{Settings, revision_settings, role};
 
 /// One manifest.
 #[derive(Clone, Debug, PartialEq)]
@@ -49,6 +56,15 @@ pub enum Manifest {
     },
     /// The fleet's budget.
     Budget(Budget),
+    /// Components that are added to many families.
+    Overlay {
+        /// Team.
+        owner: String,
+        /// What it adds, and where.
+        spec: Box<Overlay>,
+    },
+    /// Rules for every family.
+    Policy(FleetPolicy),
 }
 
 /// A family as written.
@@ -64,6 +80,8 @@ pub struct FamilySpec {
     pub roles: Vec<Role>,
     /// Rules its configs keep.
     pub policies: Vec<Policy>,
+    /// Leak tests of its configs.
+    pub tests: Vec<LeakTest>,
     /// Others that have to approve a rollout of it.
     pub approvals: u32,
     /// What it does by itself.
@@ -91,12 +109,29 @@ impl PartialEq for ConfigPaths {
 
 /// A stored revision as its author wrote it.
 pub fn spec_of(family: &store::Family, revision: &store::Revision) -> FamilySpec {
+    let authored = |mut role: Role| {
+        if revision.composition.is_some() {
+            role.config.remove(fleet::overlay::FILE);
+            role.baseline.remove(fleet::overlay::FILE);
+        }
+        role
+    };
     FamilySpec {
         name: family.name.clone(),
         owner: family.owner.clone(),
         precedence: revision.precedence,
-        roles: revision.roles.iter().filter_map(role).collect(),
-        policies: revision.policies.iter().filter_map(policy).collect(),
+        roles: revision
+            .roles
+            .iter()
+            .filter_map(role)
+            .map(authored)
+            .collect(),
+        tests: state::control::overlays::leak_tests(&revision.tests),
+        policies: revision
+            .policies
+            .iter()
+            .filter_map(state::control::policy)
+            .collect(),
         approvals: revision.approvals,
         settings: revision_settings(family, revision),
         paths: ConfigPaths::default(),
@@ -190,9 +225,11 @@ fn one(
             .map(Manifest::Family),
         "Plan" => plan::plan(map, reader),
         "Budget" => budget::budget(map, reader).map(Manifest::Budget),
+        "Overlay" => overlay::read(map, files, reader),
+        "Policy" => policy::read(map, reader).map(Manifest::Policy),
         kind => {
             reader.mistake(format!(
-                "kind is `{kind}`: use `Family`, `Plan` or `Budget`"
+                "kind is `{kind}`: use `Family`, `Plan`, `Budget`, `Overlay` or `Policy`"
             ));
             None
         }

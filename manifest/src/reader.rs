@@ -90,6 +90,15 @@ impl Reader {
         word
     }
 
+    /// A list of texts that may be absent.
+    pub fn words(&mut self, map: &Map, at: &str, key: &str) -> Vec<String> {
+        let (list, at) = (
+            self.list(map, at, key),
+            format!("an entry of {}", join(at, key)),
+        );
+        list.iter().filter_map(|it| self.word(it, &at)).collect()
+    }
+
     /// A list that may be absent.
     pub fn list<'v>(&mut self, map: &'v Map, at: &str, key: &str) -> &'v [Value] {
         match map.get(key) {

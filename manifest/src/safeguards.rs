@@ -20,6 +20,7 @@ pub fn weakened(before: &FamilySpec, after: &FamilySpec) -> Vec<String> {
         paths: _,
         roles,
         policies,
+        tests,
         approvals,
         settings:
             Settings {
@@ -41,6 +42,13 @@ pub fn weakened(before: &FamilySpec, after: &FamilySpec) -> Vec<String> {
     let mut found: Vec<String> = removed
         .map(|policy| format!("the policy \"{policy}\" is removed"))
         .collect();
+    let removed = tests.iter().filter(|test| !after.tests.contains(test));
+    found.extend(removed.map(|test| {
+        format!(
+            "the leak test for `{}` is removed or changed",
+            test.never_exports
+        )
+    }));
     if after.approvals < *approvals {
         found.push(format!(
             "required approvals drop from {approvals} to {}",

@@ -43,6 +43,18 @@ pub(super) fn document(manifest: &Manifest, files: Beside<'_>) -> (String, Value
         }
         Manifest::Plan { name, spec } => ("Plan", name.as_str(), "", plan(spec)),
         Manifest::Budget(spec) => ("Budget", BUDGET_KEY, "", budget(spec)),
+        Manifest::Overlay { owner, spec } => (
+            "Overlay",
+            &*spec.name,
+            &**owner,
+            super::overlay::write(spec),
+        ),
+        Manifest::Policy(spec) => (
+            "Policy",
+            &*spec.name,
+            &*spec.owner,
+            super::policy::write(spec),
+        ),
     };
     let mut metadata = map([("name", text(name))]);
     if !owner.is_empty() {
@@ -85,6 +97,7 @@ fn family(spec: &FamilySpec, mut files: Beside<'_>) -> Map {
         precedence,
         roles,
         policies,
+        tests,
         approvals,
         settings,
     } = spec;
@@ -109,6 +122,7 @@ fn family(spec: &FamilySpec, mut files: Beside<'_>) -> Map {
     if *approvals > 0 {
         fields.insert("approvals".to_owned(), Value::Int(i64::from(*approvals)));
     }
+    fields.extend(super::leak_tests::write(tests));
     fields.extend(settings_fields(settings));
     fields
 }
@@ -202,7 +216,7 @@ fn body(folder: &str, key: &str, config: &ConfigMap, files: Beside<'_>) -> Optio
     Some((key.to_owned(), Value::Map(named.collect())))
 }
 
-fn policy(policy: &Policy) -> Value {
+pub(super) fn policy(policy: &Policy) -> Value {
     let Policy { rule, only } = policy;
     let (key, rule) = match rule {
         Rule::RequireProcessor {
@@ -339,11 +353,17 @@ fn count(number: u64) -> Value {
     Value::Int(i64::try_from(number).unwrap_or(i64::MAX))
 }
 
-fn text(text: &str) -> Value {
+/// A list under its key, unless it is empty.
+pub(super) fn texts(key: &str, items: &[String]) -> Option<(String, Value)> {
+    let list = Value::List(items.iter().map(|it| text(it)).collect());
+    (!items.is_empty()).then(|| (key.to_owned(), list))
+}
+
+pub(super) fn text(text: &str) -> Value {
     Value::String(text.to_owned())
 }
 
-fn map<const N: usize>(fields: [(&str, Value); N]) -> Map {
+pub(super) fn map<const N: usize>(fields: [(&str, Value); N]) -> Map {
     Map::from(fields.map(|(key, value)| (key.to_owned(), value)))
 }
 

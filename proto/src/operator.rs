@@ -9,12 +9,13 @@ pub const TRUNCATED_HEADER: &str = "muster-truncated";
 pub const HOST_LIST_BYTES_MAX: usize = 30 << 20;
 
 /// The types that a webhook can subscribe to.
-pub const SUBSCRIBABLE: [EventType; 5] = [
+pub const SUBSCRIBABLE: [EventType; 6] = [
     EventType::RolloutHalted,
     EventType::RolloutCompleted,
     EventType::ApprovalNeeded,
     EventType::OutlierFound,
     EventType::CoverageGap,
+    EventType::PolicyViolated,
 ];
 
 /// The `type` in a webhook's JSON body.
@@ -25,6 +26,7 @@ pub fn type_name(kind: EventType) -> &'static str {
         EventType::ApprovalNeeded => "approval.needed",
         EventType::OutlierFound => "outlier.found",
         EventType::CoverageGap => "coverage.gap",
+        EventType::PolicyViolated => "policy.violated",
         EventType::Test => "webhook.test",
         EventType::Unspecified => "unknown",
     }

@@ -580,6 +580,9 @@ fn revisions_are_frozen() {
         rule: Some(rule),
     };
     let revision = store::Revision {
+        tests: vec![],
+        composition: None,
+        overlay: None,
         family: text("edge"),
         number: 4,
         hash: vec![1; 32],
@@ -676,6 +679,8 @@ fn rollouts_are_frozen() {
         forgiven_drifted: vec![],
     };
     let rollout = store::Rollout {
+        parent: String::new(),
+        overlay: None,
         id: text("r1"),
         family: text("edge"),
         from: 3,

@@ -85,6 +85,7 @@ fn waiting() -> Vec<Reason> {
         ManualApproval { name: "sre-on-call" };
         Approvals { done: 0, needed: 1, voided: 0 };
         Approvals { done: 1, needed: 2, voided: 1 };
+        Families { done: 3, needed: 20 };
         Decision;
         RollbackHalted;
         NotStarted;
@@ -131,6 +132,10 @@ fn causes() -> Vec<Reason> {
         RolledBack { actor: "ci", detail: "typo" };
         Aborted { actor: "ana", detail: "wrong plan" };
         Superseded { name: "ro-2", revision: 3, actor: "ci" };
+        FamilyStopped { family: "web", detail: "agent wave 1: 1 agent rejected the new config" };
+        OverlayStarted { total: 20 };
+        OverlayCompleted { done: 19, total: 20 };
+        OverlayRolledBack { done: 1 };
     }
 }
 

@@ -31,11 +31,12 @@ pub fn expired_rollouts(documents: &Documents, cutoff_ms: u64) -> Vec<&Doc<Rollo
             completed.insert(family);
         }
         // Without this record a Git source would roll out again a revision that the family went back from.
+        let to = documents.original_number(family, rollout.to);
         let is_highest = targets
-            .range((family, rollout.to)..=(family, u64::MAX))
+            .range((family, to)..=(family, u64::MAX))
             .next()
             .is_none();
-        targets.insert((family, rollout.to));
+        targets.insert((family, to));
         let is_old = rollout_state(rollout.state()).is_final()
             && rollout.ended_ms.max(rollout.created_ms) < cutoff_ms;
         if is_old && !is_current && !is_highest && !is_referenced(documents, doc) {
@@ -48,6 +49,10 @@ pub fn expired_rollouts(documents: &Documents, cutoff_ms: u64) -> Vec<&Doc<Rollo
 
 fn is_referenced(documents: &Documents, doc: &Doc<Rollout>) -> bool {
     let rollout = &doc.value;
+    // An overlay's rollout shows its children for as long as it is kept.
+    if documents.rollouts.contains_key(&rollout.parent) {
+        return true;
+    }
     let family = documents.families.get(&rollout.family);
     let is_named = family.is_some_and(|family| family.value.rollout == rollout.id);
     // An agent may run this rollout's baseline, or return with its revision. Only the partitions would know.

@@ -35,14 +35,42 @@ pub(super) fn export(
             let spec = spec.ok_or_else(|| status(NotFound::Plan(name.clone())))?;
             Manifest::Plan { name, spec }
         }
+        Some(Object::Overlay(name)) => {
+            let (manifest, head) =
+                export_overlay(documents, &name, request.revision).map_err(status)?;
+            response.latest_revision = head.latest;
+            response.source.clone_from(&head.source);
+            manifest
+        }
+        Some(Object::Policy(name)) => {
+            let stored = documents.policies.get(name.trim_start_matches("policy/"));
+            let stored = &stored
+                .ok_or_else(|| status(NotFound::Policy(name.clone())))?
+                .value;
+            response.source.clone_from(&stored.source);
+            Manifest::Policy(partition::control::overlays::fleet_policy(stored))
+        }
         None => {
-            let message = "no object specified: set `family` or `plan`";
+            let message = "no object specified: set `family`, `plan`, `overlay` or `policy`";
             return Err(Status::invalid_argument(message));
         }
     };
     response.redacted = hides_secrets && secrets::hide_in_manifest(&mut manifest);
     response.yaml = inline(&manifest);
     Ok(response)
+}
+
+/// The manifest of a version, and its overlay's head.
+fn export_overlay<'d>(
+    documents: &'d Documents,
+    name: &str,
+    version: u64,
+) -> Result<(Manifest, &'d proto::store::Family), NotFound> {
+    let name = fleet::overlay::qualified(name);
+    let version = lookup::revision(documents, &name, version)?.number;
+    let manifest = manifest::overlay_manifest(documents, &name, version);
+    let head = lookup::head(documents, &name)?;
+    Ok((manifest.ok_or(NotFound::Overlay(name))?, head))
 }
 
 pub(super) fn import(

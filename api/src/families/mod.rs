@@ -135,6 +135,7 @@ impl FamilyService for Api {
         self.require(&request, Act::Read)?;
         let (name, number) = (&request.get_ref().name, request.get_ref().revision);
         let documents = self.node.control.read().clone();
+        lookup::family(&documents, name).map_err(status)?;
         let revision = lookup::revision(&documents, name, number).map_err(status)?;
         let mut detail = heavy::scan(|| self.family_detail(&documents, revision)).await;
         if Api::hides_secrets(&request) {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use control::approvals::check_approvals;
 use control::ops::lookup;
+use control::overlays::revisions::refs;
 use control::preview::plan_of;
 use control::{checks, drift, typed};
 use fleet::family::delivery_hash;
@@ -112,6 +113,8 @@ impl Api {
             given: stored.given.iter().map(approval).collect(),
             rejected: stored.rejected.clone(),
             commit: stored.commit.clone(),
+            overlays: refs(stored),
+            original: stored.composition.as_ref().map_or(0, |it| it.original),
             findings: checks::found(stored),
             settings: stored
                 .settings
@@ -157,6 +160,7 @@ fn family_view(documents: &Documents, stored: &store::Family) -> api::Family {
 /// Shows an approved revision as only validated if its plan was edited since, which voids the approvals.
 fn current(documents: &Documents, revision: &store::Revision) -> store::Revision {
     let mut shown = with_caveats(revision);
+    shown.given.clone_from(&documents.original(revision).given);
     let is_valid = |given: &store::Approval| {
         let plan = plan_of(documents, &given.plan_name);
         plan.is_ok_and(|plan| check_approvals(documents, revision, &plan, 0, false).is_ok())
@@ -196,6 +200,8 @@ pub(crate) fn summary(stored: &store::Revision) -> api::RevisionSummary {
         commit: stored.commit.clone(),
         rejected: stored.rejected.clone(),
         findings: checks::found(stored),
+        overlays: refs(stored),
+        original: stored.composition.as_ref().map_or(0, |it| it.original),
     }
 }
 
@@ -230,6 +236,14 @@ pub(super) fn source(documents: &Documents, source: &store::Source) -> api::Sour
         .plans
         .iter()
         .filter(|(_, it)| it.value.source == source.name);
+    let overlays = documents
+        .overlays
+        .iter()
+        .filter(|(_, it)| it.value.source == source.name);
+    let policies = documents
+        .policies
+        .iter()
+        .filter(|(_, it)| it.value.source == source.name);
     let budget = documents.budgets.get(BUDGET_KEY);
     api::Source {
         name: source.name.clone(),
@@ -241,6 +255,10 @@ pub(super) fn source(documents: &Documents, source: &store::Source) -> api::Sour
         applied_by: source.applied_by.clone(),
         budget: budget.is_some_and(|it| it.value.source == source.name),
         appliers: source.appliers.clone(),
+        overlays: overlays
+            .map(|(name, _)| name.trim_start_matches(fleet::overlay::PREFIX).to_owned())
+            .collect(),
+        policies: policies.map(|(name, _)| name.clone()).collect(),
     }
 }
 

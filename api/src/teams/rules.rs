@@ -91,7 +91,9 @@ pub(super) fn of(method: &str) -> Option<(Act, Rule)> {
         "GetManifest" => (Read, rule!(Object, GetManifestRequest, |s, r| match &r.object {
             Some(Manifest::Family(name)) => s.revision(name, r.revision),
             // Refused to team roles, because a plan's webhook URLs can hold fleet-wide secrets.
-            _ => Err(s.refuse("a plan's manifest")),
+            Some(Manifest::Plan(_)) | None => Err(s.refuse("a plan's manifest")),
+            Some(Manifest::Overlay(_)) => Err(s.refuse("an overlay's manifest")),
+            Some(Manifest::Policy(_)) => Ok(()),
         })),
         "DiffRevisions" => (Read, rule!(Object, DiffRevisionsRequest, |s, r| {
             s.revision(&r.family, r.to).and_then(|()| s.revision(&r.family, r.from))
@@ -134,7 +136,18 @@ pub(super) fn of(method: &str) -> Option<(Act, Rule)> {
         "CreateToken" | "ListTokens" | "RotateToken" | "RevokeToken" | "RevokeCredential" | "SetSource"
         | "DeleteSource" | "RotateSigningKey" => (ManageTokens, FleetOnly),
         "ApplyPlan" | "RemoveNode" | "AbandonRegion" | "Backup" => (ManageCluster, FleetOnly),
-        _ => return of_agent_method(method),
+        _ => return of_agent_method(method).or_else(|| of_overlay_method(method)),
+    })
+}
+
+fn of_overlay_method(method: &str) -> Option<(Act, Rule)> {
+    Some(match method {
+        "ListPolicies" => (Act::Read, Rule::Shared),
+        "ListOverlays" | "GetOverlay" => (Act::Read, Rule::InHandler),
+        "GetCompliance" => (Act::Read, selects!(GetComplianceRequest)),
+        "DeleteOverlay" | "DeletePolicy" => (Act::Edit, Rule::FleetOnly),
+        "SkipFamilies" => (Act::MoveRollout, Rule::FleetOnly),
+        _ => return None,
     })
 }
 

@@ -157,7 +157,15 @@ pub(crate) fn check_apply(
         let mut families = documents.families.values().map(|family| &family.value);
         let has_others = families.any(|f| f.source == source && is_foreign(&f.name))
             || documents.plans.values().any(|p| p.value.source == source)
-            || documents.budgets.values().any(|b| b.value.source == source);
+            || documents.budgets.values().any(|b| b.value.source == source)
+            || documents
+                .overlays
+                .values()
+                .any(|it| it.value.source == source)
+            || documents
+                .policies
+                .values()
+                .any(|it| it.value.source == source);
         if has_others || !documents.sources.contains_key(source) {
             return refuse(format!("source `{source}`"));
         }
@@ -166,6 +174,8 @@ pub(crate) fn check_apply(
         let family = match manifest {
             Manifest::Family(family) => family,
             Manifest::Plan { name, .. } => return refuse(format!("plan `{name}`")),
+            Manifest::Overlay { spec, .. } => return refuse(format!("overlay `{}`", spec.name)),
+            Manifest::Policy(policy) => return refuse(format!("policy `{}`", policy.name)),
             Manifest::Budget(_) => return refuse("the budget".to_owned()),
         };
         let (name, owner) = (&family.name, &family.owner);

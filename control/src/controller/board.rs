@@ -67,7 +67,7 @@ impl Board {
         self.write(rollout, vec![]);
     }
 
-    pub(super) fn write(&self, rollout: &str, waiting: Vec<Located<Waiting>>) {
+    pub(crate) fn write(&self, rollout: &str, waiting: Vec<Located<Waiting>>) {
         self.waiting().insert(rollout.to_owned(), waiting);
     }
 

@@ -27,10 +27,12 @@ use tokio_util::sync::CancellationToken;
 
 pub use board::Board;
 pub use observe::{observe, observe_paced};
+pub(crate) use steps::promote;
 pub use steps::{restored, set_state};
 pub use verbs::{Verb, VerbError};
 
 use crate::approvals::still_missing;
+use crate::overlays::{progress, reconcile};
 use crate::{Context, regions};
 use memory::Memory;
 use partition::client::track;
@@ -135,6 +137,14 @@ impl Controller {
             return Ok(());
         };
         let cx = regions::scope(&self.cx, &stored, unavailable);
+        if stored.overlay.is_some() {
+            return reconcile::step(&cx, version, stored).await;
+        }
+        if stored.roll_back.as_ref().is_none_or(|it| !it.all)
+            && progress::is_unwanted(&cx.control.read(), &stored)
+        {
+            return verbs::undo_child(&cx, version, stored).await;
+        }
         let awaited = awaited_regions(&cx, &stored, unavailable);
         match stored.state() {
             RolloutState::Planned if awaited.is_some() => {
@@ -254,6 +264,12 @@ impl Controller {
             .iter()
             .any(|step| matches!(step, Step::Stop { .. } | Step::Pause { .. }));
         let completes = next.steps.contains(&Step::Complete);
+        let stop = next.steps.iter().find_map(|step| match step {
+            Step::Stop {
+                role, wave, cause, ..
+            } => Some(Located::wave(role, *wave, cause).to_string()),
+            _ => None,
+        });
         let ended = stored.clone();
         let steps: Vec<_> = next.steps.iter().map(tally::step_name).collect();
         let shared = cx.clone();
@@ -269,6 +285,12 @@ impl Controller {
         if completes {
             let certificate = crate::certificate::record(cx, &ended, version).await?;
             change.writes.extend(certificate);
+        }
+        // One entry and one fence stop every family of an overlay.
+        if let Some(cause) = stop {
+            let halt = reconcile::halt(&cx.control.read(), &ended.parent, (&ended.family, &cause));
+            change.writes.extend(halt.writes);
+            change.acts.extend(halt.acts);
         }
         cx.control_ledger.propose(change).await?;
         cx.tally.stepped(&steps);
@@ -293,7 +315,8 @@ async fn await_approval(
     let (rejected, missing) = {
         let documents = cx.control.read();
         let revision = documents.revision(&stored.family, stored.to);
-        let rejected = revision.is_some_and(|revision| !revision.value.rejected.is_empty());
+        let rejected =
+            revision.is_some_and(|it| !documents.original(&it.value).rejected.is_empty());
         (rejected, still_missing(&documents, &stored))
     };
     match missing {

@@ -48,8 +48,9 @@ pub(super) async fn prepare(
         let why = "its family or its revision is gone";
         return abort(cx, version, stored, "controller", why, "").await;
     };
-    if !revision.rejected.is_empty() {
-        let why = format!("revision {} was rejected {}", stored.to, revision.rejected);
+    let rejected = cx.control.read().original(&revision).rejected.clone();
+    if !rejected.is_empty() {
+        let why = format!("revision {} was rejected {rejected}", stored.to);
         return abort(cx, version, stored, "controller", &why, "").await;
     }
     match is_unbound(cx, &stored).await {
@@ -341,6 +342,17 @@ fn draw(
     let precedence = cx.control.read().precedence(revision);
     let found = preview::candidates(cx, &stored.family, precedence, revision);
     let (mut candidates, _) = found.map_err(NotDrawn::Unreadable)?;
+    // Only a team's own rollout, with its preview and approvals, takes agents from another family.
+    let is_taken = |it: &Candidate| {
+        it.taken_from
+            .as_ref()
+            .is_some_and(|(from, _)| *from != stored.family)
+    };
+    if !stored.parent.is_empty() {
+        candidates
+            .iter_mut()
+            .for_each(|of| of.retain(|it| !is_taken(it)));
+    }
     let missing = revision_settings(family, revision).missing;
     if missing == components::Policy::Block
         && !stored.back
@@ -382,7 +394,8 @@ fn replaces_a_rollback(cx: &Context, stored: &store::Rollout) -> bool {
 
 /// What is different from the preview that the start was bound to; none: nothing, or it was bound just now.
 async fn is_unbound(cx: &Context, stored: &store::Rollout) -> Result<Option<String>, Unreadable> {
-    if now_ms().saturating_sub(stored.created_ms) < BOUND_MS {
+    // The child of an overlay's rollout has no preview of its own.
+    if now_ms().saturating_sub(stored.created_ms) < BOUND_MS || !stored.parent.is_empty() {
         return Ok(None);
     }
     let before = preview::kept(&cx.control.read(), &stored.preview);
@@ -427,6 +440,9 @@ fn enter(stored: &mut store::Rollout, revision: &store::Revision, drawn: &Drawn)
     stored.absent = drawn.lists.iter().flatten().filter(|m| m.absent).count() as u64;
     let present = |list: &Vec<Member>| list.iter().filter(|m| !m.absent).count() as u64;
     stored.members_by_partition = drawn.lists.iter().map(present).collect();
+    // The child of an overlay's rollout had no preview to put its roles in order.
+    let position = |name: &str| drawn.rollout.roles.iter().position(|it| it.name == name);
+    stored.roles.sort_by_key(|it| position(&it.role));
     for role in &mut stored.roles {
         let index = revision.roles.iter().position(|r| r.name == role.role);
         let members = drawn.lists.iter().flatten().filter(|m| !m.absent);

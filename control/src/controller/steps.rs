@@ -66,16 +66,22 @@ pub fn apply(
     entry(writes, acts)
 }
 
-/// Makes a completed rollout's revision the stable one, and returns the writes of both revisions.
-fn promote(
+/// Makes a completed rollout's revision the stable one, and returns the writes of the revisions that this changes.
+pub(crate) fn promote(
     documents: &Documents,
     family: &mut store::Family,
     rollout: &store::Rollout,
 ) -> Vec<store::Write> {
-    let states = [
+    // The content of the revision that the target was composed from has now run too. The last state of a number counts.
+    let original = documents.original_number(&rollout.family, rollout.to);
+    let states = std::collections::BTreeMap::from([
+        (original, RevisionState::Superseded),
         (family.stable, RevisionState::Superseded),
         (rollout.to, RevisionState::Active),
-    ];
+    ]);
+    if documents.original_number(&rollout.family, family.latest) == original {
+        family.latest = rollout.to;
+    }
     let write = |(number, state): (u64, RevisionState)| {
         let revision = documents
             .revision(&rollout.family, number)

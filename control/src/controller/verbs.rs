@@ -2,7 +2,7 @@
 
 use fleet::reasons::Cause;
 use fleet::rollout::{Forgiven, Observed, State};
-use partition::control::{Documents, forgive, rollout_state};
+use partition::control::{Doc, Documents, forgive, rollout_state};
 use partition::ledger::{Fatal, ProposeError, act, entry, once, put, table};
 use proto::store::{self, Entry};
 
@@ -10,12 +10,14 @@ use super::steps::set_state;
 use super::{aside, observe};
 use crate::Context;
 use crate::approvals::still_missing;
+use crate::overlays::progress;
 
 /// Overrides that a rollout keeps: the earliest and the latest. The audit log has all of them.
 const OVERRIDES_MAX: usize = 32;
 
-/// More than for other actions, because the controller writes an open rollout every few seconds.
-const ATTEMPTS: usize = 10;
+/// More than for other actions, because the controller writes an open rollout every few seconds, and an order to
+/// an overlay's rollout conflicts with a write of any of its children.
+const ATTEMPTS: usize = 100;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verb {
@@ -117,16 +119,17 @@ async fn attempt(
     reason: &str,
     key: &str,
 ) -> Result<String, VerbError> {
-    let (version, mut stored, next) = {
-        let documents = cx.control.read();
-        let found = documents.find_rollout(id);
-        let found = found.ok_or_else(|| VerbError::Unknown(id.to_owned()))?;
-        let next = verb.next(&documents, &found.value);
-        (found.version, store::Rollout::clone(&found.value), next)
-    };
-    let (id, key) = (stored.id.clone(), once(verb.action(), &stored.id, key));
-    if has_not_begun(&stored) && matches!(verb, Verb::Halt | Verb::RollBack) {
-        abort(cx, version, stored, actor, reason, &key).await?;
+    let documents = cx.control.read().clone();
+    let found = documents.find_rollout(id);
+    let found = found.ok_or_else(|| VerbError::Unknown(id.to_owned()))?;
+    let (id, key) = (
+        found.value.id.clone(),
+        once(verb.action(), &found.value.id, key),
+    );
+    let target = target_of(&documents, found, verb)?;
+    if has_not_begun(&target.value) && matches!(verb, Verb::Halt | Verb::RollBack) {
+        let stored = store::Rollout::clone(&target.value);
+        abort(cx, target.version, stored, actor, reason, &key).await?;
         return Ok(id);
     }
     // An order without effect still stores its key, so that a late retry cannot undo a newer order.
@@ -134,39 +137,184 @@ async fn attempt(
         idempotency_key: key,
         ..entry(vec![], vec![])
     };
-    let has_effect = has_effect(verb, &stored, next)?;
-    if has_effect {
-        let accepted = match verb == Verb::Resume && next != State::RollingBack {
-            true => failures_to_accept(cx, &mut stored).await,
-            false => None,
-        };
-        change(
-            cx,
-            &mut stored,
-            (verb, next),
-            accepted.as_ref(),
-            actor,
-            reason,
-        );
-        let detail = if reason.is_empty() {
-            &stored.cause
-        } else {
-            reason
-        };
-        update.acts = vec![act(
-            actor,
-            verb.action(),
-            format!("rollout/{id}"),
-            detail.to_owned(),
-        )];
-        update.writes = vec![put(table::ROLLOUT, id.as_str(), version, &stored)];
+    stage(cx, &documents, target, verb, (actor, reason), &mut update).await?;
+    for child in progress::open_children(&documents, &target.value) {
+        if let Some(verb) = for_child(&documents, &target.value, &child.value, verb) {
+            stage(cx, &documents, child, verb, (actor, reason), &mut update).await?;
+        }
     }
+    let changed: Vec<_> = update.writes.iter().map(|it| it.key.clone()).collect();
     cx.control_ledger.propose(update).await?;
-    if has_effect {
-        cx.waiting.clear(&id);
+    for id in changed {
+        cx.waiting.clear(&String::from_utf8_lossy(&id));
     }
     cx.fence().await?;
     Ok(id)
+}
+
+/// The rollout that an order changes. Halting the child of an overlay's rollout halts the parent, and other orders must
+/// name the parent, which a team's role cannot.
+fn target_of<'d>(
+    documents: &'d Documents,
+    named: &'d Doc<store::Rollout>,
+    verb: Verb,
+) -> Result<&'d Doc<store::Rollout>, VerbError> {
+    let state = rollout_state(named.value.state());
+    let parent = documents.rollouts.get(&named.value.parent);
+    match parent.filter(|it| !state.is_final() && !rollout_state(it.value.state()).is_final()) {
+        None => Ok(named),
+        Some(parent) if verb == Verb::Halt => Ok(parent),
+        Some(parent) => Err(VerbError::State {
+            id: named.value.id.clone(),
+            state: state.name(),
+            verb: verb.past(),
+            advice: format!(
+                "it is part of the rollout of {0}, which only a fleet-wide role can steer; `muster rollout halt {1}` stops it in all families",
+                parent.value.family, named.value.id
+            ),
+        }),
+    }
+}
+
+/// What an order to a parent means for one of its open children.
+fn for_child(
+    documents: &Documents,
+    parent: &store::Rollout,
+    child: &store::Rollout,
+    verb: Verb,
+) -> Option<Verb> {
+    let is_returning = parent.roll_back.is_some();
+    match (verb, rollout_state(child.state())) {
+        (Verb::Resume, State::Halted) if is_halted_in_rollback(child) => Some(verb),
+        (Verb::Resume, State::Halted | State::Paused) => {
+            (!progress::is_unwanted(documents, child)).then_some(verb)
+        }
+        (Verb::Resume, _) => None,
+        // A child that is undoing a failed canary continues.
+        (Verb::Halt, State::RollingBack) => is_returning.then_some(verb),
+        (_, State::RollingBack) => None,
+        // It already delivers the earlier version.
+        (Verb::RollBack, _) if is_returning && !progress::is_unwanted(documents, child) => {
+            (child.state() != store::RolloutState::Running
+                && child.state() != store::RolloutState::Planned)
+                .then_some(Verb::Resume)
+        }
+        _ if !child.prepared => Some(Verb::Halt),
+        (Verb::Pause, State::Halted) => None,
+        _ => Some(verb),
+    }
+}
+
+/// Adds the order's effect on one rollout, if it has any, to `update`.
+async fn stage(
+    cx: &Context,
+    documents: &Documents,
+    doc: &Doc<store::Rollout>,
+    verb: Verb,
+    (actor, reason): (&str, &str),
+    update: &mut Entry,
+) -> Result<(), VerbError> {
+    let mut stored = store::Rollout::clone(&doc.value);
+    let next = verb.next(documents, &stored);
+    if !has_effect(verb, &stored, next)? {
+        return Ok(());
+    }
+    let accepted =
+        match verb == Verb::Resume && next != State::RollingBack && stored.overlay.is_none() {
+            true => failures_to_accept(cx, &mut stored).await,
+            false => None,
+        };
+    if matches!(verb, Verb::Resume | Verb::RollBack) {
+        retry_families(documents, &mut stored, (verb, actor, reason));
+    }
+    change(
+        cx,
+        &mut stored,
+        (verb, next),
+        accepted.as_ref(),
+        actor,
+        reason,
+    );
+    let detail = if reason.is_empty() {
+        &stored.cause
+    } else {
+        reason
+    };
+    update.acts.push(act(
+        actor,
+        verb.action(),
+        format!("rollout/{}", stored.id),
+        detail.to_owned(),
+    ));
+    update.writes.push(put(
+        table::ROLLOUT,
+        stored.id.as_str(),
+        doc.version,
+        &stored,
+    ));
+    Ok(())
+}
+
+/// Lets a parent start again the families that have failed.
+fn retry_families(
+    documents: &Documents,
+    parent: &mut store::Rollout,
+    (verb, actor, reason): (Verb, &str, &str),
+) {
+    let has_failed = |id: &String| {
+        let state = documents
+            .rollouts
+            .get(id)
+            .map(|it| rollout_state(it.value.state()));
+        matches!(
+            state,
+            Some(State::RollingBack | State::RolledBack | State::Aborted)
+        )
+    };
+    let mut accepts_failure = false;
+    for family in parent.overlay.iter_mut().flat_map(|it| &mut it.families) {
+        family.error.clear();
+        family.retry = has_failed(&family.child);
+        accepts_failure |= family.retry && family.skipped_by.is_empty();
+    }
+    if accepts_failure && verb == Verb::Resume && parent.roll_back.is_none() {
+        record_override(parent, actor, reason);
+    }
+}
+
+/// Rolls back a child that its parent no longer wants.
+pub(super) async fn undo_child(
+    cx: &Context,
+    version: u64,
+    mut child: store::Rollout,
+) -> Result<(), ProposeError> {
+    const ACTOR: &str = "controller";
+    let reason = format!(
+        "rollout {} was rolled back or replaced, or has skipped this family",
+        child.parent
+    );
+    if !child.prepared {
+        return abort(cx, version, child, ACTOR, &reason, "").await;
+    }
+    change(
+        cx,
+        &mut child,
+        (Verb::RollBack, State::RollingBack),
+        None,
+        ACTOR,
+        &reason,
+    );
+    let write = put(table::ROLLOUT, child.id.as_str(), version, &child);
+    let event = act(
+        ACTOR,
+        Verb::RollBack.action(),
+        format!("rollout/{}", child.id),
+        reason,
+    );
+    cx.control_ledger
+        .propose(entry(vec![write], vec![event]))
+        .await?;
+    cx.fence().await
 }
 
 fn has_not_begun(stored: &store::Rollout) -> bool {
@@ -222,7 +370,7 @@ pub fn done_to(cx: &Context, id: &str, action: &str, key: &str) -> Result<Option
 }
 
 /// Ends a rollout that has offered nothing, so there is nothing to stop or to roll back.
-pub(super) async fn abort(
+pub(crate) async fn abort(
     cx: &Context,
     version: u64,
     mut stored: store::Rollout,
@@ -265,6 +413,9 @@ pub(super) async fn abort(
 fn advice(verb: Verb, state: State, stored: &store::Rollout) -> String {
     let (id, family) = (&stored.id, &stored.family);
     match (verb, state) {
+        (Verb::RollBack, State::Completed) if stored.overlay.is_some() && stored.from == 0 => {
+            format!("remove the overlay with `muster overlays delete {family}`, then roll that out")
+        }
         (Verb::RollBack, State::Completed) => {
             format!("go back to an earlier revision with `muster rollout back {family} REVISION`")
         }

@@ -20,14 +20,14 @@ pub async fn activate(
     caller: &dyn Caller,
     outcomes: &mut [Outcome],
 ) {
-    // Only the families that were sent have a revision.
+    // Only the families and overlays that were sent have a revision.
     for outcome in outcomes.iter_mut().filter(|outcome| outcome.revision != 0) {
         let plan = plan_to_start(&cx.control.read(), request, outcome);
         let Some(plan) = plan.filter(|_| !request.dry_run) else {
             continue;
         };
         let order = StartRolloutRequest {
-            family: outcome.name.clone(),
+            family: name_of(outcome),
             revision: outcome.revision,
             plan: plan.clone(),
             supersede: "restart".to_owned(),
@@ -36,8 +36,16 @@ pub async fn activate(
         };
         match Box::pin(start(cx, order, caller)).await {
             Ok(rollout) => outcome.rollout = rollout.id,
-            Err(error) => outcome.not_started = not_started(&error, &outcome.name, &plan),
+            Err(error) => outcome.not_started = not_started(&error, &name_of(outcome), &plan),
         }
+    }
+}
+
+/// As a rollout names it.
+fn name_of(outcome: &Outcome) -> String {
+    match outcome.kind.as_str() {
+        "Overlay" => fleet::overlay::qualified(&outcome.name),
+        _ => outcome.name.clone(),
     }
 }
 
@@ -50,7 +58,7 @@ fn plan_to_start(
     let is_new = matches!(outcome.change.as_str(), "created" | "new revision");
     let due = match request.dry_run {
         true => Ok(is_new),
-        false => is_due(documents, &outcome.name, is_new),
+        false => is_due(documents, &name_of(outcome), is_new),
     };
     match due {
         Ok(true) if request.source.is_empty() => return Some(String::new()),
@@ -74,21 +82,23 @@ fn plan_to_start(
 /// one, but an operator has to decide.
 pub(super) fn is_due(documents: &Documents, name: &str, is_new: bool) -> Result<bool, Refused> {
     let (Ok(family), Ok(latest)) = (
-        lookup::family(documents, name),
+        lookup::head(documents, name),
         lookup::revision(documents, name, 0),
     ) else {
         return Ok(false);
     };
+    let is_latest =
+        |number| documents.original_number(name, number) == documents.original(latest).number;
     let newest = lookup::open_rollouts(documents, name).next();
-    let under_way = newest.filter(|rollout| rollout.to == latest.number);
+    let under_way = newest.filter(|rollout| is_latest(rollout.to));
     let must_start =
         is_new || under_way.is_some_and(|rollout| awaits_outdated_plan(documents, rollout));
-    if !must_start && (latest.number == family.stable || under_way.is_some()) {
+    if !must_start && (is_latest(family.stable) || under_way.is_some()) {
         return Ok(false);
     }
     // A commit may replace a rollout that a gate stopped, but must not undo what an operator did.
     let mut open = lookup::open_rollouts(documents, name);
-    if let Some(rollout) = open.find(|rollout| rollout.held_by_person || rollout.back) {
+    if let Some(rollout) = open.find(|it| (it.held_by_person || it.back) && it.parent.is_empty()) {
         let (id, family) = (rollout.id.clone(), name.to_owned());
         let state = rollout_state(rollout.state()).name();
         return Err(match rollout.back {
@@ -99,7 +109,7 @@ pub(super) fn is_due(documents: &Documents, name: &str, is_new: bool) -> Result<
     // Retrying a failed revision would repeat the failure on every commit to the source.
     let tried = documents
         .of_family(name)
-        .find(|doc| doc.value.to == latest.number);
+        .find(|doc| is_latest(doc.value.to));
     let Some(tried) = tried.filter(|_| !must_start) else {
         return Ok(true);
     };

@@ -6,10 +6,7 @@ use fleet::budget::Budget;
 use fleet::rollout::PlanSpec;
 use fleet::source::{self, Change, Kind, Object};
 use manifest::{FamilySpec, Manifest, change_text, size_text, weakened_plan};
-use partition::control::{
-    Documents, budget_to_store, is_draft, plan_to_store, policy_to_store, role_to_store,
-    settings_to_store,
-};
+use partition::control::{Documents, budget_to_store, is_draft, plan_to_store};
 use partition::ledger::{entry, now_ms, once};
 use partition::runtime::block_in_place;
 use prost::Message;
@@ -21,9 +18,10 @@ use super::objects::{self, Outcome, object_of};
 use super::transaction::{Transaction, commit};
 use super::usage::{self, Usage};
 use super::validation::{self, Findings};
-use super::{Caller, deletion, lookup, sources};
+use super::{Caller, deletion, lookup, overlays, sources};
 use crate::Context;
 use crate::checks::{self, Precedences};
+use crate::overlays::revisions::compose_spec;
 
 /// Of the list of changes in one audit event.
 const AUDITED_BYTES_MAX: usize = 16 << 10;
@@ -44,6 +42,7 @@ pub async fn apply<F: Future<Output = Findings>>(
         sources::check_applier(&documents, &request.source, caller.name())?;
         let manifests = validation::parse(&documents, &request.manifests)?;
         caller.check_apply(&documents, &request.source, &manifests)?;
+        overlays::check_supported(&documents, &manifests)?;
         let families = objects::families(&manifests);
         let changed = families.filter(|family| validation::is_needed(&documents, family));
         let changed: Vec<FamilySpec> = changed.cloned().collect();
@@ -75,10 +74,21 @@ fn check_expected(
     expected: &BTreeMap<String, u64>,
 ) -> Result<()> {
     for (name, &expected) in expected {
-        let spec = objects::families(manifests).find(|it| it.name == *name);
-        let spec = spec.ok_or_else(|| Invalid::ExpectedFamily(name.clone()))?;
-        let latest = lookup::family(documents, name).map_or(0, |family| family.latest);
-        if latest != expected && validation::is_needed(documents, spec) {
+        let latest = lookup::head(documents, name).map_or(0, |head| head.latest);
+        let overwrites = manifests.iter().find_map(|manifest| match manifest {
+            Manifest::Family(spec) if spec.name == *name => {
+                Some(validation::is_needed(documents, spec))
+            }
+            Manifest::Overlay { spec, .. } if fleet::overlay::qualified(&spec.name) == *name => {
+                Some(
+                    documents
+                        .overlay(name, latest)
+                        .is_some_and(|it| !it.is_removal() && it != **spec),
+                )
+            }
+            _ => None,
+        });
+        if overwrites.ok_or_else(|| Invalid::ExpectedFamily(name.clone()))? && latest != expected {
             return Err(Conflict::Revision {
                 family: name.clone(),
                 expected,
@@ -141,7 +151,15 @@ pub(super) fn stage(
                 outcome.findings = findings.remove(&spec.name).unwrap_or_default();
                 stage_family(tx, request, spec, change, &mut outcome);
             }
-            Manifest::Budget(_) | Manifest::Plan { .. } if change == Change::Keep => {}
+            Manifest::Overlay { owner, spec } => {
+                overlays::stage(tx, request, (owner, spec), &mut outcome)
+            }
+            _ if change == Change::Keep => {}
+            Manifest::Policy(policy) => {
+                let before = objects::manifest_of(tx.documents, &object);
+                let changes = audited_changes(before.as_ref(), manifest, &[]);
+                overlays::stage_policy(tx, request, policy, outcome.change.clone() + &changes);
+            }
             Manifest::Budget(budget) => stage_budget(tx, request, budget, manifest),
             Manifest::Plan { spec, .. } => stage_plan(tx, request, spec, manifest, &mut outcome),
         }
@@ -212,9 +230,15 @@ fn validate(
             Manifest::Plan { name, spec } if is_changed => {
                 errors.extend(validation::plan_errors(name, spec, true))
             }
-            Manifest::Budget(_) | Manifest::Plan { .. } => {}
+            Manifest::Overlay { spec, .. } if is_changed => {
+                errors.extend(overlays::errors(documents, spec))
+            }
+            Manifest::Budget(_)
+            | Manifest::Plan { .. }
+            | Manifest::Overlay { .. }
+            | Manifest::Policy(_) => {}
             Manifest::Family(family) => {
-                let mut findings = checks::by_itself(&precedences, family);
+                let mut findings = validation::by_itself(documents, &precedences, family);
                 if validation::is_needed(documents, family) {
                     // It was skipped if it still equalled the latest revision when the slow checks began.
                     let slow = slow_findings.get(&family.name);
@@ -304,16 +328,22 @@ fn stage_family(
 ) {
     let documents = tx.documents;
     let same = objects::same_revision(documents, spec);
-    let previous = last_revision_number(documents, &spec.name);
+    let previous = lookup::family(documents, &spec.name).map_or(0, |it| it.latest);
     let has_errors = outcome.findings.iter().any(checks::is_error);
     let fixed_draft = same.filter(|revision| is_draft(revision) && !has_errors);
-    outcome.revision = previous + u64::from(same.is_none());
+    outcome.revision = same.map_or_else(
+        || last_revision_number(documents, &spec.name) + 1,
+        |it| it.number,
+    );
     outcome.draft = has_errors && same.is_none_or(is_draft);
     match change {
         Change::Update if same.is_none() => outcome.change = "new revision".to_owned(),
         Change::Keep if fixed_draft.is_some() => outcome.change = "validated".to_owned(),
         _ => {}
     }
+    let new = same
+        .is_none()
+        .then(|| new_revision(tx, request, spec, outcome.revision));
     let mut weakened = Vec::new();
     if change != Change::Keep {
         let before = objects::manifest_of(documents, &Kind::Family.named(&spec.name));
@@ -322,14 +352,19 @@ fn stage_family(
         }
         let after = Manifest::Family(Box::new(spec.clone()));
         let changes = audited_changes(before.as_ref(), &after, &weakened);
-        let (change, number, hash) = (&outcome.change, outcome.revision, spec.revision_hash());
+        let hash = partition::control::digest(
+            &same
+                .or(new.as_ref())
+                .map(|it| it.hash.clone())
+                .unwrap_or_default(),
+        );
+        let (change, number) = (&outcome.change, outcome.revision);
         let draft = if outcome.draft { ", a draft" } else { "" };
         let detail = format!("{change}: revision {number} ({hash}){draft}{changes}");
         let family = updated_family(documents, request, spec, number);
         tx.save(&family, "family.apply", detail);
     }
-    if same.is_none() {
-        let revision = new_revision(request, spec, outcome.revision, tx.actor);
+    if let Some(revision) = new {
         tx.put(&checks::checked(&revision, &outcome.findings));
     }
     if let Some(draft) = fixed_draft {
@@ -340,8 +375,9 @@ fn stage_family(
 
 /// Numbers continue after a deletion, because old rollouts and agents still refer to them.
 fn last_revision_number(documents: &Documents, name: &str) -> u64 {
-    if let Ok(family) = lookup::family(documents, name) {
-        return family.latest;
+    // A revision that was composed for an overlay can have a higher number than the team's latest.
+    if let Some(newest) = lookup::revisions(documents, name).next_back() {
+        return newest.number;
     }
     let rolled_out = documents.of_family(name).map(|doc| doc.value.to).max();
     let deleted = documents.gone.get(name).map(|doc| doc.value.latest);
@@ -371,26 +407,20 @@ fn updated_family(
 }
 
 fn new_revision(
+    tx: &Transaction<'_>,
     request: &ApplyRequest,
     spec: &FamilySpec,
     number: u64,
-    author: &str,
 ) -> store::Revision {
+    // Only a draft can fail to compose. It is composed when its rollout starts.
+    let (composed, composition) = compose_spec(tx.documents, spec).unwrap_or((spec.clone(), None));
     store::Revision {
-        family: spec.name.clone(),
         number,
-        hash: spec.revision_hash().as_bytes().to_vec(),
-        roles: spec.roles.iter().map(role_to_store).collect(),
-        author: author.to_owned(),
+        author: tx.actor.to_owned(),
         created_ms: now_ms(),
         note: request.note.clone(),
-        policies: spec.policies.iter().map(policy_to_store).collect(),
-        precedence: spec.precedence,
-        owner: spec.owner.clone(),
-        approvals: spec.approvals,
         commit: request.commit.clone(),
-        settings: Some(settings_to_store(&spec.settings).unwrap_or_default()),
-        ..store::Revision::default()
+        ..validation::revision_of(&composed, composition)
     }
 }
 

@@ -13,6 +13,7 @@ use super::error::{Invalid, Refused, Result};
 use super::transaction::{Transaction, commit, with_reason};
 use super::{lookup, validation};
 use crate::approvals::{approval_request, given};
+use crate::overlays::revisions::deliverable;
 use crate::preview::plan_of;
 use crate::{Context, checks};
 
@@ -34,15 +35,16 @@ pub async fn approve(cx: &Context, request: &ApproveRequest, actor: &str) -> Res
 fn stage_approval(tx: &mut Transaction<'_>, request: &ApproveRequest) -> Result<Approved> {
     let (documents, actor, family) = (tx.documents, tx.actor, &request.family);
     let number = revision_meant(documents, request);
-    let mut revision = lookup::revision(documents, family, number)?.clone();
-    let open = lookup::open_rollouts(documents, family).find(|it| it.to == revision.number);
+    let named = lookup::revision(documents, family, number)?;
+    let mut revision = documents.original(named).clone();
+    let open = own_rollouts(documents, documents.original(named)).next();
     let (plan_name, plan, warning) = plan_meant(documents, request, open)?;
     let (at_least, back) = open.map_or((0, false), |rollout| (rollout.approvals, rollout.back));
     let wanted = approval_request(documents, &revision, &plan, at_least, back);
     let (number, hash, plan, needed) =
         (revision.number, wanted.revision, wanted.plan, wanted.needed);
     validation::check_usable(&revision)?;
-    if !has_hash(&revision, &request.revision_hash) {
+    if !has_content(documents, named, &request.revision_hash) {
         let reviewed = request.revision_hash.clone();
         return Err(Refused::HashMismatch((&revision).into(), hash, reviewed).into());
     }
@@ -101,12 +103,28 @@ fn revision_meant(documents: &Documents, request: &ApproveRequest) -> u64 {
     let mut open = lookup::open_rollouts(documents, &request.family);
     let waiting = open.find(|rollout| rollout.state() == RolloutState::AwaitingApproval);
     let revision = waiting.and_then(|rollout| documents.revision(&request.family, rollout.to));
-    let meant = revision.filter(|doc| has_hash(&doc.value, &request.revision_hash));
+    let meant = revision.filter(|doc| has_content(documents, &doc.value, &request.revision_hash));
     meant.map_or(0, |doc| doc.value.number)
 }
 
-fn has_hash(revision: &store::Revision, prefix: &str) -> bool {
-    hex::encode(&revision.hash).starts_with(prefix)
+/// A reviewer may have seen the revision as it was applied, or as it would be delivered with newer overlays.
+fn has_content(documents: &Documents, revision: &store::Revision, prefix: &str) -> bool {
+    let has_hash = |it: &store::Revision| hex::encode(&it.hash).starts_with(prefix);
+    has_hash(revision)
+        || has_hash(documents.original(revision))
+        || deliverable(documents, revision).is_ok_and(|it| has_hash(&it))
+}
+
+/// The open rollouts that a team has started of a revision that it applied.
+fn own_rollouts<'d>(
+    documents: &'d Documents,
+    original: &'d store::Revision,
+) -> impl Iterator<Item = &'d store::Rollout> {
+    let (family, number) = (&original.family, original.number);
+    let open = lookup::open_rollouts(documents, family);
+    open.filter(move |it| {
+        it.parent.is_empty() && documents.original_number(family, it.to) == number
+    })
 }
 
 /// The plan's name and content, and [`Approved::warning`]. It defaults to the plan of the revision's `open` rollout.
@@ -150,14 +168,14 @@ pub async fn reject(cx: &Context, request: &RejectRequest, actor: &str) -> Resul
     commit(cx, actor, &key, |tx| {
         let documents = tx.documents;
         let revision = lookup::revision(documents, &request.family, request.revision)?;
+        let revision = documents.original(revision);
         if lookup::was_active(revision) {
             return Err(Refused::RejectActive(revision.into()).into());
         }
         if !revision.rejected.is_empty() {
             return Ok(revision.clone());
         }
-        let mut open = lookup::open_rollouts(documents, &request.family);
-        if let Some(begun) = open.find(|it| it.to == revision.number && it.prepared) {
+        if let Some(begun) = own_rollouts(documents, revision).find(|it| it.prepared) {
             return Err(Refused::RejectRolling(revision.into(), begun.id.clone()).into());
         }
         let rejected = store::Revision {

@@ -80,6 +80,8 @@ pub(super) fn stage_deletion(
     let owner = objects::source_of(documents, object).ok_or_else(|| match object.kind {
         Kind::Budget => NotFound::Budget,
         Kind::Family => NotFound::Family(name.clone()),
+        Kind::Overlay => NotFound::Overlay(name.clone()),
+        Kind::Policy => NotFound::Policy(name.clone()),
         Kind::Plan if built_in_plan(name).is_some() => NotFound::BuiltInPlan(name.clone()),
         Kind::Plan => NotFound::Plan(name.clone()),
     })?;
@@ -89,7 +91,7 @@ pub(super) fn stage_deletion(
             check_approved(tx, name)?;
             family_detail(usage, reason)
         }
-        Kind::Budget | Kind::Plan => {
+        Kind::Budget | Kind::Overlay | Kind::Plan | Kind::Policy => {
             source::check_edit(object, Some(owner).filter(|it| !it.is_empty()))
                 .map_err(Refused::from)?;
             let user = objects::source_with_plan(documents, name);

@@ -81,6 +81,12 @@ pub enum NotFound {
     Budget,
     #[error("there is no {}: list the existing objects with `muster families list` and `muster plans list`", .0.join(", no "))]
     Objects(Vec<String>),
+    #[error("there is no overlay `{}`: list them with `muster overlays list`", .0.trim_start_matches(fleet::overlay::PREFIX))]
+    Overlay(String),
+    #[error("the overlay does not select family {0}, and the family does not have it")]
+    InOverlay(String),
+    #[error("there is no policy `{0}`: list them with `muster policies list`")]
+    Policy(String),
     #[error("there is no source `{0}`: list them with `muster sources list`")]
     Source(String),
     #[error("there is no freeze `{0}`: list them with `muster freeze list`")]
@@ -120,6 +126,8 @@ pub enum Invalid {
     NothingToAdopt,
     #[error("supersede is `{0}`: use `restart` or `continue`")]
     Supersede(String),
+    #[error("nothing can be skipped in this request for {0}: name `overlay/NAME` and the families to leave out")]
+    NotOverlay(String),
     #[error("preview {0} is for family {1}, not {2}")]
     PreviewFamily(String, String, String),
     #[error(transparent)]
@@ -156,8 +164,8 @@ pub enum Refused {
     Reach { error: TooFar, members: u64, taken_over: u64 },
     #[error("family {0} cannot be rolled out while agents lack components: {1}")]
     MissingComponents(String, String),
-    #[error("{0} violates policy for agents that it now matches: {1}; apply a revision that complies, or exclude those \
-             agents in its selectors")]
+    #[error("{0} violates policy for agents that it now matches, or fails a leak test: {1}; apply a revision that complies, \
+             or exclude those agents in its selectors")]
     Policy(RevisionName, String),
     #[error("two roles match the same agent: {agents}; make the selectors of family {family} mutually exclusive")]
     RolesOverlap { family: String, agents: String },
@@ -176,6 +184,23 @@ pub enum Refused {
     OpenRollout(#[from] supersede::Refused),
     #[error(transparent)]
     BreakGlass(urgent::Refused),
+
+    // Overlays.
+    #[error("node {0} runs Muster {1}, which has no overlays, policies or leak tests: finish the upgrade first")]
+    OldNode(String, String),
+    #[error("{0}. Fix that, or leave the families out with `--skip {families} --reason …`", families = .1.join(" --skip "))]
+    BlockedFamilies(String, Vec<String>),
+    #[error("rollout {0} has finished with family {1}: to remove the overlay from it, add it to spec.exclude and roll that out")]
+    TooLateToSkip(String, String),
+    #[error("family {family} is receiving {overlay} in rollout {id}: wait for it, or have a fleet-wide role run `muster rollout \
+             skip {overlay} {family} --reason …`")]
+    ReceivingOverlay { family: String, overlay: String, id: String },
+    #[error("family {to} lacks overlay {overlay}, so it cannot take agents from family {from}, which has it: have a \
+             fleet-wide role roll the overlay out to {to} first")]
+    TakeoverDropsOverlay { to: String, from: String, overlay: String },
+    #[error("pin {0}: {1} has other overlays than the stable revision: pin agents to the stable revision, or ask an operator \
+             whose role is not limited to a team")]
+    PinDropsOverlay(String, RevisionName),
 
     // Starting a rollout from an apply.
     #[error("rollout {id} was {state} by an operator: check the cause, then replace it with `muster rollout start {family} \

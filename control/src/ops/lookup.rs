@@ -10,13 +10,22 @@ pub fn family<'d>(documents: &'d Documents, name: &str) -> Result<&'d Family, No
     found.ok_or_else(|| NotFound::Family(name.to_owned()))
 }
 
-/// Number 0 means the latest.
+/// A family, or the head of `overlay/NAME`.
+pub fn head<'d>(documents: &'d Documents, name: &str) -> Result<&'d Family, NotFound> {
+    match documents.overlays.get(name) {
+        Some(doc) => Ok(&doc.value),
+        None if crate::overlays::is_overlay(name) => Err(NotFound::Overlay(name.to_owned())),
+        None => family(documents, name),
+    }
+}
+
+/// A family's revision or an overlay's version. Number 0 means the latest.
 pub fn revision<'d>(
     documents: &'d Documents,
     name: &str,
     number: u64,
 ) -> Result<&'d Revision, NotFound> {
-    let family = family(documents, name)?;
+    let family = head(documents, name)?;
     let found = documents.revision(name, number).map(|doc| &*doc.value);
     found.ok_or_else(|| no_revision(family, number))
 }

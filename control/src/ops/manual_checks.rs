@@ -8,9 +8,10 @@ use proto::{api, store};
 use super::approval::{check_independent, with_caveat};
 use super::error::{Invalid, NotFound, Refused, Result};
 use super::lookup;
-use super::transaction::{commit, with_reason};
+use super::transaction::{Transaction, commit, with_reason};
 use crate::Context;
 use crate::controller::verbs::done_to;
+use crate::overlays::progress::open_children;
 
 const ACTION: &str = "check.answer";
 
@@ -35,24 +36,44 @@ pub async fn answer(
     }
     let key = once(ACTION, &id, &request.idempotency_key);
     commit(cx, actor, &key, |tx| {
-        let mut stored = lookup::rollout(tx.documents, &id)?.clone();
-        let waiting = find_checks(&id, &tx.documents.domain(&stored), &request.check)?;
-        let mut detail = audit_detail(&waiting[0], request);
-        if !request.fail {
-            if is_same_person(&stored.actor, actor) {
-                return Err(Refused::OwnCheck(actor.to_owned(), stored.id).into());
-            }
-            let what = format!("pass this manual check of rollout {id}");
-            let caveat = check_independent(tx.documents, actor, [stored.actor.as_str()], &what)?;
-            detail = with_caveat(detail, &caveat);
+        let named = lookup::rollout(tx.documents, &id)?;
+        // An answer to an overlay's rollout goes to each of its families that waits for it.
+        let children = open_children(tx.documents, named).map(|doc| &*doc.value);
+        let waits = |it: &&store::Rollout| {
+            find_checks(&it.id, &tx.documents.domain(it), &request.check).is_ok()
+        };
+        let mut answered: Vec<_> = children.filter(waits).collect();
+        if answered.is_empty() {
+            answered.push(named);
         }
-        record_answer(&mut stored, &waiting, actor, request);
-        tx.save(&stored, ACTION, detail);
-        Ok(())
+        answered
+            .into_iter()
+            .try_for_each(|it| stage(tx, it.clone(), request))
     })
     .await?;
     cx.waiting.clear(&id);
     Ok(id)
+}
+
+fn stage(
+    tx: &mut Transaction<'_>,
+    mut stored: store::Rollout,
+    request: &api::AnswerCheckRequest,
+) -> Result<()> {
+    let (id, actor) = (&stored.id, tx.actor);
+    let waiting = find_checks(id, &tx.documents.domain(&stored), &request.check)?;
+    let mut detail = audit_detail(&waiting[0], request);
+    if !request.fail {
+        if is_same_person(&stored.actor, actor) {
+            return Err(Refused::OwnCheck(actor.to_owned(), stored.id).into());
+        }
+        let what = format!("pass this manual check of rollout {id}");
+        let caveat = check_independent(tx.documents, actor, [stored.actor.as_str()], &what)?;
+        detail = with_caveat(detail, &caveat);
+    }
+    record_answer(&mut stored, &waiting, actor, request);
+    tx.save(&stored, ACTION, detail);
+    Ok(())
 }
 
 /// Finds the pending checks that `check` names. They may span waves, but must share one role and one approver.

@@ -4,8 +4,10 @@
 use std::collections::BTreeMap;
 
 use fleet::digest::Digest;
+use fleet::overlay::{PREFIX, qualified};
 use fleet::source::{Kind, Object, Stored};
-use manifest::{FamilySpec, Manifest, settings_text, spec_of};
+use manifest::{FamilySpec, Manifest, overlay_manifest, settings_text, spec_of};
+use partition::control::overlays::{authored_hash, fleet_policy};
 use partition::control::{BUDGET_KEY, Documents, digest, plan_spec, rollout_state, settings};
 use partition::ledger::{now_ms, put, table};
 use proto::store;
@@ -21,7 +23,9 @@ pub(super) fn outcome(object: &Object, change: &str) -> Outcome {
     let kind = match object.kind {
         Kind::Budget => "Budget",
         Kind::Family => "Family",
+        Kind::Overlay => "Overlay",
         Kind::Plan => "Plan",
+        Kind::Policy => "Policy",
     };
     Outcome {
         kind: kind.to_owned(),
@@ -36,13 +40,18 @@ pub(super) fn object_of(manifest: &Manifest) -> Object {
         Manifest::Budget(_) => Kind::Budget.named(BUDGET_KEY),
         Manifest::Family(family) => Kind::Family.named(&family.name),
         Manifest::Plan { name, .. } => Kind::Plan.named(name),
+        Manifest::Overlay { spec, .. } => Kind::Overlay.named(&spec.name),
+        Manifest::Policy(policy) => Kind::Policy.named(&policy.name),
     }
 }
 
 pub(super) fn families(manifests: &[Manifest]) -> impl Iterator<Item = &FamilySpec> {
     manifests.iter().filter_map(|manifest| match manifest {
         Manifest::Family(family) => Some(&**family),
-        Manifest::Budget(_) | Manifest::Plan { .. } => None,
+        Manifest::Budget(_)
+        | Manifest::Plan { .. }
+        | Manifest::Overlay { .. }
+        | Manifest::Policy(_) => None,
     })
 }
 
@@ -57,6 +66,8 @@ pub(super) fn manifest_of(
             let (family, latest) = with_latest(documents, name)?;
             Manifest::Family(Box::new(spec_of(family, latest)))
         }
+        Kind::Overlay => overlay_manifest(documents, name, overlay_head(documents, name)?.latest)?,
+        Kind::Policy => Manifest::Policy(fleet_policy(&documents.policies.get(name)?.value)),
         Kind::Plan => Manifest::Plan {
             name: name.clone(),
             spec: plan_spec(&documents.plans.get(name)?.value),
@@ -72,8 +83,16 @@ pub(super) fn source_of<'d>(
     Some(match kind {
         Kind::Budget => &documents.budgets.get(name)?.value.source,
         Kind::Family => &documents.families.get(name)?.value.source,
+        Kind::Overlay => &overlay_head(documents, name)?.source,
         Kind::Plan => &documents.plans.get(name)?.value.source,
+        Kind::Policy => &documents.policies.get(name)?.value.source,
     })
+}
+
+/// An overlay whose latest version removes it counts as deleted.
+fn overlay_head<'d>(documents: &'d Documents, name: &str) -> Option<&'d store::Family> {
+    let head = &documents.overlays.get(&qualified(name))?.value;
+    (!documents.overlay(name, head.latest)?.is_removal()).then_some(head)
 }
 
 /// Everything that is stored, as a sync compares it with its manifests.
@@ -85,12 +104,16 @@ pub(super) fn all(
         match kind {
             Kind::Budget => documents.budgets.keys().collect(),
             Kind::Family => documents.families.keys().collect(),
+            Kind::Overlay => documents.overlays.keys().collect(),
             Kind::Plan => documents.plans.keys().collect(),
+            Kind::Policy => documents.policies.keys().collect(),
         }
     };
-    let objects = Kind::ALL
-        .into_iter()
-        .flat_map(|kind| names(kind).into_iter().map(move |name| kind.named(name)));
+    let objects = Kind::ALL.into_iter().flat_map(|kind| {
+        names(kind)
+            .into_iter()
+            .map(move |name| kind.named(name.trim_start_matches(PREFIX)))
+    });
     let describe = |object: Object| {
         let source = source_of(documents, &object)?;
         let stored = Stored {
@@ -112,12 +135,19 @@ pub(super) fn content(manifest: &Manifest) -> Digest {
         ),
         Manifest::Family(family) => family_content(family.revision_hash(), &family.owner),
         Manifest::Plan { spec, .. } => spec.hash(),
+        Manifest::Overlay { owner, spec } => family_content(spec.hash(), owner),
+        Manifest::Policy(_) => Digest::of(
+            "muster.content.policy.v1",
+            &[manifest::inline(manifest).as_bytes()],
+        ),
     }
 }
 
 fn stored_content(documents: &Documents, object: &Object) -> Option<Digest> {
     match object.kind {
-        Kind::Budget | Kind::Plan => manifest_of(documents, object).as_ref().map(content),
+        Kind::Budget | Kind::Overlay | Kind::Plan | Kind::Policy => {
+            manifest_of(documents, object).as_ref().map(content)
+        }
         Kind::Family => {
             let (family, latest) = with_latest(documents, &object.name)?;
             Some(family_content(revision_hash(family, latest), &family.owner))
@@ -130,10 +160,12 @@ fn family_content(revision: Digest, owner: &str) -> Digest {
     Digest::of("muster.content.family.v2", &parts)
 }
 
+/// The hash of what the team wrote, without overlays.
+///
 /// Older releases kept settings in the family instead of the revision. Such a revision gets a hash that no manifest has,
 /// so that the next apply stores the settings in a new one.
 fn revision_hash(family: &store::Family, revision: &store::Revision) -> Digest {
-    let hash = digest(&revision.hash);
+    let hash = digest(authored_hash(revision));
     if revision.settings.is_some() || family.settings.is_none() {
         return hash;
     }
@@ -166,7 +198,8 @@ fn in_use(
     usage: &BTreeMap<String, Usage>,
 ) -> Option<String> {
     match kind {
-        Kind::Budget => None,
+        Kind::Budget | Kind::Policy => None,
+        Kind::Overlay => open_rollout(documents, &qualified(name)),
         Kind::Family => open_rollout(documents, name).or_else(|| usage.get(name)?.describe()),
         Kind::Plan => {
             let mut rollouts = documents.rollouts.values().map(|doc| &*doc.value);
@@ -206,6 +239,14 @@ pub(super) fn set_source(tx: &mut Transaction<'_>, Object { kind, name }: &Objec
             source,
             ..(*documents.families[name].value).clone()
         }),
+        Kind::Overlay => tx.put(&store::Family {
+            source,
+            ..(*documents.overlays[&qualified(name)].value).clone()
+        }),
+        Kind::Policy => tx.put(&store::FleetPolicy {
+            source,
+            ..(*documents.policies[name].value).clone()
+        }),
         Kind::Plan => tx.put(&store::Plan {
             source,
             ..(*documents.plans[name].value).clone()
@@ -219,6 +260,8 @@ pub(super) fn remove(tx: &mut Transaction<'_>, Object { kind, name }: &Object) {
     match kind {
         Kind::Budget => tx.delete(&*documents.budgets[name].value),
         Kind::Family => remove_family(tx, &documents.families[name].value),
+        Kind::Overlay => super::overlays::remove(tx, name),
+        Kind::Policy => tx.delete(&*documents.policies[name].value),
         Kind::Plan => tx.delete(&*documents.plans[name].value),
     }
 }

@@ -10,6 +10,7 @@ use fleet::program::{PinTarget, RevisionNumber};
 use fleet::selector::{Facts, Selector};
 use partition::client::Located;
 use partition::client::agents::GetRow;
+use partition::control::overlays::uses;
 use partition::control::{self, Documents};
 use partition::ledger::{delete_any, now_ms, once, table};
 use proto::api::{RemovePinRequest, SetPinRequest};
@@ -67,6 +68,40 @@ pub async fn set(
         Ok(pin)
     })
     .await
+}
+
+/// For a team's role: a new pin must not move agents to a revision with other overlays. It may renew an existing one.
+pub fn check_overlays(
+    documents: &Documents,
+    request: &SetPinRequest,
+    target: &PinTarget,
+) -> Result<(), Refused> {
+    let pinned = documents
+        .revisions
+        .get(&(request.family.clone(), request.revision));
+    let (Some(pinned), Some(stable)) = (pinned, documents.stable_revision(&request.family)) else {
+        return Ok(());
+    };
+    let existing = documents
+        .live_pins()
+        .find(|it| it.value.name == request.name);
+    let existing = existing
+        .and_then(|it| control::pin(&it.value))
+        .map(|it| it.held);
+    let renews = existing.is_some_and(|it| {
+        (&it.family, it.revision.0, &it.target) == (&request.family, request.revision, target)
+    });
+    match renews
+        || uses(stable)
+            .iter()
+            .all(|it| uses(&pinned.value).contains(it))
+    {
+        true => Ok(()),
+        false => Err(Refused::PinDropsOverlay(
+            request.name.clone(),
+            (&*pinned.value).into(),
+        )),
+    }
 }
 
 /// A pin of a team's family holds only that team's agents, even if an admin sets it.

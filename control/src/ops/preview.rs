@@ -13,10 +13,10 @@ use proto::store::{self, RevisionState};
 
 use super::error::{Invalid, Refused, Result};
 use super::{lookup, regions, validation};
-use crate::approvals::{check_approvals, takeover_approvals};
+use crate::approvals::{check_approvals, demanded};
 use crate::controller::prepare::led_to;
 use crate::preview::{self, Preview, plan_of};
-use crate::{Context, checks};
+use crate::{Context, checks, leak_tests, overlays};
 
 /// Computes a preview and saves it, so that a start can be bound to it.
 pub async fn preview(cx: &Context, mut request: PreviewRequest) -> Result<PreviewResponse> {
@@ -31,7 +31,11 @@ pub async fn preview(cx: &Context, mut request: PreviewRequest) -> Result<Previe
     let requirements = requirements(cx, &request, &preview);
     let needs_reach = check_reach(&reach(&preview, preview.shown.members), None).is_err();
     let mut shown = PreviewResponse {
-        schedule: schedule_lines(&preview.rollout),
+        schedule: if preview.overlay.is_some() {
+            vec![]
+        } else {
+            schedule_lines(&preview.rollout)
+        },
         needs: requirements.iter().map(|it| it.message.clone()).collect(),
         requirements,
         needs_reach,
@@ -47,15 +51,53 @@ pub async fn preview(cx: &Context, mut request: PreviewRequest) -> Result<Previe
     Ok(shown)
 }
 
-/// Scans every agent.
+/// Scans every agent, and runs the leak tests.
 pub(super) async fn compute(cx: &Context, request: PreviewRequest) -> Result<Preview> {
     let plan = plan_of(&cx.control.read(), &request.plan)?;
     let errors = block_in_place(|| validation::plan_errors(&request.plan, &plan, false));
     if !errors.is_empty() {
         return Err(Refused::UnusablePlan(errors).into());
     }
-    let cx = cx.clone();
-    Ok(unblock(move || preview::make(&cx, &request)).await??)
+    let (shared, back) = (cx.clone(), request.back);
+    let mut preview = unblock(move || preview::make(&shared, &request)).await??;
+    let (documents, shown) = (cx.control.read().clone(), &mut preview.shown);
+    if let Some(planned) = &mut preview.overlay {
+        overlays::preview::add_tests(cx, &documents, planned, shown).await;
+    } else if !is_draft(&preview.revision) {
+        shown.tests = leak_tests::run(cx, &documents, &preview.revision).await;
+        let findings = leak_tests::findings(&documents, &shown.tests);
+        preview
+            .against
+            .extend(checks::errors(&shown.family, &findings));
+        shown.findings.extend(checks::for_start(findings, back));
+    }
+    Ok(preview)
+}
+
+/// Refuses a family's rollout that would interrupt an overlay, or take agents away from one.
+pub(super) fn check_overlays(documents: &Documents, preview: &Preview) -> Result<(), Refused> {
+    let family = preview.shown.family.clone();
+    if let Some(child) =
+        lookup::open_rollouts(documents, &preview.shown.family).find(|it| !it.parent.is_empty())
+    {
+        let parent = lookup::rollout(documents, &child.parent);
+        let (overlay, id) = (
+            parent.map(|it| it.family.clone()).unwrap_or_default(),
+            child.id.clone(),
+        );
+        return Err(Refused::ReceivingOverlay {
+            family,
+            overlay,
+            id,
+        });
+    }
+    for (from, _) in &preview.takeovers {
+        if let Some(overlay) = overlays::revisions::dropped(documents, from, &preview.revision) {
+            let (to, from, overlay) = (family, from.clone(), overlay.to_owned());
+            return Err(Refused::TakeoverDropsOverlay { to, from, overlay });
+        }
+    }
+    Ok(())
 }
 
 /// The order of a rollout's waves, one on each line. The last line describes the rollback.
@@ -93,15 +135,20 @@ pub(super) fn resolve_rollback(documents: &Documents, request: &mut PreviewReque
     if !request.back {
         return Ok(());
     }
-    let (name, to) = (&request.family, RevisionNumber(request.revision));
-    let family = lookup::family(documents, name)?;
+    let name = &request.family;
+    let original = |number| documents.original_number(name, number);
+    let (family, to) = (
+        lookup::head(documents, name)?,
+        RevisionNumber(original(request.revision)),
+    );
     // Elsewhere 0 means the latest revision, but a rollback must name its target.
     let target = documents.revisions.get(&(name.clone(), request.revision));
     let target = &target
         .ok_or_else(|| lookup::no_revision(family, request.revision))?
         .value;
-    let [stable, last_stable] =
-        [family.stable, documents.last_stable(family)].map(RevisionNumber::stored);
+    let [stable, last_stable] = [family.stable, documents.last_stable(family)]
+        .map(original)
+        .map(RevisionNumber::stored);
     revisions::way_back(name, stable, last_stable, to, Some(life(target)))
         .map_err(Refused::from)?;
     let current = documents
@@ -109,6 +156,7 @@ pub(super) fn resolve_rollback(documents: &Documents, request: &mut PreviewReque
         .get(&family.rollout)
         .map(|doc| &*doc.value);
     let returned_to = current.and_then(|rollout| led_to(rollout, 0));
+    let returned_to = returned_to.map(|it| RevisionNumber(original(it.0)));
     let returning = current.filter(|rollout| rollout.back && lookup::is_open(rollout));
     revisions::check_further(name, returned_to, returning.map(|it| it.id.as_str()), to)
         .map_err(Refused::from)?;
@@ -122,7 +170,8 @@ pub(super) fn check_rollback_has_effect(
     documents: &Documents,
     preview: &PreviewResponse,
 ) -> Result<(), Refused> {
-    let (name, to) = (&preview.family, RevisionNumber(preview.revision));
+    let name = &preview.family;
+    let to = RevisionNumber(documents.original_number(name, preview.revision));
     let stable = stable(documents, name);
     Ok(revisions::check_moves(name, stable, to, preview.changed)?)
 }
@@ -134,14 +183,16 @@ pub(super) fn check_forward(
 ) -> Result<(), Refused> {
     let name = &revision.family;
     let stable = stable(documents, name);
-    let newest = lookup::open_rollouts(documents, name).max_by_key(|rollout| rollout.to);
-    let open = newest.map(|rollout| (rollout.id.as_str(), RevisionNumber(rollout.to)));
-    let to = (RevisionNumber(revision.number), life(revision));
+    let original = |number| RevisionNumber(documents.original_number(name, number));
+    let open = lookup::open_rollouts(documents, name).map(|it| (it.id.as_str(), original(it.to)));
+    let open = open.max_by_key(|(_, to)| *to);
+    let to = (original(revision.number), life(revision));
     Ok(revisions::check_forward(name, stable, open, to)?)
 }
 
+/// The number under which the team applied the stable revision.
 fn stable(documents: &Documents, family: &str) -> Option<RevisionNumber> {
-    RevisionNumber::stored(documents.families.get(family)?.value.stable)
+    RevisionNumber::stored(documents.original_number(family, documents.head(family)?.value.stable))
 }
 
 fn life(revision: &store::Revision) -> Life {
@@ -180,12 +231,20 @@ fn requirements(
         }
         // Approvals cover the plan as written. The preview's copy may have the flow check added.
         let plan = plan_of(documents, &request.plan).unwrap_or(preview.rollout.plan.clone());
-        let at_least = takeover_approvals(documents, &preview.takeovers);
+        let at_least = demanded(documents, preview, back);
         if let Err(why) = check_approvals(documents, revision, &plan, at_least, back) {
             all.push((Approvals, why.to_string()));
         }
     }
-    if let Ok(open) = lookup::rollout(documents, family) {
+    let blocked = preview.shown.overlay.iter().flat_map(|it| &it.families);
+    all.extend(
+        blocked
+            .filter(|it| !it.blocked.is_empty())
+            .map(|it| (BlockedFamily, it.blocked.clone())),
+    );
+    if let Err(why) = check_overlays(documents, preview) {
+        all.push((Policy, why.to_string()));
+    } else if let Ok(open) = lookup::rollout(documents, family) {
         let state = (rollout_state(open.state()), open.prepared);
         let how = parse_supersede(&request.supersede).unwrap_or_default();
         if let Err(why) = supersede::check(family, &open.id, state, how) {

@@ -9,6 +9,7 @@ use state::layout::Region;
 use super::error::{Denied, Error, Invalid, NotFound, Refused, Result};
 use super::transaction::{Transaction, commit};
 use super::{Caller, lookup};
+use crate::overlays::progress::open_children;
 use crate::{Context, regions};
 
 /// A start must name every region that its preview could not read.
@@ -57,13 +58,16 @@ pub(super) async fn skip(cx: &Context, request: &RolloutVerb, caller: &dyn Calle
         return Err(Refused::RegionsAvailable(names.collect()).into());
     }
     commit(cx, caller.name(), "", |tx| {
-        let mut rollout = lookup::rollout(tx.documents, &request.id)?.clone();
-        let mut new = skipped.clone();
-        new.retain(|it| !regions::is_skipped(&rollout, &it.region));
-        if !new.is_empty() && lookup::is_open(&rollout) {
-            audit(tx, &rollout.id, &new);
-            rollout.skipped_regions.extend(new);
-            tx.put(&rollout);
+        let named = lookup::rollout(tx.documents, &request.id)?;
+        let children = open_children(tx.documents, named).map(|doc| &*doc.value);
+        for mut rollout in [named].into_iter().chain(children).cloned() {
+            let mut new = skipped.clone();
+            new.retain(|it| !regions::is_skipped(&rollout, &it.region));
+            if !new.is_empty() && lookup::is_open(&rollout) {
+                audit(tx, &rollout.id, &new);
+                rollout.skipped_regions.extend(new);
+                tx.put(&rollout);
+            }
         }
         Ok(())
     })

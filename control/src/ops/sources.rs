@@ -153,15 +153,25 @@ pub(super) fn stage_adoption(
     let families = request.families.iter().map(|name| Kind::Family.named(name));
     let plans = request.plans.iter().map(|name| Kind::Plan.named(name));
     let budget = request.budget.then(|| Kind::Budget.named(BUDGET_KEY));
+    let overlays = request
+        .overlays
+        .iter()
+        .map(|name| Kind::Overlay.named(name));
+    let policies = request.policies.iter().map(|name| Kind::Policy.named(name));
     let mut seen = BTreeSet::new();
-    let mut named: Vec<Object> = families.chain(plans).chain(budget).collect();
+    let mut named: Vec<Object> = families
+        .chain(plans)
+        .chain(overlays)
+        .chain(policies)
+        .chain(budget)
+        .collect();
     named.retain(|object| seen.insert(object.clone()));
     let unknown = named
         .iter()
         .filter(|object| objects::source_of(documents, object).is_none());
     let unknown = unknown.map(|Object { kind, name }| match kind {
         Kind::Budget => kind.to_string(),
-        Kind::Family | Kind::Plan => format!("{kind} `{name}`"),
+        Kind::Family | Kind::Overlay | Kind::Plan | Kind::Policy => format!("{kind} `{name}`"),
     });
     let unknown: Vec<String> = unknown.collect();
     if !unknown.is_empty() {

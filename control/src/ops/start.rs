@@ -7,21 +7,23 @@ use fleet::membership::check_reach;
 use fleet::reasons::Cause;
 use fleet::rollout::{PlanSpec, State};
 use partition::control::{Doc, Documents, plan_to_store, rollout_state};
-use partition::ledger::{entry, now_ms, once};
+use partition::ledger::{entry, now_ms, once, table};
 use prost::Message;
 use proto::api::{self, PreviewRequest, StartRolloutRequest};
 use proto::store::{self, RolloutState};
+use state::ledger::unchanged;
 
 use super::error::{Conflict, Denied, Error, Invalid, Refused, Result, RevisionName};
 use super::preview::{
-    check_forward, check_rollback_has_effect, compute, parse_supersede, previous_owners, reach,
-    resolve_rollback,
+    check_forward, check_overlays, check_rollback_has_effect, compute, parse_supersede,
+    previous_owners, reach, resolve_rollback,
 };
 use super::transaction::Transaction;
-use super::{Caller, lookup, regions, validation};
+use super::{Caller, lookup, overlays, regions, validation};
 use crate::Context;
-use crate::approvals::{check_approvals, takeover_approvals};
+use crate::approvals::{check_approvals, demanded};
 use crate::controller::prepare::supersede_with;
+use crate::overlays::revisions::deliverable;
 use crate::preview::{self, Preview, plan_of, short_id};
 
 /// A request that has passed the checks against its preview.
@@ -155,7 +157,7 @@ fn bind(documents: &Documents, request: &StartRolloutRequest, current: Preview) 
             ..current
         });
     }
-    let is_latest = lookup::family(documents, &request.family)
+    let is_latest = lookup::head(documents, &request.family)
         .is_ok_and(|family| family.latest == request.revision);
     let revision = match request.back {
         true => seen.revision,
@@ -239,7 +241,8 @@ pub(super) fn check_preview(
             return Err(Refused::RolesOverlap { family, agents });
         }
     }
-    if shown.members > 0 {
+    // An overlay without agents still becomes stable for the families that come later.
+    if shown.members > 0 || preview.overlay.is_some() {
         return Ok(());
     }
     let left_out: Vec<String> = shown
@@ -257,16 +260,20 @@ pub(super) fn check_preview(
 impl Start<'_> {
     /// The new rollout's ID, and the entry that creates it.
     fn entry(&self, documents: &Documents, key: String) -> Result<(String, store::Entry)> {
-        let family = lookup::family(documents, &self.request.family)?;
+        let family = lookup::head(documents, &self.request.family)?;
         let revision = documents.revision(&family.name, self.preview.shown.revision);
         let revision = &*revision.ok_or(Conflict::RevisionDeleted)?.value;
         self.check_revision(documents, revision)?;
+        check_overlays(documents, &self.preview)?;
+        let mut tx = Transaction::new(documents, self.caller.name());
+        let revision = &self.stage_revision(&mut tx, revision)?;
         let mut rollout = self.planned_rollout(documents, family, revision);
+        rollout.overlay =
+            overlays::progress_at_start(documents, self.request, &self.preview, tx.actor)?;
         let actor = rollout.actor.clone();
         rollout.set_reasons([Cause::Requested { actor }.into()]);
         rollout.start_key.clone_from(&key);
         self.require_approvals(documents, revision, &mut rollout)?;
-        let mut tx = Transaction::new(documents, self.caller.name());
         self.replace_open(&mut tx, &mut rollout)?;
         // `Family::rollout` keeps naming the previous rollout until this one has its member lists.
         tx.put(&store::Family {
@@ -280,17 +287,46 @@ impl Start<'_> {
         Ok((rollout.id, entry))
     }
 
+    /// The revision to deliver. It is stored now if the family's overlays have changed since the requested one was.
+    fn stage_revision(
+        &self,
+        tx: &mut Transaction<'_>,
+        requested: &store::Revision,
+    ) -> Result<store::Revision> {
+        let documents = tx.documents;
+        let revision = deliverable(documents, requested).map_err(preview::Error::from)?;
+        if revision.hash != self.preview.revision.hash {
+            return Err(Conflict::Family(revision.family).into());
+        }
+        if documents
+            .revision(&revision.family, revision.number)
+            .is_none()
+        {
+            tx.put(&revision);
+        }
+        // A family without a stable revision gets the stable overlays, so those must not change meanwhile.
+        if revision.overlay.is_none() && documents.stable_revision(&revision.family).is_none() {
+            let heads = documents.overlays.iter();
+            tx.writes.extend(
+                heads.map(|(name, it)| unchanged(table::OVERLAY, name.as_str(), it.version)),
+            );
+        }
+        Ok(revision)
+    }
+
     fn check_revision(
         &self,
         documents: &Documents,
         revision: &store::Revision,
     ) -> Result<(), Refused> {
         validation::check_usable(revision)?;
+        validation::check_not_rejected(documents.original(revision))?;
         // A rollback needs no free precedence: the family keeps its current one. See `Documents::precedence`.
         if self.request.back {
             return check_rollback_has_effect(documents, &self.preview.shown);
         }
-        if let Some(other) = documents.has_precedence(&revision.family, revision.precedence) {
+        let taken = documents.has_precedence(&revision.family, revision.precedence);
+        if let Some(other) = taken.filter(|_| revision.overlay.is_none()) {
             let (precedence, other) = (revision.precedence, other.to_owned());
             return Err(Refused::PrecedenceTaken(revision.into(), precedence, other));
         }
@@ -323,7 +359,7 @@ impl Start<'_> {
             back: self.request.back,
             continues: self.supersede == Some(How::Continue),
             reach: self.request.reach,
-            approvals: takeover_approvals(documents, &self.preview.takeovers),
+            approvals: demanded(documents, &self.preview, self.request.back),
             takes_from: previous_owners(&self.preview),
             skipped_regions: self.skipped_regions.clone(),
             flow_by_default: revision
@@ -411,6 +447,10 @@ impl Start<'_> {
         );
         if rollout.back {
             detail += ", back";
+        }
+        if !self.request.skip_families.is_empty() {
+            let (families, reason) = (self.request.skip_families.join(", "), &self.request.reason);
+            detail += &format!(", skipping {families} ({reason})");
         }
         if rollout.reach != 0 {
             detail += &format!(", reach {}", rollout.reach);

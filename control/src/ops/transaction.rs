@@ -7,6 +7,7 @@ use proto::store::{self, Entry};
 
 use super::error::{Error, Result};
 use crate::Context;
+use crate::overlays::is_overlay;
 
 /// Attempts before a conflict with another writer is reported.
 const ATTEMPTS: usize = 10;
@@ -136,13 +137,37 @@ macro_rules! documents {
 }
 
 documents! {
-    Family: "family", FAMILY, families, |family| &family.name;
+    FleetPolicy: "policy", POLICY, policies, |policy| &policy.name;
     Plan: "plan", PLAN, plans, |plan| &plan.name;
     Budget: "budget", BUDGET, budgets, |_| BUDGET_KEY;
     Source: "source", SOURCE, sources, |source| &source.name;
     Rollout: "rollout", ROLLOUT, rollouts, |rollout| &rollout.id;
     Freeze: "freeze", FREEZE, freezes, |freeze| &freeze.name;
     Pin: "pin", PIN, pins, |pin| &pin.name;
+}
+
+/// Also the head of an overlay, whose name has the prefix `overlay/`.
+impl Document for store::Family {
+    fn locate(&self, documents: &Documents) -> (u8, Vec<u8>, u64) {
+        let table = if is_overlay(&self.name) {
+            table::OVERLAY
+        } else {
+            table::FAMILY
+        };
+        let version = documents.head(&self.name).map_or(0, |doc| doc.version);
+        (table, self.name.as_str().into(), version)
+    }
+
+    fn audit_object(&self) -> String {
+        audit_object(&self.name)
+    }
+}
+
+fn audit_object(family: &str) -> String {
+    match is_overlay(family) {
+        true => family.to_owned(),
+        false => format!("family/{family}"),
+    }
 }
 
 impl Document for store::Revision {
@@ -153,6 +178,6 @@ impl Document for store::Revision {
     }
 
     fn audit_object(&self) -> String {
-        format!("family/{}", self.family)
+        audit_object(&self.family)
     }
 }

@@ -9,7 +9,8 @@ use fleet::wording::plural;
 use manifest::text_diff::{invisible_change, normalized};
 use manifest::{FamilySpec, Manifest, spec_of};
 use partition::client::{Unreadable, track};
-use partition::control::{Documents, is_draft};
+use partition::control::overlays::leak_tests_to_store;
+use partition::control::{Documents, is_draft, policy_to_store, role_to_store, settings_to_store};
 use partition::ledger::once;
 use partition::runtime::unblock;
 use proto::api::{self, Finding};
@@ -18,9 +19,10 @@ use proto::store;
 use super::error::{Invalid, Refused, Result};
 use super::transaction::{Transaction, commit};
 use super::{lookup, objects};
-use crate::Context;
 use crate::checks::{self, Precedences};
 use crate::controller::ask;
+use crate::overlays::revisions::{self, compose_spec};
+use crate::{Context, leak_tests};
 
 /// By family.
 pub type Findings = BTreeMap<String, Vec<Finding>>;
@@ -59,7 +61,12 @@ pub(super) fn expand_versions(documents: &Documents, manifests: &mut [Manifest])
 
 pub(super) fn selectors(manifest: &mut Manifest) -> Vec<&mut Selector> {
     match manifest {
-        Manifest::Budget(_) => vec![],
+        Manifest::Budget(_) | Manifest::Overlay { .. } => vec![],
+        Manifest::Policy(policy) => policy
+            .rules
+            .iter_mut()
+            .filter_map(|it| it.only.as_mut())
+            .collect(),
         Manifest::Family(family) => {
             let of_roles = family.roles.iter_mut().map(|role| &mut role.selector);
             let of_policies = family.policies.iter_mut().filter_map(|it| it.only.as_mut());
@@ -137,24 +144,85 @@ pub(super) async fn against_fleet<F: Future<Output = Findings>>(
     families: Vec<FamilySpec>,
     lint: impl FnOnce(Vec<FamilySpec>) -> F,
 ) -> Result<Findings> {
-    let (cx, scanned) = (cx.clone(), families.clone());
-    let scan = move || -> Findings {
-        let of_family = |family: &FamilySpec| (family.name.clone(), against_agents(&cx, family));
-        scanned.iter().map(of_family).collect()
+    let (shared, documents) = (cx.clone(), cx.control.read().clone());
+    let scan = move || {
+        // The caller reports a family that cannot be composed.
+        let compose = |it: FamilySpec| compose_spec(&documents, &it).unwrap_or((it, None));
+        let composed: Vec<_> = families.into_iter().map(compose).collect();
+        let of_family =
+            |(it, _): &(FamilySpec, _)| (it.name.clone(), against_agents(&shared, &documents, it));
+        (
+            composed.iter().map(of_family).collect(),
+            composed,
+            documents,
+        )
     };
-    let mut findings = unblock(scan).await?;
+    let (mut findings, composed, documents): (Findings, _, _) = unblock(scan).await?;
+    let mut families = Vec::new();
+    for (family, composition) in composed {
+        let found = findings.entry(family.name.clone()).or_default();
+        if !found
+            .iter()
+            .chain(&checks::configs(&family))
+            .any(checks::is_error)
+        {
+            let results = leak_tests::run(cx, &documents, &revision_of(&family, composition)).await;
+            found.extend(leak_tests::findings(&documents, &results));
+        }
+        families.push(family);
+    }
     for (family, found) in lint(families).await {
         findings.entry(family).or_default().extend(found);
     }
     Ok(findings)
 }
 
-fn against_agents(cx: &Context, family: &FamilySpec) -> Vec<Finding> {
+/// The content of a composed manifest as a revision, without number, author or findings.
+pub(super) fn revision_of(
+    composed: &FamilySpec,
+    composition: Option<store::Composition>,
+) -> store::Revision {
+    let overlays = composition.as_ref().map_or(&[][..], |it| &it.overlays);
+    store::Revision {
+        family: composed.name.clone(),
+        hash: revisions::hash(composed, overlays).as_bytes().to_vec(),
+        roles: composed.roles.iter().map(role_to_store).collect(),
+        policies: composed.policies.iter().map(policy_to_store).collect(),
+        tests: leak_tests_to_store(&composed.tests),
+        precedence: composed.precedence,
+        owner: composed.owner.clone(),
+        approvals: composed.approvals,
+        settings: Some(settings_to_store(&composed.settings).unwrap_or_default()),
+        composition,
+        ..store::Revision::default()
+    }
+}
+
+/// The checks that need no agents, of a manifest with the overlays of its family.
+pub(super) fn by_itself(
+    documents: &Documents,
+    precedences: &Precedences,
+    family: &FamilySpec,
+) -> Vec<Finding> {
+    let error = match compose_spec(documents, family) {
+        Ok((composed, _)) => return checks::by_itself(precedences, &composed),
+        Err(error) => error,
+    };
+    let mut findings = checks::by_itself(precedences, family);
+    // A config that is not valid cannot be composed either. An unchanged manifest is refused only when it is started.
+    if !findings.iter().any(checks::is_error) && is_needed(documents, family) {
+        findings.push(checks::error("", error.to_string()));
+    }
+    findings
+}
+
+fn against_agents(cx: &Context, documents: &Documents, family: &FamilySpec) -> Vec<Finding> {
     let (mut findings, missed) = track(|| {
         let census = checks::census(cx, &family.roles, &family.policies);
         let mut findings = checks::overlaps(&family.name, &census);
         findings.extend(checks::conditional(&family.roles, &census));
         findings.extend(checks::incomplete(cx, &family.roles));
+        findings.extend(checks::fleet_policies(cx, documents, &family.roles));
         findings
     });
     if !missed.missing.is_empty() {
@@ -198,8 +266,8 @@ pub async fn revalidate<F: Future<Output = Findings>>(
             return Ok(draft);
         }
         let manifests = [Manifest::Family(Box::new(spec.clone()))];
-        let mut findings =
-            checks::by_itself(&Precedences::new(tx.documents, &manifests, &[]), &spec);
+        let precedences = Precedences::new(tx.documents, &manifests, &[]);
+        let mut findings = by_itself(tx.documents, &precedences, &spec);
         findings.extend(slow.values().flatten().cloned());
         Ok(store_findings(tx, &draft, &findings))
     })

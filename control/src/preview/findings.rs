@@ -50,13 +50,15 @@ impl Inputs<'_> {
         }
         let policies = self.revision.policies.iter().filter_map(policy);
         let conditional: Vec<Policy> = policies.filter(|p| p.only.is_some()).collect();
-        if conditional.is_empty() {
-            return vec![];
+        let mut findings = checks::fleet_policies(self.cx, &self.documents, &self.roles);
+        if !conditional.is_empty() {
+            let census = checks::census(self.cx, &self.roles, &conditional);
+            findings.extend(checks::conditional(&self.roles, &census));
         }
-        let census = checks::census(self.cx, &self.roles, &conditional);
-        let findings = checks::conditional(&self.roles, &census);
         let errors = checks::errors(&self.request.family, &findings);
-        shown.findings.extend(findings);
+        shown
+            .findings
+            .extend(checks::for_start(findings, self.request.back));
         errors
     }
 

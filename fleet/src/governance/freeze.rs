@@ -71,7 +71,7 @@ impl Freeze {
         }
     }
 
-    fn holds(&self, family: &str, now_ms: u64) -> bool {
+    pub fn holds(&self, family: &str, now_ms: u64) -> bool {
         let about = self.families.is_empty() || self.families.iter().any(|name| name == family);
         about && (self.from_ms..self.until_ms).contains(&now_ms)
     }

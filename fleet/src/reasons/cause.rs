@@ -1,4 +1,4 @@
-use super::{aside, clause, count, count_verb, time};
+use super::{aside, clause, count, count_verb, families, time};
 use crate::offer::Failure;
 
 /// Why a gate failed, or a rollout changed its state.
@@ -80,6 +80,16 @@ pub enum Cause {
     Restored,
     #[error("All its canaries were in an abandoned region")]
     CanariesLost,
+
+    // The rollout of an overlay. The numbers count families.
+    #[error("Stopped in family {family}. {detail}")]
+    FamilyStopped { family: String, detail: String },
+    #[error("Started on {}", families(total))]
+    OverlayStarted { total: u64 },
+    #[error("Completed in {done} of {}", families(total))]
+    OverlayCompleted { done: u64, total: u64 },
+    #[error("Rolled back in {}", families(done))]
+    OverlayRolledBack { done: u64 },
 
     // Operators.
     #[error("Requested by {actor}")]

@@ -70,6 +70,13 @@ fn count(agents: &u64) -> String {
     plural(*agents, "agent")
 }
 
+fn families(number: &u64) -> String {
+    match number {
+        1 => "1 family".to_owned(),
+        _ => format!("{number} families"),
+    }
+}
+
 /// `1 agent is`, `2 agents are`.
 fn count_verb(agents: &u64, one: &str, many: &str) -> String {
     format!(

@@ -1,6 +1,6 @@
 use std::time::{Duration, UNIX_EPOCH};
 
-use super::{aside, clause, count, count_verb, time};
+use super::{aside, clause, count, count_verb, families, time};
 use crate::bucket::Bucket;
 
 /// Why a rollout, a gate or a check cannot go on yet.
@@ -132,6 +132,8 @@ pub enum Waiting {
     ManualApproval { name: String },
     #[error("Has {done} of {needed} approvals, and starts once it has them all{}", clause(voided, format!(" ({voided} voided by a change to the revision or plan)")))]
     Approvals { done: u64, needed: u64, voided: u64 },
+    #[error("{done} of {} done", families(needed))]
+    Families { done: u64, needed: u64 },
     #[error("No more agents are updated until an operator resumes or rolls back")]
     Decision,
     #[error("The rollback is stopped until an operator resumes it")]

@@ -16,7 +16,8 @@ fn released_manifests_keep_their_hashes() {
         let (name, hash) = match manifest {
             Manifest::Family(family) => (&family.name, family.revision_hash()),
             Manifest::Plan { name, spec } => (name, spec.hash()),
-            Manifest::Budget(_) => panic!("no hash of a budget is stored"),
+            Manifest::Overlay { spec, .. } => (&spec.name, spec.hash()),
+            Manifest::Budget(_) | Manifest::Policy(_) => panic!("no hash of it is stored"),
         };
         assert_eq!(hash.to_hex(), frozen, "{name}");
     }

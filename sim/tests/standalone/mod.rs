@@ -6,6 +6,7 @@
 mod agent;
 mod invariants;
 mod manifests;
+mod overlays;
 mod report;
 mod script;
 mod server;

@@ -3,6 +3,7 @@
 mod convert;
 pub mod deletion;
 pub mod operators;
+pub mod overlays;
 mod program;
 pub mod tokens;
 
@@ -42,6 +43,10 @@ pub struct Doc<T> {
 pub struct Documents {
     /// By name.
     pub families: BTreeMap<String, Doc<store::Family>>,
+    /// By `overlay/NAME`. See [`overlays`].
+    pub overlays: BTreeMap<String, Doc<store::Family>>,
+    /// Fleet-wide policies, by name.
+    pub policies: BTreeMap<String, Doc<store::FleetPolicy>>,
     /// By family and number.
     pub revisions: BTreeMap<(String, u64), Doc<store::Revision>>,
     /// By name.
@@ -121,6 +126,8 @@ pub const TABLES: &[u8] = &[
     table::NODE,
     table::IDENTITY,
     table::REGION,
+    table::OVERLAY,
+    table::POLICY,
 ];
 
 // === impl Documents ===
@@ -148,6 +155,8 @@ impl Documents {
         match table {
             table::FAMILY => set(&mut self.families, name, document),
             table::REVISION => self.take_revision(key, document),
+            table::OVERLAY => set(&mut self.overlays, name, document),
+            table::POLICY => set(&mut self.policies, name, document),
             table::PLAN => set(&mut self.plans, name, document),
             table::ROLLOUT => set(&mut self.rollouts, name, document),
             table::PREVIEW => set(&mut self.previews, name, document),
@@ -247,13 +256,15 @@ impl Documents {
     /// So many approvals a family asks for by what is stable, or by what was when it was deactivated or deleted. Revisions
     /// that it has gone back from count, too: the way back needs no approval, so it may not lower their number.
     pub fn asked_for(&self, family: &str) -> u32 {
-        let stored = self.families.get(family);
+        let stored = self.head(family);
         let stable = stored.map(|stored| self.last_stable(&stored.value));
         let Some(stable) = stable.filter(|stable| *stable != 0) else {
             return self.gone.get(family).map_or(0, |g| g.value.approvals);
         };
-        let since = (family.to_owned(), stable)..=(family.to_owned(), u64::MAX);
+        let first = self.original_number(family, stable);
+        let since = (family.to_owned(), first)..=(family.to_owned(), u64::MAX);
         let since = self.revisions.range(since).map(|(_, r)| &r.value);
+        let since = since.filter(|revision| overlays::original_number(revision) >= first);
         let ran = since.filter(|revision| {
             let ran = matches!(
                 revision.state(),
@@ -334,7 +345,7 @@ impl Documents {
     /// A family's revision; number 0 names the latest.
     pub fn revision(&self, family: &str, number: u64) -> Option<&Doc<store::Revision>> {
         let number = if number == 0 {
-            self.families.get(family)?.value.latest
+            self.head(family)?.value.latest
         } else {
             number
         };

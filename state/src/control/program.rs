@@ -151,6 +151,7 @@ fn approvals(
             .revisions
             .get(&(family.name.clone(), number))?
             .value;
+        let revision = documents.original(revision);
         let valid = revision
             .given
             .iter()

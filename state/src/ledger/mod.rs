@@ -75,6 +75,10 @@ pub mod table {
     pub const NOTIFIER: u8 = 41;
     /// `store::Enrolment` by the name of its token.
     pub const ENROLMENT: u8 = 42;
+    /// `store::Family` of an overlay, by `overlay/NAME`.
+    pub const OVERLAY: u8 = 43;
+    /// `store::FleetPolicy` by name.
+    pub const POLICY: u8 = 44;
     /// `store::Region` by [`crate::layout::region_key`].
     pub const REGION: u8 = 50;
     /// In any group: `store::AuditCheckpoint` under `audit`, and under `bodies` an empty document whose version is the

@@ -11,6 +11,8 @@ use crate::preview::Preview;
 /// Of revision 2, for three agents that the family already owns.
 fn preview() -> Preview {
     Preview {
+        revision: Default::default(),
+        overlay: None,
         shown: api::PreviewResponse {
             revision: 2,
             members: 3,

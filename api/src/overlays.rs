@@ -1,0 +1,200 @@
+//! Handlers for overlays, fleet-wide policies and compliance.
+
+use control::ops::{self, Kind, deletion, lookup};
+use control::overlays::preview::redacted_manifest;
+use fleet::governance::actor::Act;
+use fleet::governance::grants::Teams;
+use fleet::overlay::{PREFIX, qualified};
+use manifest::policy_text;
+use partition::control::Documents;
+use partition::control::overlays::fleet_policy;
+use proto::api::overlay_service_server::OverlayService;
+use proto::{api, store};
+use tonic::{Request, Response, Status};
+
+use crate::families::{summary, with_caveats};
+use crate::operations::status;
+use crate::{Api, heavy, teams};
+
+type Reply<T> = Result<Response<T>, Status>;
+
+/// The families that the latest version selects, or that have any version. A team's role sees only its own.
+fn adoptions(
+    documents: &Documents,
+    head: &store::Family,
+    own: Option<&Teams>,
+) -> Vec<api::Adoption> {
+    let latest = documents
+        .overlay(&head.name, head.latest)
+        .unwrap_or_default();
+    let families = documents.families.values().map(|doc| &doc.value);
+    let visible =
+        families.filter(|it| it.stable != 0 && teams::owns_family(documents, own, &it.name));
+    let all = visible.map(|family| api::Adoption {
+        family: family.name.clone(),
+        owner: family.owner.clone(),
+        version: documents.adopted(&family.name, &head.name),
+    });
+    all.filter(|it| it.version != 0 || latest.selects(&it.family))
+        .collect()
+}
+
+fn overlay_view(
+    documents: &Documents,
+    head: &store::Family,
+    families: &[api::Adoption],
+) -> api::Overlay {
+    let latest = documents
+        .overlay(&head.name, head.latest)
+        .unwrap_or_default();
+    let open = lookup::rollout(documents, &head.name)
+        .ok()
+        .filter(|it| lookup::is_open(it));
+    api::Overlay {
+        name: head.name.trim_start_matches(PREFIX).to_owned(),
+        owner: head.owner.clone(),
+        stable: head.stable,
+        latest: head.latest,
+        rollout: open.map(|it| it.id.clone()).unwrap_or_default(),
+        source: head.source.clone(),
+        selected: families
+            .iter()
+            .filter(|it| latest.selects(&it.family))
+            .count() as u32,
+        adopted: families.iter().filter(|it| it.version != 0).count() as u32,
+        deleting: latest.is_removal() && head.stable != head.latest,
+    }
+}
+
+/// A deleted overlay keeps its versions, to which old revisions and certificates refer, but is no longer listed.
+fn is_deleted(documents: &Documents, view: &api::Overlay) -> bool {
+    let is_absent = |version| {
+        documents
+            .overlay(&view.name, version)
+            .is_none_or(|it| it.is_removal())
+    };
+    is_absent(view.latest) && is_absent(view.stable) && view.adopted == 0 && view.rollout.is_empty()
+}
+
+fn policy_view(stored: &store::FleetPolicy) -> api::Policy {
+    let policy = fleet_policy(stored);
+    api::Policy {
+        rules: policy.rules.iter().map(policy_text).collect(),
+        tests: policy
+            .tests
+            .into_iter()
+            .map(|it| it.never_exports)
+            .collect(),
+        name: policy.name,
+        owner: policy.owner,
+        enforced: policy.enforced,
+        destinations: policy.destinations,
+        source: stored.source.clone(),
+    }
+}
+
+#[tonic::async_trait]
+impl OverlayService for Api {
+    async fn list_overlays(
+        &self,
+        request: Request<api::ListOverlaysRequest>,
+    ) -> Reply<api::ListOverlaysResponse> {
+        let own = self.operator(&request, Act::Read)?.0.teams;
+        let documents = &self.node.control.read().clone();
+        let heads = documents.overlays.values().map(|doc| &doc.value);
+        let views =
+            heads.map(|it| overlay_view(documents, it, &adoptions(documents, it, own.as_ref())));
+        let overlays = heavy::run(|| views.filter(|it| !is_deleted(documents, it)).collect());
+        Ok(Response::new(api::ListOverlaysResponse { overlays }))
+    }
+
+    async fn get_overlay(
+        &self,
+        request: Request<api::GetOverlayRequest>,
+    ) -> Reply<api::OverlayDetail> {
+        let own = self.operator(&request, Act::Read)?.0.teams;
+        let (name, number) = (
+            qualified(&request.get_ref().name),
+            request.get_ref().version,
+        );
+        let documents = &self.node.control.read().clone();
+        let head = lookup::head(documents, &name).map_err(status)?;
+        let version = lookup::revision(documents, &name, number).map_err(status)?;
+        let families = heavy::run(|| adoptions(documents, head, own.as_ref()));
+        let versions = lookup::revisions(documents, &name).rev();
+        Ok(Response::new(api::OverlayDetail {
+            overlay: Some(overlay_view(documents, head, &families)),
+            manifest: redacted_manifest(documents, &name, version.number),
+            versions: versions.map(|it| summary(&with_caveats(it))).collect(),
+            families,
+        }))
+    }
+
+    async fn delete_overlay(
+        &self,
+        request: Request<api::DeleteOverlayRequest>,
+    ) -> Reply<api::ApplyResponse> {
+        let actor = self.require(&request, Act::Edit)?;
+        let request = request.get_ref();
+        let (overlay, key) = (
+            Kind::Overlay.named(request.name.trim_start_matches(PREFIX)),
+            &request.idempotency_key,
+        );
+        let mut results = deletion::delete(&self.node, &overlay, &request.reason, key, &actor)
+            .await
+            .map_err(status)?;
+        let removal = lookup::head(&self.node.control.read(), &qualified(&request.name))
+            .map_or(0, |it| it.latest);
+        results.iter_mut().for_each(|it| it.revision = removal);
+        Ok(Response::new(api::ApplyResponse { results }))
+    }
+
+    async fn skip_families(
+        &self,
+        request: Request<api::SkipFamiliesRequest>,
+    ) -> Reply<api::Rollout> {
+        let actor = self.require(&request, Act::MoveRollout)?;
+        let parent = ops::overlays::skip(&self.node, request.get_ref(), &actor).await;
+        Ok(Response::new(self.rollout_view(&parent.map_err(status)?)))
+    }
+
+    async fn list_policies(
+        &self,
+        request: Request<api::ListPoliciesRequest>,
+    ) -> Reply<api::ListPoliciesResponse> {
+        self.require(&request, Act::Read)?;
+        let documents = self.node.control.read();
+        let policies = documents
+            .policies
+            .values()
+            .map(|doc| policy_view(&doc.value))
+            .collect();
+        Ok(Response::new(api::ListPoliciesResponse { policies }))
+    }
+
+    async fn delete_policy(
+        &self,
+        request: Request<api::DeletePolicyRequest>,
+    ) -> Reply<api::ApplyResponse> {
+        let actor = self.require(&request, Act::Edit)?;
+        let request = request.get_ref();
+        let (policy, key) = (
+            Kind::Policy.named(request.name.trim_start_matches("policy/")),
+            &request.idempotency_key,
+        );
+        let results = deletion::delete(&self.node, &policy, &request.reason, key, &actor).await;
+        Ok(Response::new(api::ApplyResponse {
+            results: results.map_err(status)?,
+        }))
+    }
+
+    async fn get_compliance(
+        &self,
+        request: Request<api::GetComplianceRequest>,
+    ) -> Reply<api::Compliance> {
+        self.require(&request, Act::Read)?;
+        heavy::scan(|| self.compliance(request.get_ref()))
+            .await
+            .map(Response::new)
+    }
+}

@@ -1,0 +1,137 @@
+//! The families of an overlay's rollout as the API shows them.
+
+use control::overlays::progress::{Progress, is_urgent, listed, results};
+use fleet::bucket::{Bucket, Counts};
+use fleet::overlay::stages::{self, Status};
+use fleet::rollout::State;
+use partition::control::{Documents, rollout_state};
+use proto::api::{self, FamilyStatus};
+use proto::store::{self, OverlayFamily};
+
+use super::waves::counts_view;
+use crate::Api;
+
+impl Api {
+    /// The fields of a parent that come from its families.
+    pub(super) fn count_families(&self, parent: &store::Rollout) -> api::Rollout {
+        let documents = &self.node.control.read().clone();
+        let progress = Progress::new(documents, parent);
+        let families = progress.families();
+        let mut statuses = progress.for_stages(&families);
+        let has_ended = rollout_state(parent.state()).is_final();
+        let (mut total, mut failed, mut errors) = (Counts::default(), 0, Vec::new());
+        let (mut shown, mut waiting) = (Vec::new(), 0);
+        for (family, status) in families.iter().zip(&mut statuses) {
+            if has_ended {
+                status.status = final_status(parent, family, progress.child(family));
+            }
+            let mut view = family_view(documents, &progress, parent, family, status.status);
+            match progress.child(family).filter(|it| it.prepared) {
+                Some(child) => {
+                    let counts = self.observed(child).total();
+                    view.members = counts.members();
+                    view.converged = counts.of(Bucket::Converged) + counts.of(Bucket::Unchanged);
+                    view.failed = super::failed(child, &counts);
+                    total.merge(&counts);
+                    errors.extend(
+                        super::errors(child, &[])
+                            .into_iter()
+                            .filter(|_| view.failed > 0),
+                    );
+                }
+                None if status.status.is_settled() => {}
+                None => waiting += family.agents,
+            }
+            failed += view.failed;
+            shown.extend((status.status != Status::Gone).then_some(view));
+        }
+        let mut total = counts_view(&total);
+        (total.members, total.waiting) = (total.members + waiting, total.waiting + waiting);
+        let overlay = api::OverlayProgress {
+            families: shown,
+            stage: stages::next(&statuses, is_urgent(parent)).stage,
+            stages: stages::sizes(&statuses, is_urgent(parent)),
+            tests: vec![],
+            removal: documents
+                .overlay(&parent.family, parent.to)
+                .is_some_and(|it| it.is_removal()),
+        };
+        api::Rollout {
+            total: Some(total),
+            failed,
+            errors,
+            overlay: Some(overlay),
+            ..api::Rollout::default()
+        }
+    }
+}
+
+pub(super) fn tests(parent: &store::Rollout) -> Vec<api::LeakTestResult> {
+    listed(parent).iter().flat_map(results).collect()
+}
+
+/// The families of an ended rollout may have moved on, so their stable revisions say nothing about it.
+fn final_status(
+    parent: &store::Rollout,
+    family: &OverlayFamily,
+    child: Option<&store::Rollout>,
+) -> Status {
+    match (
+        rollout_state(parent.state()),
+        child.map(|it| rollout_state(it.state())),
+    ) {
+        _ if !family.skipped_by.is_empty() => Status::Skipped,
+        (State::Completed | State::RolledBack, _) | (_, Some(State::Completed)) => Status::Done,
+        (_, Some(_)) => Status::Failed,
+        (_, None) => Status::Pending,
+    }
+}
+
+fn family_view(
+    documents: &Documents,
+    progress: &Progress<'_>,
+    parent: &store::Rollout,
+    family: &OverlayFamily,
+    status: Status,
+) -> api::FamilyProgress {
+    let child = progress.child(family);
+    let cause = || child.map(|it| it.cause.clone()).unwrap_or_default();
+    let is_returning = parent.roll_back.is_some();
+    let (status, detail) = match (status, child.map(|it| rollout_state(it.state()))) {
+        (Status::Skipped, _) => (FamilyStatus::Skipped, family.skip_reason.clone()),
+        (Status::Busy, _) => (
+            FamilyStatus::Busy,
+            progress.waits_for(&family.family).unwrap_or_default(),
+        ),
+        (Status::Failed, _) if !family.error.is_empty() => {
+            (FamilyStatus::Stopped, family.error.clone())
+        }
+        (Status::Failed, _) | (Status::Open, Some(State::Halted | State::Paused)) => {
+            (FamilyStatus::Stopped, cause())
+        }
+        (Status::Open, Some(State::RollingBack)) => (FamilyStatus::RollingBack, cause()),
+        (Status::Open | Status::Pending, _) if is_returning => {
+            (FamilyStatus::RollingBack, String::new())
+        }
+        (Status::Open, _) => (FamilyStatus::Running, String::new()),
+        (Status::Done, _) if is_returning => (FamilyStatus::RolledBack, String::new()),
+        (Status::Done, _) => (FamilyStatus::Done, String::new()),
+        (Status::Pending | Status::Gone, _) => (FamilyStatus::Pending, String::new()),
+    };
+    api::FamilyProgress {
+        family: family.family.clone(),
+        owner: documents
+            .families
+            .get(&family.family)
+            .map(|it| it.value.owner.clone())
+            .unwrap_or_default(),
+        status: status.into(),
+        detail,
+        stage: family.stage,
+        rollout: family.child.clone(),
+        revision: child.map_or(0, |it| it.to),
+        members: family.agents,
+        skipped_by: family.skipped_by.clone(),
+        ..api::FamilyProgress::default()
+    }
+}

@@ -1,0 +1,264 @@
+//! Stores overlays and fleet-wide policies, and skips families in an overlay's rollout.
+
+use fleet::overlay::stages::Status;
+use fleet::overlay::{Overlay, qualified};
+use fleet::policy::FleetPolicy;
+use fleet::selector::Version;
+use manifest::Manifest;
+use partition::control::Documents;
+use partition::control::overlays::{fleet_policy_to_store, overlay_to_store};
+use partition::ledger::{now_ms, once};
+use proto::api::{ApplyRequest, SkipFamiliesRequest, StartRolloutRequest};
+use proto::store::{self, OverlayFamily, RevisionState};
+
+use super::error::{Invalid, NotFound, Refused, Result};
+use super::lookup;
+use super::objects::Outcome;
+use super::transaction::{Transaction, commit};
+use crate::overlays::progress::{Progress, listed};
+use crate::overlays::revisions::with_version;
+use crate::preview::Preview;
+use crate::{Context, checks};
+
+/// The first release that knows overlays, policies and leak tests.
+const FIRST_RELEASE: &str = "0.2.0";
+
+/// An older leader would ignore them, and drop them from the documents that it rewrites.
+pub(super) fn check_supported(
+    documents: &Documents,
+    manifests: &[Manifest],
+) -> Result<(), Refused> {
+    let is_new = |manifest: &Manifest| match manifest {
+        Manifest::Overlay { .. } | Manifest::Policy(_) => true,
+        Manifest::Family(family) => !family.tests.is_empty(),
+        Manifest::Budget(_) | Manifest::Plan { .. } => false,
+    };
+    let mut nodes = documents.nodes.values().map(|doc| &doc.value);
+    let old =
+        nodes.find(|it| !it.removed && Version::parse(&it.version) < Version::parse(FIRST_RELEASE));
+    match old.filter(|_| manifests.iter().any(is_new)) {
+        Some(node) => Err(Refused::OldNode(node.address.clone(), node.version.clone())),
+        None => Ok(()),
+    }
+}
+
+/// One line for each selected family into whose stable revision the overlay cannot be composed.
+pub(super) fn errors(documents: &Documents, overlay: &Overlay) -> Vec<String> {
+    let selected = documents
+        .families
+        .keys()
+        .filter(|name| overlay.selects(name));
+    let stable = selected.filter_map(|name| documents.stable_revision(name));
+    let compose = |it| with_version(documents, it, &overlay.name, Some((u64::MAX, overlay))).err();
+    let line = |error: manifest::ComposeError| {
+        format!(
+            "{error}. To leave the family out, add `{}` to spec.exclude",
+            error.family
+        )
+    };
+    stable.filter_map(compose).map(line).collect()
+}
+
+/// Stores a changed overlay. `outcome` gets its version.
+pub(super) fn stage(
+    tx: &mut Transaction<'_>,
+    request: &ApplyRequest,
+    (owner, overlay): (&str, &Overlay),
+    outcome: &mut Outcome,
+) {
+    let name = qualified(&overlay.name);
+    let stored = tx
+        .documents
+        .overlays
+        .get(&name)
+        .map(|doc| store::Family::clone(&doc.value));
+    let mut head = stored.unwrap_or_else(|| store::Family {
+        name,
+        created_ms: now_ms(),
+        ..store::Family::default()
+    });
+    let is_same = tx
+        .documents
+        .overlay(&head.name, head.latest)
+        .is_some_and(|it| it == *overlay);
+    if !is_same {
+        add_version(tx, &mut head, overlay, (&request.note, &request.commit));
+        outcome.findings = unmatched(tx.documents, overlay);
+    }
+    outcome.revision = head.latest;
+    if outcome.change == "unchanged" {
+        return;
+    }
+    if !is_same && outcome.change == "changed" {
+        outcome.change = "new revision".to_owned();
+    }
+    (head.owner, head.source) = (owner.to_owned(), request.source.clone());
+    let detail = format!(
+        "{}: version {} ({})",
+        outcome.change,
+        head.latest,
+        overlay.hash()
+    );
+    tx.save(&head, "overlay.apply", detail);
+}
+
+/// Warns of names that are probably mistyped.
+fn unmatched(documents: &Documents, overlay: &Overlay) -> Vec<proto::api::Finding> {
+    let selects_none = |glob: &&String| {
+        let alone = Overlay {
+            families: vec![(*glob).clone()],
+            ..Overlay::default()
+        };
+        !documents.families.keys().any(|name| alone.selects(name))
+    };
+    let globs = overlay.families.iter().filter(selects_none);
+    let globs = globs.map(|it| format!("spec.families has `{it}`, which matches no family"));
+    let unknown = overlay
+        .exclude
+        .iter()
+        .filter(|it| !documents.families.contains_key(*it));
+    let unknown = unknown.map(|it| format!("spec.exclude has `{it}`, which is not a family"));
+    globs
+        .chain(unknown)
+        .map(|it| checks::warning("", it))
+        .collect()
+}
+
+fn add_version(
+    tx: &mut Transaction<'_>,
+    head: &mut store::Family,
+    overlay: &Overlay,
+    (note, commit): (&str, &str),
+) {
+    head.latest += 1;
+    tx.put(&store::Revision {
+        number: head.latest,
+        author: tx.actor.to_owned(),
+        created_ms: now_ms(),
+        note: note.to_owned(),
+        commit: commit.to_owned(),
+        state: RevisionState::Validated.into(),
+        ..overlay_to_store(overlay)
+    });
+}
+
+/// Stores the version that selects no family. Families keep the overlay until that version is rolled out.
+pub(super) fn remove(tx: &mut Transaction<'_>, name: &str) {
+    let documents = tx.documents;
+    let mut head = store::Family::clone(&documents.overlays[&qualified(name)].value);
+    let removal = Overlay {
+        name: name.to_owned(),
+        ..Overlay::default()
+    };
+    add_version(tx, &mut head, &removal, ("removes the overlay", ""));
+    head.source.clear();
+    tx.put(&head);
+}
+
+pub(super) fn stage_policy(
+    tx: &mut Transaction<'_>,
+    request: &ApplyRequest,
+    policy: &FleetPolicy,
+    detail: String,
+) {
+    let stored = store::FleetPolicy {
+        source: request.source.clone(),
+        ..fleet_policy_to_store(policy)
+    };
+    tx.save(&stored, "policy.apply", detail);
+}
+
+/// The families of a new parent. `None` for the rollout of a family.
+pub(super) fn progress_at_start(
+    documents: &Documents,
+    request: &StartRolloutRequest,
+    preview: &Preview,
+    actor: &str,
+) -> Result<Option<store::OverlayProgress>> {
+    let (Some(planned), Some(shown)) = (&preview.overlay, &preview.shown.overlay) else {
+        return match request.skip_families.is_empty() {
+            true => Ok(None),
+            false => Err(Invalid::NotOverlay(request.family.clone()).into()),
+        };
+    };
+    let mut families = planned.families.clone();
+    if !request.skip_families.is_empty() {
+        let reason = Some(&request.reason)
+            .filter(|it| !it.is_empty())
+            .unwrap_or(&request.break_glass);
+        mark_skipped(
+            documents,
+            &mut families,
+            &request.skip_families,
+            (actor, reason),
+        )?;
+    }
+    let blocked = shown
+        .families
+        .iter()
+        .filter(|it| !it.blocked.is_empty() && !request.skip_families.contains(&it.family));
+    let (names, causes): (Vec<_>, Vec<_>) = blocked
+        .map(|it| (it.family.clone(), it.blocked.clone()))
+        .unzip();
+    match names.is_empty() {
+        true => Ok(Some(store::OverlayProgress { families })),
+        false => Err(Refused::BlockedFamilies(checks::summed(&causes), names).into()),
+    }
+}
+
+fn mark_skipped(
+    documents: &Documents,
+    families: &mut [OverlayFamily],
+    names: &[String],
+    (actor, reason): (&str, &str),
+) -> Result<()> {
+    Invalid::check_reason("skipping a family", reason)?;
+    for name in names {
+        lookup::family(documents, name)?;
+        let family = families.iter_mut().find(|it| it.family == *name);
+        let family = family.ok_or_else(|| NotFound::InOverlay(name.clone()))?;
+        (family.skipped_by, family.skip_reason) = (actor.to_owned(), reason.to_owned());
+        family.error.clear();
+    }
+    Ok(())
+}
+
+/// The controller then rolls back the children of these families.
+pub async fn skip(
+    cx: &Context,
+    request: &SkipFamiliesRequest,
+    actor: &str,
+) -> Result<store::Rollout> {
+    let key = once("rollout.skip", &request.id, &request.idempotency_key);
+    commit(cx, actor, &key, |tx| {
+        let stored = lookup::rollout(tx.documents, &request.id)?;
+        if stored.overlay.is_none() || request.families.is_empty() {
+            return Err(Invalid::NotOverlay(stored.family.clone()).into());
+        }
+        let progress = Progress::new(tx.documents, stored);
+        let mut families = progress.families();
+        let is_named = |it: &&OverlayFamily| request.families.contains(&it.family);
+        let is_late =
+            |it: &&OverlayFamily| !lookup::is_open(stored) || progress.status(it) == Status::Done;
+        if let Some(late) = listed(stored).iter().filter(is_named).find(is_late) {
+            return Err(Refused::TooLateToSkip(stored.id.clone(), late.family.clone()).into());
+        }
+        mark_skipped(
+            tx.documents,
+            &mut families,
+            &request.families,
+            (actor, &request.reason),
+        )?;
+        let parent = store::Rollout {
+            overlay: Some(store::OverlayProgress { families }),
+            ..stored.clone()
+        };
+        tx.save(
+            &parent,
+            "rollout.skip",
+            format!("{}: {}", request.families.join(", "), request.reason),
+        );
+        Ok(parent)
+    })
+    .await
+}

@@ -1,0 +1,14 @@
+//! Overlays on the control leader.
+//!
+//! An overlay is composed into ordinary revisions (`revisions`), and its rollout, the parent, starts one ordinary rollout
+//! for each family, a child (`reconcile`). Partitions know nothing of either.
+
+pub mod preview;
+pub mod progress;
+pub(crate) mod reconcile;
+pub mod revisions;
+
+/// Whether this name, given in place of a family's, is that of an overlay.
+pub fn is_overlay(name: &str) -> bool {
+    name.starts_with(fleet::overlay::PREFIX)
+}

@@ -1,0 +1,377 @@
+//! Previews an overlay's rollout, in one pass over the agents.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use fleet::components::Policy;
+use fleet::digest::Digest;
+use fleet::membership::reach_limit;
+use fleet::overlay::{Overlay, stages};
+use fleet::rollout::PlanSpec;
+use fleet::value::Value;
+use fleet::wording::plural;
+use partition::control::{
+    Documents, config_map, digest, plan_to_store, revision_settings, rollout_state,
+};
+use partition::ledger::now_ms;
+use partition::merged_config;
+use prost::Message;
+use proto::api::{self, FamilyPreview};
+use proto::store::{self, OverlayFamily};
+
+use super::progress::{Progress, is_urgent, listed};
+use super::revisions::{roles, with_version};
+use crate::preview::{Error, Preview, short_id};
+use crate::{Context, checks, leak_tests, survey, typed};
+
+/// What a start needs from the preview of an overlay.
+pub struct Planned {
+    /// In the order of [`api::OverlayPreview::families`].
+    pub families: Vec<OverlayFamily>,
+    /// The composed revisions, by family.
+    revisions: BTreeMap<String, store::Revision>,
+}
+
+pub(crate) fn compute(
+    cx: &Context,
+    request: &api::PreviewRequest,
+    plan: PlanSpec,
+) -> Result<Preview, Error> {
+    let documents = &cx.control.read().clone();
+    let (version, overlay) = load(documents, request)?;
+    let parent = store::Rollout {
+        family: request.family.clone(),
+        to: version.number,
+        back: request.back,
+        plan: Some(plan_to_store("", &plan)),
+        ..store::Rollout::default()
+    };
+    let progress = Progress::new(documents, &parent);
+    let mut families: Vec<_> = progress
+        .families()
+        .into_iter()
+        .map(|it| {
+            let wanted = progress.wanted(&it);
+            Candidate::new(documents, it, &overlay, wanted)
+        })
+        .collect();
+    let revisions = families
+        .iter()
+        .filter_map(|it| Some((it.stored.family.clone(), it.revision.clone()?)));
+    let revisions: BTreeMap<_, _> = revisions.collect();
+    let reach = survey::preview(cx, documents, &overlay, &revisions);
+    let mut findings = Vec::new();
+    for family in &mut families {
+        family.shown.waits_for = progress
+            .waits_for(&family.stored.family)
+            .unwrap_or_default();
+        family.count(documents, &reach, request.back);
+        findings.extend(family.check_policies(cx, documents, request.back));
+    }
+    // The smallest family that changes is the canary.
+    families.sort_by_key(|it| (!it.stored.changes, it.stored.agents));
+    let (mut stored, shown): (Vec<_>, Vec<_>) =
+        families.into_iter().map(|it| (it.stored, it.shown)).unzip();
+    inherit_rollback(documents, &request.family, &mut stored);
+
+    let is_excluded = |name: &&String| {
+        !overlay.is_removal() && !overlay.selects(name) && documents.stable_revision(name).is_some()
+    };
+    let members = shown.iter().map(|it| it.agents).sum();
+    let shown = api::PreviewResponse {
+        id: format!("pv-{}", short_id()),
+        created_ms: now_ms(),
+        family: request.family.clone(),
+        revision: version.number,
+        revision_hash: digest(&version.hash).to_string(),
+        request: Some(api::PreviewRequest {
+            revision: version.number,
+            ..request.clone()
+        }),
+        members,
+        owned: members,
+        reach_limit: reach_limit(members),
+        changed: shown.iter().map(|it| it.changed).sum(),
+        findings,
+        overlay: Some(api::OverlayPreview {
+            stages: stages::sizes(&progress.for_stages(&stored), is_urgent(&parent)),
+            families: shown,
+            escapes: reach.escapes,
+            excluded: documents
+                .families
+                .keys()
+                .filter(is_excluded)
+                .cloned()
+                .collect(),
+            manifest: redacted_manifest(documents, &overlay.name, version.number),
+            removal: overlay.is_removal(),
+        }),
+        ..api::PreviewResponse::default()
+    };
+    Ok(Preview {
+        kept: record(&shown, &version, &parent, &stored),
+        rollout: documents.domain(&parent),
+        overlay: Some(Planned {
+            families: stored,
+            revisions,
+        }),
+        revision: version,
+        shown,
+        takeovers: vec![],
+        blocked: None,
+        against: vec![],
+    })
+}
+
+fn load(
+    documents: &Documents,
+    request: &api::PreviewRequest,
+) -> Result<(Arc<store::Revision>, Overlay), Error> {
+    let name = &request.family;
+    let head = documents
+        .head(name)
+        .ok_or_else(|| Error::Overlay(name.clone()))?;
+    let found = documents.revision(name, request.revision);
+    let found = found.and_then(|doc| {
+        Some((
+            doc.value.clone(),
+            documents.overlay(name, doc.value.number)?,
+        ))
+    });
+    found.ok_or_else(|| Error::Revision {
+        family: name.clone(),
+        revision: request.revision,
+        latest: head.value.latest,
+    })
+}
+
+/// The manifest of a version, for callers who may not read secrets. Empty for a removal.
+pub fn redacted_manifest(documents: &Documents, name: &str, version: u64) -> String {
+    let Some(mut manifest) = manifest::overlay_manifest(documents, name, version) else {
+        return String::new();
+    };
+    if let manifest::Manifest::Overlay { spec, .. } = &mut manifest {
+        let parsed = proto::yaml::parse(&spec.config).unwrap_or_default();
+        let redacted = fleet::redact::redact(&parsed);
+        // Parsing drops comments, which can hold secrets too.
+        if redacted != parsed || fleet::redact::redact_text(&spec.config) != spec.config {
+            spec.config = proto::yaml::to_yaml(&redacted);
+        }
+    }
+    manifest::inline(&manifest)
+}
+
+/// A rollback of a rollout that replaces an open one undoes both.
+fn inherit_rollback(documents: &Documents, name: &str, families: &mut [OverlayFamily]) {
+    let mut rollouts = documents.of_family(name).map(|doc| &doc.value);
+    let Some(replaced) = rollouts.find(|it| it.prepared && !rollout_state(it.state()).is_final())
+    else {
+        return;
+    };
+    let had: BTreeMap<&str, u64> = listed(replaced)
+        .iter()
+        .map(|it| (&*it.family, it.had))
+        .collect();
+    for family in families {
+        family.had = had.get(&*family.family).copied().unwrap_or(family.had);
+    }
+}
+
+/// A start is refused if it would change a family that this preview did not show.
+fn record(
+    shown: &api::PreviewResponse,
+    version: &store::Revision,
+    parent: &store::Rollout,
+    families: &[OverlayFamily],
+) -> store::Preview {
+    let plan = parent.plan.clone().unwrap_or_default().encode_to_vec();
+    let group =
+        |it: &OverlayFamily| Digest::of("muster.preview.family.v1", &[it.family.as_bytes()]);
+    store::Preview {
+        id: shown.id.clone(),
+        family: shown.family.clone(),
+        revision: shown.revision,
+        revision_hash: version.hash.clone(),
+        created_ms: shown.created_ms,
+        diff_groups: families
+            .iter()
+            .map(|it| group(it).as_bytes().to_vec())
+            .collect(),
+        plan_hash: Digest::of("muster.preview.plan.v1", &[&plan])
+            .as_bytes()
+            .to_vec(),
+        ..store::Preview::default()
+    }
+}
+
+/// One family while the preview is computed.
+struct Candidate {
+    stored: OverlayFamily,
+    shown: FamilyPreview,
+    /// `None` if it cannot be composed, or if the family's first rollout is still open.
+    revision: Option<store::Revision>,
+}
+
+impl Candidate {
+    fn new(documents: &Documents, stored: OverlayFamily, overlay: &Overlay, wanted: u64) -> Self {
+        let name = &stored.family;
+        let mut shown = FamilyPreview {
+            family: name.clone(),
+            owner: documents
+                .families
+                .get(name)
+                .map(|it| it.value.owner.clone())
+                .unwrap_or_default(),
+            ..FamilyPreview::default()
+        };
+        let mut revision = None;
+        if let Some(stable) = documents.stable_revision(name) {
+            shown.revision = stable.number;
+            match with_version(
+                documents,
+                stable,
+                &overlay.name,
+                (wanted != 0).then_some((wanted, overlay)),
+            ) {
+                Ok(composed) => {
+                    shown.roles = role_changes(stable, &composed);
+                    revision = Some(composed);
+                }
+                Err(error) => shown.blocked = error.to_string(),
+            }
+        }
+        Candidate {
+            stored,
+            shown,
+            revision,
+        }
+    }
+
+    fn count(&mut self, documents: &Documents, reach: &survey::Reach, back: bool) {
+        let name = &self.stored.family;
+        let (Some(counts), Some(revision)) = (reach.families.get(name), &self.revision) else {
+            return;
+        };
+        (self.shown.agents, self.shown.changed) = (counts.agents, counts.changed);
+        self.stored.agents = counts.agents;
+        self.stored.changes =
+            counts.changed > 0 && counts.agents > counts.lacking && !self.shown.roles.is_empty();
+        let blocks = |it: &partition::control::Doc<store::Family>| {
+            revision_settings(&it.value, revision).missing == Policy::Block
+        };
+        if counts.lacking > 0 && !back && documents.families.get(name).is_some_and(blocks) {
+            let agents = plural(counts.lacking, "agent");
+            self.shown.blocked = format!(
+                "family {name} has missingComponents: block, and {agents} cannot run the overlay"
+            );
+        }
+    }
+
+    /// An overlay may fix one violation and leave another, so only violations that it causes block it.
+    fn check_policies(
+        &mut self,
+        cx: &Context,
+        documents: &Documents,
+        back: bool,
+    ) -> Vec<api::Finding> {
+        let name = &self.stored.family;
+        let (Some(stable), Some(revision)) = (documents.stable_revision(name), &self.revision)
+        else {
+            return vec![];
+        };
+        let mut found = checks::fleet_policies(cx, documents, &roles(revision));
+        if !found.is_empty() {
+            let before = checks::fleet_policies(cx, documents, &roles(stable));
+            found.retain(|it| !before.contains(it));
+        }
+        let errors = checks::errors(name, &found);
+        if !errors.is_empty() && !back {
+            self.shown.blocked = checks::summed(&errors);
+        }
+        let warning = |it: &api::Finding| {
+            checks::warning(
+                "",
+                format!("family {name}, role {}: {}", it.role, it.message),
+            )
+        };
+        found
+            .iter()
+            .filter(|it| !checks::is_error(it))
+            .map(warning)
+            .collect()
+    }
+}
+
+/// The changes to each role's pipelines. The components' settings are the same everywhere, and the manifest shows them.
+fn role_changes(stable: &store::Revision, composed: &store::Revision) -> Vec<api::RoleChanges> {
+    let service = |role: &store::Role| {
+        let config = merged_config(&config_map(&role.config)).unwrap_or_default();
+        let service = config.at(&["service"]).cloned().unwrap_or_default();
+        Value::Map([("service".to_owned(), service)].into())
+    };
+    let changed = stable
+        .roles
+        .iter()
+        .zip(&composed.roles)
+        .filter(|(old, new)| old.config != new.config);
+    let changes = |(old, new): (&store::Role, &store::Role)| api::RoleChanges {
+        role: new.name.clone(),
+        changes: fleet::diff::diff(&service(old), &service(new))
+            .changes()
+            .iter()
+            .map(typed::change)
+            .collect(),
+    };
+    changed.map(changes).collect()
+}
+
+/// Runs the leak tests of every composed config. A failure blocks its family.
+pub(crate) async fn add_tests(
+    cx: &Context,
+    documents: &Documents,
+    planned: &mut Planned,
+    shown: &mut api::PreviewResponse,
+) {
+    let back = shown.request.as_ref().is_some_and(|it| it.back);
+    let name = &shown.family;
+    let runs =
+        planned
+            .families
+            .iter()
+            .map(async |family| match planned.revisions.get(&family.family) {
+                Some(revision) => test(cx, documents, name, revision).await,
+                None => (vec![], None),
+            });
+    let results = futures::future::join_all(runs).await;
+    let previews = shown.overlay.iter_mut().flat_map(|it| &mut it.families);
+    for ((family, preview), (results, failure)) in
+        planned.families.iter_mut().zip(previews).zip(results)
+    {
+        family.tests = results.iter().map(Message::encode_to_vec).collect();
+        if let Some(failure) = failure.filter(|_| preview.blocked.is_empty() && !back) {
+            preview.blocked = failure;
+        }
+        shown.tests.extend(results);
+    }
+}
+
+/// The results for one composed revision, and why they block it. Only the overlay's own tests do: another test that fails
+/// must not keep a fix from a family, nor the removal of an overlay.
+pub(crate) async fn test(
+    cx: &Context,
+    documents: &Documents,
+    overlay: &str,
+    revision: &store::Revision,
+) -> (Vec<api::LeakTestResult>, Option<String>) {
+    let results = leak_tests::run(cx, documents, revision).await;
+    let own: Vec<_> = results
+        .iter()
+        .filter(|it| it.origin == overlay)
+        .cloned()
+        .collect();
+    let errors = checks::errors(&revision.family, &leak_tests::findings(documents, &own));
+    (
+        results,
+        (!errors.is_empty()).then(|| checks::summed(&errors)),
+    )
+}

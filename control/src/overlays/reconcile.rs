@@ -1,0 +1,403 @@
+//! Moves an overlay's rollout: starts a child for each family that lacks the version, stage by stage.
+
+use fleet::family::delivery_hash;
+use fleet::overlay::stages::{self, Status};
+use fleet::reasons::{Cause, Waiting};
+use fleet::rollout::{State, rollback_plan};
+use partition::control::{Doc, Documents, config_map, plan_to_store, revision_key, rollout_state};
+use partition::ledger::{ProposeError, act, entry, now_ms, put, table};
+use prost::Message;
+use proto::store::{self, Entry, OverlayFamily, RolloutState};
+use state::ledger::unchanged;
+
+use super::progress::{Progress, is_urgent, listed, open_children, results};
+use super::revisions::with_version;
+use crate::Context;
+use crate::approvals::still_missing;
+use crate::controller::prepare::supersede_with;
+use crate::controller::{promote, set_state, verbs};
+use crate::preview::short_id;
+
+/// Further children start in the next pass once an entry is this large. The log accepts four times as much.
+const BATCH_BYTES: usize = 1 << 20;
+
+/// One pass over a parent that has not ended.
+pub(crate) async fn step(
+    cx: &Context,
+    version: u64,
+    parent: store::Rollout,
+) -> Result<(), ProposeError> {
+    let documents = cx.control.read().clone();
+    let waiting = match rollout_state(parent.state()) {
+        State::Planned | State::AwaitingApproval => {
+            return open(cx, &documents, version, parent).await;
+        }
+        State::Running | State::RollingBack => {
+            return advance(cx, &documents, version, &parent).await;
+        }
+        _ if !parent.prepared => Waiting::NotStarted,
+        _ if parent.roll_back.is_some() => Waiting::RollbackHalted,
+        _ => Waiting::Decision,
+    };
+    cx.waiting.write(&parent.id, vec![waiting.into()]);
+    Ok(())
+}
+
+async fn open(
+    cx: &Context,
+    documents: &Documents,
+    version: u64,
+    mut parent: store::Rollout,
+) -> Result<(), ProposeError> {
+    let target = documents.revision(&parent.family, parent.to);
+    let rejected = target
+        .map(|doc| doc.value.rejected.as_str())
+        .unwrap_or_default();
+    if !rejected.is_empty() {
+        let why = format!("version {} was rejected {rejected}", parent.to);
+        return verbs::abort(cx, version, parent, "controller", &why, "").await;
+    }
+    if let Some(missing) = still_missing(documents, &parent) {
+        let waiting = missing.waiting().into_iter().map(Into::into);
+        cx.waiting.write(&parent.id, waiting.collect());
+        return Ok(());
+    }
+    let replaced = documents.rollouts.get(&parent.supersedes);
+    let replaced = replaced.filter(|it| !rollout_state(it.value.state()).is_final());
+    if replaced.is_some_and(|it| it.value.state() == RolloutState::RollingBack) {
+        return Ok(());
+    }
+    let total = listed(&parent).len() as u64;
+    (parent.prepared, parent.started_ms) = (true, now_ms());
+    parent.from = documents
+        .head(&parent.family)
+        .map_or(0, |it| it.value.stable);
+    set_state(&mut parent, State::Running, Cause::OverlayStarted { total });
+    let mut change = entry(vec![], vec![]);
+    // Its open children are then rolled back, and their families start again with this rollout.
+    if let Some(replaced) = replaced {
+        let (write, event) = supersede_with(replaced, State::Superseded, &parent, &parent.actor);
+        change.writes.push(write);
+        change.acts.push(event);
+    }
+    let key = revision_key(&parent.family, parent.to);
+    change
+        .writes
+        .extend(target.map(|doc| unchanged(table::REVISION, key, doc.version)));
+    save(&mut change, version, &parent, "rollout.open");
+    cx.control_ledger.propose(change).await.map(drop)
+}
+
+async fn advance(
+    cx: &Context,
+    documents: &Documents,
+    version: u64,
+    parent: &store::Rollout,
+) -> Result<(), ProposeError> {
+    let progress = Progress::new(documents, parent);
+    let mut families = progress.families();
+    let statuses = progress.for_stages(&families);
+    if let Some(at) = statuses.iter().position(|it| it.status == Status::Failed) {
+        let detail = match (&families[at].error, progress.child(&families[at])) {
+            (error, Some(child)) if error.is_empty() => child.cause.clone(),
+            (error, _) => error.clone(),
+        };
+        let halt = halt(documents, &parent.id, (&families[at].family, &detail));
+        cx.control_ledger.propose(halt).await?;
+        return cx.fence().await;
+    }
+    let count =
+        |wanted: fn(Status) -> bool| statuses.iter().filter(|it| wanted(it.status)).count() as u64;
+    let (done, open) = (count(|it| it == Status::Done), count(|it| !it.is_settled()));
+    let mut next = parent.clone();
+    if open == 0 && open_children(documents, parent).next().is_none() {
+        next.overlay = Some(store::OverlayProgress { families });
+        return finish(
+            cx,
+            documents,
+            version,
+            next,
+            (done, count(|it| it != Status::Gone)),
+        )
+        .await;
+    }
+    cx.waiting.write(
+        &parent.id,
+        vec![
+            Waiting::Families {
+                done,
+                needed: done + open,
+            }
+            .into(),
+        ],
+    );
+
+    let stages::Next { stage, start } = stages::next(&statuses, is_urgent(parent));
+    let mut change = entry(vec![], vec![]);
+    for at in start {
+        let family = &mut families[at];
+        let wanted = progress.wanted(family);
+        let has_tested =
+            start_child(cx, documents, parent, (family, wanted, stage), &mut change).await;
+        // Tests take seconds, during which no other rollout moves.
+        if has_tested || !family.error.is_empty() || change.encoded_len() > BATCH_BYTES {
+            break;
+        }
+    }
+    if families == listed(parent) {
+        return Ok(());
+    }
+    next.overlay = Some(store::OverlayProgress { families });
+    change
+        .writes
+        .push(put(table::ROLLOUT, parent.id.as_str(), version, &next));
+    cx.control_ledger.propose(change).await.map(drop)
+}
+
+/// Adds a child to `change`, or sets the family's error. Returns whether it had to run leak tests.
+async fn start_child(
+    cx: &Context,
+    documents: &Documents,
+    parent: &store::Rollout,
+    (family, wanted, stage): (&mut OverlayFamily, u64, u32),
+    change: &mut Entry,
+) -> bool {
+    let (Some(head), Some(stable)) = (
+        documents.families.get(&family.family),
+        documents.stable_revision(&family.family),
+    ) else {
+        return false;
+    };
+    let overlay = documents.overlay(&parent.family, wanted);
+    let revision = match with_version(
+        documents,
+        stable,
+        &parent.family,
+        overlay.as_ref().map(|it| (wanted, it)),
+    ) {
+        Ok(revision) => revision,
+        Err(error) => {
+            family.error = error.to_string();
+            return false;
+        }
+    };
+    // The family's config has changed since the preview, or the family is new.
+    let must_test = parent.roll_back.is_none() && !is_tested(family, &revision);
+    if must_test {
+        let (results, failure) =
+            super::preview::test(cx, documents, &parent.family, &revision).await;
+        family.tests = results.iter().map(Message::encode_to_vec).collect();
+        family.error = failure.filter(|_| !parent.back).unwrap_or_default();
+    }
+    if family.error.is_empty() {
+        let child = child_of(documents, parent, stable, &revision);
+        (family.child, family.retry) = (child.id.clone(), false);
+        family.stage = if parent.roll_back.is_some() {
+            family.stage
+        } else {
+            stage
+        };
+        add_child(documents, head, &revision, &child, change);
+    }
+    must_test && results(family).any(|it| it.binary.is_some())
+}
+
+/// Whether every role's config has stored results, and none of them is a failure.
+fn is_tested(family: &OverlayFamily, revision: &store::Revision) -> bool {
+    let results: Vec<_> = results(family).collect();
+    let has_result = |role: &store::Role| {
+        let hash = delivery_hash(&config_map(&role.config)).to_hex();
+        results
+            .iter()
+            .any(|it| it.role == role.name && it.delivery_hash == hash)
+    };
+    revision.roles.iter().all(has_result)
+        && results
+            .iter()
+            .all(|it| it.outcome() != proto::api::TestOutcome::Failed)
+}
+
+fn child_of(
+    documents: &Documents,
+    parent: &store::Rollout,
+    stable: &store::Revision,
+    revision: &store::Revision,
+) -> store::Rollout {
+    let back = parent.back || parent.roll_back.is_some();
+    let progress = |role: &store::Role| store::RoleProgress {
+        role: role.name.clone(),
+        ..store::RoleProgress::default()
+    };
+    let mut child = store::Rollout {
+        id: format!("ro-{:011x}-{}", now_ms(), short_id()),
+        parent: parent.id.clone(),
+        family: revision.family.clone(),
+        from: stable.number,
+        to: revision.number,
+        plan: match parent.roll_back {
+            Some(_) => Some(plan_to_store("rollback", &rollback_plan())),
+            None => parent.plan.clone(),
+        },
+        state: RolloutState::Planned.into(),
+        actor: parent.actor.clone(),
+        roles: revision.roles.iter().map(progress).collect(),
+        created_ms: now_ms(),
+        opening_epoch: documents.epoch().0,
+        back,
+        skipped_regions: parent.skipped_regions.clone(),
+        flow_by_default: revision
+            .settings
+            .as_ref()
+            .is_some_and(|it| it.telemetry.is_some()),
+        ..store::Rollout::default()
+    };
+    child.set_reasons([Cause::Requested {
+        actor: parent.actor.clone(),
+    }
+    .into()]);
+    child
+}
+
+/// The write of the family conflicts with any start or apply that this snapshot has missed.
+fn add_child(
+    documents: &Documents,
+    head: &Doc<store::Family>,
+    revision: &store::Revision,
+    child: &store::Rollout,
+    change: &mut Entry,
+) {
+    let name = &child.family;
+    if documents.revision(name, revision.number).is_none() {
+        change.writes.push(put(
+            table::REVISION,
+            revision_key(name, revision.number),
+            0,
+            revision,
+        ));
+    }
+    let family = store::Family {
+        target: child.to,
+        ..store::Family::clone(&head.value)
+    };
+    change
+        .writes
+        .push(put(table::FAMILY, name.as_str(), head.version, &family));
+    change
+        .writes
+        .push(put(table::ROLLOUT, child.id.as_str(), 0, child));
+    let detail = format!(
+        "family {name} revision {}, composed from revision {} for rollout {}",
+        child.to, child.from, child.parent
+    );
+    change.acts.push(act(
+        "controller",
+        "rollout.start",
+        format!("rollout/{}", child.id),
+        detail,
+    ));
+}
+
+/// Ends a parent whose families have all settled.
+async fn finish(
+    cx: &Context,
+    documents: &Documents,
+    version: u64,
+    mut parent: store::Rollout,
+    (done, total): (u64, u64),
+) -> Result<(), ProposeError> {
+    let mut change = entry(vec![], vec![]);
+    let action = if parent.roll_back.is_some() {
+        let (earlier, started) = (
+            parent.reasons(),
+            listed(&parent).iter().filter(|it| !it.child.is_empty()),
+        );
+        let done = started.count() as u64;
+        set_state(
+            &mut parent,
+            State::RolledBack,
+            Cause::OverlayRolledBack { done },
+        );
+        parent.set_reasons(earlier.into_iter().chain(parent.reasons()));
+        "rollback.finish"
+    } else {
+        change.writes = crate::certificate::record(cx, &parent, version).await?;
+        // A family that was activated while the certificate was recorded still needs the version.
+        let now = cx.control.read().clone();
+        let progress = Progress::new(&now, &parent);
+        if !progress
+            .families()
+            .iter()
+            .all(|it| progress.status(it).is_settled())
+        {
+            return Ok(());
+        }
+        let inactive = now.families.iter().filter(|(_, it)| it.value.stable == 0);
+        change
+            .writes
+            .extend(inactive.map(|(name, it)| unchanged(table::FAMILY, name.as_str(), it.version)));
+        set_state(
+            &mut parent,
+            State::Completed,
+            Cause::OverlayCompleted { done, total },
+        );
+        "rollout.complete"
+    };
+    if let Some(head) = documents.overlays.get(&parent.family) {
+        let mut next = store::Family::clone(&head.value);
+        if parent.roll_back.is_none() {
+            change.writes.extend(promote(documents, &mut next, &parent));
+        }
+        next.target = documents.target(&next, &parent.id);
+        change.writes.push(put(
+            table::OVERLAY,
+            parent.family.as_str(),
+            head.version,
+            &next,
+        ));
+    }
+    parent.ended_ms = now_ms();
+    save(&mut change, version, &parent, action);
+    cx.control_ledger.propose(change).await.map(drop)
+}
+
+/// The entry that halts a parent and its other children because of one family. The caller fences after it.
+pub(crate) fn halt(documents: &Documents, parent: &str, (family, detail): (&str, &str)) -> Entry {
+    let mut change = entry(vec![], vec![]);
+    let Some(parent) = documents.rollouts.get(parent) else {
+        return change;
+    };
+    let moves = |it: &store::Rollout| {
+        matches!(
+            rollout_state(it.state()),
+            State::Planned | State::Running | State::Paused
+        )
+    };
+    let siblings = open_children(documents, &parent.value)
+        .filter(|it| it.value.family != family && moves(&it.value));
+    let is_moving = moves(&parent.value) || parent.value.state() == RolloutState::RollingBack;
+    for doc in is_moving.then_some(parent).into_iter().chain(siblings) {
+        let mut halted = store::Rollout::clone(&doc.value);
+        let (family, detail) = (family.to_owned(), detail.to_owned());
+        set_state(
+            &mut halted,
+            State::Halted,
+            Cause::FamilyStopped { family, detail },
+        );
+        // No gate may resume or roll back a sibling by itself.
+        halted.held_by_person |= !halted.parent.is_empty();
+        save(&mut change, doc.version, &halted, "rollout.stop");
+    }
+    change
+}
+
+fn save(change: &mut Entry, version: u64, rollout: &store::Rollout, action: &str) {
+    change
+        .writes
+        .push(put(table::ROLLOUT, rollout.id.as_str(), version, rollout));
+    change.acts.push(act(
+        "controller",
+        action,
+        format!("rollout/{}", rollout.id),
+        rollout.cause.clone(),
+    ));
+}

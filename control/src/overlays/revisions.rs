@@ -1,0 +1,193 @@
+//! Composes overlays into a family's revisions.
+//!
+//! A family keeps the overlays of its stable revision, and only an overlay's rollout changes those. A revision that has
+//! other overlays, because it is older, is composed again under a new number when its rollout starts.
+
+use fleet::digest::Digest;
+use fleet::family::Role;
+use fleet::overlay::{Overlay, PREFIX};
+use manifest::{ComposeError, FamilySpec, exempt_roles, spec_of};
+use partition::control::overlays::{authored_hash, original_number, uses, version_in};
+use partition::control::{Documents, is_draft, role, role_to_store};
+use partition::ledger::now_ms;
+use proto::api;
+use proto::store::{self, OverlayUse, RevisionState};
+
+/// The overlays that the family's next revision must have, by name. `roles` are those of that revision.
+pub fn required(documents: &Documents, family: &str, roles: &[Role]) -> Vec<OverlayUse> {
+    if let Some(stable) = documents.stable_revision(family) {
+        return uses(stable).to_vec();
+    }
+    let selecting = documents
+        .stable_overlays()
+        .filter(|(_, it)| it.selects(family));
+    selecting
+        .map(|(version, it)| use_of(&it, version, roles))
+        .collect()
+}
+
+/// Roles are exempted by name, and only here, so a role that a team adds or renames later gets the overlay.
+fn use_of(overlay: &Overlay, version: u64, roles: &[Role]) -> OverlayUse {
+    OverlayUse {
+        name: overlay.name.clone(),
+        version,
+        exempt_roles: exempt_roles(overlay, roles),
+    }
+}
+
+/// A manifest with the overlays that its family must have, and the record of them. The record is `None` without overlays.
+pub fn compose_spec(
+    documents: &Documents,
+    spec: &FamilySpec,
+) -> Result<(FamilySpec, Option<store::Composition>), ComposeError> {
+    let overlays = required(documents, &spec.name, &spec.roles);
+    let composed = composed(documents, spec, &overlays, None)?;
+    let composition = (!overlays.is_empty()).then(|| store::Composition {
+        authored_hash: spec.revision_hash().as_bytes().to_vec(),
+        original: 0,
+        overlays,
+    });
+    Ok((composed, composition))
+}
+
+/// `unstored` stands for the overlay of its name, whichever version `overlays` gives.
+fn composed(
+    documents: &Documents,
+    spec: &FamilySpec,
+    overlays: &[OverlayUse],
+    unstored: Option<&Overlay>,
+) -> Result<FamilySpec, ComposeError> {
+    let load = |used: &OverlayUse| {
+        let unstored = unstored.filter(|it| it.name == used.name).cloned();
+        unstored.or_else(|| documents.overlay(&used.name, used.version))
+    };
+    let loaded: Vec<_> = overlays
+        .iter()
+        .filter_map(|it| Some((load(it)?, &it.exempt_roles)))
+        .collect();
+    let loaded: Vec<_> = loaded
+        .iter()
+        .map(|(overlay, exempt)| (overlay, exempt.as_slice()))
+        .collect();
+    Ok(FamilySpec {
+        roles: manifest::compose(&spec.name, &spec.roles, &loaded)?,
+        ..spec.clone()
+    })
+}
+
+/// The revision hash of a composed manifest. Without overlays it is that of the manifest.
+pub fn hash(composed: &FamilySpec, overlays: &[OverlayUse]) -> Digest {
+    let own = composed.revision_hash();
+    if overlays.is_empty() {
+        return own;
+    }
+    let text =
+        |it: &OverlayUse| format!("{} {} {}\n", it.name, it.version, it.exempt_roles.join(" "));
+    let overlays: String = overlays.iter().map(text).collect();
+    Digest::of(
+        "muster.revision.composed.v1",
+        &[own.as_bytes(), overlays.as_bytes()],
+    )
+}
+
+/// What a rollout of this revision delivers: itself, or its content with the overlays that its family has now. The result
+/// may not be stored yet.
+pub fn deliverable(
+    documents: &Documents,
+    revision: &store::Revision,
+) -> Result<store::Revision, ComposeError> {
+    if revision.overlay.is_some() || documents.overlays.is_empty() {
+        return Ok(revision.clone());
+    }
+    let overlays = required(documents, &revision.family, &roles(revision));
+    with_overlays(documents, revision, overlays, None)
+}
+
+/// A stable revision with another version of one overlay, or without it. The result may not be stored yet.
+pub fn with_version(
+    documents: &Documents,
+    stable: &store::Revision,
+    name: &str,
+    version: Option<(u64, &Overlay)>,
+) -> Result<store::Revision, ComposeError> {
+    let name = name.strip_prefix(PREFIX).unwrap_or(name);
+    let mut overlays = uses(stable).to_vec();
+    overlays.retain(|it| it.name != name);
+    overlays.extend(version.map(|(number, overlay)| use_of(overlay, number, &roles(stable))));
+    overlays.sort_by(|a, b| a.name.cmp(&b.name));
+    with_overlays(
+        documents,
+        stable,
+        overlays,
+        version.map(|(_, overlay)| overlay),
+    )
+}
+
+fn with_overlays(
+    documents: &Documents,
+    revision: &store::Revision,
+    overlays: Vec<OverlayUse>,
+    unstored: Option<&Overlay>,
+) -> Result<store::Revision, ComposeError> {
+    let (name, original) = (&revision.family, documents.original(revision));
+    let all = || {
+        documents
+            .revisions
+            .range((name.clone(), 0)..=(name.clone(), u64::MAX))
+    };
+    let mut stored = all().map(|(_, doc)| &*doc.value);
+    if let Some(same) =
+        stored.find(|it| original_number(it) == original.number && uses(it) == overlays)
+    {
+        return Ok(same.clone());
+    }
+    let family = documents.families.get(name).map(|doc| doc.value.clone());
+    let composed = composed(
+        documents,
+        &spec_of(&family.unwrap_or_default(), original),
+        &overlays,
+        unstored,
+    )?;
+    let state = match is_draft(original) {
+        true => RevisionState::Draft,
+        false => RevisionState::Validated,
+    };
+    Ok(store::Revision {
+        number: all().next_back().map_or(0, |((_, number), _)| *number) + 1,
+        hash: hash(&composed, &overlays).as_bytes().to_vec(),
+        roles: composed.roles.iter().map(role_to_store).collect(),
+        created_ms: now_ms(),
+        state: state.into(),
+        given: vec![],
+        composition: Some(store::Composition {
+            authored_hash: authored_hash(original).to_vec(),
+            original: original.number,
+            overlays,
+        }),
+        ..original.clone()
+    })
+}
+
+/// The first overlay of a family's stable revision that another revision, of any family, lacks.
+pub fn dropped<'d>(
+    documents: &'d Documents,
+    family: &str,
+    revision: &store::Revision,
+) -> Option<&'d str> {
+    let mut names = uses(documents.stable_revision(family)?)
+        .iter()
+        .map(|it| it.name.as_str());
+    names.find(|name| version_in(revision, name) == 0)
+}
+
+pub fn refs(revision: &store::Revision) -> Vec<api::OverlayRef> {
+    let view = |it: &OverlayUse| api::OverlayRef {
+        name: it.name.clone(),
+        version: it.version,
+    };
+    uses(revision).iter().map(view).collect()
+}
+
+pub(crate) fn roles(revision: &store::Revision) -> Vec<Role> {
+    revision.roles.iter().filter_map(role).collect()
+}

@@ -1,0 +1,172 @@
+//! Overlays: components that a fleet-wide role adds to the configs of many families.
+
+mod compose;
+pub mod stages;
+#[cfg(test)]
+mod tests;
+
+use crate::components::{Kind, type_of};
+use crate::digest::Digest;
+use crate::leak_test::LeakTest;
+use crate::value::{Map, Value};
+
+pub use compose::{Error, compose, verify};
+
+/// The config file that composition adds to a role. Its name sorts after those that teams use, so it is merged last.
+pub const FILE: &str = "~muster-overlays.yaml";
+
+/// Before an overlay's name wherever a family's name is accepted. No family's name has a slash.
+pub const PREFIX: &str = "overlay/";
+
+/// One version of an overlay.
+#[derive(Clone, Debug, Default, PartialEq, serde::Serialize, serde::Deserialize)]
+pub struct Overlay {
+    /// Without [`PREFIX`].
+    pub name: String,
+    /// Globs. Empty in the version that removes the overlay.
+    pub families: Vec<String>,
+    pub exclude: Vec<String>,
+    /// Empty for all.
+    pub roles: Vec<String>,
+    pub approvals: u32,
+    /// The definitions of the components, as YAML.
+    pub config: String,
+    pub insert: Vec<Insertion>,
+    pub tests: Vec<LeakTest>,
+}
+
+/// Where a component goes.
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct Insertion {
+    pub kind: Kind,
+    pub id: String,
+    /// Signals or pipeline IDs. Empty for all.
+    pub pipelines: Vec<String>,
+    /// After a leading `memory_limiter`, instead of before a trailing `batch`.
+    pub first: bool,
+}
+
+/// The name under which an overlay's versions and rollouts are stored.
+pub fn qualified(name: &str) -> String {
+    format!("{PREFIX}{}", name.strip_prefix(PREFIX).unwrap_or(name))
+}
+
+impl Overlay {
+    pub fn is_removal(&self) -> bool {
+        self.families.is_empty()
+    }
+
+    pub fn selects(&self, family: &str) -> bool {
+        let matches = |glob: &String| glob_matches(glob.as_bytes(), family.as_bytes());
+        self.families.iter().any(matches) && !self.exclude.iter().any(|name| name == family)
+    }
+
+    pub fn selects_role(&self, role: &str) -> bool {
+        self.roles.is_empty() || self.roles.iter().any(|name| name == role)
+    }
+
+    /// One sentence for each pipeline of a config that lacks a component of this overlay. `None` if it is not a
+    /// collector's config, or if a reference hides its pipelines.
+    pub fn gaps(&self, config: &Value) -> Option<Vec<String>> {
+        let mut gaps = Vec::new();
+        for (id, pipeline) in config.at(&["service", "pipelines"])?.as_map()? {
+            for insertion in &self.insert {
+                if insertion.targets(config, id, pipeline).ok()?
+                    && !ids(pipeline, insertion.kind)
+                        .ok()?
+                        .contains(&&*insertion.id)
+                {
+                    let (kind, component) = (insertion.kind, &insertion.id);
+                    gaps.push(format!("pipeline {id} lacks {kind} {component}"));
+                }
+            }
+        }
+        Some(gaps)
+    }
+
+    /// Approvals are bound to it. These bytes are a stored format.
+    pub fn hash(&self) -> Digest {
+        let list = |items: &[String]| Value::List(items.iter().cloned().map(Value::from).collect());
+        let insert = self.insert.iter().map(|it| {
+            let (kind, id) = (Value::from(it.kind.section()), Value::from(&*it.id));
+            Value::List(vec![kind, id, list(&it.pipelines), Value::Bool(it.first)])
+        });
+        let tests = self.tests.iter();
+        let tests =
+            tests.map(|it| Value::List(vec![Value::from(&*it.never_exports), list(&it.except)]));
+        let all = Value::List(vec![
+            list(&self.families),
+            list(&self.exclude),
+            list(&self.roles),
+            Value::Int(self.approvals.into()),
+            Value::from(&*self.config),
+            Value::List(insert.collect()),
+            Value::List(tests.collect()),
+        ]);
+        Digest::of("muster.overlay.v1", &[&all.canonical_bytes()])
+    }
+}
+
+/// A reference stands where a list of component IDs is needed.
+struct Hidden;
+
+impl Insertion {
+    fn targets(&self, config: &Value, id: &str, pipeline: &Value) -> Result<bool, Hidden> {
+        if crate::spelling::has_reference(id) {
+            return Err(Hidden);
+        }
+        let names = |name: &String| name == id || name == type_of(id);
+        if !self.pipelines.is_empty() && !self.pipelines.iter().any(names) {
+            return Ok(false);
+        }
+        // A pipeline that only discards its data needs nothing. The default baseline is one.
+        if ids(pipeline, Kind::Exporter)
+            .is_ok_and(|all| !all.is_empty() && all.iter().all(|it| type_of(it) == "nop"))
+        {
+            return Ok(false);
+        }
+        if self.kind == Kind::Processor {
+            return Ok(true);
+        }
+        // On both sides of a connector, a receiver or an exporter would handle the same data twice.
+        let ends = ids(pipeline, self.kind)?;
+        Ok(ends.is_empty()
+            || ends
+                .iter()
+                .any(|id| config.at(&["connectors", id]).is_none()))
+    }
+}
+
+fn ids(pipeline: &Value, kind: Kind) -> Result<Vec<&str>, Hidden> {
+    const NONE: &Map = &Map::new();
+    let stages = match pipeline {
+        Value::Null => NONE,
+        other => other.as_map().ok_or(Hidden)?,
+    };
+    let list = match stages.get(kind.section()) {
+        None | Some(Value::Null) => &[],
+        Some(list) => list.as_list().ok_or(Hidden)?,
+    };
+    let written = list
+        .iter()
+        .map(|id| id.as_str().filter(|id| !crate::spelling::has_reference(id)));
+    written.collect::<Option<_>>().ok_or(Hidden)
+}
+
+/// `*` stands for any text and `?` for one character. Names are short ASCII, so this needs no compiled pattern.
+fn glob_matches(glob: &[u8], name: &[u8]) -> bool {
+    // Whether the glob so far matches each prefix of the name.
+    let mut matched = vec![false; name.len() + 1];
+    matched[0] = true;
+    for symbol in glob {
+        if *symbol == b'*' {
+            (1..=name.len()).for_each(|end| matched[end] |= matched[end - 1]);
+            continue;
+        }
+        for end in (1..=name.len()).rev() {
+            matched[end] = matched[end - 1] && [b'?', name[end - 1]].contains(symbol);
+        }
+        matched[0] = false;
+    }
+    matched[name.len()]
+}

@@ -1,0 +1,185 @@
+//! Computes the file that adds overlays to one config.
+//!
+//! A Supervisor's merge replaces lists, so the file repeats each list that it extends.
+
+use super::{Hidden, Insertion, Overlay, ids};
+use crate::components::{Kind, type_of};
+use crate::merge;
+use crate::value::{Map, Value};
+
+/// Why an overlay cannot be composed into a config.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Error {
+    #[error(
+        "its config is for an opamp-bridge, whose resources cannot be merged with another file"
+    )]
+    Bridge,
+    #[error("its config is not a YAML map")]
+    Unreadable,
+    #[error("`{0}` is given by a reference: write it out")]
+    Reference(String),
+    #[error(
+        "pipeline {0} is completed by a local file, whose processors would be replaced: list the pipeline's {1} in the config"
+    )]
+    LocalPipeline(String, &'static str),
+    #[error("{0} `{1}` is already defined with other settings: remove or rename it")]
+    SameId(Kind, String),
+    #[error("a file that is merged after `{file}` changes `{0}`: give that file a name that sorts earlier", file = super::FILE)]
+    Overridden(String),
+}
+
+/// Returns `generated` with the overlay added. `config` is the team's merged config, `generated` holds the earlier
+/// overlays, and `components` is the overlay's parsed config. Components that no pipeline needs are left out.
+pub fn compose(
+    config: &Map,
+    generated: Map,
+    overlay: &Overlay,
+    components: &Value,
+) -> Result<Map, Error> {
+    let config = Value::Map(merge::over(config.clone(), &generated));
+    let mut added = Map::new();
+    let mut inserted = false;
+    for (id, pipeline) in section(&config, &["service", "pipelines"])?
+        .into_iter()
+        .flatten()
+    {
+        for kind in [Kind::Receiver, Kind::Processor, Kind::Exporter] {
+            let hidden =
+                |Hidden| Error::Reference(format!("service.pipelines.{id}.{}", kind.section()));
+            let mut wanted = Vec::new();
+            for insertion in overlay.insert.iter().filter(|it| it.kind == kind) {
+                if insertion.targets(&config, id, pipeline).map_err(hidden)? {
+                    wanted.push(insertion);
+                }
+            }
+            if wanted.is_empty() {
+                continue;
+            }
+            check_complete(id, pipeline, kind)?;
+            let list = insert(ids(pipeline, kind).map_err(hidden)?, &wanted);
+            set(
+                &mut added,
+                &["service", "pipelines", id, kind.section()],
+                list,
+            );
+            for insertion in wanted {
+                define(&config, components, kind, &insertion.id, &mut added)?;
+            }
+            inserted = true;
+        }
+    }
+    let extensions = components.at(&["extensions"]).and_then(Value::as_map);
+    if let Some(extensions) = extensions.filter(|_| inserted) {
+        if config
+            .at(&["service", "extensions"])
+            .is_some_and(|it| it.as_str().is_some())
+        {
+            return Err(Error::Reference("service.extensions".to_owned()));
+        }
+        for id in extensions.keys() {
+            define(&config, components, Kind::Extension, id, &mut added)?;
+        }
+        // This one list is merged as a union.
+        let ids = extensions.keys().map(|id| Value::from(&**id));
+        set(
+            &mut added,
+            &["service", "extensions"],
+            Value::List(ids.collect()),
+        );
+    }
+    Ok(merge::over(generated, &added))
+}
+
+/// Checks that the Supervisor's merge of all files, `merged`, is the team's `config` with `generated` on top.
+pub fn verify(config: &Map, generated: &Map, merged: &Value) -> Result<(), Error> {
+    let expected = Value::Map(merge::over(config.clone(), generated));
+    let generated = Value::Map(generated.clone());
+    let is_extensions = |path: &str| path.starts_with("service.extensions");
+    let mut paths = generated.leaves().into_iter().map(|(path, _)| path);
+    let lost = paths
+        .find(|path| !is_extensions(&path.to_string()) && merged.get(path) != expected.get(path));
+    match lost {
+        Some(path) => Err(Error::Overridden(path.to_string())),
+        // A later file could also append to a list, which no leaf of the generated file shows.
+        None if merged.at(&["service", "pipelines"]) != expected.at(&["service", "pipelines"]) => {
+            Err(Error::Overridden("service.pipelines".to_owned()))
+        }
+        None => Ok(()),
+    }
+}
+
+/// The map at a path, if there is one.
+fn section<'v>(config: &'v Value, path: &[&str]) -> Result<Option<&'v Map>, Error> {
+    for depth in 1..=path.len() {
+        match config.at(&path[..depth]) {
+            None | Some(Value::Null) => return Ok(None),
+            Some(Value::Map(_)) => {}
+            Some(_) => return Err(Error::Reference(path[..depth].join("."))),
+        }
+    }
+    Ok(config.at(path).and_then(Value::as_map))
+}
+
+/// A list that only a local file has cannot be repeated.
+fn check_complete(id: &str, pipeline: &Value, kind: Kind) -> Result<(), Error> {
+    let has = |kind: Kind| {
+        pipeline
+            .at(&[kind.section()])
+            .is_some_and(|it| !it.is_null())
+    };
+    match has(kind) || has(Kind::Receiver) && has(Kind::Exporter) {
+        true => Ok(()),
+        false => Err(Error::LocalPipeline(id.to_owned(), kind.section())),
+    }
+}
+
+/// A component that the team has listed itself moves to the overlay's position.
+fn insert<'a>(mut list: Vec<&'a str>, wanted: &[&'a Insertion]) -> Value {
+    list.retain(|id| wanted.iter().all(|it| it.id != *id));
+    let at = |first| {
+        wanted
+            .iter()
+            .filter(move |it| it.first == first)
+            .map(|it| &*it.id)
+    };
+    let start = list
+        .iter()
+        .take_while(|id| type_of(id) == "memory_limiter")
+        .count();
+    let batches = list[start..]
+        .iter()
+        .rev()
+        .take_while(|id| type_of(id) == "batch")
+        .count();
+    let end = list.len() - batches;
+    list.splice(end..end, at(false));
+    list.splice(start..start, at(true));
+    Value::List(list.into_iter().map(Value::from).collect())
+}
+
+/// Maps are merged key by key, so another definition of the same ID could add settings that weaken the overlay's.
+fn define(
+    config: &Value,
+    components: &Value,
+    kind: Kind,
+    id: &str,
+    added: &mut Map,
+) -> Result<(), Error> {
+    let definition = components
+        .at(&[kind.section(), id])
+        .cloned()
+        .unwrap_or_default();
+    let existing = section(config, &[kind.section()])?.and_then(|it| it.get(id));
+    if existing.is_some_and(|existing| *existing != definition) {
+        return Err(Error::SameId(kind, id.to_owned()));
+    }
+    set(added, &[kind.section(), id], definition);
+    Ok(())
+}
+
+fn set(map: &mut Map, path: &[&str], value: Value) {
+    let nest = |inner, key: &&str| Value::Map(Map::from([((*key).to_owned(), inner)]));
+    if let Value::Map(top) = path.iter().rfold(value, nest) {
+        *map = merge::over(std::mem::take(map), &top);
+    }
+}

@@ -1,0 +1,88 @@
+//! Which families an overlay's rollout starts next: one family, then 10% of them, then the rest.
+//!
+//! A stage is a number of families, not a list of them, so a busy family holds no other family up.
+
+/// One family's status in an overlay's rollout.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Status {
+    Pending,
+    /// It has an open rollout of its own, or a freeze holds it.
+    Busy,
+    /// Its rollout for the overlay has not ended.
+    Open,
+    /// Its rollout for the overlay ended without completing, or could not start.
+    Failed,
+    Done,
+    Skipped,
+    /// It was deleted or deactivated.
+    Gone,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct Family {
+    pub status: Status,
+    /// The overlay changes some agent's config. Other families prove nothing, so they go in the last stage.
+    pub changes: bool,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub struct Next {
+    /// The open stage, from 1.
+    pub stage: u32,
+    /// Indexes of the families to start now.
+    pub start: Vec<usize>,
+}
+
+impl Status {
+    /// Whether the rollout needs nothing more from the family.
+    pub fn is_settled(self) -> bool {
+        matches!(self, Status::Done | Status::Skipped | Status::Gone)
+    }
+
+    fn takes_part(self) -> bool {
+        !matches!(self, Status::Skipped | Status::Gone)
+    }
+}
+
+/// For each stage but the last, how many families must have completed before the next stage opens.
+fn thresholds(families: &[Family], urgent: bool) -> Vec<usize> {
+    let all = families.iter().filter(|it| it.status.takes_part());
+    let changing = all.clone().filter(|it| it.changes).count();
+    let mut thresholds = vec![changing.min(1), changing.div_ceil(10)];
+    thresholds.truncate(if urgent { 1 } else { 2 });
+    thresholds.dedup();
+    thresholds.retain(|it| (1..all.clone().count()).contains(it));
+    thresholds
+}
+
+/// The number of families in each stage.
+pub fn sizes(families: &[Family], urgent: bool) -> Vec<u32> {
+    let total = families.iter().filter(|it| it.status.takes_part()).count();
+    let ends = thresholds(families, urgent).into_iter().chain([total]);
+    let sizes = ends.scan(0, |before, end| Some(end - std::mem::replace(before, end)));
+    sizes.map(|size| size as u32).collect()
+}
+
+pub fn next(families: &[Family], urgent: bool) -> Next {
+    let count = |status| {
+        families
+            .iter()
+            .filter(|it| it.changes && it.status == status)
+            .count()
+    };
+    let (done, thresholds) = (count(Status::Done), thresholds(families, urgent));
+    let passed = thresholds.iter().take_while(|it| done >= **it).count();
+    let pending = (0..families.len()).filter(|at| families[*at].status == Status::Pending);
+    let start = match thresholds.get(passed) {
+        None => pending.collect(),
+        Some(threshold) => {
+            let free = threshold.saturating_sub(done + count(Status::Open) + count(Status::Failed));
+            pending
+                .filter(|at| families[*at].changes)
+                .take(free)
+                .collect()
+        }
+    };
+    let stage = passed as u32 + 1;
+    Next { stage, start }
+}

@@ -1,0 +1,44 @@
+//! `spec.tests` of a family, an overlay or a policy.
+
+use fleet::leak_test::LeakTest;
+use fleet::value::{Map, Value};
+
+use super::reader::Reader;
+use super::write::{map, text, texts};
+
+/// Each test runs for every role that it applies to.
+const TESTS_MAX: usize = 16;
+
+pub(super) fn read(spec: &Map, reader: &mut Reader) -> Vec<LeakTest> {
+    let written = reader.list(spec, "spec", "tests");
+    if written.len() > TESTS_MAX {
+        reader.mistake(format!(
+            "spec.tests has {} entries: use at most {TESTS_MAX}",
+            written.len()
+        ));
+    }
+    let test = |(index, value): (usize, &Value)| {
+        let at = format!("spec.tests[{index}]");
+        let fields = reader.map(value, &at)?;
+        reader.known(fields, &at, &["neverExports", "except"]);
+        let test = LeakTest {
+            except: reader.words(fields, &at, "except"),
+            never_exports: reader.text(fields, &at, "neverExports")?,
+        };
+        if let Err(why) = test.check() {
+            reader.mistake(format!("{at}: {why}"));
+        }
+        Some(test)
+    };
+    written.iter().enumerate().filter_map(test).collect()
+}
+
+pub(super) fn write(tests: &[LeakTest]) -> Option<(String, Value)> {
+    let test = |test: &LeakTest| {
+        let mut fields = map([("neverExports", text(&test.never_exports))]);
+        fields.extend(texts("except", &test.except));
+        Value::Map(fields)
+    };
+    let list = Value::List(tests.iter().map(test).collect());
+    (!tests.is_empty()).then(|| ("tests".to_owned(), list))
+}

@@ -1,0 +1,224 @@
+use super::*;
+use crate::{inline, parse};
+
+const MASK: &str = "processors: {redaction/mask: {allow_all_keys: true}}";
+
+fn read(config: &str, rest: &str) -> Result<Overlay, String> {
+    let yaml = format!(
+        "apiVersion: muster/v1\nkind: Overlay\nmetadata: {{name: mask}}\nspec: {{config: {config:?}, {rest}}}"
+    );
+    match parse("", &yaml, &BTreeMap::new())
+        .map_err(|it| it[0].message.clone())?
+        .remove(0)
+    {
+        Manifest::Overlay { spec, .. } => Ok(*spec),
+        other => panic!("{other:?}"),
+    }
+}
+
+fn mask() -> Overlay {
+    read(
+        MASK,
+        "insert: [{processor: redaction/mask, pipelines: [logs]}]",
+    )
+    .unwrap()
+}
+
+fn role(files: &[(&str, &str)]) -> Role {
+    let file = |(name, body): &(&str, &str)| {
+        (
+            name.to_string(),
+            ConfigFile {
+                body: body.to_string(),
+                content_type: CONTENT_TYPE.into(),
+            },
+        )
+    };
+    Role {
+        name: "agent".into(),
+        selector: fleet::selector::Selector::parse("*").unwrap(),
+        after: vec![],
+        config: files.iter().map(file).collect(),
+        baseline: ConfigMap::new(),
+    }
+}
+
+fn logs(processors: &str) -> String {
+    format!(
+        "service: {{pipelines: {{logs: {{receivers: [otlp], processors: {processors}, exporters: [otlp]}}}}}}"
+    )
+}
+
+/// The merged config's value at a path below `service`.
+fn composed(overlay: &Overlay, files: &[(&str, &str)], path: &[&str]) -> Result<String, String> {
+    let roles = compose("web", &[role(files)], &[(overlay, &[])]).map_err(|it| it.to_string())?;
+    let merged = merged_config(&roles[0].config).unwrap();
+    assert_eq!(overlay.gaps(&merged), Some(vec![]));
+    Ok(merged
+        .at(&[&["service"], path].concat())
+        .map(Value::to_string)
+        .unwrap_or_default())
+}
+
+const PROCESSORS: &[&str] = &["pipelines", "logs", "processors"];
+
+#[test]
+fn processors_go_inside_the_memory_limiter_and_the_batch() {
+    let first = read(MASK, "insert: [{processor: redaction/mask, at: first}]").unwrap();
+    for (overlay, before, after) in [
+        (&mask(), "[]", "[redaction/mask]"),
+        (
+            &mask(),
+            "[memory_limiter, filter, batch/a]",
+            "[memory_limiter, filter, redaction/mask, batch/a]",
+        ),
+        (
+            &mask(),
+            "[batch, filter]",
+            "[batch, filter, redaction/mask]",
+        ),
+        (
+            &mask(),
+            "[redaction/mask, transform]",
+            "[transform, redaction/mask]",
+        ),
+        (
+            &first,
+            "[memory_limiter, filter, batch]",
+            "[memory_limiter, redaction/mask, filter, batch]",
+        ),
+    ] {
+        assert_eq!(
+            composed(overlay, &[("a", &logs(before))], PROCESSORS).unwrap(),
+            after
+        );
+    }
+}
+
+#[test]
+fn an_exporter_is_not_added_before_a_connector() {
+    let config =
+        "exporters: {otlp/audit: {auth: {authenticator: basicauth}}}\nextensions: {basicauth: {}}";
+    let overlay = read(config, "insert: [{exporter: otlp/audit}]").unwrap();
+    let config = "connectors: {forward: }\nservice: {extensions: [health_check], pipelines: {
+        logs/in: {receivers: [otlp], exporters: [forward]}, logs/out: {receivers: [forward], exporters: [otlp]}}}";
+    let at = |path: &[&str]| composed(&overlay, &[("a", config)], path).unwrap();
+    assert_eq!(at(&["pipelines", "logs/in", "exporters"]), "[forward]");
+    assert_eq!(
+        at(&["pipelines", "logs/out", "exporters"]),
+        "[otlp, otlp/audit]"
+    );
+    assert_eq!(at(&["extensions"]), "[health_check, basicauth]");
+}
+
+#[test]
+fn a_config_that_would_weaken_or_hide_the_overlay_is_refused() {
+    let weaker = format!(
+        "processors: {{redaction/mask: {{ignored_keys: [email]}}}}\n{}",
+        logs("[]")
+    );
+    for (files, cause) in [
+        (
+            &[("a", &*weaker)][..],
+            "processor `redaction/mask` is already defined",
+        ),
+        (&[("", &logs("[batch]"))], "a file that is merged after"),
+        (
+            &[
+                ("a", &logs("[batch]")),
+                ("~z", "processors: {redaction/mask: {ignored_keys: [a]}}"),
+            ],
+            "already defined",
+        ),
+        (
+            &[("a", &logs("'${env:LIST}'"))],
+            "`service.pipelines.logs.processors` is given by a reference",
+        ),
+        (
+            &[("a", "service: {pipelines: '${file:p.yaml}'}")],
+            "`service.pipelines` is given by a reference",
+        ),
+        (
+            &[("a", "service: {pipelines: {logs: {exporters: [otlp]}}}")],
+            "completed by a local file",
+        ),
+    ] {
+        let error = composed(&mask(), files, PROCESSORS).unwrap_err();
+        assert!(
+            error.contains("family web, role agent") && error.contains(cause),
+            "{error}"
+        );
+    }
+}
+
+#[test]
+fn a_role_without_a_matching_pipeline_keeps_its_delivery() {
+    let roles = [role(&[(
+        "a",
+        "service: {pipelines: {metrics: {receivers: [otlp], exporters: [otlp]}}}",
+    )])];
+    assert_eq!(compose("web", &roles, &[(&mask(), &[])]).unwrap(), roles);
+}
+
+#[test]
+fn composing_without_overlays_restores_what_the_team_wrote() {
+    let mut authored = role(&[("a", &logs("[batch]"))]);
+    authored.baseline = authored.config.clone();
+    let roles = compose("web", &[authored.clone()], &[(&mask(), &[])]).unwrap();
+    assert!(roles[0].config.contains_key(FILE) && roles[0].baseline.contains_key(FILE));
+    assert_eq!(compose("web", &roles, &[]).unwrap(), [authored]);
+}
+
+#[test]
+fn mistakes_name_their_key() {
+    for (config, rest, message) in [
+        (MASK, "insert: []", "spec.insert must have"),
+        (
+            MASK,
+            "insert: [{processor: redaction}]",
+            "which spec.config does not define",
+        ),
+        (
+            MASK,
+            "insert: [{processor: redaction/mask, pipelines: [log]}]",
+            "spec.insert[0].pipelines has `log`",
+        ),
+        (
+            MASK,
+            "insert: [{processor: redaction/mask}], families: []",
+            "spec.families is empty",
+        ),
+        (
+            "processors: {a: }\nservice: {}",
+            "insert: [{processor: a}]",
+            "spec.config has `service`",
+        ),
+        (
+            "processors: {a: , b: }",
+            "insert: [{processor: a}]",
+            "which spec.insert does not name",
+        ),
+    ] {
+        let error = read(config, rest).unwrap_err();
+        assert!(error.contains(message), "{error}");
+    }
+}
+
+#[test]
+fn overlays_and_policies_are_exported_as_they_were_read() {
+    let tests = "tests: [{neverExports: jane@example.com}]";
+    let overlay = format!(
+        "families: ['a-*'], exclude: [a-b], roles: [agent], approvals: 2, insert: [{{processor: redaction/mask, at: first}}], config: {MASK:?}"
+    );
+    let policy = "mode: enforce, rules: [{require: {pipeline: logs, processor: redaction}}], destinations: ['*.example.com']";
+    for (kind, spec) in [("Overlay", &*overlay), ("Policy", policy)] {
+        let yaml = format!(
+            "apiVersion: muster/v1\nkind: {kind}\nmetadata: {{name: a, owner: b}}\nspec: {{{spec}, {tests}}}"
+        );
+        let read = parse("", &yaml, &BTreeMap::new()).unwrap();
+        assert_eq!(
+            parse("", &inline(&read[0]), &BTreeMap::new()).unwrap(),
+            read
+        );
+    }
+}

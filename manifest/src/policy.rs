@@ -1,0 +1,76 @@
+//! `kind: Policy`.
+
+use fleet::family::check_name;
+use fleet::policy::FleetPolicy;
+use fleet::search::Search;
+use fleet::value::{Map, Value};
+
+use super::reader::Reader;
+use super::write::{self, map, text, texts};
+use super::{family, leak_tests};
+
+/// Of rules, and of destinations. Each is evaluated for every distinct config.
+const ENTRIES_MAX: usize = 256;
+
+pub(super) fn read(document: &Map, reader: &mut Reader) -> Option<FleetPolicy> {
+    let metadata = reader.field(document, "", "metadata");
+    let spec = reader.field(document, "", "spec")?;
+    let metadata = metadata?;
+    reader.metadata(metadata, &["name", "owner"]);
+    reader.known(spec, "spec", &["mode", "rules", "destinations", "tests"]);
+    let mode = reader.optional(spec, "spec", "mode");
+    if let Some(other) = mode
+        .as_ref()
+        .filter(|it| !["warn", "enforce"].contains(&it.as_str()))
+    {
+        reader.mistake(format!("spec.mode is `{other}`: use `warn` or `enforce`"));
+    }
+    let rules = reader.list(spec, "spec", "rules").iter().enumerate();
+    let rules =
+        rules.filter_map(|(at, it)| family::policy(it, &format!("spec.rules[{at}]"), reader));
+    let policy = FleetPolicy {
+        rules: rules.collect(),
+        enforced: mode.as_deref() == Some("enforce"),
+        destinations: reader.words(spec, "spec", "destinations"),
+        tests: leak_tests::read(spec, reader),
+        owner: reader
+            .optional(metadata, "metadata", "owner")
+            .unwrap_or_default(),
+        name: reader.text(metadata, "metadata", "name")?,
+    };
+    if let Err(error) = check_name("policy", &policy.name) {
+        reader.mistake(error.to_string());
+    }
+    if policy.rules.len().max(policy.destinations.len()) > ENTRIES_MAX {
+        reader.mistake(format!(
+            "spec has more than {ENTRIES_MAX} rules or destinations: use globs, or fewer rules"
+        ));
+    }
+    if spec.contains_key("destinations") && policy.destinations.is_empty() {
+        reader.mistake(
+            "spec.destinations is empty: list the allowed ones, or leave it out to allow any",
+        );
+    }
+    for glob in policy.destinations.chunks(1) {
+        if let Err(error) = Search::parse(&[], &[], "", glob) {
+            reader.mistake(format!("spec.destinations: {error}"));
+        }
+    }
+    if reader.mistakes.is_empty()
+        && policy.rules.len() + policy.destinations.len() + policy.tests.len() == 0
+    {
+        reader.mistake("spec demands nothing: give `rules`, `destinations` or `tests`");
+    }
+    Some(policy)
+}
+
+/// The fields of `spec`.
+pub(super) fn write(policy: &FleetPolicy) -> Map {
+    let mode = if policy.enforced { "enforce" } else { "warn" };
+    let mut fields = map([("mode", text(mode))]);
+    let rules = Value::List(policy.rules.iter().map(write::policy).collect());
+    fields.extend((!policy.rules.is_empty()).then(|| ("rules".to_owned(), rules)));
+    fields.extend(texts("destinations", &policy.destinations));
+    fields.extend(leak_tests::write(&policy.tests));
+    fields
+}

@@ -1,0 +1,96 @@
+//! The bytes of what overlays and policies store. As in `frozen.rs`, a line is never edited.
+
+use prost::Message;
+use proto::store;
+
+fn texts(text: &str) -> Vec<String> {
+    vec![text.to_owned()]
+}
+
+fn leak_tests() -> Vec<store::LeakTest> {
+    vec![store::LeakTest {
+        never_exports: "a".into(),
+        except: texts("b"),
+    }]
+}
+
+#[test]
+fn versions_and_compositions_are_frozen() {
+    let revision = store::Revision {
+        tests: leak_tests(),
+        composition: Some(store::Composition {
+            authored_hash: vec![1],
+            original: 2,
+            overlays: vec![store::OverlayUse {
+                name: "c".into(),
+                version: 3,
+                exempt_roles: texts("d"),
+            }],
+        }),
+        overlay: Some(store::OverlaySpec {
+            families: texts("e"),
+            exclude: texts("f"),
+            roles: texts("g"),
+            config: "h".into(),
+            insert: vec![store::Insertion {
+                section: "i".into(),
+                id: "j".into(),
+                pipelines: texts("k"),
+                first: true,
+            }],
+        }),
+        ..store::Revision::default()
+    };
+    assert_eq!(
+        hex::encode(revision.encode_to_vec()),
+        "9a01060a0161120162a2010f0a010110021a080a016310031a0164aa01190a01651201661a01672201682a0b0a016912016a1a016b2001"
+    );
+}
+
+#[test]
+fn the_families_of_a_rollout_are_frozen() {
+    let family = store::OverlayFamily {
+        family: "b".into(),
+        had: 1,
+        agents: 2,
+        changes: true,
+        stage: 3,
+        child: "c".into(),
+        skipped_by: "d".into(),
+        skip_reason: "e".into(),
+        tests: vec![vec![4]],
+        error: "f".into(),
+        retry: true,
+    };
+    let rollout = store::Rollout {
+        parent: "a".into(),
+        overlay: Some(store::OverlayProgress {
+            families: vec![family],
+        }),
+        ..store::Rollout::default()
+    };
+    assert_eq!(
+        hex::encode(rollout.encode_to_vec()),
+        "8a03016192031e0a1c0a016210011802200128033201633a01644201654a01045201665801"
+    );
+}
+
+#[test]
+fn a_policy_is_frozen() {
+    let policy = store::FleetPolicy {
+        name: "a".into(),
+        owner: "b".into(),
+        enforced: true,
+        rules: vec![store::Policy {
+            rule: None,
+            only: "c".into(),
+        }],
+        destinations: texts("d"),
+        tests: leak_tests(),
+        source: "e".into(),
+    };
+    assert_eq!(
+        hex::encode(policy.encode_to_vec()),
+        "0a0161120162180122031a01632a016432060a01611201623a0165"
+    );
+}

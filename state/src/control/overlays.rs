@@ -1,0 +1,194 @@
+//! Overlays and fleet-wide policies among the control documents.
+//!
+//! An overlay is stored like a family named `overlay/NAME`, so that approvals, previews and rollouts need no second form.
+
+use fleet::components::Kind;
+use fleet::leak_test::LeakTest;
+use fleet::overlay::{Insertion, Overlay, PREFIX, qualified};
+use fleet::policy::FleetPolicy;
+use proto::store;
+
+use super::{Documents, convert};
+
+impl Documents {
+    /// The document with the stable and latest numbers of a family, or of `overlay/NAME`.
+    pub fn head(&self, name: &str) -> Option<&super::Doc<store::Family>> {
+        self.families.get(name).or_else(|| self.overlays.get(name))
+    }
+
+    /// One version of an overlay, whose name may have the prefix. Version 0 means none.
+    pub fn overlay(&self, name: &str, version: u64) -> Option<Overlay> {
+        overlay(&self.revisions.get(&(qualified(name), version))?.value)
+    }
+
+    /// The stable version of each overlay with its number, by name. Removed overlays are left out.
+    pub fn stable_overlays(&self) -> impl Iterator<Item = (u64, Overlay)> {
+        let heads = self.overlays.values().map(|doc| &doc.value);
+        let stable = heads.filter_map(|it| Some((it.stable, self.overlay(&it.name, it.stable)?)));
+        stable.filter(|(_, overlay)| !overlay.is_removal())
+    }
+
+    /// The overlays of a revision, each with the record of its use.
+    pub fn overlays_of<'r>(
+        &self,
+        revision: &'r store::Revision,
+    ) -> Vec<(&'r store::OverlayUse, Overlay)> {
+        let found =
+            |used: &'r store::OverlayUse| Some((used, self.overlay(&used.name, used.version)?));
+        uses(revision).iter().filter_map(found).collect()
+    }
+
+    /// `None` if the family is not active.
+    pub fn stable_revision(&self, family: &str) -> Option<&store::Revision> {
+        let stable = self.families.get(family)?.value.stable;
+        Some(&self.revisions.get(&(family.to_owned(), stable))?.value)
+    }
+
+    /// The version of an overlay in a family's stable revision; 0: none.
+    pub fn adopted(&self, family: &str, overlay: &str) -> u64 {
+        self.stable_revision(family)
+            .map_or(0, |it| version_in(it, overlay))
+    }
+
+    /// The number of the revision that a team applied, for one that Muster may have composed again since. Revisions are
+    /// ordered by it, because composing an old revision again gives it a new number.
+    pub fn original_number(&self, family: &str, number: u64) -> u64 {
+        let found = self.revisions.get(&(family.to_owned(), number));
+        found.map_or(number, |doc| original_number(&doc.value))
+    }
+
+    /// The revision that a team applied. It holds the approvals and the rejection of those composed from it.
+    pub fn original<'r>(&'r self, revision: &'r store::Revision) -> &'r store::Revision {
+        let original = revision.composition.as_ref().map_or(0, |it| it.original);
+        let found = self.revisions.get(&(revision.family.clone(), original));
+        found.map_or(revision, |doc| &doc.value)
+    }
+
+    /// By name.
+    pub fn fleet_policies(&self) -> Vec<FleetPolicy> {
+        self.policies
+            .values()
+            .map(|doc| fleet_policy(&doc.value))
+            .collect()
+    }
+}
+
+pub fn original_number(revision: &store::Revision) -> u64 {
+    match revision.composition.as_ref().map_or(0, |it| it.original) {
+        0 => revision.number,
+        original => original,
+    }
+}
+
+/// The revision hash of what the team wrote, without overlays.
+pub fn authored_hash(revision: &store::Revision) -> &[u8] {
+    revision
+        .composition
+        .as_ref()
+        .map_or(&revision.hash, |it| &it.authored_hash)
+}
+
+/// The overlays that are composed into a revision, by name.
+pub fn uses(revision: &store::Revision) -> &[store::OverlayUse] {
+    revision.composition.as_ref().map_or(&[], |it| &it.overlays)
+}
+
+/// 0 if the revision lacks the overlay, whose name may have the prefix.
+pub fn version_in(revision: &store::Revision, overlay: &str) -> u64 {
+    let name = overlay.strip_prefix(PREFIX).unwrap_or(overlay);
+    uses(revision)
+        .iter()
+        .find(|it| it.name == name)
+        .map_or(0, |it| it.version)
+}
+
+/// `None` for a family's revision.
+pub fn overlay(version: &store::Revision) -> Option<Overlay> {
+    let spec = version.overlay.clone()?;
+    let insertion = |stored: store::Insertion| {
+        Some(Insertion {
+            kind: Kind::of_section(&stored.section)?,
+            id: stored.id,
+            pipelines: stored.pipelines,
+            first: stored.first,
+        })
+    };
+    Some(Overlay {
+        name: version.family.strip_prefix(PREFIX)?.to_owned(),
+        families: spec.families,
+        exclude: spec.exclude,
+        roles: spec.roles,
+        approvals: version.approvals,
+        config: spec.config,
+        insert: spec
+            .insert
+            .into_iter()
+            .map(insertion)
+            .collect::<Option<_>>()?,
+        tests: leak_tests(&version.tests),
+    })
+}
+
+/// A version without its number and author.
+pub fn overlay_to_store(overlay: &Overlay) -> store::Revision {
+    let insertion = |it: &Insertion| store::Insertion {
+        section: it.kind.section().to_owned(),
+        id: it.id.clone(),
+        pipelines: it.pipelines.clone(),
+        first: it.first,
+    };
+    store::Revision {
+        family: qualified(&overlay.name),
+        hash: overlay.hash().as_bytes().to_vec(),
+        approvals: overlay.approvals,
+        tests: leak_tests_to_store(&overlay.tests),
+        overlay: Some(store::OverlaySpec {
+            families: overlay.families.clone(),
+            exclude: overlay.exclude.clone(),
+            roles: overlay.roles.clone(),
+            config: overlay.config.clone(),
+            insert: overlay.insert.iter().map(insertion).collect(),
+        }),
+        ..store::Revision::default()
+    }
+}
+
+pub fn leak_tests(stored: &[store::LeakTest]) -> Vec<LeakTest> {
+    let test = |it: &store::LeakTest| LeakTest {
+        never_exports: it.never_exports.clone(),
+        except: it.except.clone(),
+    };
+    stored.iter().map(test).collect()
+}
+
+pub fn leak_tests_to_store(tests: &[LeakTest]) -> Vec<store::LeakTest> {
+    let test = |it: &LeakTest| store::LeakTest {
+        never_exports: it.never_exports.clone(),
+        except: it.except.clone(),
+    };
+    tests.iter().map(test).collect()
+}
+
+pub fn fleet_policy(stored: &store::FleetPolicy) -> FleetPolicy {
+    FleetPolicy {
+        name: stored.name.clone(),
+        owner: stored.owner.clone(),
+        enforced: stored.enforced,
+        rules: stored.rules.iter().filter_map(convert::policy).collect(),
+        destinations: stored.destinations.clone(),
+        tests: leak_tests(&stored.tests),
+    }
+}
+
+/// Without its source.
+pub fn fleet_policy_to_store(policy: &FleetPolicy) -> store::FleetPolicy {
+    store::FleetPolicy {
+        name: policy.name.clone(),
+        owner: policy.owner.clone(),
+        enforced: policy.enforced,
+        rules: policy.rules.iter().map(convert::policy_to_store).collect(),
+        destinations: policy.destinations.clone(),
+        tests: leak_tests_to_store(&policy.tests),
+        source: String::new(),
+    }
+}
