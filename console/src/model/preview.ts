@@ -15,9 +15,8 @@ export function startBlocker(preview: PreviewResponse): string | undefined {
   const blocking = preview.requirements.find(isBlocking)
   if (blocking) return blocking.message
   if (preview.conflicts.length > 0) return 'Some agents match two roles.'
-  if (requires(preview, RequirementKind.OPEN_ROLLOUT) && preview.overlay) return 'The overlay has an open rollout.'
   if (requires(preview, RequirementKind.OPEN_ROLLOUT) && !preview.request?.supersede)
-    return 'The family has an open rollout. Choose how to replace it.'
+    return `The ${preview.overlay ? 'overlay' : 'family'} has an open rollout. Choose how to replace it.`
   return undefined
 }
 

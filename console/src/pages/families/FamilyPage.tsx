@@ -66,8 +66,9 @@ export default function FamilyPage() {
               )}
               {stable && stable.overlays.length > 0 && stable.number !== shown.number && (
                 <Notice tone="info">
-                  The stable revision <RevisionLink family={name} number={stable.number} /> is{' '}
-                  {revision(stable.original)} with <OverlayLinks overlays={stable.overlays} />
+                  The stable revision <RevisionLink family={name} number={stable.number} />{' '}
+                  {stable.original > 0n ? `is ${revision(stable.original)} with` : 'has'}{' '}
+                  <OverlayLinks overlays={stable.overlays} />
                 </Notice>
               )}
               <div className="with-aside">

@@ -50,7 +50,11 @@ export default function OverlayPage() {
           </>
         )
       }
-      actions={overlay && <Actions overlay={overlay} shown={number} />}
+      actions={
+        overlay && (
+          <Actions overlay={overlay} shown={number} isRemoval={shown !== undefined && query.data?.manifest === ''} />
+        )
+      }
     >
       <Loaded query={query}>
         {({ manifest, versions, families }) => (
@@ -81,11 +85,12 @@ export default function OverlayPage() {
   )
 }
 
-function Actions({ overlay: { name, stable, source, rollout, deleting }, shown }: { overlay: Overlay; shown: bigint }) {
+function Actions({ overlay, shown, isRemoval }: { overlay: Overlay; shown: bigint; isRemoval: boolean }) {
+  const { name, stable, latest, source, rollout, deleting } = overlay
   const preview = usePreview()
   const url = useUrlState()
   const back = shown < stable
-  const removed = deleting ? 'The latest version removes the overlay.' : undefined
+  const removed = deleting || (isRemoval && shown === latest) ? 'The latest version removes the overlay.' : undefined
   const open = rollout ? `Rollout ${rollout} is open.` : undefined
   return (
     <>

@@ -40,7 +40,7 @@ export function PreviewOptions({ preview }: { preview: PreviewResponse }) {
         value={planName(shown)}
         onChange={(event) => next.open({ ...request, plan: event.target.value })}
       />
-      {!preview.overlay && (request.supersede || requires(preview, RequirementKind.OPEN_ROLLOUT)) && (
+      {(request.supersede || requires(preview, RequirementKind.OPEN_ROLLOUT)) && (
         <Select
           label="Open rollout"
           options={[

@@ -59,10 +59,11 @@ function Preview({ preview }: { preview: PreviewResponse }) {
           key={index}
           tone={isBlocking(requirement) ? 'bad' : requirement.kind === RequirementKind.BLOCKED_FAMILY ? 'warn' : 'info'}
         >
-          {requirement.kind === RequirementKind.OPEN_ROLLOUT && !overlay ? (
+          {requirement.kind === RequirementKind.OPEN_ROLLOUT ? (
             <>
-              This family has an <Link to={paths.family(preview.family, { tab: 'rollouts' })}>open rollout</Link>.
-              Finish it, roll it back, or choose above how to replace it.
+              This {overlay ? 'overlay' : 'family'} has an{' '}
+              <Link to={paths.family(preview.family, { tab: 'rollouts' })}>open rollout</Link>. Finish it, roll it back,
+              or choose above how to replace it.
             </>
           ) : (
             capitalize(requirement.message)
