@@ -14,6 +14,11 @@ Roll out a config change:
   muster rollout halt pii-redaction        stop offering the revision
   muster rollout back pii-redaction 3      go back to an earlier revision
 
+Make one change in every family:
+  muster apply -f mask-emails.yaml         store an overlay
+  muster rollout start overlay/mask-emails preview, confirm and start it in stages
+  muster compliance                        list the agents that still lack it
+
 Inspect the fleet:
   muster agents list -l 'role = agent, env = prod' --state failed
   muster agents errors";
@@ -188,6 +193,13 @@ mod tests {
             "muster audit check audit.jsonl",
             "muster supervisor-config --version 0.160 --ca-file /etc/ca.pem",
             "muster completion bash",
+            "muster overlays get overlay/o",
+            "muster overlays export o --revision r2",
+            "muster policies delete p --yes --reason r",
+            "muster compliance -l env --rule policy/p --limit 5",
+            "muster rollout start overlay/o --skip f,g --skip h --reason r",
+            "muster rollout start f --without-region eu --reason r",
+            "muster rollout skip overlay/o f g --reason r",
         ] {
             if let Err(error) = parse(line) {
                 panic!("{line}: {error}");
@@ -211,6 +223,10 @@ mod tests {
             "muster rollout back f old",
             "muster rollout review f",
             "muster approve",
+            "muster rollout start overlay/o --skip f",
+            "muster rollout start f --reason r",
+            "muster rollout skip overlay/o f",
+            "muster rollout skip overlay/o --reason r",
             "muster audit check",
             "muster audit list --until soon",
         ] {

@@ -21,8 +21,8 @@ Exit codes:
   6    authentication failed or permission denied
   7    rollout did not complete (rollout watch, rollout start --wait)
   8    audit log or certificate verification failed
-  9    coverage has gaps
-  10   partial result: some partitions cannot be read (audit, backup)
+  9    coverage has gaps, a leak test failed, or an agent violates a policy or an overlay
+  10   partial result: unreadable partitions, agents that cannot be judged, or an inconclusive leak test
   130  interrupted";
 
 /// Scripts rely on these numbers, so a released one never changes its meaning. [`HELP`] describes them.

@@ -144,11 +144,26 @@ const NEW: [&str; 3] = ["created", "new revision", "validated"];
 
 /// Suggests the command to run next.
 fn next_step(response: &api::ApplyResponse) -> Option<String> {
-    let mut results = response.results.iter();
+    let results = response.results.iter();
     if results.clone().any(|result| !result.rollout.is_empty()) {
         return Some("follow the rollouts: muster rollout list --open".to_owned());
     }
-    let new = results.find(|r| r.kind == "Family" && NEW.contains(&r.change.as_str()))?;
+    let is_new = |r: &&api::apply_response::Result| NEW.contains(&r.change.as_str());
+    let new = |kind: &str| results.clone().filter(is_new).find(|r| r.kind == kind);
+    // Only a family can be a draft, and its errors matter more than the next step of an overlay.
+    let family = new("Family");
+    if let Some(overlay) = new("Overlay").filter(|_| family.is_none_or(|it| !it.draft)) {
+        let name = clean(&overlay.name);
+        return Some(format!(
+            "nothing was delivered; next: muster rollout start overlay/{name}"
+        ));
+    }
+    let Some(new) = family else {
+        let mut policies = results.filter(|r| r.kind == "Policy");
+        let policy = policies.find(|r| ["created", "changed"].contains(&r.change.as_str()))?;
+        let name = clean(&policy.name);
+        return Some(format!("next: muster compliance --rule policy/{name}"));
+    };
     let family = clean(&new.name);
     let next = format!("nothing was delivered; next: muster preview {family}");
     Some(match new.draft {
@@ -240,6 +255,20 @@ mod tests {
             "{failure}"
         );
         assert!(check_started(&response("new revision", "r1", "")).is_ok());
+    }
+
+    #[test]
+    fn an_overlay_is_rolled_out_next_and_a_policy_checked() {
+        for (kind, change, next) in [
+            ("Overlay", "created", "muster rollout start overlay/pii"),
+            ("Policy", "changed", "muster compliance --rule policy/pii"),
+        ] {
+            let mut response = response(change, "", "");
+            response.results[0].kind = kind.into();
+            assert!(next_step(&response).unwrap().ends_with(next));
+            response.results[0].change = "unchanged".into();
+            assert_eq!(next_step(&response), None);
+        }
     }
 
     #[test]

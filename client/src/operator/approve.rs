@@ -4,11 +4,14 @@ use clap::Args;
 use proto::api::{self, RolloutState};
 
 use crate::compat::rollout_state;
-use crate::exit::Failure;
+use crate::exit::{Code, Failure};
 use crate::operator::client::{Client, Families, Governance, Rollouts, idempotency_key};
 use crate::operator::moment::revision;
-use crate::output::{Output, can_ask, confirm};
+use crate::operator::overlays;
+use crate::output::{Output, can_ask, confirm, notice};
 use crate::render::governance as render;
+use crate::render::overlays::{PREFIX, subject};
+use crate::render::text::clean_lines;
 
 const APPROVE_EXAMPLES: &str = "\
 An approval covers one revision with one plan; editing either invalidates it. You cannot approve
@@ -19,12 +22,13 @@ immediately.
 Examples:
   muster approve pii-redaction
   muster approve pii-redaction --revision 4 --plan careful --hash 0123456789ab
-  muster approve pii-redaction --reason 'tried it in staging'";
+  muster approve pii-redaction --reason 'tried it in staging'
+  muster approve overlay/mask-emails";
 
 #[derive(Args)]
 #[command(after_help = APPROVE_EXAMPLES)]
 pub struct ApproveArgs {
-    /// Name of the family
+    /// Name of the family, or overlay/NAME
     family: String,
     /// Revision to approve [default: the latest]
     #[arg(long, value_name = "N", value_parser = revision, default_value = "0", hide_default_value = true)]
@@ -53,7 +57,7 @@ pub struct ApproveArgs {
     after_help = "A rejected revision cannot be rolled out. Apply a new revision instead.\n\nExample:\n  muster reject pii-redaction --revision 4 --reason 'drops the audit pipeline'"
 )]
 pub struct RejectArgs {
-    /// Name of the family
+    /// Name of the family, or overlay/NAME
     family: String,
     /// Revision to reject [default: the latest]
     #[arg(long, value_name = "N", value_parser = revision, default_value = "0", hide_default_value = true)]
@@ -67,7 +71,7 @@ pub async fn approve(args: ApproveArgs, client: &Client, out: Output) -> Result<
     if args.deletion {
         return approve_deletion(args.family, args.reason, client, out).await;
     }
-    let action = format!("approve family {}", args.family);
+    let action = format!("approve {}", subject(&args.family));
     let mut request = api::ApproveRequest {
         family: args.family,
         revision: args.revision,
@@ -124,15 +128,11 @@ async fn confirm_revision(
     let is_waiting =
         |rollout: &&api::Rollout| rollout_state(rollout) == RolloutState::AwaitingApproval;
     // As on the server, the revision and plan default to those of the waiting rollout.
-    let get = api::GetFamilyRequest {
-        name: request.family.clone(),
-        revision: match request.revision {
-            0 => open.iter().find(is_waiting).map_or(0, |rollout| rollout.to),
-            given => given,
-        },
+    let number = match request.revision {
+        0 => open.iter().find(is_waiting).map_or(0, |rollout| rollout.to),
+        given => given,
     };
-    let family = client.call(action, Families::get_family, &get).await?;
-    let revision = family.revision.unwrap_or_default();
+    let revision = read_revision(&request.family, number, client, action).await?;
     let rollout = open.iter().find(|rollout| rollout.to == revision.number);
     if let Some(rollout) = rollout.filter(|_| request.plan.is_empty()) {
         request.plan.clone_from(&rollout.plan);
@@ -146,8 +146,45 @@ async fn confirm_revision(
     Ok(())
 }
 
+/// For an overlay, prints the manifest and returns only the fields that the prompt shows.
+async fn read_revision(
+    name: &str,
+    number: u64,
+    client: &Client,
+    action: &str,
+) -> Result<api::Revision, Failure> {
+    let Some(overlay) = name.strip_prefix(PREFIX) else {
+        let request = api::GetFamilyRequest {
+            name: name.to_owned(),
+            revision: number,
+        };
+        let family = client.call(action, Families::get_family, &request).await?;
+        return Ok(family.revision.unwrap_or_default());
+    };
+    let detail = overlays::read(overlay, number, client).await?;
+    let mut versions = detail.versions.into_iter();
+    let version = versions.find(|it| number == 0 || it.number == number);
+    let version = version.ok_or_else(|| {
+        Failure::new(
+            Code::NotFound,
+            format!("cannot {action}: it has no r{number}"),
+        )
+    })?;
+    match detail.manifest.as_str() {
+        "" => notice("This version removes the overlay from every family."),
+        manifest => notice(clean_lines(manifest)),
+    }
+    Ok(api::Revision {
+        number: version.number,
+        hash: version.hash,
+        author: version.author,
+        note: version.note,
+        ..Default::default()
+    })
+}
+
 pub async fn reject(args: RejectArgs, client: &Client, out: Output) -> Result<(), Failure> {
-    let action = format!("reject family {}", args.family);
+    let action = format!("reject {}", subject(&args.family));
     let request = api::RejectRequest {
         family: args.family,
         revision: args.revision,

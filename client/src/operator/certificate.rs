@@ -1,11 +1,11 @@
 //! `muster rollout certificate`, `verify` and `signing-key`: the signed proof that a rollout completed.
 
 use std::io::Write;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use formats::certificate::Page;
-use formats::certificate::document::Document;
+use formats::certificate::document::{Document, Invalid};
 use formats::certificate::key::PublicKey;
 use proto::api::{self, CertificateFormat};
 
@@ -14,13 +14,16 @@ use crate::operator::client::{Client, Proof, idempotency_key};
 use crate::operator::files::{Replacement, read_text};
 use crate::output::{Format, Output, confirm, notice};
 use crate::render::certificate as render;
-use crate::render::text::{clean, escape_controls};
+use crate::render::text::{clean, escape_controls, plural, short};
 
 pub const EXAMPLES: &str = "\
-Prints a summary, or the signed document with -o json.
+Prints a summary, or the signed document with -o json. Whatever is exported is first verified against
+the server's public key; if that fails, nothing is written and the exit code is 8. An auditor
+repeats the check offline with `muster rollout verify`.
 
 Examples:
   muster rollout certificate pii-redaction --json certificate.json --html certificate.html
+  muster rollout certificate overlay/mask-emails --json certificate.json --html certificate.html
   muster rollout certificate pii-redaction --agent web-1 -o json > web-1.json";
 
 pub const VERIFY_EXAMPLES: &str = "\
@@ -32,7 +35,7 @@ Examples:
 
 #[derive(Args)]
 pub struct CertificateArgs {
-    /// Rollout ID, or a family name for its newest completed rollout
+    /// Rollout ID, or a family or overlay/NAME for its newest completed rollout
     rollout: String,
     /// Write the signed document to this file
     #[arg(long, value_name = "FILE")]
@@ -80,49 +83,85 @@ pub async fn export(args: CertificateArgs, client: &Client, out: Output) -> Resu
     let summary = client
         .call(&action, Proof::get_certificate, &request)
         .await?;
-    let request = |format: CertificateFormat| api::ExportCertificateRequest {
+    if !to_stdout && args.json.is_none() && args.html.is_none() {
+        out.show(&summary, render::summary)?;
+        notice("to export and verify it, add --json FILE or --html FILE");
+        return Ok(());
+    }
+    let request = api::ExportCertificateRequest {
         rollout: summary.rollout.clone(),
-        format: format.into(),
-        agent: args.agent.clone().unwrap_or_default(),
+        format: CertificateFormat::Json.into(),
+        agent: args.agent.unwrap_or_default(),
     };
-    for (path, format) in [
-        (&args.json, CertificateFormat::Json),
-        (&args.html, CertificateFormat::Html),
-    ] {
-        if let Some(path) = path {
-            let mut file = Replacement::new(path)?;
-            download(client, &action, request(format), |bytes| file.write(bytes)).await?;
-            file.finish()?;
-            notice(format!("wrote {}", path.display()));
-        }
+    let text = download(client, &action, &request).await?;
+    let document = check(&text, &read_key(client).await?)?;
+    if let Some(path) = &args.json {
+        save(path, &text)?;
     }
-    if !to_stdout {
-        return out.show(&summary, render::summary);
+    // The page is not signed, so it is made from the verified document.
+    if let Some(path) = &args.html {
+        save(path, &Page::render(&document))?;
     }
-    // The server splits the stream between agents, never inside a character, so each chunk is valid UTF-8.
-    let print = |bytes: &[u8]| {
-        let text = escape_controls(&String::from_utf8_lossy(bytes));
-        Ok(std::io::stdout().write_all(text.as_bytes())?)
-    };
-    download(client, &action, request(CertificateFormat::Json), print).await
+    match to_stdout {
+        true => std::io::stdout().write_all(escape_controls(&text).as_bytes())?,
+        false => out.show(&summary, render::summary)?,
+    }
+    notice(format_args!(
+        "verified: the signature and {} match the server's key {}",
+        plural(document.agents.len() as u64, "agent line"),
+        short(&document.key_fingerprint)
+    ));
+    Ok(())
 }
 
 async fn download(
     client: &Client,
     action: &str,
-    request: api::ExportCertificateRequest,
-    mut write: impl FnMut(&[u8]) -> Result<(), Failure>,
-) -> Result<(), Failure> {
+    request: &api::ExportCertificateRequest,
+) -> Result<String, Failure> {
     let mut chunks = client
-        .call(action, Proof::export_certificate, &request)
+        .call(action, Proof::export_certificate, request)
         .await?;
+    let mut text = String::new();
     while let Some(chunk) = chunks
         .message()
         .await
         .map_err(|status| client.failure(action, &status))?
     {
-        write(&chunk.data)?;
+        // The server splits the stream between agents, never inside a character, so each chunk is valid UTF-8.
+        text += &String::from_utf8_lossy(&chunk.data);
     }
+    Ok(text)
+}
+
+fn check(text: &str, key: &api::SigningKey) -> Result<Document, Failure> {
+    let key = PublicKey::from_pem(&key.public_key_pem)
+        .ok_or_else(|| Failure::new(Code::NotIntact, "the server sent no Ed25519 public key"))?;
+    Document::verify(text, &key).map_err(|invalid| {
+        let why = clean(&invalid.to_string());
+        let what = format!("the server's certificate does not verify: {why}");
+        let failure = Failure::new(Code::NotIntact, what);
+        match invalid {
+            Invalid::Malformed(_) | Invalid::Format(_) => {
+                failure.hint("if the server is newer than this client, upgrade the client")
+            }
+            Invalid::OtherKey { .. } => failure.hint("if the key was just rotated, try again"),
+            _ => failure,
+        }
+    })
+}
+
+async fn read_key(client: &Client) -> Result<api::SigningKey, Failure> {
+    let request = api::GetSigningKeyRequest {};
+    let call = client.call("read the signing key", Proof::get_signing_key, &request);
+    call.await
+}
+
+fn save(path: &Path, text: &str) -> Result<(), Failure> {
+    let mut file = Replacement::new(path)?;
+    file.write(text.as_bytes())?;
+    file.finish()?;
+    notice(format!("wrote {}", path.display()));
     Ok(())
 }
 
@@ -149,10 +188,7 @@ pub fn verify(args: &VerifyArgs, out: Output) -> Result<(), Failure> {
         }
     })?;
     if let Some(path) = &args.html {
-        let mut file = Replacement::new(path)?;
-        file.write(Page::render(&document).as_bytes())?;
-        file.finish()?;
-        notice(format!("wrote {}", path.display()));
+        save(path, &Page::render(&document))?;
     }
     let verified = render::Verified {
         excerpt: document.inclusion.as_ref().and(document.agents.first()),
@@ -180,13 +216,7 @@ pub async fn signing_key(args: KeyArgs, client: &Client, out: Output) -> Result<
             )
             .await?
     } else {
-        client
-            .call(
-                "read the signing key",
-                Proof::get_signing_key,
-                &api::GetSigningKeyRequest {},
-            )
-            .await?
+        read_key(client).await?
     };
     notice(format!("fingerprint: {}", clean(&key.fingerprint)));
     out.show(&key, |key, _| key.public_key_pem.clone())

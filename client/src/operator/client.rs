@@ -15,6 +15,7 @@ use proto::api::coverage_service_client::CoverageServiceClient;
 use proto::api::family_service_client::FamilyServiceClient;
 use proto::api::governance_service_client::GovernanceServiceClient;
 use proto::api::notification_service_client::NotificationServiceClient;
+use proto::api::overlay_service_client::OverlayServiceClient;
 use proto::api::proof_service_client::ProofServiceClient;
 use proto::api::rollout_service_client::RolloutServiceClient;
 use proto::api::usage_service_client::UsageServiceClient;
@@ -76,6 +77,7 @@ services! {
     Families = FamilyServiceClient,
     Governance = GovernanceServiceClient,
     Notifications = NotificationServiceClient,
+    Overlays = OverlayServiceClient,
     Proof = ProofServiceClient,
     Rollouts = RolloutServiceClient,
     Usage = UsageServiceClient,

@@ -1,7 +1,7 @@
 //! `muster families`: inspects, validates and deletes families. A family is a set of configs with numbered revisions.
 
 use clap::Subcommand;
-use proto::api;
+use proto::api::{self, get_manifest_request::Object};
 
 use crate::exit::Failure;
 use crate::operator::client::{Client, Families, idempotency_key};
@@ -119,7 +119,10 @@ pub enum Command {
 pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), Failure> {
     match command {
         Command::Import(args) => import::run(args, client, out).await,
-        Command::Export { family, revision } => export(family, revision, client, out).await,
+        Command::Export { family, revision } => {
+            let action = format!("export family {family}");
+            export(&action, Object::Family(family), revision, client, out).await
+        }
         Command::List => list(client, out).await,
         Command::Get {
             family,
@@ -154,17 +157,18 @@ async fn list(client: &Client, out: Output) -> Result<(), Failure> {
     out.show(&response, render::list)
 }
 
-async fn export(
-    family: String,
+/// Prints a stored object as a manifest.
+pub async fn export(
+    action: &str,
+    object: Object,
     revision: u64,
     client: &Client,
     out: Output,
 ) -> Result<(), Failure> {
-    let action = format!("export family {family}");
-    let object = Some(api::get_manifest_request::Object::Family(family));
+    let object = Some(object);
     let request = api::GetManifestRequest { object, revision };
     let response = client
-        .call(&action, Families::get_manifest, &request)
+        .call(action, Families::get_manifest, &request)
         .await?;
     if response.redacted {
         notice(

@@ -117,7 +117,8 @@ fn skip_reason(path: &Path, text: &str) -> Option<&'static str> {
         let field = |key: &str| document[key].as_str().map(str::to_ascii_lowercase);
         match (field("apiVersion"), field("kind").as_deref()) {
             (_, Some("kustomization")) => true,
-            (_, Some("family" | "plan" | "budget")) => false,
+            (_, Some("family" | "plan" | "budget" | "overlay")) => false,
+            // Kyverno and Kubernetes have a kind Policy too, so that one is judged by its apiVersion.
             _ if mentions_muster => false,
             (Some(version), _) => !version.contains("muster"),
             (None, _) => ["kind", "metadata", "spec"]
@@ -366,6 +367,12 @@ mod tests {
     }
 
     #[test]
+    fn an_overlay_references_its_config_file() {
+        let yaml = "kind: Overlay\nspec: {configFile: mask.yaml}";
+        assert_eq!(references("f", yaml).unwrap(), ["mask.yaml"]);
+    }
+
+    #[test]
     fn inline_config_names_no_files() {
         let yaml =
             "kind: Family\nspec: {roles: [{name: a, config: {x: {configFile: /etc/shadow}}}]}";
@@ -383,6 +390,10 @@ mod tests {
                 "apiVersion: apps/v1\nkind: Deployment\nspec: {}",
                 true,
             ),
+            ("a.yaml", "apiVersion: kyverno.io/v1\nkind: Policy", true),
+            ("a.yaml", "apiVersion: muster/v1\nkind: Policy", false),
+            ("a.yaml", "kind: Policy", false),
+            ("a.yaml", "apiVersion: v1\nkind: Overlay", false),
             ("package.json", r#"{"name": "x"}"#, true),
             ("a.yaml", "apiVersion: v1\nkind: Family", false),
             ("a.yaml", "apiversion: muster/v1\nKind: Family", false),

@@ -14,6 +14,7 @@ pub mod certificate;
 pub mod certs;
 pub mod client;
 pub mod cluster;
+pub mod compliance;
 pub mod coverage;
 pub mod diagnose;
 pub mod enroll;
@@ -25,8 +26,10 @@ pub mod manifests;
 pub mod moment;
 pub mod names;
 pub mod notifications;
+pub mod overlays;
 pub mod pin;
 pub mod plans;
+pub mod policies;
 pub mod preview;
 pub mod rollout;
 pub mod rollouts;
@@ -34,6 +37,7 @@ pub mod session;
 pub mod sources;
 pub mod start;
 pub mod supervisor;
+pub mod test;
 pub mod tokens;
 pub mod watch;
 
@@ -53,7 +57,7 @@ pub enum Operator {
         after_help = "Examples:\n  muster agents list -l 'role = agent' --state failed\n  muster agents get web-1\n  muster agents count --by service.version"
     )]
     Agents(agents::Command),
-    /// Store family, plan and budget manifests; configs are delivered by a separate rollout
+    /// Store families, overlays, policies, plans and the budget; configs are delivered by a separate rollout
     Apply(apply::ApplyArgs),
     /// Inspect, validate, deactivate and delete families
     #[command(
@@ -62,6 +66,14 @@ pub enum Operator {
         after_help = "Examples:\n  muster families list\n  muster families diff pii-redaction"
     )]
     Families(families::Command),
+    /// Inspect and delete overlays, which add components to many families
+    #[command(subcommand, visible_alias = "overlay", after_help = overlays::EXAMPLES)]
+    Overlays(overlays::Command),
+    /// Inspect and delete policies, which set rules for every family
+    #[command(subcommand, visible_alias = "policy", after_help = policies::EXAMPLES)]
+    Policies(policies::Command),
+    /// List the agents that violate a policy or lack an overlay, with the cause
+    Compliance(compliance::ComplianceArgs),
     /// Inspect and delete rollout plans
     #[command(
         subcommand,
@@ -82,8 +94,10 @@ pub enum Operator {
         after_help = "Examples:\n  muster sources list\n  muster sources set platform-git --plan careful"
     )]
     Sources(sources::Command),
-    /// Transfer ownership of families, plans or the budget to or from a source
+    /// Transfer ownership of families, overlays, policies, plans or the budget to or from a source
     Adopt(sources::AdoptArgs),
+    /// Run the leak tests of manifests on a collector binary (offline)
+    Test(test::TestArgs),
     /// Show which agents a rollout would change, and how
     Preview(preview::PreviewArgs),
     /// Approve another operator's revision for rollout with a given plan
@@ -181,6 +195,7 @@ pub async fn run(
         Logout => login::logout(connection).await,
         Whoami => login::whoami(&connect().await?, out).await,
         Enroll(args) => enroll::run(*args, connection, out).await,
+        Test(args) => test::run(args, out).await,
         Certs(command) => certs::run(command, out),
         Agents(command) => agents::run(command, &connect().await?, out).await,
         // Files are read before connecting, so that their errors show even without a server.
@@ -190,6 +205,9 @@ pub async fn run(
             apply::run(args, manifests, &connect().await?, out).await
         }
         Families(command) => families::run(command, &connect().await?, out).await,
+        Overlays(command) => overlays::run(command, &connect().await?, out).await,
+        Policies(command) => policies::run(command, &connect().await?, out).await,
+        Compliance(args) => compliance::run(args, &connect().await?, out).await,
         Plans(command) => plans::run(command, &connect().await?, out).await,
         Budget(command) => budget::run(command, &connect().await?, out).await,
         Sources(command) => sources::run(command, &connect().await?, out).await,

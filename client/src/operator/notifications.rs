@@ -92,6 +92,8 @@ enum Event {
     Outlier,
     #[value(name = "coverage.gap")]
     Gap,
+    #[value(name = "policy.violated")]
+    Violation,
 }
 
 pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), Failure> {
@@ -156,6 +158,7 @@ async fn add(args: AddArgs, client: &Client, out: Output) -> Result<(), Failure>
         Event::Approval => EventType::ApprovalNeeded,
         Event::Outlier => EventType::OutlierFound,
         Event::Gap => EventType::CoverageGap,
+        Event::Violation => EventType::PolicyViolated,
     });
     let request = api::AddWebhookRequest {
         name: args.name,

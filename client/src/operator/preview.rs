@@ -9,6 +9,7 @@ use crate::operator::client::{Client, Families};
 use crate::operator::moment::revision;
 use crate::operator::names;
 use crate::output::{Output, notice, spinner};
+use crate::render::overlays::subject;
 use crate::render::preview as render;
 
 const EXAMPLES: &str = "\
@@ -18,12 +19,13 @@ Examples:
   muster preview pii-redaction
   muster preview pii-redaction --revision 4 --plan careful
   muster preview pii-redaction --revision 3 --back
+  muster preview overlay/mask-emails
   muster rollout start pii-redaction --preview \"$(muster preview pii-redaction -o json | jq -r .id)\"";
 
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 pub struct PreviewArgs {
-    /// Name of the family
+    /// Name of the family, or overlay/NAME
     pub family: String,
     /// Revision to preview [default: the latest]
     #[arg(long, value_name = "N", value_parser = revision, default_value = "0", hide_default_value = true)]
@@ -42,7 +44,7 @@ pub struct PreviewArgs {
         hide_possible_values = true
     )]
     pub supersede: Option<Supersede>,
-    /// Show long diffs in full
+    /// Show long diffs and lists in full
     #[arg(long)]
     pub full: bool,
 }
@@ -75,7 +77,8 @@ pub async fn run(args: PreviewArgs, client: &Client, out: Output) -> Result<(), 
     out.show_named(&preview, names, |preview, style| {
         render::preview(preview, args.full, style)
     })?;
-    let can_start = preview.members > 0 && !preview.findings.iter().any(is_error);
+    let has_work = preview.members > 0 || preview.overlay.is_some();
+    let can_start = has_work && !preview.findings.iter().any(is_error);
     if !out.is_machine_readable() && can_start {
         let start = api::StartRolloutRequest {
             plan: request.plan,
@@ -97,7 +100,7 @@ pub async fn create(
     client: &Client,
 ) -> Result<api::PreviewResponse, Failure> {
     let spinner = spinner(&format!("previewing {}", request.family));
-    let action = format!("preview family {}", request.family);
+    let action = format!("preview {}", subject(&request.family));
     let response = client.call(&action, Families::preview, request).await;
     spinner.finish_and_clear();
     response

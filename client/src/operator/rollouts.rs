@@ -4,7 +4,7 @@ use clap::{Args, Subcommand};
 use proto::api;
 
 use crate::exit::Failure;
-use crate::operator::client::{Client, Rollouts, idempotency_key};
+use crate::operator::client::{Client, Overlays, Rollouts, idempotency_key};
 use crate::operator::rollout::{Until, read, show};
 use crate::operator::{certificate, start, watch};
 use crate::output::{Output, warn_unreadable};
@@ -33,7 +33,7 @@ pub enum Command {
         after_help = "Examples:\n  muster rollout list\n  muster rollout list --family pii-redaction --open\n  muster rollout list --unreviewed"
     )]
     List {
-        /// Only rollouts of this family
+        /// Only rollouts of this family or overlay/NAME
         #[arg(long, default_value = "", hide_default_value = true)]
         family: String,
         /// Only rollouts that have not ended
@@ -49,13 +49,13 @@ pub enum Command {
         after_help = "Examples:\n  muster rollout get pii-redaction\n  muster rollout get pii-redaction -o json | jq .total"
     )]
     Get {
-        /// Rollout ID, or a family name for its active rollout (otherwise its newest)
+        /// Rollout ID, or a family or overlay/NAME for its active rollout (otherwise its newest)
         rollout: String,
     },
     /// Follow a rollout until it ends
     #[command(after_help = WATCH_EXAMPLES)]
     Watch {
-        /// Rollout ID, or a family name for its active rollout (otherwise its newest)
+        /// Rollout ID, or a family or overlay/NAME for its active rollout (otherwise its newest)
         rollout: String,
         #[command(flatten)]
         until: Until,
@@ -78,6 +78,11 @@ pub enum Command {
         after_help = "After a rollout has completed, `muster rollout back FAMILY REVISION` takes the family back to an\nearlier revision instead.\n\nExamples:\n  muster rollout rollback pii-redaction --reason INC-4711\n  muster rollout watch pii-redaction             # follow the rollback"
     )]
     Rollback(ProceedArgs),
+    /// Leave families out of an overlay's open rollout, as named exceptions
+    #[command(
+        after_help = "A family whose rollout has begun is rolled back. The certificate lists each skipped family with the\nreason, and `muster compliance` lists its agents.\n\nExample:\n  muster rollout skip overlay/mask-emails legacy --reason 'frozen until the audit ends'"
+    )]
+    Skip(SkipArgs),
     /// Pass a manual approval check so that the rollout can continue
     #[command(
         after_help = "Examples:\n  muster rollout pass pii-redaction\n  muster rollout pass pii-redaction --check platform --reason 'dashboards look good'"
@@ -93,7 +98,7 @@ pub enum Command {
         after_help = "You cannot review a rollout that you started. `muster rollout list --unreviewed` lists pending reviews.\n\nExample:\n  muster rollout review 01JD... --note 'looked at the diff and the dashboards, fine'"
     )]
     Review(ReviewArgs),
-    /// Export the signed convergence certificate of a completed rollout
+    /// Export and verify the signed convergence certificate of a completed rollout
     #[command(after_help = certificate::EXAMPLES)]
     Certificate(certificate::CertificateArgs),
     /// Verify a convergence certificate against a public key (offline)
@@ -108,7 +113,7 @@ pub enum Command {
 
 #[derive(Args)]
 pub struct CheckArgs {
-    /// Rollout ID, or a family name for its active rollout (otherwise its newest)
+    /// Rollout ID, or a family or overlay/NAME for its active rollout (otherwise its newest)
     rollout: String,
     /// Person or team that the plan's manual check names [default: the only pending check]
     #[arg(
@@ -124,8 +129,20 @@ pub struct CheckArgs {
 }
 
 #[derive(Args)]
+pub struct SkipArgs {
+    /// Rollout ID, or overlay/NAME for its open rollout
+    rollout: String,
+    /// Families to leave out
+    #[arg(required = true, value_name = "FAMILY")]
+    families: Vec<String>,
+    /// Reason for the audit log and the certificate
+    #[arg(long, value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    reason: String,
+}
+
+#[derive(Args)]
 pub struct ReviewArgs {
-    /// Rollout ID, or a family name for its active rollout (otherwise its newest)
+    /// Rollout ID, or a family or overlay/NAME for its active rollout (otherwise its newest)
     rollout: String,
     /// Review findings to store with the rollout and in the audit log
     #[arg(long, value_name = "TEXT")]
@@ -134,7 +151,7 @@ pub struct ReviewArgs {
 
 #[derive(Args)]
 pub struct VerbArgs {
-    /// Rollout ID, or a family name for its active rollout (otherwise its newest)
+    /// Rollout ID, or a family or overlay/NAME for its active rollout (otherwise its newest)
     rollout: String,
     /// Reason to record in the audit log
     #[arg(long, default_value = "", hide_default_value = true)]
@@ -212,6 +229,7 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
         Command::Resume(args) => verb(Verb::Resume, args, client, out).await,
         Command::Halt(args) => verb(Verb::Halt, args.into(), client, out).await,
         Command::Rollback(args) => verb(Verb::Rollback, args, client, out).await,
+        Command::Skip(args) => skip(args, client, out).await,
         Command::Pass(args) => decide_check(args, true, client, out).await,
         Command::Fail(args) => decide_check(args, false, client, out).await,
         Command::Certificate(args) => certificate::export(args, client, out).await,
@@ -244,6 +262,18 @@ async fn verb(verb: Verb, args: ProceedArgs, client: &Client, out: Output) -> Re
         Verb::Rollback => rollouts.rollback_rollout(request).await,
     };
     show(&client.call(&action, rpc, &request).await?, client, out).await
+}
+
+async fn skip(args: SkipArgs, client: &Client, out: Output) -> Result<(), Failure> {
+    let action = format!("skip families in rollout {}", args.rollout);
+    let request = api::SkipFamiliesRequest {
+        id: args.rollout,
+        families: args.families,
+        reason: args.reason,
+        idempotency_key: idempotency_key(),
+    };
+    let call = client.call(&action, Overlays::skip_families, &request);
+    show(&call.await?, client, out).await
 }
 
 async fn decide_check(

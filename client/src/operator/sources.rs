@@ -17,6 +17,7 @@ ownership sends nothing to agents.
 Examples:
   muster adopt pii-redaction web --source platform-git
   muster adopt pii-redaction plan/careful --source platform-git
+  muster adopt overlay/mask-emails policy/no-pii --source security-git
   muster adopt pii-redaction --to-api";
 
 #[derive(Subcommand)]
@@ -31,7 +32,7 @@ pub enum Command {
     Set(SetArgs),
     /// Delete a source; use --orphan if it still owns objects
     #[command(
-        after_help = "Families, plans and the budget are unchanged, and agents keep their current config.\n\nExamples:\n  muster sources delete platform-git\n  muster sources delete platform-git --orphan --yes"
+        after_help = "The objects that it owns are unchanged, and agents keep their current config.\n\nExamples:\n  muster sources delete platform-git\n  muster sources delete platform-git --orphan --yes"
     )]
     Delete(DeleteArgs),
 }
@@ -75,8 +76,8 @@ pub struct SetArgs {
 #[derive(Args)]
 #[command(after_help = ADOPT_EXAMPLES)]
 pub struct AdoptArgs {
-    /// Objects to transfer: a family name, plan/NAME or budget/fleet
-    #[arg(required = true, value_name = "FAMILY|plan/PLAN")]
+    /// Objects to transfer: a family name, overlay/NAME, policy/NAME, plan/NAME or budget/fleet
+    #[arg(required = true, value_name = "FAMILY|KIND/NAME")]
     objects: Vec<String>,
     /// Source that will own the objects
     #[arg(
@@ -173,12 +174,14 @@ fn request(args: AdoptArgs) -> Result<api::AdoptRequest, Failure> {
             None => request.families.push(object),
             Some(("family", name)) => request.families.push(name.to_owned()),
             Some(("plan", name)) => request.plans.push(name.to_owned()),
+            Some(("overlay", name)) => request.overlays.push(name.to_owned()),
+            Some(("policy", name)) => request.policies.push(name.to_owned()),
             Some(("budget", "fleet")) => request.budget = true,
             Some((kind, _)) => {
                 return Err(Failure::usage(format!(
-                    "`{object}`: cannot transfer a {kind}, only families, plans and budget/fleet"
+                    "`{object}`: cannot transfer a {kind}, only families, overlays, policies, plans and budget/fleet"
                 ))
-                .hint("specify a family as NAME and a plan as plan/NAME"));
+                .hint("specify a family as NAME and the others as KIND/NAME, such as plan/careful"));
             }
         }
     }
@@ -218,6 +221,8 @@ mod tests {
             (vec!["careful".to_owned()], "git".to_owned())
         );
         assert_eq!(request(adopt("web --to-api").unwrap()).unwrap().source, "");
+        let rules = request(adopt("overlay/mask policy/no-pii --to-api").unwrap()).unwrap();
+        assert_eq!([rules.overlays, rules.policies], [["mask"], ["no-pii"]]);
         let all = request(adopt("budget/fleet --source git").unwrap()).unwrap();
         assert!(all.budget && all.families.is_empty());
         let refused = request(adopt("budget/zone --to-api").unwrap()).unwrap_err();

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use clap::Args;
+use clap::{ArgGroup, Args};
 use proto::api::{self, RolloutState};
 use tokio::time::Instant;
 
@@ -18,7 +18,7 @@ use crate::operator::rollout::{self, Until};
 use crate::operator::{names, preview, watch};
 use crate::output::{Output, can_ask, confirm, notice};
 use crate::render::text::{clean, plural};
-use crate::render::{frame, preview as render_preview};
+use crate::render::{frame, overlays, preview as render_preview};
 
 /// How long to wait for the server to list a new rollout's agents before printing it without them.
 const MEMBERS_TIMEOUT: Duration = Duration::from_secs(5);
@@ -39,7 +39,9 @@ Examples:
   muster rollout start --preview 01JD...                           # its family, revision and plan
   muster rollout start pii-redaction --supersede continue          # replace the open rollout
   muster rollout start pii-redaction --plan urgent --break-glass 'INC-4711: card numbers leak'
-  muster rollout start pii-redaction --yes --wait --timeout 2h     # in a pipeline";
+  muster rollout start pii-redaction --yes --wait --timeout 2h     # in a pipeline
+  muster rollout start overlay/mask-emails --wait                  # in stages across families
+  muster rollout start overlay/mask-emails --skip legacy --reason 'retired in May'";
 
 pub const BACK_EXAMPLES: &str = "\
 Returns the whole family to a previously active revision, in waves like any other rollout. To undo a
@@ -52,7 +54,7 @@ Examples:
 
 #[derive(Args)]
 pub struct StartArgs {
-    /// Name of the family [default: the preview's]
+    /// Name of the family, or overlay/NAME [default: the preview's]
     #[arg(required_unless_present = "preview")]
     family: Option<String>,
     /// Rollout plan [default: the preview's, or waves of 1, 1%, 10%, 50%, rest]
@@ -70,7 +72,7 @@ pub struct StartArgs {
 
 #[derive(Args)]
 pub struct BackArgs {
-    /// Name of the family
+    /// Name of the family, or overlay/NAME
     family: String,
     /// Revision to return to; must have been active before
     #[arg(value_parser = revision)]
@@ -83,6 +85,7 @@ pub struct BackArgs {
 }
 
 #[derive(Args)]
+#[command(group(ArgGroup::new("exceptions").multiple(true)))]
 struct StartOptions {
     /// Start from this saved preview, without a confirmation prompt
     #[arg(long, value_name = "ID")]
@@ -99,10 +102,24 @@ struct StartOptions {
     )]
     supersede: Option<Supersede>,
     /// Proceed without these unavailable regions (admins only); their agents are updated when they return
-    #[arg(long, value_name = "REGION", value_delimiter = ',')]
+    #[arg(
+        long,
+        value_name = "REGION",
+        value_delimiter = ',',
+        group = "exceptions"
+    )]
     without_region: Vec<String>,
-    /// Reason for --without-region, for the audit log and the certificate [default: that of --break-glass]
-    #[arg(long, requires = "without_region")]
+    /// Leave these families out of an overlay's rollout, as named exceptions
+    #[arg(
+        long,
+        value_name = "FAMILY",
+        value_delimiter = ',',
+        group = "exceptions",
+        requires = "reason"
+    )]
+    skip: Vec<String>,
+    /// Reason for --skip or --without-region, for the audit log and the certificate [default: that of --break-glass]
+    #[arg(long, requires = "exceptions")]
     reason: Option<String>,
     /// Skip the confirmation prompt
     #[arg(short, long)]
@@ -144,6 +161,7 @@ async fn start(
 ) -> Result<(), Failure> {
     request.reach = options.reach;
     request.without_regions = options.without_region;
+    request.skip_families = options.skip;
     request.reason = options.reason.unwrap_or_default();
     request.supersede = options.supersede.map_or("", Supersede::name).to_owned();
     match options.preview {
@@ -153,7 +171,7 @@ async fn start(
     request.idempotency_key = idempotency_key();
     let action = match request.family.as_str() {
         "" => format!("start a rollout from preview {}", request.preview),
-        family => format!("start a rollout of family {family}"),
+        family => format!("start a rollout of {}", overlays::subject(family)),
     };
     let rollout = client
         .call(&action, Rollouts::start_rollout, &request)
@@ -212,6 +230,7 @@ async fn confirm_preview(
     let mut style = out.stderr_style();
     names::lookup_into(&mut style.names, render_preview::examples(&preview), client).await;
     notice(render_preview::preview(&preview, false, &style));
+    check_blocked(&preview, request)?;
     check_reach(&preview, request)?;
     confirm(yes, &question(&preview, request.back))?;
     request.preview = preview.id;
@@ -222,10 +241,35 @@ async fn confirm_preview(
 fn question(preview: &api::PreviewResponse, back: bool) -> String {
     let (family, revision) = (clean(&preview.family), preview.revision);
     let members = plural(preview.members, "agent");
+    if let Some(overlay) = &preview.overlay {
+        let families = overlays::families(overlay.families.len());
+        return match overlay.removal {
+            true => format!("Remove {family} from {members} in {families}?"),
+            false => format!("Roll out {family} r{revision} to {members} in {families}?"),
+        };
+    }
     match back {
         true => format!("Return {members} of {family} to r{revision}?"),
         false => format!("Start the rollout of {family} r{revision} to {members}?"),
     }
+}
+
+/// Fails with the full command unless every family that cannot get the overlay is skipped.
+fn check_blocked(
+    preview: &api::PreviewResponse,
+    request: &api::StartRolloutRequest,
+) -> Result<(), Failure> {
+    let blocked = preview.overlay.iter().flat_map(overlays::preview::blocked);
+    let remaining = blocked.filter(|family| request.skip_families.iter().all(|it| it != family));
+    let families = match remaining.count() {
+        0 => return Ok(()),
+        count => overlays::families(count),
+    };
+    let what = format!("{families} cannot get {}", clean(&preview.family));
+    let command = render_preview::start_command(preview, request);
+    Err(Failure::new(Code::Conflict, what).hint(format!(
+        "fix the causes under \"Blocked families\", or record exceptions with:\n{command}"
+    )))
 }
 
 /// A rollout to very many agents, or to another family's, needs `--reach`. Fails with the full command if it is missing.

@@ -17,6 +17,7 @@ use crate::operator::diagnose::http_status;
 use crate::operator::names;
 use crate::operator::rollout::{self, Until};
 use crate::output::{Output, notice, now_ms};
+use crate::render::beside::commands::controlled_by;
 use crate::render::text::{clean, timestamp};
 use crate::render::{Style, frame, progress, rollout as render};
 
@@ -249,9 +250,10 @@ fn verdict(last: &Rollout) -> Result<(), Failure> {
             render::state_and_cause(last)
         ),
     );
+    let lead = clean(controlled_by(last));
     Err(match rollout_state(last) {
         RolloutState::Halted => failure.hint(format!(
-            "details:   muster rollout get {id}\nresume:    muster rollout resume {id}\nroll back: muster rollout rollback {id}"
+            "details:   muster rollout get {id}\nresume:    muster rollout resume {lead}\nroll back: muster rollout rollback {lead}"
         )),
         _ => failure,
     })

@@ -18,6 +18,13 @@ const SECONDS_MAX_MS: u64 = 120_000;
 /// The lines above the counts.
 pub fn origin(rollout: &Rollout, style: &Style) -> Vec<String> {
     let mut lines = Vec::new();
+    if !rollout.parent.is_empty() {
+        let parent = clean(&rollout.parent);
+        lines.push(format!("part of overlay rollout {parent}"));
+    }
+    if rollout.overlay.as_ref().is_some_and(|it| it.removal) {
+        lines.push("removes the overlay from every family".to_owned());
+    }
     if rollout.back {
         let to = revision(rollout.to);
         lines.push(format!("returns agents to {to}"));

@@ -2,12 +2,19 @@
 
 use fleet::wording::{plural, thousands};
 use formats::certificate::document::{Line, Statement};
+use formats::certificate::overlay::{
+    EXCLUDED, FAILED, INCONCLUSIVE, NOT_TESTED, NOT_UPDATED, Overlay, PASSED, SKIPPED, UPDATED,
+};
 use proto::api;
 use serde::Serialize;
 
+use crate::render::overlays::PREFIX;
 use crate::render::table::facts;
-use crate::render::text::{clean, prefixed, revision, timestamp};
+use crate::render::text::{clean, head, prefixed, revision, timestamp};
 use crate::render::{Style, Tone};
+
+/// An overlay can have a caveat for each of its families. `-o wide` lists them all.
+const CAVEATS: usize = 30;
 
 /// The result of `rollout verify`. Its fields are the JSON output.
 #[derive(Serialize)]
@@ -19,11 +26,15 @@ pub struct Verified<'a> {
     pub excerpt: Option<&'a Line>,
 }
 
-pub fn summary(summary: &api::CertificateSummary, _: &Style) -> String {
+pub fn summary(summary: &api::CertificateSummary, style: &Style) -> String {
     let statuses = summary
         .statuses
         .iter()
         .map(|count| (count.agents, count.status.as_str()));
+    let of_overlay = |text: String| match summary.family.starts_with(PREFIX) {
+        true => text,
+        false => String::new(),
+    };
     facts([
         ("Rollout", clean(&summary.rollout)),
         (
@@ -32,6 +43,11 @@ pub fn summary(summary: &api::CertificateSummary, _: &Style) -> String {
         ),
         ("Revision hash", clean(&summary.revision_hash)),
         ("Completed", timestamp(summary.observed_ms)),
+        ("Families", of_overlay(summary.families.to_string())),
+        (
+            "Leak tests",
+            of_overlay(format!("{} passed", summary.tests_passed)),
+        ),
         ("Members", members(summary.members, statuses)),
         ("Exceptions", thousands(summary.exceptions)),
         (
@@ -40,11 +56,12 @@ pub fn summary(summary: &api::CertificateSummary, _: &Style) -> String {
         ),
         ("Merkle root", clean(&summary.merkle_root)),
         ("Signing key", clean(&summary.key_fingerprint)),
-    ]) + &caveats(summary.caveats.iter().cloned())
+    ]) + &caveats(summary.caveats.iter().cloned(), style)
 }
 
 pub fn verified(verified: &Verified<'_>, style: &Style) -> String {
     let statement = verified.statement;
+    let overlay = statement.overlay.as_ref();
     let scope = match verified.excerpt {
         Some(_) => format!(
             "an excerpt with 1 of {}",
@@ -55,12 +72,7 @@ pub fn verified(verified: &Verified<'_>, style: &Style) -> String {
             plural(statement.agents, "agent line")
         ),
     };
-    let agent = verified.excerpt.map(|line| {
-        clean(&format!(
-            "{} ({}): {}, reported hash {}",
-            line.name, line.uid, line.status, line.reported_hash
-        ))
-    });
+    let agent = verified.excerpt.map(agent);
     let statuses = statement
         .statuses
         .iter()
@@ -78,6 +90,8 @@ pub fn verified(verified: &Verified<'_>, style: &Style) -> String {
         ),
         ("Revision hash", clean(&statement.revision_hash)),
         ("Completed", clean(&statement.observed_at)),
+        ("Families", overlay.map(families).unwrap_or_default()),
+        ("Leak tests", overlay.map(tests).unwrap_or_default()),
         ("Members", members(statement.members, statuses)),
         ("Exceptions", thousands(statement.exceptions)),
         (
@@ -87,22 +101,48 @@ pub fn verified(verified: &Verified<'_>, style: &Style) -> String {
         ("Merkle root", clean(verified.merkle_root)),
         ("Signing key", clean(verified.key_fingerprint)),
     ]);
-    let caveats = caveats(statement.caveats.iter().cloned().map(Into::into));
+    let caveats = caveats(statement.caveats.iter().cloned().map(Into::into), style);
     format!(
         "{}: {scope}\n{facts}{caveats}",
         style.paint(Tone::Good, "verified")
     )
 }
 
-fn caveats(caveats: impl Iterator<Item = api::Caveat>) -> String {
+fn agent(line: &Line) -> String {
+    clean(&format!(
+        "{} ({}): {}, reported hash {}",
+        line.name, line.uid, line.status, line.reported_hash
+    ))
+}
+
+fn families(overlay: &Overlay) -> String {
+    let statuses = [UPDATED, NOT_UPDATED, SKIPPED, EXCLUDED];
+    let counts = statuses.map(|it| (overlay.families_with(it), it));
+    members(
+        overlay.families.len() as u64,
+        counts.into_iter().filter(|it| it.0 > 0),
+    )
+}
+
+fn tests(overlay: &Overlay) -> String {
+    let outcomes = [PASSED, FAILED, INCONCLUSIVE, NOT_TESTED];
+    let counts = outcomes.map(|it| (overlay.tests_with(it), it));
+    members(
+        counts.iter().map(|it| it.0).sum(),
+        counts.into_iter().filter(|it| it.0 > 0),
+    )
+}
+
+fn caveats(caveats: impl Iterator<Item = api::Caveat>, style: &Style) -> String {
     let line = |caveat: api::Caveat| {
         let (by, detail) = (prefixed(" by ", &caveat.by), prefixed(": ", &caveat.detail));
         let text = format!("{} ({}{by}{detail})", caveat.subject, caveat.kind);
         format!("  {}\n", clean(&text))
     };
+    let limit = if style.wide { usize::MAX } else { CAVEATS };
     match caveats.map(line).collect::<String>() {
         lines if lines.is_empty() => lines,
-        lines => format!("\nCaveats\n{lines}"),
+        lines => format!("\nCaveats\n{}", head(&lines, limit)),
     }
 }
 

@@ -14,7 +14,12 @@ use crate::render::{Style, Tone};
 pub fn detail(response: &api::FamilyDetail, with_config: bool, style: &Style) -> String {
     let none = api::Family::default();
     let family = response.family.as_ref().unwrap_or(&none);
-    let mut text = head(family, style);
+    let stable = response
+        .revisions
+        .iter()
+        .find(|it| it.number == family.stable);
+    let overlays = stable.map(|it| overlay_versions(&it.overlays));
+    let mut text = head(family, overlays.unwrap_or_default(), style);
     if let Some(revision) = &response.revision {
         text += &revision_section(revision, with_config, style);
     }
@@ -41,7 +46,13 @@ pub fn drift(family: &api::Family) -> String {
     counts.collect::<Vec<_>>().join(", ")
 }
 
-fn head(family: &api::Family, style: &Style) -> String {
+/// For example `mask-emails r2, tenant-id r1`. Empty without overlays.
+pub fn overlay_versions(overlays: &[api::OverlayRef]) -> String {
+    let name = |it: &api::OverlayRef| format!("{} {}", clean(&it.name), revision(it.version));
+    overlays.iter().map(name).collect::<Vec<_>>().join(", ")
+}
+
+fn head(family: &api::Family, overlays: String, style: &Style) -> String {
     let source = match family.source.as_str() {
         "" => String::new(),
         source => format!("{} (change the family there)", clean(source)),
@@ -63,6 +74,7 @@ fn head(family: &api::Family, style: &Style) -> String {
         ("Source", source),
         ("Precedence", family.precedence.to_string()),
         ("Stable", revision(family.stable)),
+        ("Overlays", overlays),
         ("Target", revision(family.target)),
         (
             "Agents",
@@ -107,6 +119,7 @@ fn revision_section(revision: &api::Revision, with_config: bool, style: &Style) 
                     style.age(revision.created_ms)
                 ),
             ),
+            ("Composed", composed(revision.original, &revision.overlays)),
             ("Commit", clean(&revision.commit)),
             ("Note", clean(&revision.note)),
             ("Policies", clean(&revision.policies.join("; "))),
@@ -124,6 +137,15 @@ fn revision_section(revision: &api::Revision, with_config: bool, style: &Style) 
         text += &role_section(role, with_config);
     }
     text
+}
+
+/// For example `r3 with mask-emails r1`. Empty for a revision that is as its team wrote it.
+fn composed(original: u64, overlays: &[api::OverlayRef]) -> String {
+    match (original, overlay_versions(overlays)) {
+        (0, overlays) => prefixed("with ", &overlays),
+        (_, overlays) if overlays.is_empty() => format!("{} without overlays", revision(original)),
+        (_, overlays) => format!("{} with {overlays}", revision(original)),
+    }
 }
 
 /// For example `1/2: alice with plan careful, 3m ago`. Empty if no approvals are needed or given.
@@ -153,13 +175,17 @@ fn role_section(role: &api::Role, with_config: bool) -> String {
     text
 }
 
-/// The APPROVALS and COMMIT columns appear only if some revision has a value.
+/// The COMPOSED, APPROVALS and COMMIT columns appear only if some revision has a value.
 fn revisions(revisions: &[api::RevisionSummary], family: &api::Family, style: &Style) -> String {
     let approvals = revisions
         .iter()
         .any(|r| r.approvals > 0 || !r.given.is_empty());
     let commits = revisions.iter().any(|r| !r.commit.is_empty());
     let mut headers = vec!["", "HASH", "STATE", "AUTHOR", "AGE", "POINTER"];
+    let any_composed = revisions
+        .iter()
+        .any(|r| r.original > 0 || !r.overlays.is_empty());
+    headers.extend(any_composed.then_some("COMPOSED"));
     headers.extend(approvals.then_some("APPROVALS"));
     headers.extend(commits.then_some("COMMIT"));
     headers.push("NOTE");
@@ -179,6 +205,7 @@ fn revisions(revisions: &[api::RevisionSummary], family: &api::Family, style: &S
                 style.age(r.created_ms).into(),
                 or_dash(&pointers.join(", ")).into(),
             ];
+            row.extend(any_composed.then(|| or_dash(&composed(r.original, &r.overlays)).into()));
             row.extend(approvals.then(|| tally(r.approvals, &r.given).into()));
             row.extend(commits.then(|| short(&r.commit).into()));
             row.push(note(r).into());
@@ -241,6 +268,34 @@ mod tests {
         assert!(
             detail(&response, true, &Style::default()).contains("    # agent.yaml\n    a: 1\n")
         );
+    }
+
+    #[test]
+    fn a_composed_stable_revision_shows_its_overlays_and_its_original() {
+        let stable = api::RevisionSummary {
+            number: 4,
+            original: 3,
+            overlays: vec![api::OverlayRef {
+                name: "mask".into(),
+                version: 2,
+            }],
+            ..Default::default()
+        };
+        let response = api::FamilyDetail {
+            family: Some(api::Family {
+                stable: 4,
+                latest: 3,
+                ..Default::default()
+            }),
+            revisions: vec![stable],
+            ..Default::default()
+        };
+        let text = detail(&response, false, &Style::default());
+        assert!(
+            text.contains("Stable      r4\nOverlays    mask r2\n"),
+            "{text}"
+        );
+        assert!(text.contains("stable    r3 with mask r2"), "{text}");
     }
 
     #[test]

@@ -7,8 +7,8 @@ use crate::render::beside::commands::commands;
 use crate::render::beside::{account, checks, evidence, origin};
 use crate::render::counts::{Kind, bar, sum, words};
 use crate::render::rollout::{change, error, rollback_scope};
-use crate::render::text::{age, clean, plural, thousands, timestamp};
-use crate::render::{Style, Tone};
+use crate::render::text::{age, clean, indent, plural, thousands, timestamp};
+use crate::render::{Style, Tone, leak_tests, overlays};
 
 const BAR: usize = 24;
 /// The server sorts error groups by frequency, so the most common ones are shown.
@@ -87,6 +87,13 @@ pub fn detail(rollout: &Rollout, style: &Style) -> String {
     if !text.ends_with('\n') {
         text.push('\n');
     }
+    if let Some(overlay) = rollout.overlay.as_ref().filter(|it| !it.tests.is_empty()) {
+        text += &style.paint(Tone::Title, "  leak tests");
+        text += &format!(
+            "\n{}",
+            indent(&leak_tests::results(&overlay.tests, style), 4)
+        );
+    }
     let mut times = vec![format!("created {}", timestamp(rollout.created_ms))];
     if rollout.started_ms != 0 {
         times.push(format!("started {}", timestamp(rollout.started_ms)));
@@ -107,11 +114,16 @@ pub fn detail(rollout: &Rollout, style: &Style) -> String {
 /// Right after the start, the server is still listing the rollout's agents and every count is 0.
 fn is_being_prepared(rollout: &Rollout) -> bool {
     rollout_state(rollout) == RolloutState::Planned
+        && rollout.overlay.is_none()
         && rollout.total.unwrap_or_default().members == 0
 }
 
 fn figures(rollout: &Rollout, waits: &[Reason], style: &Style) -> Vec<String> {
     let mut lines = Vec::new();
+    if let Some(overlay) = &rollout.overlay {
+        let screen = overlays::progress::screen(overlay, style);
+        lines.extend(screen.lines().map(|line| format!("  {line}")));
+    }
     for role in &rollout.roles {
         let state = match role.role_state() {
             RoleState::Returned => "rolled back",

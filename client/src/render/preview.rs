@@ -1,5 +1,7 @@
 //! The output of `muster preview`: which agents would get which change, in which waves, and which are left out.
 
+use std::collections::BTreeSet;
+
 use proto::api;
 
 use crate::render::applied::findings;
@@ -7,7 +9,7 @@ use crate::render::families::{settings, unified};
 use crate::render::text::{
     agents_match, clean, head, indent, lines, plural, prefixed, shell_quote, short, thousands,
 };
-use crate::render::{Style, Tone};
+use crate::render::{Style, Tone, family, leak_tests, overlays};
 
 /// Diffs and agent lists are truncated to these numbers of lines, except with `--full`.
 const DIFF_LINES: usize = 40;
@@ -29,9 +31,14 @@ pub fn preview(preview: &api::PreviewResponse, full: bool, style: &Style) -> Str
         );
         format!("{agents}: {}{examples}\n", clean(&it.why))
     });
-    let sections = [
+    let overlay = preview.overlay.iter();
+    let overlay = overlay.flat_map(|it| overlays::preview::sections(it, full, style));
+    let obstacles = [
         ("Needs", lines(&preview.needs)),
         ("Findings", findings(&preview.findings, style)),
+    ];
+    let sections = [
+        ("Overlays", family::overlay_versions(&preview.overlays)),
         (compared.as_str(), settings(&preview.setting_changes, style)),
         ("Agents that match two roles", list(&preview.conflicts)),
         ("Taken from other families", list(&preview.takeovers)),
@@ -39,7 +46,9 @@ pub fn preview(preview: &api::PreviewResponse, full: bool, style: &Style) -> Str
         ("Schedule", lines(&preview.schedule)),
         ("Changes", changes.collect()),
         ("Left out", left_out.collect()),
+        ("Leak tests", leak_tests::results(&preview.tests, style)),
     ];
+    let sections = obstacles.into_iter().chain(overlay).chain(sections);
     title(preview, style) + &style.sections(sections)
 }
 
@@ -54,7 +63,7 @@ pub fn examples(preview: &api::PreviewResponse) -> impl Iterator<Item = &str> {
 
 /// Whether the operator must confirm the number of agents with `--reach` to start this rollout.
 pub fn needs_reach(preview: &api::PreviewResponse) -> bool {
-    preview.members > preview.reach_limit || !preview.takeovers.is_empty()
+    preview.needs_reach || preview.members > preview.reach_limit || !preview.takeovers.is_empty()
 }
 
 /// The command line that starts exactly this preview, with the options in `start`.
@@ -64,12 +73,19 @@ pub fn start_command(preview: &api::PreviewResponse, start: &api::StartRolloutRe
         true => format!("muster rollout back {family} {revision}"),
         false => format!("muster rollout start {family} --revision {revision}"),
     };
+    let blocked = preview.overlay.iter().flat_map(overlays::preview::blocked);
+    let skip: BTreeSet<&str> = blocked
+        .chain(start.skip_families.iter().map(String::as_str))
+        .collect();
+    let lacks_reason = !skip.is_empty() && start.reason.is_empty();
+    let reason = if lacks_reason { "TEXT" } else { &start.reason };
     let options = [
         ("plan", &start.plan),
         ("supersede", &start.supersede),
         ("break-glass", &start.break_glass),
         ("without-region", &start.without_regions.join(",")),
-        ("reason", &start.reason),
+        ("skip", &Vec::from_iter(skip).join(",")),
+        ("reason", &reason.to_owned()),
     ];
     for (option, value) in options.into_iter().filter(|(_, value)| !value.is_empty()) {
         command += &format!(" --{option} {}", shell_quote(value));
@@ -92,14 +108,24 @@ fn title(preview: &api::PreviewResponse, style: &Style) -> String {
         "" => String::new(),
         versions => format!("Collector versions: {}\n", clean(versions)),
     };
+    let scope = match &preview.overlay {
+        Some(overlay) => {
+            let verb = if overlay.removal {
+                "removes it from"
+            } else {
+                "in"
+            };
+            format!("{verb} {}", overlays::families(overlay.families.len()))
+        }
+        None => format!("the family owns {} now", thousands(preview.owned)),
+    };
     format!(
-        "Preview {} of {} ({})\n{}, {} changed; the family owns {} now; reach limit {}: {reach}\n{versions}",
+        "Preview {} of {} ({})\n{}, {} changed; {scope}; reach limit {}: {reach}\n{versions}",
         clean(&preview.id),
         style.paint(Tone::Title, &what),
         short(&preview.revision_hash),
         plural(preview.members, "member"),
         thousands(preview.changed),
-        thousands(preview.owned),
         thousands(preview.reach_limit),
     )
 }
@@ -276,6 +302,27 @@ Left out
         assert_eq!(
             start_command(&example(), &back),
             "muster rollout back pii 4 --preview p1"
+        );
+    }
+
+    #[test]
+    fn suggested_command_skips_blocked_families() {
+        let family = |name: &str, blocked: &str| api::FamilyPreview {
+            family: name.into(),
+            blocked: blocked.into(),
+            ..Default::default()
+        };
+        let preview = api::PreviewResponse {
+            family: "overlay/mask".into(),
+            overlay: Some(api::OverlayPreview {
+                families: vec![family("web", ""), family("db", "a bridge")],
+                ..Default::default()
+            }),
+            ..example()
+        };
+        assert_eq!(
+            start_command(&preview, &Default::default()),
+            "muster rollout start overlay/mask --revision 4 --skip db --reason TEXT --preview p1"
         );
     }
 

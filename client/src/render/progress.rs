@@ -3,12 +3,12 @@
 use proto::api::{ErrorGroup, Reason, ReasonKind, Rollout, WaveRollout, WaveState};
 
 use crate::compat::waits;
-use crate::render::Style;
 use crate::render::beside::commands::commands;
 use crate::render::beside::window;
 use crate::render::counts::words;
 use crate::render::rollout::{change, error, rollback_scope, state_and_cause};
 use crate::render::text::{age, clean, plural};
+use crate::render::{Style, overlays};
 
 /// What changed since `before`, or the whole status without it.
 pub fn lines(before: Option<&Rollout>, now: &Rollout, style: &Style) -> Vec<String> {
@@ -26,6 +26,10 @@ pub fn lines(before: Option<&Rollout>, now: &Rollout, style: &Style) -> Vec<Stri
     {
         lines.push(rollback_scope(now));
     }
+    if let Some(overlay) = &now.overlay {
+        let before = before.and_then(|before| before.overlay.as_ref());
+        lines.extend(overlays::progress::log(before, overlay));
+    }
     for role in &now.roles {
         for wave in role
             .waves
@@ -38,7 +42,12 @@ pub fn lines(before: Option<&Rollout>, now: &Rollout, style: &Style) -> Vec<Stri
     // A reason whose numbers changed is not new, and the waves' lines already show ordinary progress.
     let key = |it: &Reason| (it.kind, it.role.clone(), it.wave, it.name.clone());
     let known: Vec<_> = before.map(waits).iter().flatten().map(key).collect();
-    let is_progress = |it: &Reason| matches!(it.kind(), ReasonKind::Converging | ReasonKind::Soak);
+    let is_progress = |it: &Reason| {
+        matches!(
+            it.kind(),
+            ReasonKind::Converging | ReasonKind::Soak | ReasonKind::Families
+        )
+    };
     let new = waits(now)
         .into_iter()
         .filter(|it| !known.contains(&key(it)) && !is_progress(it) && !now.causes.contains(it));

@@ -6,7 +6,7 @@ use crate::render::Style;
 use crate::render::table::table;
 use crate::render::text::{clean, or_dash, short};
 
-/// Width of the FAMILIES and PLANS columns in characters. `-o wide` does not truncate.
+/// Width of the columns that list objects, in characters. `-o wide` does not truncate.
 const NAMES_WIDTH: usize = 50;
 
 pub fn sources(response: &api::ListSourcesResponse, style: &Style) -> String {
@@ -14,28 +14,31 @@ pub fn sources(response: &api::ListSourcesResponse, style: &Style) -> String {
         return "no sources; `muster apply -f DIR --source NAME` creates one\n".to_owned();
     }
     let names = |names: &[String]| style.fit(or_dash(&names.join(", ")), NAMES_WIDTH);
-    table(
-        &[
-            "NAME",
-            "ACTIVATES",
-            "FAMILIES",
-            "PLANS",
-            "COMMIT",
-            "APPLIED",
-            "BY",
-        ],
-        response.sources.iter().map(|source| {
-            vec![
-                clean(&source.name),
-                activates(source),
-                names(&source.families),
-                names(&source.plans),
-                commit(source, style),
-                style.age(source.applied_ms),
-                or_dash(&source.applied_by),
-            ]
-        }),
-    )
+    let has_rules = |it: &api::Source| !it.overlays.is_empty() || !it.policies.is_empty();
+    let with_rules = response.sources.iter().any(has_rules);
+    let mut headers = vec!["NAME", "ACTIVATES", "FAMILIES", "PLANS"];
+    if with_rules {
+        headers.extend(["OVERLAYS", "POLICIES"]);
+    }
+    headers.extend(["COMMIT", "APPLIED", "BY"]);
+    let row = |source: &api::Source| {
+        let mut row = vec![
+            clean(&source.name),
+            activates(source),
+            names(&source.families),
+            names(&source.plans),
+        ];
+        if with_rules {
+            row.extend([names(&source.overlays), names(&source.policies)]);
+        }
+        row.extend([
+            commit(source, style),
+            style.age(source.applied_ms),
+            or_dash(&source.applied_by),
+        ]);
+        row
+    };
+    table(&headers, response.sources.iter().map(row))
 }
 
 /// Confirms `sources set`.

@@ -1,6 +1,6 @@
 //! The commands that resolve a reason. The server's sentences name none.
 
-use proto::api::{MemberStatus, Reason, ReasonKind as Kind, Rollout, RolloutState};
+use proto::api::{FamilyStatus, MemberStatus, Reason, ReasonKind as Kind, Rollout, RolloutState};
 
 use crate::compat::rollout_state;
 use crate::compat::waits;
@@ -30,21 +30,39 @@ pub fn commands(rollout: &Rollout) -> Vec<String> {
             }
         }
     }
+    lines.extend(for_overlay(rollout).map(|line| clean(&line)));
     lines
+}
+
+/// How to get past a family that waits for something else, and what follows the rollout of an overlay.
+fn for_overlay(rollout: &Rollout) -> Option<String> {
+    let (id, overlay) = (&rollout.id, rollout.overlay.as_ref()?);
+    let mut families = overlay.families.iter();
+    let busy = families.find(|it| it.status() == FamilyStatus::Busy);
+    match (rollout_state(rollout), busy) {
+        (RolloutState::Running, Some(busy)) => Some(format!(
+            "to go on without {0}: muster rollout skip {id} {0} --reason TEXT",
+            busy.family
+        )),
+        (RolloutState::Completed, _) if !overlay.removal => Some(format!(
+            "to export the certificate: muster rollout certificate {id} --json certificate.json --html certificate.html"
+        )),
+        _ => None,
+    }
 }
 
 fn for_reason(rollout: &Rollout, reason: &Reason) -> Vec<(&'static str, String)> {
     let Rollout { id, family, to, .. } = rollout;
     let (name, plan) = (shell_quote(&reason.name), with_plan(&rollout.plan));
-    let roll_back = ("roll back", format!("rollout rollback {id}"));
+    let lead = controlled_by(rollout);
+    let roll_back = ("roll back", format!("rollout rollback {lead}"));
     let accept = (
         "accept that",
-        format!("rollout halt {id} && muster rollout resume {id}"),
+        format!("rollout halt {lead} && muster rollout resume {lead}"),
     );
     let retry = ("retry an agent", "agents retry AGENT".to_owned());
     let forget = ("forget an agent", "agents forget AGENT".to_owned());
-    let restart = format!("rollout start {family} --revision {to}{plan} --supersede restart");
-    let restart = ("pick other agents", restart);
+    let restart = start_over(rollout);
     let fix = match reason.status() {
         MemberStatus::NotReached => forget.clone(),
         MemberStatus::Refused => retry.clone(),
@@ -58,7 +76,11 @@ fn for_reason(rollout: &Rollout, reason: &Reason) -> Vec<(&'static str, String)>
             ("approve", format!("rollout pass {id} --check {name}")),
             ("refuse", format!("rollout fail {id} --check {name}")),
         ],
-        Kind::Decision => vec![("resume", format!("rollout resume {id}")), roll_back],
+        Kind::Decision => vec![("resume", format!("rollout resume {lead}")), roll_back],
+        Kind::FamilyStopped => vec![
+            ("see why", format!("rollout get {}", reason.family)),
+            skip(lead, &reason.family),
+        ],
         Kind::NotStarted => vec![("cancel", format!("rollout halt {id}"))],
         Kind::RegionUnavailable => {
             let is_rollback = rollout_state(rollout) == RolloutState::RollingBack;
@@ -86,6 +108,30 @@ fn for_reason(rollout: &Rollout, reason: &Reason) -> Vec<(&'static str, String)>
         Kind::RoleBehind => vec![fix],
         _ => vec![],
     }
+}
+
+/// The ID to resume and roll back. For a rollout that an overlay started, it is that of the overlay's rollout.
+pub fn controlled_by(rollout: &Rollout) -> &str {
+    match rollout.parent.as_str() {
+        "" => &rollout.id,
+        parent => parent,
+    }
+}
+
+/// An overlay's rollouts cannot be superseded, so the family is skipped instead.
+fn start_over(rollout: &Rollout) -> (&'static str, String) {
+    let Rollout { family, to, .. } = rollout;
+    if !rollout.parent.is_empty() {
+        return skip(&rollout.parent, family);
+    }
+    let plan = with_plan(&rollout.plan);
+    let restart = format!("rollout start {family} --revision {to}{plan} --supersede restart");
+    ("pick other agents", restart)
+}
+
+fn skip(id: &str, family: &str) -> (&'static str, String) {
+    let command = format!("rollout skip {id} {family} --reason TEXT");
+    ("leave that family out", command)
 }
 
 /// The command that ends an agent's condition.

@@ -1,0 +1,123 @@
+//! `muster overlays`: inspects and deletes overlays, which add components to many families.
+
+use clap::Subcommand;
+use proto::api::{self, get_manifest_request::Object};
+
+use crate::exit::Failure;
+use crate::operator::client::{Client, Overlays, idempotency_key};
+use crate::operator::families::export;
+use crate::operator::moment::revision;
+use crate::output::{DeleteOptions, Output, confirm, notice};
+use crate::render::overlays::{self as render, PREFIX};
+use crate::render::text::clean;
+
+pub const EXAMPLES: &str = "\
+Store an overlay with `muster apply`. The commands preview, approve, reject and rollout take
+overlay/NAME in place of a family, and its version as the revision.
+
+Examples:
+  muster overlays list
+  muster overlays get mask-emails
+  muster rollout start overlay/mask-emails --wait";
+
+const DELETE_EXAMPLES: &str = "\
+Stores a version that selects no family. Families keep the overlay until that version is rolled out.
+
+Examples:
+  muster overlays delete mask-emails --reason 'the applications mask addresses now'
+  muster rollout start overlay/mask-emails";
+
+#[derive(Subcommand)]
+pub enum Command {
+    /// List overlays and how many families have them
+    #[command(visible_alias = "ls", after_help = "Example:\n  muster overlays list")]
+    List,
+    /// Show one overlay: its versions and the families that have it
+    #[command(
+        after_help = "Examples:\n  muster overlays get mask-emails\n  muster overlays get mask-emails -o wide"
+    )]
+    Get {
+        /// Name of the overlay
+        #[arg(value_parser = name)]
+        overlay: String,
+    },
+    /// Print a version as a manifest that `muster apply` accepts
+    #[command(
+        after_help = "Examples:\n  muster overlays export mask-emails > overlay.yaml\n  muster overlays export mask-emails --revision 1"
+    )]
+    Export {
+        /// Name of the overlay
+        #[arg(value_parser = name)]
+        overlay: String,
+        /// Version to print [default: the latest]
+        #[arg(long, value_name = "N", value_parser = revision, default_value = "0", hide_default_value = true)]
+        revision: u64,
+    },
+    /// Prepare the removal of an overlay; a rollout then takes it out of every family
+    #[command(after_help = DELETE_EXAMPLES)]
+    Delete {
+        /// Name of the overlay
+        #[arg(value_parser = name)]
+        overlay: String,
+        #[command(flatten)]
+        options: DeleteOptions,
+    },
+}
+
+pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), Failure> {
+    match command {
+        Command::List => {
+            let request = api::ListOverlaysRequest {};
+            let call = client.call("list overlays", Overlays::list_overlays, &request);
+            out.show(&call.await?, render::list)
+        }
+        Command::Get { overlay } => out.show(&read(&overlay, 0, client).await?, render::detail),
+        Command::Export { overlay, revision } => {
+            let action = format!("export overlay {overlay}");
+            export(&action, Object::Overlay(overlay), revision, client, out).await
+        }
+        Command::Delete { overlay, options } => delete(overlay, options, client, out).await,
+    }
+}
+
+pub async fn read(
+    name: &str,
+    version: u64,
+    client: &Client,
+) -> Result<api::OverlayDetail, Failure> {
+    let action = format!("read overlay {name}");
+    let name = name.to_owned();
+    let request = api::GetOverlayRequest { name, version };
+    client.call(&action, Overlays::get_overlay, &request).await
+}
+
+async fn delete(
+    name: String,
+    options: DeleteOptions,
+    client: &Client,
+    out: Output,
+) -> Result<(), Failure> {
+    confirm(options.yes, &format!("Delete overlay {}?", clean(&name)))?;
+    let action = format!("delete overlay {name}");
+    let request = api::DeleteOverlayRequest {
+        name,
+        reason: options.reason,
+        idempotency_key: idempotency_key(),
+    };
+    let call = client.call(&action, Overlays::delete_overlay, &request);
+    let response = call.await?;
+    out.show(&response, crate::render::applied::applied)?;
+    // Without a new version, no family had the overlay and it is gone already.
+    if response.results.iter().any(|result| result.revision != 0) {
+        notice(format_args!(
+            "families keep it until the removal is rolled out; next: muster rollout start {PREFIX}{}",
+            clean(&request.name)
+        ));
+    }
+    Ok(())
+}
+
+/// Also accepts `overlay/NAME`, which is how the other commands print an overlay.
+fn name(text: &str) -> Result<String, std::convert::Infallible> {
+    Ok(text.strip_prefix(PREFIX).unwrap_or(text).to_owned())
+}
