@@ -37,7 +37,7 @@ release-lite: setup ## build both with optimisation
 release: setup ## build both with link-time optimisation as well
 	@scripts/cargo build --release -p muster -p muster-loadtest
 
-run: build ## run `muster demo`: a server, 50 simulated agents and three rollouts; DEMO_EXIT=1 ends it afterwards
+run: build ## run `muster demo`: a server, 50 simulated agents and their rollouts; DEMO_EXIT=1 ends it afterwards
 	@"$(CARGO_TARGET_DIR)/debug/muster" demo $(if $(DEMO_EXIT),--exit) $(if $(DEMO_AGENTS),--agents $(DEMO_AGENTS))
 
 install: release-lite ## install binaries, completions and man pages in PREFIX (~/.local, or /usr/local for root)

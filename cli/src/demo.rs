@@ -1,4 +1,4 @@
-//! `muster demo`: a server, a simulated fleet and three rollouts in one terminal.
+//! `muster demo`: a server, a simulated fleet, one team's rollouts and one change across every team, in one terminal.
 //!
 //! Each step runs this binary with the arguments that it prints, so the demo shows only commands that work.
 
@@ -12,7 +12,7 @@ use fleet::DemoFleet;
 use sandbox::Sandbox;
 use tokio_util::sync::CancellationToken;
 
-const MANIFESTS: [(&str, &str); 4] = [
+const MANIFESTS: [(&str, &str); 6] = [
     ("plan.yaml", include_str!("../../deploy/demo/plan.yaml")),
     (
         "plain.yaml",
@@ -26,11 +26,30 @@ const MANIFESTS: [(&str, &str); 4] = [
         "broken.yaml",
         include_str!("../../deploy/demo/broken/pii-redaction.yaml"),
     ),
+    (
+        "teams.yaml",
+        concat!(
+            include_str!("../../deploy/demo/teams/builds.yaml"),
+            "---\n",
+            include_str!("../../deploy/demo/teams/checkout.yaml"),
+            "---\n",
+            include_str!("../../deploy/demo/teams/databases.yaml"),
+        ),
+    ),
+    (
+        "mask-emails.yaml",
+        include_str!("../../deploy/overlays/mask-emails.yaml"),
+    ),
 ];
+
+/// The families in `teams.yaml`.
+const TEAM_FAMILIES: [&str; 3] = ["builds", "checkout", "databases"];
+
+const START: &str = "--plan demo --yes --wait --timeout 3m";
 
 /// Printed at the end, and run by `--exit`.
 const SUGGESTIONS: [&str; 4] = [
-    "agents list -l role=gateway",
+    "families get checkout",
     "families diff pii-redaction --from 2 --to 3",
     "rollout back pii-redaction 1 --plan demo --yes --wait",
     "audit list --object rollout/",
@@ -73,30 +92,83 @@ async fn present(args: &DemoArgs, sandbox: &mut Sandbox) -> anyhow::Result<()> {
     let mut fleet = DemoFleet::start(sandbox.opamp_url(), agents).await?;
     sandbox.run("agents count --by role", Code::Ok).await?;
 
-    let start = "rollout start pii-redaction --plan demo --yes --wait --timeout 3m";
-    heading("2. Revision 1: the pipelines as they are today");
-    sandbox
-        .run("apply -f plan.yaml -f plain.yaml", Code::Ok)
-        .await?;
-    sandbox
-        .run(&format!("{start} --reach {}", fleet.pods()), Code::Ok)
-        .await?;
+    first_revisions(sandbox, &fleet).await?;
+    change_one_family(sandbox).await?;
+    inspect_the_fleet(sandbox).await?;
+    change_every_family(sandbox).await?;
 
-    heading("3. Revision 2 masks personal data: preview, canary, then waves");
+    // Faults and churn come last, so that they cannot change the outcome of a scripted rollout.
+    if args.exit {
+        heading("More commands to try");
+        for command in SUGGESTIONS {
+            sandbox.run(command, Code::Ok).await?;
+        }
+    }
+    let unhealthy = fleet.inject_faults().await;
+    sandbox.until_listed(UNHEALTHY, unhealthy).await?;
+    let list_unhealthy = format!("agents list {UNHEALTHY}");
+    if args.exit {
+        sandbox.run(&list_unhealthy, Code::Ok).await?;
+    }
+    // After the listing, because a collector that shuts down also reports itself unhealthy.
+    fleet.replace_pod().await;
+    if args.exit {
+        return Ok(());
+    }
+
+    heading(
+        "The fleet stays up until Ctrl-C, with a few unhealthy collectors. Try these in another terminal:",
+    );
+    for command in SUGGESTIONS.into_iter().chain([&*list_unhealthy]) {
+        notice(format!("  {} {command}", sandbox.invocation()));
+    }
+    notice(format!("\n{console}"));
+    tokio::select! {
+        failure = sandbox.server_failure() => Err(failure),
+        never = fleet.churn() => match never {},
+    }
+}
+
+async fn first_revisions(sandbox: &Sandbox, fleet: &DemoFleet) -> anyhow::Result<()> {
+    heading(
+        "2. The pipelines as they are today: three teams sync their families from Git, and one applies its own",
+    );
+    let pods = fleet.pods();
+    for command in [
+        "apply -f plan.yaml -f plain.yaml",
+        "sources set teams --plan demo",
+        "apply -f teams.yaml --source teams --activate",
+        &format!("rollout start pii-redaction {START} --reach {pods}"),
+    ] {
+        sandbox.run(command, Code::Ok).await?;
+    }
+    for family in TEAM_FAMILIES {
+        sandbox.until_completed(family).await?;
+    }
+    Ok(())
+}
+
+async fn change_one_family(sandbox: &Sandbox) -> anyhow::Result<()> {
+    let start = format!("rollout start pii-redaction {START}");
+    heading(
+        "3. Revision 2 of one family adds the redaction processor: preview, canary, then waves",
+    );
     sandbox.run("apply -f redacted.yaml", Code::Ok).await?;
-    sandbox.run(start, Code::Ok).await?;
+    sandbox.run(&start, Code::Ok).await?;
 
     heading("4. Revision 3 has a typo: it stops at the canary, which is rolled back");
     sandbox.run("apply -f broken.yaml", Code::Ok).await?;
-    sandbox.run(start, Code::NotCompleted).await?;
+    sandbox.run(&start, Code::NotCompleted).await?;
     sandbox
         .run("rollout rollback pii-redaction --reason typo", Code::Ok)
         .await?;
     sandbox
         .run("rollout watch pii-redaction", Code::NotCompleted)
         .await?;
-    sandbox.run("families list", Code::Ok).await?;
+    sandbox.run("families list", Code::Ok).await
+}
 
+async fn inspect_the_fleet(sandbox: &Sandbox) -> anyhow::Result<()> {
     heading("5. One collector is a noisy neighbour, and one node has no collector");
     sandbox
         .run("agents top --by memory --limit 5", Code::Ok)
@@ -107,36 +179,32 @@ async fn present(args: &DemoArgs, sandbox: &mut Sandbox) -> anyhow::Result<()> {
         .await?;
     sandbox
         .run("coverage --only missing", Code::NotCovered)
-        .await?;
+        .await
+}
 
-    // Faults and churn come last, so that they cannot change the outcome of a scripted rollout.
-    if args.exit {
-        heading("More commands to try");
-        for command in SUGGESTIONS {
-            sandbox.run(command, Code::Ok).await?;
-        }
-    }
-    heading("6. A few collectors become unhealthy, and Kubernetes starts to replace pods");
-    let unhealthy = fleet.inject_faults().await;
-    sandbox.until_listed(UNHEALTHY, unhealthy).await?;
-    sandbox
-        .run(&format!("agents list {UNHEALTHY}"), Code::Ok)
-        .await?;
-    // After the listing, because a collector that shuts down also reports itself unhealthy.
-    fleet.replace_pod().await;
-    if args.exit {
-        return Ok(());
-    }
+async fn change_every_family(sandbox: &Sandbox) -> anyhow::Result<()> {
+    let find = "agents count --lacks processor:redaction --pipeline logs";
+    heading(
+        "6. An audit finds email addresses in logs. Which collectors export logs without redaction?",
+    );
+    sandbox.run(find, Code::Ok).await?;
 
-    heading("The fleet stays up until Ctrl-C. Try these in another terminal:");
-    for command in SUGGESTIONS {
-        notice(format!("  {} {command}", sandbox.invocation()));
+    heading("7. One overlay adds masking to every family, in stages");
+    notice(
+        "It does not reach span links: no stock processor can edit them. The demo has no real collector, so the\n\
+         overlay's leak test is reported as not tested. To run it: muster test -f mask-emails.yaml --otelcol BINARY",
+    );
+    sandbox.run("apply -f mask-emails.yaml", Code::Ok).await?;
+    let start = format!("rollout start overlay/mask-emails {START}");
+    sandbox.run(&start, Code::Ok).await?;
+
+    heading("8. The proof: what each collector runs now, and a signed certificate");
+    let certificate =
+        "rollout certificate overlay/mask-emails --json certificate.json --html certificate.html";
+    for command in [find, "compliance", certificate] {
+        sandbox.run(command, Code::Ok).await?;
     }
-    notice(format!("\n{console}"));
-    tokio::select! {
-        failure = sandbox.server_failure() => Err(failure),
-        never = fleet.churn() => match never {},
-    }
+    Ok(())
 }
 
 fn heading(text: &str) {

@@ -74,7 +74,7 @@ impl DemoFleet {
         })
     }
 
-    /// The number of agents that the demo's family claims.
+    /// The number of agents that the family `pii-redaction` claims.
     pub fn pods(&self) -> usize {
         self.pods.len()
     }

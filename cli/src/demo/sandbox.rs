@@ -110,6 +110,18 @@ impl Sandbox {
         Ok(())
     }
 
+    /// Waits until the family's rollout has completed. Prints nothing.
+    pub async fn until_completed(&self, family: &str) -> anyhow::Result<()> {
+        let arguments = format!("rollout watch {family} --timeout 3m");
+        let output = self.client(&arguments).output().await?;
+        let errors = String::from_utf8_lossy(&output.stderr);
+        ensure!(
+            output.status.success(),
+            "`muster {arguments}` failed\n{errors}"
+        );
+        Ok(())
+    }
+
     /// Waits until `muster agents list <filter>` finds `count` agents. Prints nothing.
     pub async fn until_listed(&self, filter: &str, count: usize) -> anyhow::Result<()> {
         let arguments = format!("agents list {filter} -o json");

@@ -7,7 +7,7 @@ const SEED: u64 = 1;
 const GATEWAYS: usize = 2;
 const CLUSTER_COLLECTORS: usize = 3;
 /// One agent in this many runs on a VM.
-const VM_SHARE: usize = 12;
+const VM_SHARE: usize = 6;
 
 struct Cluster {
     name: &'static str,
@@ -57,8 +57,9 @@ const STAGING: Cluster = Cluster {
 const PLACEMENT: [&Cluster; 8] = [&US, &EU, &AP, &US, &EU, &STAGING, &US, &EU];
 const ZONES: [char; 3] = ['a', 'b', 'c'];
 
-/// Role, `os.type` and `os.description`. No family claims these roles, so the VMs stay unassigned.
-const VMS: [(&str, &str, &str); 3] = [
+/// Role, `os.type` and `os.description`. No family claims the bastions, so they stay unassigned.
+const VMS: [(&str, &str, &str); 4] = [
+    ("checkout", "linux", "Ubuntu 24.04.3 LTS"),
     ("postgres", "linux", "Debian GNU/Linux 13"),
     ("build", "windows", "Windows Server 2025"),
     ("bastion", "linux", "Ubuntu 24.04.3 LTS"),
@@ -66,7 +67,7 @@ const VMS: [(&str, &str, &str); 3] = [
 
 /// How many of `agents` run on VMs. The others are pods.
 pub fn vm_count(agents: usize) -> usize {
-    (agents / VM_SHARE).max(1)
+    (agents / VM_SHARE).max(VMS.len())
 }
 
 /// The pod on node number `node`. `index` is unique in the fleet and decides the uid and the pod's name.
@@ -126,7 +127,7 @@ pub fn vm(number: usize, index: usize) -> Identity {
         ("os.description", description),
     ];
     let identity = Identity::drawn(SEED, index as u64, role);
-    describe(identity, &US, number % ZONES.len(), "0.152.0", &attributes)
+    describe(identity, &US, number % ZONES.len(), "0.158.0", &attributes)
 }
 
 fn describe(

@@ -1,0 +1,22 @@
+# The tooling team's logs reach their exporter through a connector.
+apiVersion: muster/v1
+kind: Family
+metadata: { name: builds, owner: tooling }
+spec:
+  precedence: 220
+  roles:
+    - name: host
+      selector: "role = build"
+      config: |
+        receivers:
+          otlp: { protocols: { http: { endpoint: "127.0.0.1:4318" } } }
+        processors:
+          batch: { timeout: 200ms }
+        connectors:
+          forward: {}
+        exporters:
+          otlphttp: { endpoint: "https://ci.telemetry.example.com" }
+        service:
+          pipelines:
+            logs/in: { receivers: [otlp], exporters: [forward] }
+            logs/out: { receivers: [forward], processors: [batch], exporters: [otlphttp] }

@@ -1,0 +1,23 @@
+# The payments team masks card numbers in one pipeline. Its audit pipeline bypasses the processor.
+apiVersion: muster/v1
+kind: Family
+metadata: { name: checkout, owner: payments }
+spec:
+  precedence: 200
+  roles:
+    - name: host
+      selector: "role = checkout"
+      config: |
+        receivers:
+          otlp: { protocols: { grpc: { endpoint: "127.0.0.1:4317" } } }
+          filelog: { include: ["/var/log/checkout/audit.log"] }
+        processors:
+          memory_limiter: { check_interval: 1s, limit_mib: 400 }
+          redaction/cards: { allow_all_keys: true, blocked_values: ["\\b[345][0-9]{15}\\b"] }
+          batch: { timeout: 200ms }
+        exporters:
+          otlphttp: { endpoint: "https://payments.telemetry.example.com" }
+        service:
+          pipelines:
+            logs: { receivers: [otlp], processors: [memory_limiter, redaction/cards, batch], exporters: [otlphttp] }
+            logs/audit: { receivers: [filelog], exporters: [otlphttp] }

@@ -1,0 +1,19 @@
+# The data team ships PostgreSQL's logs, which quote the values in failed statements.
+apiVersion: muster/v1
+kind: Family
+metadata: { name: databases, owner: data }
+spec:
+  precedence: 210
+  roles:
+    - name: host
+      selector: "role = postgres"
+      config: |
+        receivers:
+          filelog: { include: ["/var/log/postgresql/*.log"] }
+        processors:
+          batch: { timeout: 200ms }
+        exporters:
+          otlphttp: { endpoint: "https://telemetry.example.com" }
+        service:
+          pipelines:
+            logs: { receivers: [filelog], processors: [batch], exporters: [otlphttp] }
