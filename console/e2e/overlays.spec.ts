@@ -12,7 +12,7 @@ test('one overlay takes two families from a violation to a certificate', async (
   await server.apply(
     [
       plan('quick'),
-      plan('reviewed', '{size: 100%, gate: {checks: [converged, {person: security}]}}'),
+      plan('reviewed', '{size: 1, gate: {checks: [converged, {person: security}]}}'),
       family(),
       family({ name: 'edge', role: 'gateway', precedence: 200 }),
     ].join('---\n'),
@@ -68,10 +68,7 @@ test('one overlay takes two families from a violation to a certificate', async (
     for (const waiting of [1, 0]) {
       await expect(card(page, 'Progress')).toContainText(`${1 - waiting} of 2 families done`)
       await expect(row(/pending/)).toHaveCount(waiting)
-      await row(/running/)
-        .getByRole('link')
-        .last()
-        .click()
+      await link(row(/running/), 'Show waves').click()
       await expect(page.getByText('Part of the overlay rollout')).toBeVisible()
       await expect(button(page, 'Halt')).toBeEnabled()
       await expect(page.getByRole('button', { name: /^(Pause|Resume|Roll back)$/ })).toHaveCount(0)
@@ -91,9 +88,6 @@ test('one overlay takes two families from a violation to a certificate', async (
 
   await test.step('see the overlay in a family, and no gap left', async () => {
     await link(card(page, 'Adoption'), 'logs').click()
-    await card(page, 'Revisions')
-      .getByRole('link', { name: /r1 with mask-emails v1/ })
-      .click()
     await expect(card(page, 'Role agent')).toContainText('generated from the overlays mask-emails v1')
     await goTo(page, 'Compliance')
     await expect(card(page, 'Violations')).toContainText('No violations')

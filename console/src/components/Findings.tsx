@@ -1,9 +1,30 @@
 import type { Finding } from '../gen/muster/v1/families_pb'
 import { Severity } from '../gen/muster/v1/types_pb'
+import { plural } from '../model/format'
 import { Message } from '../ui/Message'
 import { Notice } from '../ui/Notice'
 
+const FINDINGS_SHOWN = 10
+
+/** An overlay can have a finding for each family, which would push the rest of the page out of view. */
 export function Findings({ findings }: { findings: Finding[] }) {
+  const rest = findings.slice(FINDINGS_SHOWN)
+  return (
+    <>
+      <Notices findings={findings.slice(0, FINDINGS_SHOWN)} />
+      {rest.length > 0 && (
+        <details>
+          <summary>{plural(rest.length, 'more finding')}</summary>
+          <div className="stack">
+            <Notices findings={rest} />
+          </div>
+        </details>
+      )}
+    </>
+  )
+}
+
+function Notices({ findings }: { findings: Finding[] }) {
   return findings.map(({ level, role, path, message }, index) => (
     <Notice key={index} tone={level === Severity.ERROR ? 'bad' : 'warn'}>
       {role && `Role ${role}: `}

@@ -7,12 +7,13 @@ import { LongTable } from '../ui/LongTable'
 import { Message } from '../ui/Message'
 import { Card } from '../ui/Page'
 import { Chips } from './Chips'
-import { Owner, RuleLink } from './links'
+import { FamilyLink, RuleLink } from './links'
 
 const WORST_FIRST = [TestOutcome.FAILED, TestOutcome.INCONCLUSIVE, TestOutcome.NOT_TESTED, TestOutcome.PASSED]
 
 const COLUMNS: Column<LeakTestResult>[] = [
-  { header: 'Role', cell: ({ family, role }) => <Owner family={family} role={role} /> },
+  { header: 'Family', cell: ({ family }) => <FamilyLink name={family} /> },
+  { header: 'Role', cell: ({ role }) => role },
   {
     header: 'Never exports',
     layout: 'wrap',
@@ -54,7 +55,7 @@ function Detail({ test: { detail, leaks, accepted, bypassed } }: { test: LeakTes
       <Message text={capitalize(detail)} />
       {leaks.map(({ exporter, fields }) => (
         <div key={exporter}>
-          Reached <code>{exporter}</code> in <Chips items={fields} />
+          <code>{exporter}</code> <Chips items={fields} />
         </div>
       ))}
       {accepted.length > 0 && <div className="muted">Accepted leaks: {accepted.join(', ')}</div>}

@@ -14,6 +14,8 @@ export const requires = (preview: PreviewResponse, kind: RequirementKind) =>
 export function startBlocker(preview: PreviewResponse): string | undefined {
   const blocking = preview.requirements.find(isBlocking)
   if (blocking) return blocking.message
+  const blocked = blockedFamilies(preview).length
+  if (blocked > 0 && blocked === preview.overlay?.families.length) return 'No family can get the overlay.'
   if (preview.conflicts.length > 0) return 'Some agents match two roles.'
   if (requires(preview, RequirementKind.OPEN_ROLLOUT) && !preview.request?.supersede)
     return `The ${preview.overlay ? 'overlay' : 'family'} has an open rollout. Choose how to replace it.`

@@ -3,12 +3,12 @@ import { useDenial } from '../../api/caller'
 import { rpc } from '../../api/client'
 import { fleetPoll, POLL, useApi } from '../../api/query'
 import { GapGroups } from '../../components/GapGroups'
-import { Owner, RuleLink } from '../../components/links'
+import { FamilyLink, RuleLink } from '../../components/links'
 import { SelectorFilter } from '../../components/SelectorFilter'
 import { Unreadable } from '../../components/Unreadable'
 import type { Compliance, Violation } from '../../gen/muster/v1/overlays_pb'
 import { Permission } from '../../gen/muster/v1/types_pb'
-import { capitalize, percent, plural } from '../../model/format'
+import { capitalize, percent } from '../../model/format'
 import { overlayKey } from '../../model/overlay'
 import { causeStatus } from '../../model/status'
 import { paths } from '../../paths'
@@ -27,7 +27,8 @@ import { Policies } from './Policies'
 
 const COLUMNS: Column<Violation>[] = [
   { header: 'Agent', cell: ({ uid, name }) => <Link to={paths.agent(uid)}>{name}</Link> },
-  { header: 'Role', cell: ({ family, role }) => <Owner family={family} role={role} /> },
+  { header: 'Family', cell: ({ family }) => (family ? <FamilyLink name={family} /> : '–') },
+  { header: 'Role', cell: ({ role }) => role },
   { header: 'Rule', cell: ({ rule }) => <RuleLink rule={rule} /> },
   { header: 'Cause', cell: ({ cause }) => <Badge {...causeStatus(cause)} /> },
   { header: 'Detail', layout: 'wrap', cell: ({ detail }) => <Message text={capitalize(detail)} /> },
@@ -92,7 +93,8 @@ function Report({ compliance }: { compliance: Compliance }) {
     <>
       <Unreadable partitions={compliance.unreadable} />
       <div className="stats">
-        <Stat label="Agents" value={agents} note={`judged by ${plural(rules.length, 'rule')}`} />
+        <Stat label="Rules" value={BigInt(rules.length)} note="policies and overlays" />
+        <Stat label="Agents" value={agents} note="connected" />
         <Stat label="Compliant" value={compliant} tone="ok" note={percent(compliant, agents)} />
         <Stat label="Violating" value={violating} tone="bad" note="break a rule" />
         <Stat label="Unknown" value={unknown} tone="warn" note="cannot be judged" />

@@ -1,7 +1,7 @@
 import { Link } from 'react-router'
 import { call, rpc } from '../../api/client'
 import { LeakTests } from '../../components/LeakTests'
-import { FamilyLink, RolloutLink } from '../../components/links'
+import { FamilyLink } from '../../components/links'
 import { FamilyStatus, type FamilyProgress, type OverlayProgress } from '../../gen/muster/v1/overlay_types_pb'
 import type { Rollout } from '../../gen/muster/v1/rollouts_pb'
 import { Permission, RolloutState } from '../../gen/muster/v1/types_pb'
@@ -21,7 +21,7 @@ import { Time } from '../../ui/Time'
 import { Certificate } from '../rollouts/Certificate'
 import { RolloutNotices } from '../rollouts/RolloutNotices'
 
-const { PENDING, BUSY, RUNNING, STOPPED, DONE } = FamilyStatus
+const { PENDING, BUSY, RUNNING, STOPPED, DONE, SKIPPED } = FamilyStatus
 
 /** Families that may need an operator come first, so that a long table cannot hide them. */
 const urgency = ({ status }: FamilyProgress) => [BUSY, STOPPED].indexOf(status)
@@ -46,6 +46,9 @@ function Progress({ rollout, progress }: { rollout: Rollout; progress: OverlayPr
   const { families, stages, stage, removal } = progress
   const segments = buckets(total, isOpen(rollout))
   const finished = families.filter(({ status }) => status === DONE).length
+  const skipped = families.filter(({ status }) => status === SKIPPED).length
+  // A rollback returns all families at once.
+  const staged = ![RolloutState.ROLLING_BACK, RolloutState.ROLLED_BACK].includes(rollout.rolloutState)
   return (
     <section className="card card-body progress" aria-label="Progress">
       <div className="row between">
@@ -55,24 +58,26 @@ function Progress({ rollout, progress }: { rollout: Rollout; progress: OverlayPr
         </span>
         <span>
           {removal && 'Removal: '}
-          {count(finished)} of {plural(families.length, 'family', 'families')} done
+          {count(finished)} of {plural(families.length - skipped, 'family', 'families')} done
+          {skipped > 0 && `, ${count(skipped)} skipped`}
         </span>
       </div>
       <Meter segments={segments} />
       <Legend segments={segments} />
       <div className="row between">
         <div className="row" role="group" aria-label="Stages">
-          {stages.map((size, index) => {
-            const passed = index + 1 < stage || rollout.rolloutState === RolloutState.COMPLETED
-            const open = index + 1 === stage && isOpen(rollout) && rollout.startedMs > 0n
-            return (
-              <Badge
-                key={index}
-                tone={passed ? 'ok' : open ? 'info' : 'muted'}
-                label={`Stage ${index + 1}: ${plural(size, 'family', 'families')}${passed ? ', passed' : open ? ', open' : ''}`}
-              />
-            )
-          })}
+          {staged &&
+            stages.map((size, index) => {
+              const passed = index + 1 < stage || rollout.rolloutState === RolloutState.COMPLETED
+              const open = index + 1 === stage && isOpen(rollout) && rollout.startedMs > 0n
+              return (
+                <Badge
+                  key={index}
+                  tone={passed ? 'ok' : open ? 'info' : 'muted'}
+                  label={`Stage ${index + 1}: ${plural(size, 'family', 'families')}${passed ? ', passed' : open ? ', open' : ''}`}
+                />
+              )
+            })}
         </div>
         <span className="row muted">
           <span>
@@ -108,7 +113,10 @@ function Families({ rollout, families }: { rollout: Rollout; families: FamilyPro
             cell: ({ converged, members, failed }) =>
               `${count(converged)} / ${count(members)}${failed > 0n ? `, ${count(failed)} failed` : ''}`,
           },
-          { header: 'Rollout', cell: (family) => family.rollout && <RolloutLink id={family.rollout} /> },
+          {
+            header: 'Rollout',
+            cell: (family) => family.rollout && <Link to={paths.rollout(family.rollout)}>Show waves</Link>,
+          },
           {
             header: 'Detail',
             layout: 'wrap',

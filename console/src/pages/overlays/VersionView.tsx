@@ -12,7 +12,7 @@ import { YamlEditor } from '../../ui/YamlEditor'
 
 export function VersionView({ name, summary, manifest }: { name: string; summary: RevisionSummary; manifest: string }) {
   const given = summary.given.map(({ by, plan, reason }) => `${by}, with plan ${plan}${reason && `: ${reason}`}`)
-  const required = `${summary.approvals || 'None'} required, or more if one of its families requires more`
+  const required = `${summary.approvals || 'None'} required by the overlay. Its families can require more`
   return (
     <>
       {summary.rejected && (

@@ -20,12 +20,18 @@ export function OverlayPreviewCards({ preview, overlay }: { preview: PreviewResp
   return (
     <>
       {removal && <Notice tone="warn">This rollout removes the overlay from every family.</Notice>}
+      {blocked > 0 && (
+        <Notice tone="warn" title={`${plural(blocked, 'family', 'families')} cannot get the overlay`}>
+          Fix the causes below, or start without them. The certificate names each skipped family.
+        </Notice>
+      )}
       <div className="stats">
         <Stat
           label="Families"
           value={BigInt(families.length - blocked)}
-          note={`in ${plural(stages.length, 'stage')}`}
+          note={`${count(excluded.length)} not selected`}
         />
+        <Stat label="Stages" value={BigInt(stages.length)} note="one after another" />
         <Stat label="Blocked" value={BigInt(blocked)} tone="bad" note="families must be skipped" />
         <Stat label="Members" value={preview.members} note="connected agents" />
         <Stat label="Changed" value={preview.changed} tone="info" note="get a new config" />

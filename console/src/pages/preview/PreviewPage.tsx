@@ -51,14 +51,13 @@ export default function PreviewPage() {
 
 function Preview({ preview }: { preview: PreviewResponse }) {
   const { members, takeoverCounts, conflicts, overlay } = preview
+  // Blocked families have their causes in the table of families.
+  const requirements = preview.requirements.filter(({ kind }) => kind !== RequirementKind.BLOCKED_FAMILY)
   return (
     <>
       <PreviewOptions preview={preview} />
-      {preview.requirements.map((requirement, index) => (
-        <Notice
-          key={index}
-          tone={isBlocking(requirement) ? 'bad' : requirement.kind === RequirementKind.BLOCKED_FAMILY ? 'warn' : 'info'}
-        >
+      {requirements.map((requirement, index) => (
+        <Notice key={index} tone={isBlocking(requirement) ? 'bad' : 'info'}>
           {requirement.kind === RequirementKind.OPEN_ROLLOUT ? (
             <>
               This {overlay ? 'overlay' : 'family'} has an{' '}

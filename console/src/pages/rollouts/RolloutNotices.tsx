@@ -54,7 +54,8 @@ export function RolloutNotices({ rollout }: { rollout: Rollout }) {
         </Notice>
       )}
       {waitingReasons
-        .filter((waiting) => !hasOwnNotice(waiting))
+        // An overlay's progress bar already counts its families.
+        .filter((waiting) => !hasOwnNotice(waiting) && waiting.why?.kind !== ReasonKind.FAMILIES)
         .map((waiting) => (
           <Notice
             key={`${waiting.role} ${waiting.wave} ${waiting.why?.kind ?? waiting.message}`}
