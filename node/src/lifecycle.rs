@@ -98,6 +98,7 @@ impl Node {
         });
         let partitions = Partitions::new(control, peers.clone());
         let context = Context::new(partitions, Arc::new(control_ledger.clone()), config.ask);
+        let context = context.with_tester(otelcol::Tester::of(&config.otelcol));
         let node = Arc::new(Node {
             store: std::sync::Mutex::new(Some(store.clone())),
             context,

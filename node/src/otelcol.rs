@@ -5,6 +5,8 @@
 //! `${file:/x}`) is replaced before it is written. References are of the hosts where the config will run, and a refusal
 //! counts only if it does not depend on what stands in for them.
 
+mod leak_tests;
+
 use std::collections::BTreeSet;
 use std::io::Write;
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
@@ -21,6 +23,8 @@ use tempfile::TempDir;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::process::Command;
 use tokio::sync::Semaphore;
+
+pub use leak_tests::Tester;
 
 /// A collector that takes longer has not validated.
 const PATIENCE: Duration = Duration::from_secs(20);

@@ -226,7 +226,8 @@ pub fn watch(cli: &Cli, rollout: &str) -> Ended {
     ended(cli, &["rollout", "watch", rollout])
 }
 
-fn ended(cli: &Cli, command: &[&str]) -> Ended {
+/// Runs a command that waits for a rollout.
+pub fn ended(cli: &Cli, command: &[&str]) -> Ended {
     let output = cli.run(&[command, &["--timeout", "140s", "-o", "json"]].concat());
     let last = output.stdout.lines().last().unwrap_or("null");
     Ended {

@@ -16,6 +16,8 @@ mod enrolment;
 mod fallback;
 mod flow;
 mod forms;
+mod leak_tests;
+mod overlays;
 mod own_telemetry;
 mod port;
 mod prometheus;

@@ -24,7 +24,12 @@ pub struct Site {
 
 impl Site {
     pub fn start() -> Self {
-        let server = Server::start(&["--offer-timeout", "2m"]);
+        Self::with(&[])
+    }
+
+    /// As [`Site::start`], with more options for the server.
+    pub fn with(options: &[&str]) -> Self {
+        let server = Server::start(&[&["--offer-timeout", "2m"], options].concat());
         let site = Site {
             cli: server.cli().with_patience(ROLLOUT),
             home: Home::new(),

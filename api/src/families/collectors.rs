@@ -1,16 +1,14 @@
 //! Validates new configs with the real collector binaries that this node was given.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use control::checks;
+use control::leak_tests::Distributions;
 use control::ops::validation::Findings;
 use fleet::digest::Digest;
 use fleet::family::{ConfigMap, Role, delivery_hash};
-use fleet::selector::Selector;
 use manifest::FamilySpec;
 use node::otelcol::{Binary, Verdict};
-use partition::Partition;
-use partition::client::Query;
 
 use crate::{Api, heavy, secrets};
 
@@ -92,32 +90,6 @@ impl Api {
             }
         }
         trials
-    }
-}
-
-/// For each selector, the `service.name` values of the agents that match.
-#[derive(serde::Serialize, serde::Deserialize)]
-struct Distributions(Vec<Selector>);
-
-partition::client::register!(Distributions, "distributions");
-
-impl Query for Distributions {
-    type Reply = Vec<BTreeSet<String>>;
-
-    fn run(&self, partition: &Partition) -> Self::Reply {
-        let catalog = partition.catalog();
-        let names = |selector| {
-            let mut names = BTreeSet::new();
-            for (table, slots) in catalog.select(|_| true).matching(selector).tables() {
-                if let Some(column) = table.column("service.name") {
-                    for slot in slots {
-                        names.insert(column.value(*slot));
-                    }
-                }
-            }
-            names.into_iter().map(str::to_owned).collect()
-        };
-        self.0.iter().map(names).collect()
     }
 }
 

@@ -1,0 +1,339 @@
+//! Chooses the leak tests of a revision, has them run, and turns their results into findings.
+
+use std::collections::BTreeSet;
+
+use fleet::family::{ConfigMap, delivery_hash};
+use fleet::leak_test::LeakTest;
+use fleet::overlay::qualified;
+use fleet::selector::Selector;
+use futures::future::{BoxFuture, join_all};
+use partition::Partition;
+use partition::client::Query;
+use proto::api::{self, LeakTestResult, TestOutcome};
+use proto::store;
+use state::control::{Documents, config_map, overlays};
+
+use crate::{Context, checks};
+
+/// How many of the leaking fields a finding names.
+const FIELDS_NAMED_MAX: usize = 3;
+
+/// Runs leak tests on collector binaries.
+pub trait LeakTester: Send + Sync {
+    /// Whether the choice of binaries depends on the distributions that agents run.
+    fn needs_distributions(&self) -> bool;
+
+    /// For each binary that stands for one of the distributions, the results in the order of `tests`.
+    fn run<'a>(
+        &'a self,
+        distributions: &'a BTreeSet<String>,
+        config: &'a ConfigMap,
+        tests: &'a [LeakTest],
+    ) -> BoxFuture<'a, Vec<Vec<LeakTestResult>>>;
+}
+
+/// For each selector, the `service.name` values of the agents that match.
+#[derive(serde::Serialize, serde::Deserialize)]
+pub struct Distributions(pub Vec<Selector>);
+
+partition::client::register!(Distributions, "distributions");
+
+impl Query for Distributions {
+    type Reply = Vec<BTreeSet<String>>;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        let catalog = partition.catalog();
+        let names = |selector| {
+            let mut names = BTreeSet::new();
+            for (table, slots) in catalog.select(|_| true).matching(selector).tables() {
+                if let Some(column) = table.column("service.name") {
+                    for slot in slots {
+                        names.insert(column.value(*slot));
+                    }
+                }
+            }
+            names.into_iter().map(str::to_owned).collect()
+        };
+        self.0.iter().map(names).collect()
+    }
+}
+
+/// Runs the revision's own tests, its overlays' and every policy's on the config of each role. The revision need not be
+/// stored.
+pub async fn run(
+    cx: &Context,
+    documents: &Documents,
+    revision: &store::Revision,
+) -> Vec<LeakTestResult> {
+    let mut runs = vec![];
+    for role in &revision.roles {
+        let tests = tests_of(documents, revision, &role.name);
+        if !tests.is_empty() {
+            runs.push(run_role(cx, &revision.family, role, tests));
+        }
+    }
+    join_all(runs).await.concat()
+}
+
+/// Each test with its origin.
+fn tests_of(
+    documents: &Documents,
+    revision: &store::Revision,
+    role: &str,
+) -> Vec<(String, LeakTest)> {
+    let mut all = vec![];
+    let mut add = |origin: String, tests: &[store::LeakTest]| {
+        all.extend(
+            overlays::leak_tests(tests)
+                .into_iter()
+                .map(|test| (origin.clone(), test)),
+        );
+    };
+    add(format!("family/{}", revision.family), &revision.tests);
+    for used in overlays::uses(revision) {
+        let version = documents
+            .revisions
+            .get(&(qualified(&used.name), used.version));
+        if let Some(version) = version.filter(|_| !used.exempt_roles.iter().any(|it| it == role)) {
+            add(qualified(&used.name), &version.value.tests);
+        }
+    }
+    for (name, policy) in &documents.policies {
+        add(format!("policy/{name}"), &policy.value.tests);
+    }
+    all
+}
+
+async fn run_role(
+    cx: &Context,
+    family: &str,
+    role: &store::Role,
+    tests: Vec<(String, LeakTest)>,
+) -> Vec<LeakTestResult> {
+    let (origins, tests): (Vec<_>, Vec<_>) = tests.into_iter().unzip();
+    let config = config_map(&role.config);
+    let mut runs = vec![];
+    let mut missing = "The server has no collector binary";
+    if let Some(tester) = &cx.tester {
+        let selector = Selector::parse(&role.selector).ok();
+        let selector = selector.filter(|_| tester.needs_distributions());
+        let distributions = selector.map(|it| distributions(cx, it)).unwrap_or_default();
+        runs = tester.run(&distributions, &config, &tests).await;
+        missing = "The server has no binary of the distribution that this role's agents run";
+    }
+    if runs.is_empty() {
+        let not_tested = |test: &LeakTest| LeakTestResult {
+            value: test.never_exports.clone(),
+            outcome: TestOutcome::NotTested.into(),
+            detail: missing.to_owned(),
+            ..LeakTestResult::default()
+        };
+        runs.push(tests.iter().map(not_tested).collect());
+    }
+    let hash = delivery_hash(&config).to_hex();
+    let label = |(result, origin): (LeakTestResult, &String)| LeakTestResult {
+        family: family.to_owned(),
+        role: role.name.clone(),
+        origin: origin.clone(),
+        delivery_hash: hash.clone(),
+        ..result
+    };
+    let results = runs
+        .into_iter()
+        .flat_map(|run| run.into_iter().zip(&origins));
+    results.map(label).collect()
+}
+
+fn distributions(cx: &Context, selector: Selector) -> BTreeSet<String> {
+    let replies = partition::runtime::block_in_place(|| cx.gather(&Distributions(vec![selector])));
+    replies.flatten().flatten().collect()
+}
+
+/// A failure is an error, unless the test is of a policy in `warn` mode. Anything else but a pass is a warning.
+pub fn findings(documents: &Documents, results: &[LeakTestResult]) -> Vec<api::Finding> {
+    let mut findings = vec![];
+    for result in results {
+        let LeakTestResult {
+            origin,
+            role,
+            detail,
+            ..
+        } = result;
+        let policy = origin
+            .strip_prefix("policy/")
+            .and_then(|it| documents.policies.get(it));
+        let finding = match result.outcome() {
+            TestOutcome::Failed if policy.is_some_and(|it| !it.value.enforced) => {
+                checks::warning(role, failure(result))
+            }
+            TestOutcome::Failed => checks::error(role, failure(result)),
+            TestOutcome::Inconclusive => checks::warning(
+                role,
+                format!("the leak test of {origin} is inconclusive. {detail}"),
+            ),
+            TestOutcome::Passed | TestOutcome::NotTested | TestOutcome::Unspecified => continue,
+        };
+        findings.push(finding);
+    }
+    if results
+        .iter()
+        .any(|it| it.outcome() == TestOutcome::NotTested)
+    {
+        let message = "not tested for leaks: start the server with --otelcol for the collector that the agents run, or \
+                       run `muster test`";
+        findings.push(checks::warning("", message.to_owned()));
+    }
+    findings
+}
+
+fn failure(result: &LeakTestResult) -> String {
+    let LeakTestResult { origin, value, .. } = result;
+    let mut message = format!("the leak test of {origin} failed");
+    if let Some(api::Leak { exporter, fields }) = result.leaks.first() {
+        let (named, others) = fields.split_at(fields.len().min(FIELDS_NAMED_MAX));
+        message += &format!(
+            ": {value:?} reaches exporter {exporter} in {}",
+            named.join(", ")
+        );
+        if !others.is_empty() {
+            message += &format!(" and {} more", others.len());
+        }
+    }
+    message
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use state::control::Doc;
+
+    use super::*;
+
+    /// Finds a leak in every config.
+    struct Leaky;
+
+    impl LeakTester for Leaky {
+        fn needs_distributions(&self) -> bool {
+            true
+        }
+
+        fn run<'a>(
+            &'a self,
+            _: &'a BTreeSet<String>,
+            _: &'a ConfigMap,
+            tests: &'a [LeakTest],
+        ) -> BoxFuture<'a, Vec<Vec<LeakTestResult>>> {
+            let failed = |test: &LeakTest| LeakTestResult {
+                value: test.never_exports.clone(),
+                outcome: TestOutcome::Failed.into(),
+                leaks: vec![api::Leak {
+                    exporter: "otlp".into(),
+                    fields: ["a", "b", "c", "d"].map(String::from).into(),
+                }],
+                ..LeakTestResult::default()
+            };
+            Box::pin(async move { vec![tests.iter().map(failed).collect()] })
+        }
+    }
+
+    /// A family with an overlay from which its gateway is exempt, under a policy in `warn` mode.
+    fn fleet() -> (Documents, store::Revision) {
+        let tests = |value: &str| {
+            vec![store::LeakTest {
+                never_exports: value.into(),
+                except: vec![],
+            }]
+        };
+        let mut documents = Documents::default();
+        let value = store::Revision {
+            tests: tests("email"),
+            ..Default::default()
+        };
+        documents.revisions.insert(
+            ("overlay/mask".into(), 2),
+            Doc {
+                version: 1,
+                value: value.into(),
+            },
+        );
+        let value = store::FleetPolicy {
+            tests: tests("card"),
+            ..Default::default()
+        };
+        documents.policies.insert(
+            "pci".into(),
+            Doc {
+                version: 1,
+                value: value.into(),
+            },
+        );
+        let role = |name: &str| store::Role {
+            name: name.into(),
+            selector: format!("role = {name}"),
+            ..Default::default()
+        };
+        let used = store::OverlayUse {
+            name: "mask".into(),
+            version: 2,
+            exempt_roles: vec!["gateway".into()],
+        };
+        let revision = store::Revision {
+            family: "web".into(),
+            roles: vec![role("agent"), role("gateway")],
+            tests: tests("token"),
+            composition: Some(store::Composition {
+                overlays: vec![used],
+                ..Default::default()
+            }),
+            ..Default::default()
+        };
+        (documents, revision)
+    }
+
+    #[tokio::test]
+    async fn a_failure_is_an_error_unless_its_policy_only_warns() {
+        let (documents, revision) = fleet();
+        let cx = Context::in_memory()
+            .await
+            .with_tester(Some(Arc::new(Leaky)));
+        let results = run(&cx, &documents, &revision).await;
+        let findings = findings(&documents, &results);
+        let line = |(it, finding): (&LeakTestResult, _)| {
+            format!(
+                "{} {} {} {}",
+                it.role,
+                it.origin,
+                it.value,
+                checks::is_error(finding)
+            )
+        };
+        assert_eq!(
+            results.iter().zip(&findings).map(line).collect::<Vec<_>>(),
+            [
+                "agent family/web token true",
+                "agent overlay/mask email true",
+                "agent policy/pci card false",
+                "gateway family/web token true",
+                "gateway policy/pci card false",
+            ]
+        );
+        assert_eq!(
+            findings[1].message,
+            "the leak test of overlay/mask failed: \"email\" reaches exporter otlp in a, b, c and 1 more"
+        );
+    }
+
+    #[tokio::test]
+    async fn without_a_binary_there_is_one_warning() {
+        let (documents, revision) = fleet();
+        let results = run(&Context::in_memory().await, &documents, &revision).await;
+        let outcomes: Vec<_> = results.iter().map(LeakTestResult::outcome).collect();
+        assert_eq!(outcomes, [TestOutcome::NotTested; 5]);
+        let findings = findings(&documents, &results);
+        assert_eq!(
+            findings.iter().map(checks::is_error).collect::<Vec<_>>(),
+            [false]
+        );
+    }
+}

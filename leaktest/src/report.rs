@@ -1,0 +1,97 @@
+//! Turns what a test observed into its result.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use fleet::leak_test::{Field, LeakTest};
+use proto::api::{Leak, LeakTestResult, TestOutcome};
+
+use crate::rig::Rig;
+
+/// Limits each list of names in a result, which is stored with a rollout.
+const NAMES_MAX: usize = 20;
+
+#[derive(Default)]
+pub(crate) struct Observed {
+    pub sent: BTreeSet<Field>,
+    /// For each exporter, the fields whose value reached it.
+    pub exported: BTreeMap<String, BTreeSet<Field>>,
+    /// Why the absence of a leak would prove nothing.
+    pub doubt: Option<String>,
+}
+
+/// The results of tests that could not run.
+pub fn inconclusive(tests: &[LeakTest], detail: &str) -> Vec<LeakTestResult> {
+    let result = |test: &LeakTest| LeakTestResult {
+        value: test.never_exports.clone(),
+        outcome: TestOutcome::Inconclusive.into(),
+        detail: detail.to_owned(),
+        ..LeakTestResult::default()
+    };
+    tests.iter().map(result).collect()
+}
+
+impl Observed {
+    pub fn result(self, rig: &Rig, test: &LeakTest) -> LeakTestResult {
+        let exported = self.exported.values().flatten().copied();
+        let (accepted, leaked): (BTreeSet<_>, BTreeSet<_>) =
+            exported.partition(|it| test.accepts(*it));
+        let leaks = self.exported.iter().map(|(exporter, fields)| Leak {
+            exporter: exporter.clone(),
+            fields: fields.intersection(&leaked).map(Field::to_string).collect(),
+        });
+        let leaks: Vec<Leak> = leaks.filter(|it| !it.fields.is_empty()).collect();
+        let sent = self.sent.len();
+        let tested = self.sent.iter().filter(|it| !test.accepts(**it)).count();
+        let (outcome, mut detail) = match (leaks.as_slice(), self.doubt) {
+            ([first, others @ ..], _) => {
+                let exporters = match others.len() {
+                    0 => format!("exporter {}", first.exporter),
+                    others => format!("{} exporters", others + 1),
+                };
+                (
+                    TestOutcome::Failed,
+                    format!(
+                        "The value reached {exporters} in {} of {sent} fields",
+                        leaked.len()
+                    ),
+                )
+            }
+            ([], Some(doubt)) => (TestOutcome::Inconclusive, doubt),
+            ([], None) if tested == 0 => (
+                TestOutcome::Passed,
+                "The test accepts every field of this config's signals".to_owned(),
+            ),
+            ([], None) if accepted.is_empty() => (
+                TestOutcome::Passed,
+                format!("The value was exported in none of {sent} fields"),
+            ),
+            ([], None) => (
+                TestOutcome::Passed,
+                format!(
+                    "The value was exported only in accepted fields ({} of {sent})",
+                    accepted.len()
+                ),
+            ),
+        };
+        if !rig.unresolved.is_empty() {
+            detail += &format!(
+                "; references were not resolved in {}",
+                first_names(&rig.unresolved).join(", ")
+            );
+        }
+        LeakTestResult {
+            value: test.never_exports.clone(),
+            outcome: outcome.into(),
+            detail,
+            leaks: leaks.into_iter().take(NAMES_MAX).collect(),
+            accepted: accepted.iter().map(Field::to_string).collect(),
+            bypassed: first_names(&rig.bypassed),
+            ..LeakTestResult::default()
+        }
+    }
+}
+
+fn first_names(names: &BTreeSet<String>) -> Vec<String> {
+    let more = (names.len() > NAMES_MAX).then(|| format!("{} more", names.len() - NAMES_MAX));
+    names.iter().take(NAMES_MAX).cloned().chain(more).collect()
+}

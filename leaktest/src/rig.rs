@@ -1,0 +1,265 @@
+//! Rewrites a config into one that is safe to run: its processors between loopback receivers and exporters.
+
+mod allowed;
+mod render;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use fleet::components::type_of;
+use fleet::family::ConfigMap;
+use fleet::leak_test::Signal;
+use fleet::merge;
+use fleet::value::{Map, Value};
+
+use crate::references;
+
+/// Each pipeline adds an export to every request of a test.
+const PIPELINES_MAX: usize = 100;
+
+/// What a leak test runs of a config. Configs with equal rigs have equal results.
+#[derive(Debug, Default)]
+pub struct Rig {
+    pub(crate) pipelines: Vec<Pipeline>,
+    /// The settings of the processors that run.
+    processors: Map,
+    /// Components that do not run, such as `processor k8sattributes`.
+    pub(crate) bypassed: BTreeSet<String>,
+    /// Processors that run with stand-ins for their references.
+    pub(crate) unresolved: BTreeSet<String>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Pipeline {
+    pub id: String,
+    pub signal: Signal,
+    receivers: Ends,
+    processors: Vec<String>,
+    exporters: Ends,
+}
+
+/// The receivers or the exporters of a pipeline.
+#[derive(Debug, Default)]
+struct Ends {
+    /// Components that are not connectors.
+    outside: BTreeSet<String>,
+    /// Connectors that pass records on. They run as `forward`, so that every route is taken.
+    forwards: BTreeSet<String>,
+    /// Connectors that make new records, and do not run.
+    converters: BTreeSet<String>,
+}
+
+/// Where a test sends records: in place of all receivers, or in place of the output of a connector that does not run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Entry<'a> {
+    Receivers,
+    Converter(&'a str),
+}
+
+impl Rig {
+    /// # Errors
+    ///
+    /// A sentence that says why the config cannot be tested.
+    pub fn of(config: &ConfigMap) -> Result<Rig, String> {
+        let config =
+            merged(config).map_err(|error| format!("The config cannot be read: {error}"))?;
+        let pipelines = config.at(&["service", "pipelines"]).and_then(Value::as_map);
+        let pipelines = pipelines.ok_or("The config has no pipelines of its own")?;
+        if pipelines.len() > PIPELINES_MAX {
+            return Err(format!(
+                "The config has more than {PIPELINES_MAX} pipelines"
+            ));
+        }
+        if config
+            .at(&["connectors"])
+            .is_some_and(|it| it.as_str().is_some())
+        {
+            return Err("The config's connectors are given by a reference".to_owned());
+        }
+        let mut rig = Rig::default();
+        for (id, stages) in pipelines {
+            rig.add_pipeline(&config, id, stages)?;
+        }
+        if !(0..rig.pipelines.len()).any(|at| rig.exporters(at).next().is_some()) {
+            return Err("No pipeline has an exporter, so no control record can arrive".to_owned());
+        }
+        Ok(rig)
+    }
+
+    fn add_pipeline(&mut self, config: &Value, id: &str, stages: &Value) -> Result<(), String> {
+        let ids = |stage| {
+            let ids = ids(stages, stage).filter(|_| !id.contains('$'));
+            ids.ok_or_else(|| format!("The {stage} of pipeline {id} are not a list of IDs; references are not resolved"))
+        };
+        let (receivers, processors, exporters) =
+            (ids("receivers")?, ids("processors")?, ids("exporters")?);
+        let Some(signal) = Signal::ALL.into_iter().find(|it| it.name() == type_of(id)) else {
+            self.bypassed.insert(format!("pipeline {id}"));
+            return Ok(());
+        };
+        let mut kept = vec![];
+        for processor in processors {
+            if self.add_processor(config, processor)? {
+                kept.push(processor.to_owned());
+            }
+        }
+        let pipeline = Pipeline {
+            id: id.to_owned(),
+            signal,
+            receivers: self.ends(config, &receivers),
+            processors: kept,
+            exporters: self.ends(config, &exporters),
+        };
+        self.pipelines.push(pipeline);
+        Ok(())
+    }
+
+    /// Returns whether the processor runs.
+    fn add_processor(&mut self, config: &Value, id: &str) -> Result<bool, String> {
+        if allowed::only_delays(type_of(id)) {
+            return Ok(false);
+        }
+        let Some(known) = allowed::settings(type_of(id)) else {
+            self.bypassed.insert(format!("processor {id}"));
+            return Ok(false);
+        };
+        let settings = config.at(&["processors", id]);
+        let settings = settings.filter(|it| it.is_null() || it.as_map().is_some());
+        let settings = settings.ok_or_else(|| {
+            format!("Processor {id} is not defined in the config, or is given by a reference")
+        })?;
+        let mut keys = settings.as_map().into_iter().flat_map(Map::keys);
+        if let Some(key) = keys.find(|key| !known.split(' ').any(|it| it == *key)) {
+            self.bypassed
+                .insert(format!("processor {id} (unknown setting {key})"));
+            return Ok(false);
+        }
+        let mut found = false;
+        self.processors
+            .insert(id.to_owned(), references::remove(settings, &mut found));
+        if found {
+            self.unresolved.insert(id.to_owned());
+        }
+        Ok(true)
+    }
+
+    fn ends(&mut self, config: &Value, ids: &[&str]) -> Ends {
+        let mut ends = Ends::default();
+        for &id in ids {
+            let is_connector = config.at(&["connectors", id]).is_some();
+            if is_connector && type_of(id) != "forward" {
+                self.bypassed.insert(format!("connector {id}"));
+            }
+            let set = match is_connector {
+                false => &mut ends.outside,
+                true if allowed::passes_records_on(type_of(id)) => &mut ends.forwards,
+                true => &mut ends.converters,
+            };
+            set.insert(id.to_owned());
+        }
+        ends
+    }
+
+    /// The exporters of a pipeline that send data somewhere.
+    pub(crate) fn exporters(&self, pipeline: usize) -> impl Iterator<Item = &str> {
+        let all = self.pipelines[pipeline].exporters.outside.iter();
+        all.map(String::as_str).filter(|id| type_of(id) != "nop")
+    }
+
+    /// The entries that stand for the output of the connectors which a pipeline feeds.
+    pub(crate) fn converters(&self, pipeline: usize) -> impl Iterator<Item = Entry<'_>> {
+        let all = self.pipelines[pipeline].exporters.converters.iter();
+        all.map(|id| Entry::Converter(id))
+    }
+
+    pub(crate) fn entries(&self) -> BTreeSet<Entry<'_>> {
+        self.pipelines.iter().flat_map(Pipeline::entries).collect()
+    }
+
+    /// Whether the test cannot see what goes into an entry, and so must assume that the value does.
+    pub(crate) fn is_source(&self, entry: Entry<'_>) -> bool {
+        !(0..self.pipelines.len()).any(|at| self.converters(at).any(|it| it == entry))
+    }
+
+    /// For each pipeline, the number of paths by which a record sent to the entry gets there.
+    pub(crate) fn paths(&self, entry: Entry<'_>, signal: Signal) -> Vec<u64> {
+        let starts = |it: &Pipeline| it.signal == signal && it.entries().any(|it| it == entry);
+        let mut front: Vec<u64> = self.pipelines.iter().map(|it| starts(it).into()).collect();
+        let mut total = vec![0u64; front.len()];
+        // Bounded, because the pipelines may form a cycle. The collector refuses to start then.
+        for _ in &self.pipelines {
+            let mut next = vec![0u64; front.len()];
+            for (from, paths) in front.iter().enumerate().filter(|(_, paths)| **paths > 0) {
+                total[from] = total[from].saturating_add(*paths);
+                for (to, pipeline) in self.pipelines.iter().enumerate() {
+                    let links = self.pipelines[from].links_to(pipeline);
+                    next[to] = next[to].saturating_add(paths.saturating_mul(links));
+                }
+            }
+            front = next;
+        }
+        total
+    }
+
+    /// The pipelines from which data can get to an exporter.
+    pub(crate) fn exporting(&self) -> BTreeSet<usize> {
+        let all = 0..self.pipelines.len();
+        let mut found: BTreeSet<usize> = all
+            .filter(|at| self.exporters(*at).next().is_some())
+            .collect();
+        let mut pending: Vec<usize> = found.iter().copied().collect();
+        while let Some(to) = pending.pop().map(|at| &self.pipelines[at]) {
+            for (at, from) in self.pipelines.iter().enumerate() {
+                let converts = !from
+                    .exporters
+                    .converters
+                    .is_disjoint(&to.receivers.converters);
+                if (converts || from.links_to(to) > 0) && found.insert(at) {
+                    pending.push(at);
+                }
+            }
+        }
+        found
+    }
+}
+
+impl Pipeline {
+    fn entries(&self) -> impl Iterator<Item = Entry<'_>> {
+        let receivers = (!self.receivers.outside.is_empty()).then_some(Entry::Receivers);
+        let converters = self.receivers.converters.iter();
+        receivers
+            .into_iter()
+            .chain(converters.map(|id| Entry::Converter(id)))
+    }
+
+    fn links_to(&self, next: &Pipeline) -> u64 {
+        let shared = self
+            .exporters
+            .forwards
+            .intersection(&next.receivers.forwards);
+        shared.filter(|_| self.signal == next.signal).count() as u64
+    }
+}
+
+fn merged(config: &ConfigMap) -> Result<Value, String> {
+    let mut bodies = BTreeMap::new();
+    for (name, file) in config {
+        let body = proto::yaml::parse(&file.body).map_err(|error| error.to_string())?;
+        bodies.insert(name.clone(), body);
+    }
+    merge::merge(&bodies).map_err(|error| error.to_string())
+}
+
+/// `None` if the stage is not a list of IDs, or has a reference.
+fn ids<'a>(stages: &'a Value, stage: &str) -> Option<Vec<&'a str>> {
+    match stages.as_map()?.get(stage) {
+        None | Some(Value::Null) => Some(vec![]),
+        Some(list) => {
+            let ids = list.as_list()?.iter();
+            ids.map(|id| id.as_str().filter(|id| !id.contains('$')))
+                .collect()
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,41 @@
+//! The components that a leak test runs.
+
+/// The settings of a processor that is self-contained and passes each record on at once. `None` for other processors.
+///
+/// None of these settings names a file, an address or an extension. They are listed so that a setting which a later
+/// release adds does not run until someone has checked it. Samplers and aggregators are left out because they could
+/// drop or hold the one record that shows a leak.
+pub fn settings(processor: &str) -> Option<&'static str> {
+    Some(match processor {
+        "attributes" => "actions include exclude",
+        "filter" => {
+            "error_mode spans logs metrics traces profiles log_conditions metric_conditions trace_conditions \
+             profile_conditions"
+        }
+        "groupbyattrs" => "keys",
+        "metricstransform" | "metrics_transform" => "transforms",
+        "redaction" => {
+            "allow_all_keys allowed_keys allowed_values blocked_key_patterns blocked_values db_sanitizer hash_function \
+             hmac_key ignored_keys ignored_key_patterns redact_all_types summary url_sanitizer"
+        }
+        "resource" => "attributes",
+        "span" => "name status include exclude",
+        "transform" => {
+            "error_mode log_statements metric_statements trace_statements profile_statements"
+        }
+        _ => return None,
+    })
+}
+
+/// Whether the processor never changes a record, so that leaving it out cannot change a result.
+pub fn only_delays(processor: &str) -> bool {
+    matches!(processor, "batch" | "memory_limiter")
+}
+
+/// Whether the connector's output is its input.
+pub fn passes_records_on(connector: &str) -> bool {
+    matches!(
+        connector,
+        "forward" | "routing" | "failover" | "roundrobin" | "round_robin"
+    )
+}

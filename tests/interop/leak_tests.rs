@@ -1,0 +1,202 @@
+//! `muster test` with the real collector.
+
+use std::path::{Path, PathBuf};
+
+use serde_json::{Value, json};
+use system_tests::cli::Cli;
+
+use crate::peers::{Home, programs, source};
+
+const EMAIL: &str = "jane@example.com";
+
+/// The components that the tests' pipelines choose from.
+const COMPONENTS: &str = r#"
+receivers: {otlp: {protocols: {http: }}}
+processors:
+  batch: {timeout: 1h}
+  k8sattributes:
+  redaction: {allow_all_keys: true, redact_all_types: true, blocked_values: ['\w+@[\w.]+']}
+  redaction/empty: {allow_all_keys: true}
+  filter/all: {logs: {log_record: ["true"]}}
+  transform/save: {log_statements: ['set(log.event_name, log.body) where IsString(log.body)']}
+  transform/restore: {log_statements: ['set(log.attributes["original"], log.event_name)']}
+  transform/clear: {log_statements: ['set(log.event_name, "")']}
+  transform/typo: {log_statements: ['sett(log.body, "")']}
+connectors: {forward: , routing: {table: []}, count: }
+exporters: {debug: , debug/second: }
+"#;
+
+/// What `redaction` does not read in a log record.
+const UNREAD: [&str; 10] = [
+    "log.attributes.key",
+    "log.body.key",
+    "log.event_name",
+    "log.resource.attributes.key",
+    "log.resource.schema_url",
+    "log.scope.attributes.key",
+    "log.scope.name",
+    "log.scope.schema_url",
+    "log.scope.version",
+    "log.severity_text",
+];
+
+pub fn shipped_overlay() -> PathBuf {
+    source().join("../../deploy/overlays/mask-emails.yaml")
+}
+
+/// Returns the exit code and the results.
+fn test(manifests: &[&Path]) -> (i32, Vec<Value>) {
+    let otelcol = programs().join("otelcol-test");
+    let mut args = vec!["test", "-o", "json", "--otelcol", otelcol.to_str().unwrap()];
+    args.extend(manifests.iter().flat_map(|it| ["-f", it.to_str().unwrap()]));
+    let output = Cli::new("http://127.0.0.1:0").run(&args);
+    let report: Value =
+        serde_json::from_str(&output.stdout).unwrap_or_else(|error| panic!("{error}: {output:#?}"));
+    (output.code, report["tests"].as_array().unwrap().clone())
+}
+
+/// Writes a family with these pipelines and tests.
+fn family(home: &Home, pipelines: &str, tests: Value) -> PathBuf {
+    let config = format!("{COMPONENTS}service: {{pipelines: {{{pipelines}}}}}");
+    let role = json!({"name": "agent", "selector": "role = agent", "config": config});
+    let spec = json!({"precedence": 1, "roles": [role], "tests": tests});
+    let family = json!({"apiVersion": "muster/v1", "kind": "Family", "metadata": {"name": "web"}, "spec": spec});
+    let path = home.path().join("web.yaml");
+    std::fs::write(&path, family.to_string()).unwrap();
+    path
+}
+
+/// Tests pipelines in the fields that `redaction` reads, and expects this exit code.
+fn expect(code: i32, pipelines: &str) -> Value {
+    let (home, tests) = (
+        Home::new(),
+        json!([{"neverExports": EMAIL, "except": UNREAD}]),
+    );
+    let (actual, mut results) = test(&[&family(&home, pipelines, tests)]);
+    assert_eq!(
+        (actual, results.len()),
+        (code, 1),
+        "{pipelines}: {results:#?}"
+    );
+    results.remove(0)
+}
+
+fn logs(processors: &str) -> String {
+    format!("logs: {{receivers: [otlp], processors: [{processors}], exporters: [debug]}}")
+}
+
+fn leaking_exporters(result: &Value) -> Vec<&Value> {
+    let leaks = result["leaks"].as_array().unwrap();
+    leaks.iter().map(|it| &it["exporter"]).collect()
+}
+
+#[test]
+fn a_redactor_passes_with_a_pattern_and_fails_without() {
+    let passed = expect(0, &logs("k8sattributes, redaction, batch"));
+    assert_eq!(passed["accepted"], json!(UNREAD));
+    assert_eq!(passed["bypassed"], json!(["processor k8sattributes"]));
+
+    let failed = expect(9, &logs("redaction/empty, batch"));
+    assert_eq!(
+        failed["detail"],
+        "The value reached exporter debug in 12 of 22 fields"
+    );
+}
+
+#[test]
+fn a_processor_that_copies_the_value_back_in_fails() {
+    let result = expect(
+        9,
+        &logs("transform/save, redaction, transform/restore, transform/clear"),
+    );
+    assert_eq!(
+        result["leaks"],
+        json!([{"exporter": "debug", "fields": ["log.body"]}])
+    );
+    expect(
+        0,
+        &logs("transform/save, transform/restore, redaction, transform/clear"),
+    );
+}
+
+#[test]
+fn a_second_pipeline_that_bypasses_the_redactor_fails() {
+    let raw = "logs/raw: {receivers: [otlp], exporters: [debug/second]}";
+    let result = expect(9, &format!("{}, {raw}", logs("redaction")));
+    assert_eq!(leaking_exporters(&result), ["debug/second"]);
+}
+
+#[test]
+fn a_connector_hides_no_path_even_if_it_does_not_run() {
+    for (connector, next) in [
+        ("forward", "logs"),
+        ("routing", "logs"),
+        ("count", "metrics"),
+    ] {
+        let pipelines = |processors: &str| {
+            format!(
+                "logs/in: {{receivers: [otlp], processors: [{processors}], exporters: [{connector}]}}, \
+                 {next}/out: {{receivers: [{connector}], exporters: [debug/second]}}"
+            )
+        };
+        assert_eq!(
+            leaking_exporters(&expect(9, &pipelines(""))),
+            ["debug/second"]
+        );
+        expect(0, &pipelines("redaction"));
+    }
+}
+
+#[test]
+fn a_filter_that_drops_everything_is_inconclusive() {
+    let dropping = "logs/none: {receivers: [otlp], processors: [filter/all], exporters: [debug]}";
+    // Another pipeline's control record does not count for this one.
+    for pipelines in [
+        dropping.to_owned(),
+        format!("{}, {dropping}", logs("redaction")),
+    ] {
+        let result = expect(10, &pipelines);
+        assert_eq!(
+            result["detail"],
+            "The control record did not get through pipeline logs/none"
+        );
+    }
+}
+
+#[test]
+fn a_config_that_the_collector_refuses_is_inconclusive() {
+    let result = expect(10, &logs("transform/typo"));
+    let detail = result["detail"].as_str().unwrap();
+    assert!(
+        detail.contains("did not start") && detail.contains("sett"),
+        "{detail}"
+    );
+}
+
+#[test]
+fn the_shipped_overlay_leaves_only_span_links_unmasked() {
+    let (code, results) = test(&[&shipped_overlay()]);
+    assert_eq!((code, results.len()), (0, 1), "{results:#?}");
+    assert_eq!(
+        results[0]["detail"],
+        "The value was exported only in accepted fields (5 of 78)"
+    );
+    let binary = &results[0]["binary"];
+    assert_eq!(binary["version"], "otelcol-test version 0.158.0");
+    assert_eq!(binary["sha256"].as_str().unwrap().len(), 64);
+}
+
+#[test]
+fn overlays_and_policies_apply_to_the_families_beside_them() {
+    let home = Home::new();
+    let web = family(&home, &logs("transform/save, batch"), json!([]));
+    let policy = home.path().join("policy.yaml");
+    let text = json!({"apiVersion": "muster/v1", "kind": "Policy", "metadata": {"name": "pii"}, "spec": {"tests": [{"neverExports": EMAIL}]}});
+    std::fs::write(&policy, text.to_string()).unwrap();
+    assert_eq!(test(&[&web, &policy]).0, 9);
+
+    let (code, results) = test(&[&web, &policy, &shipped_overlay()]);
+    assert_eq!(code, 0, "{results:#?}");
+    let origins: Vec<_> = results.iter().map(|it| &it["origin"]).collect();
+    assert_eq!(origins, ["overlay/mask-emails", "policy/pii"]);
+}
