@@ -445,7 +445,7 @@ fn a_budget_of_nothing_is_refused() {
         ),
         (
             budget("{}").replace("kind: Budget", "kind: Fleet"),
-            "kind is `Fleet`: use `Family`, `Plan` or `Budget`",
+            "kind is `Fleet`: use `Family`, `Plan`, `Budget`, `Overlay` or `Policy`",
         ),
     ]);
 }
@@ -533,7 +533,7 @@ fn every_manifest_in_the_documentation_is_read() {
     let blocks = page.split("```yaml\n").skip(1);
     let blocks = blocks.filter_map(|block| block.split("```").next());
     let whole: Vec<&str> = blocks.filter(|block| !block.contains('…')).collect();
-    assert_eq!(whole.len(), 3);
+    assert_eq!(whole.len(), 5);
     let config = || "receivers: {otlp: {}}".to_owned();
     let files = ["gateway.yaml", "agent.yaml"].map(|path| (path.to_owned(), config()));
     for yaml in whole {

@@ -295,7 +295,8 @@ impl Controller {
         cx.control_ledger.propose(change).await?;
         cx.tally.stepped(&steps);
         self.memory.remove(id);
-        if completes {
+        // The child of an overlay's rollout changes no agent's family or role.
+        if completes && ended.parent.is_empty() {
             missed::let_go(cx, &ended).await;
             missed::let_follow(cx, &ended).await;
         }

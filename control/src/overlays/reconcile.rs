@@ -3,7 +3,7 @@
 use fleet::family::delivery_hash;
 use fleet::overlay::stages::{self, Status};
 use fleet::reasons::{Cause, Waiting};
-use fleet::rollout::{State, rollback_plan};
+use fleet::rollout::{PlanSpec, State, rollback_plan};
 use partition::control::{Doc, Documents, config_map, plan_to_store, revision_key, rollout_state};
 use partition::ledger::{ProposeError, act, entry, now_ms, put, table};
 use prost::Message;
@@ -235,7 +235,7 @@ fn child_of(
         from: stable.number,
         to: revision.number,
         plan: match parent.roll_back {
-            Some(_) => Some(plan_to_store("rollback", &rollback_plan())),
+            Some(_) => Some(plan_to_store("rollback", &undo_plan())),
             None => parent.plan.clone(),
         },
         state: RolloutState::Planned.into(),
@@ -256,6 +256,13 @@ fn child_of(
     }
     .into()]);
     child
+}
+
+/// One canary, then all agents. Like the rollback of a family's own rollout, it does not soak.
+fn undo_plan() -> PlanSpec {
+    let mut plan = rollback_plan();
+    plan.waves.iter_mut().for_each(|wave| wave.soak_ms = 0);
+    plan
 }
 
 /// The write of the family conflicts with any start or apply that this snapshot has missed.
