@@ -193,7 +193,8 @@ mod tests {
                 .into_iter()
                 .chain([("new", 0, None)])
                 .map(family)
-                .collect(),
+                .collect()
+                .into(),
             ..Program::default()
         }
     }

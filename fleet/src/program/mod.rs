@@ -10,6 +10,7 @@ mod rules;
 mod agent;
 mod approvals;
 mod decision;
+mod families;
 mod family;
 pub mod overrides;
 mod rollout;
@@ -19,6 +20,7 @@ pub use agent::{Ownership, Subject};
 pub use approvals::Approvals;
 pub use decision::{Condition, Desired, Reason};
 pub use desired::{desired, desired_borrowed, desired_for_member};
+pub use families::Families;
 pub use family::{
     Claim, OwnerChange, ProgramFamily, ProgramRole, RoleMatch, RolledBackRollout, matching,
 };

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Claim, Owner, Ownership, Place, ProgramFamily, ProgramRollout};
+use super::{Claim, Families, Owner, Ownership, Place, ProgramFamily, ProgramRollout};
 use crate::digest::Digest;
 use crate::selector::{Facts, Selector};
 
@@ -16,8 +16,7 @@ const COUNTER_BITS: u32 = 48;
 pub struct Program {
     /// Offers carry the epoch and are fenced by it.
     pub epoch: Epoch,
-    /// Highest precedence first.
-    pub families: Vec<ProgramFamily>,
+    pub families: Families,
     /// Only pins that have not expired.
     pub pins: Vec<ProgramPin>,
     /// Selector pins that have ended since their family last completed a rollout. Their agents wait for the next rollout,
@@ -63,21 +62,17 @@ pub struct ExpiredPin {
 
 impl Program {
     pub fn family(&self, name: &str) -> Option<&ProgramFamily> {
-        self.families.iter().find(|family| family.name == name)
+        self.families.named(name)
     }
 
     pub fn rollout(&self, id: &str) -> Option<(&ProgramFamily, &ProgramRollout)> {
-        self.rollouts().find(|(_, rollout)| rollout.id == id)
-    }
-
-    fn rollouts(&self) -> impl Iterator<Item = (&ProgramFamily, &ProgramRollout)> {
-        let families = self.families.iter();
-        families.filter_map(|family| Some((family, family.rollout.as_ref()?)))
+        let family = self.families.with_rollout(id)?;
+        Some((family, family.rollout.as_ref()?))
     }
 
     /// The families whose selectors match an agent, highest precedence first.
     pub fn claims(&self, facts: &impl Facts) -> Vec<Claim<'_>> {
-        let families = self.families.iter();
+        let families = self.families.candidates(facts);
         families.filter_map(|family| family.claim(facts)).collect()
     }
 
@@ -97,8 +92,12 @@ impl Program {
         ownership: Ownership<'_>,
         places: &[Place<'a>],
     ) -> Option<Place<'a>> {
+        let families = self
+            .families
+            .with_rollouts(places.iter().map(|it| it.rollout));
         let memberships = || {
-            self.rollouts().filter_map(|(family, rollout)| {
+            families.clone().filter_map(|family| {
+                let rollout = family.rollout.as_ref()?;
                 let place = places.iter().find(|place| place.rollout == rollout.id)?;
                 Some((family, rollout, place))
             })

@@ -75,7 +75,7 @@ fn rollout() -> ProgramRollout {
 fn program(families: Vec<ProgramFamily>) -> Program {
     Program {
         epoch: Epoch(11),
-        families,
+        families: families.into(),
         pins: vec![],
         lapsed: vec![],
         resources: Default::default(),

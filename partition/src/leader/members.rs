@@ -233,9 +233,15 @@ impl Partition {
     /// Agents that joined since this rollout's lists were made: outside of its figures.
     pub fn late(&self, rollout: &str) -> u64 {
         let program = self.program();
-        if program.rollout(rollout).is_none() {
+        let Some((family, _)) = program.rollout(rollout) else {
             return 0;
-        }
+        };
+        // Much cheaper than the desired state, and false for most agents of a fleet with many families.
+        let concerns = |row: &Row| {
+            let mut roles = family.revisions.values().flatten();
+            row.owner().is_some_and(|(owner, _)| owner == family.name)
+                || roles.any(|it| it.selector.matches(row))
+        };
         let columns = self.index.read();
         let [mut absent, mut listed] =
             [&columns.absent, &columns.lists].map(|lists| lists.get(rollout).map(List::walk));
@@ -248,7 +254,7 @@ impl Partition {
                 return row.link == Link::Connected;
             }
             listed.as_mut().is_none_or(|listed| listed.find(uid).is_none())
-                && !row.alias && row.link == Link::Connected
+                && !row.alias && row.link == Link::Connected && concerns(row)
                 && desired_of(row, None, &program).conditions.iter().any(
                     |condition| matches!(condition, Condition::Late { rollout: id } if id == rollout),
                 )
@@ -623,7 +629,8 @@ mod tests {
                 family("web", Some(1)),
                 family("db", Some(1)),
                 family("new", None),
-            ],
+            ]
+            .into(),
             pins: vec![],
             lapsed: vec![],
             resources: Default::default(),

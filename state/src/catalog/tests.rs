@@ -71,7 +71,7 @@ fn program(selector: &str, delivery: &str) -> Arc<Program> {
     };
     Arc::new(Program {
         epoch: Epoch(1),
-        families: vec![family],
+        families: vec![family].into(),
         ..Program::default()
     })
 }

@@ -37,7 +37,7 @@ pub fn build(documents: &Documents) -> Program {
     Program {
         epoch: documents.epoch(),
         resources: resources(documents, &families),
-        families,
+        families: families.into(),
         pins: documents
             .pins
             .values()

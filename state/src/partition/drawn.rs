@@ -137,7 +137,7 @@ pub(super) fn program(draw: &mut Draw) -> Program {
     let lapsed = lapsed.into_iter().collect();
     Program {
         epoch: Epoch(11),
-        families: vec![web, db],
+        families: vec![web, db].into(),
         pins,
         lapsed,
         resources: Default::default(),

@@ -152,7 +152,7 @@ mod tests {
     fn program(open: u32) -> Program {
         Program {
             epoch: Epoch(1),
-            families: vec![family("web", 2, "ro-2", open), family("db", 1, "ro-1", 1)],
+            families: vec![family("web", 2, "ro-2", open), family("db", 1, "ro-1", 1)].into(),
             pins: vec![],
             lapsed: vec![],
             resources: Default::default(),

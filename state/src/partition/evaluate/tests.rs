@@ -51,7 +51,7 @@ fn program(incarnation: u16, needs: &Arc<Used>) -> Program {
     };
     Program {
         epoch: Epoch::new(incarnation, 1),
-        families: vec![family],
+        families: vec![family].into(),
         pins: vec![],
         lapsed: vec![],
         resources: Default::default(),

@@ -317,7 +317,12 @@ fn families(names: &[&str], owner_change: OwnerChange) -> Program {
     };
     Program {
         pins: vec![],
-        families: (0..).map(|n: i64| -n).zip(names).map(family).collect(),
+        families: (0..)
+            .map(|n: i64| -n)
+            .zip(names)
+            .map(family)
+            .collect()
+            .into(),
         ..program(&mut Draw(1))
     }
 }
@@ -668,7 +673,7 @@ fn a_member_whose_build_lacks_what_its_role_needs_is_excluded_as_soon_as_its_lis
     };
     let program = Arc::new(Program {
         epoch: Epoch(2),
-        families: vec![family],
+        families: vec![family].into(),
         pins: vec![],
         lapsed: vec![],
         resources: Default::default(),
