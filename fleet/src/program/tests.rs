@@ -840,3 +840,41 @@ fn a_restored_cluster_is_ahead_of_everything_in_its_own_past() {
     assert_eq!(Epoch::new(0, 7), Epoch(7));
     assert_eq!(Epoch::new(u16::MAX, 7).incarnation(), u16::MAX);
 }
+
+#[test]
+fn the_index_finds_the_same_claims_as_a_scan_of_all_families() {
+    let selectors = [
+        "*",
+        "team = a",
+        "role = agent, team in (a, b)",
+        "role = agent, team = c",
+        "team != a",
+        "team = b*",
+        "label:team = a",
+        "role",
+    ];
+    let families = (0..)
+        .zip(selectors)
+        .map(|(at, it)| family(&format!("f{at}"), -at, it));
+    let mut program = program(families.collect());
+    for _ in 0..2 {
+        for text in [
+            "",
+            "team=a",
+            "team=b,role=agent",
+            "team=c,role=agent",
+            "team=c,role=gateway",
+            "team=bb",
+        ] {
+            let facts = labels(text);
+            let scanned: Vec<_> = program
+                .families
+                .iter()
+                .filter_map(|it| it.claim(&facts))
+                .collect();
+            assert_eq!(program.claims(&facts), scanned, "{text}");
+        }
+        // A change must not leave the index behind.
+        program.families.insert(0, family("new", 1, "team = c"));
+    }
+}
