@@ -19,7 +19,7 @@ enum Reach {
 }
 
 const ALL: &str = "viewer editor approver admin";
-const EXPECTED: [(&str, Reach, &str); 11] = [
+const EXPECTED: [(&str, Reach, &str); 12] = [
     (
         ALL,
         Reach::Own,
@@ -30,7 +30,7 @@ const EXPECTED: [(&str, Reach, &str); 11] = [
         ALL,
         Reach::Filtered,
         "GetCaller ListAgents GroupAgents ListAttributeKeys ListErrors ListTopAgents ListOutliers ListFamilies ListPlans \
-         ListRollouts WatchRollouts ListFreezes ListPins GetSigningKey",
+         ListRollouts WatchRollouts ListFreezes ListPins GetSigningKey ListOverlays GetOverlay ListPolicies GetCompliance",
     ),
     (
         ALL,
@@ -48,7 +48,8 @@ const EXPECTED: [(&str, Reach, &str); 11] = [
     (
         "editor admin",
         Reach::Nothing,
-        "DeletePlan DeleteBudget Adopt SetExpectation DeleteExpectation AddWebhook RemoveWebhook TestWebhook",
+        "DeletePlan DeleteBudget Adopt SetExpectation DeleteExpectation AddWebhook RemoveWebhook TestWebhook \
+         DeleteOverlay DeletePolicy",
     ),
     (
         "editor approver admin",
@@ -60,6 +61,7 @@ const EXPECTED: [(&str, Reach, &str); 11] = [
         Reach::Own,
         "Approve ApproveDeletion Reject ReviewRollout SetFreeze EndFreeze",
     ),
+    ("editor approver admin", Reach::Nothing, "SkipFamilies"),
     ("admin", Reach::Own, "StopCollectors"),
     (
         "admin",

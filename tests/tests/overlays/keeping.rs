@@ -1,0 +1,101 @@
+//! Nothing that a team does with its family removes an overlay.
+
+use super::*;
+
+#[track_caller]
+fn assert_masked(scene: &Scene, marker: &str, roles: &[&str]) {
+    assert_eq!(running(scene, &format!("debug/{marker}")), roles);
+    assert_eq!(running(scene, PATTERN), FAMILIES);
+    assert_eq!(leaking(scene), 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_teams_manifest_does_not_change() {
+    let scene = masked_families().await;
+    let file = scene
+        .server
+        .write("web.yaml", &team("web", &config("first")));
+    assert_eq!(scene.cli.apply(&file)["results"][0]["change"], "unchanged");
+    let exported = scene.cli.ok(&words("families export web"));
+    assert!(
+        exported.contains("debug/first") && !exported.contains("mask"),
+        "{exported}"
+    );
+    let shown = scene
+        .cli
+        .ok(&words("families get web --revision 2 --config"));
+    for expected in ["r1 with mask r1", "# ~muster-overlays.yaml", PATTERN] {
+        assert!(shown.contains(expected), "{shown}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_revision_a_git_sync_and_a_return_keep_the_overlay() {
+    let scene = masked_families().await;
+    scene.apply(&team("web", &config("second")));
+    let preview = scene.cli.ok(&words("preview web"));
+    assert!(preview.contains("Overlays\n  mask r1"), "{preview}");
+    complete(&scene, "web").await;
+    assert_masked(&scene, "second", &["web"]);
+
+    scene.cli.ok(&words("sources set git --plan fast"));
+    scene.cli.ok(&words("adopt db --source git"));
+    let file = scene
+        .server
+        .write("repo.yaml", &team("db", &config("synced")));
+    let sync = format!("apply -f {} --source git --activate", file.display());
+    let synced = json(&scene, &sync);
+    scene
+        .state(
+            synced["results"][0]["rollout"].as_str().unwrap(),
+            "completed",
+        )
+        .await;
+    assert_masked(&scene, "synced", &["db"]);
+    assert_eq!(json(&scene, &sync)["results"][0]["change"], "unchanged");
+
+    // Revision 1 is older than the overlay.
+    scene
+        .cli
+        .ok(&words("rollout back web 1 --plan fast --yes --wait"));
+    assert_masked(&scene, "first", &["api", "web"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_same_id_is_refused_and_a_takeover_keeps_the_overlay() {
+    let scene = masked_families().await;
+    let error = refused(&scene, &team("web", &with_same_id()));
+    assert!(
+        error.contains("`redaction/mask` is already defined"),
+        "{error}"
+    );
+
+    scene.apply(&family(
+        "taker",
+        50,
+        &[role("agent", "role = web", &config("taken"))],
+    ));
+    scene
+        .state(&start(&scene, "taker", "--reach 2"), "completed")
+        .await;
+    assert_masked(&scene, "taken", &["web"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_family_and_its_baseline_get_the_overlay() {
+    let scene = masked_families().await;
+    let baseline = format!("      baseline: {:?}\n", config("baseline"));
+    scene.apply(&(team(SPARE, &config("new")) + &baseline));
+    let id = start(&scene, SPARE, "--plan held");
+    let runs = async |marker: &str| {
+        eventually(SOON, marker, async || {
+            let roles = running(&scene, marker);
+            holds(roles == [SPARE], roles)
+        })
+        .await;
+        assert_eq!(running(&scene, PATTERN), ["api", "db", SPARE, "web"]);
+    };
+    runs("debug/new").await;
+    scene.cli.ok(&["rollout", "rollback", &id]);
+    runs("debug/baseline").await;
+}

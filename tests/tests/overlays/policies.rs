@@ -1,0 +1,65 @@
+//! Fleet-wide policies and `muster compliance`.
+
+use super::*;
+
+fn policy(mode: &str) -> String {
+    format!(
+        "apiVersion: muster/v1\nkind: Policy\nmetadata: {{name: redact, owner: security}}\n\
+         spec: {{mode: {mode}, rules: [{{require: {{pipeline: logs, processor: redaction}}}}]}}\n"
+    )
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn compliance_names_each_violation_until_an_overlay_closes_the_gap() {
+    let scene = three_families().await;
+    assert_eq!(scene.cli.run(&["compliance"]).code, 3);
+    scene.apply(&policy("enforce"));
+    let error = refused(&scene, &team("web", &config("second")));
+    assert!(error.contains("redact"), "{error}");
+
+    let check = "compliance -l role!=spare --rule policy/redact";
+    let violations = |options: &str| {
+        let output = scene.cli.run(&words(&format!("{check} -o json {options}")));
+        assert_eq!(output.code, 9, "{output:#?}");
+        let report: Value = serde_json::from_str(&output.stdout).unwrap();
+        report["violations"].as_array().unwrap().len()
+    };
+    assert_eq!([violations(""), violations("--limit 4")], [6, 4]);
+
+    scene.apply(&overlay(PATTERN, ""));
+    complete(&scene, OVERLAY).await;
+    assert!(scene.cli.ok(&words(check)).contains("6 compliant"));
+    scene.apply(&team("web", &config("second")));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_source_owns_overlays_and_policies_until_it_releases_them() {
+    let scene = Scene::of(1).await;
+    let both = [policy("warn"), overlay(PATTERN, "")].join("---\n");
+    let file = scene.server.write("repo.yaml", &both);
+    json(&scene, &format!("apply -f {} --source git", file.display()));
+    let source = &json(&scene, "sources list")["sources"][0];
+    assert_eq!(
+        [&source["overlays"][0], &source["policies"][0]],
+        ["mask", "redact"]
+    );
+    for line in ["policies delete redact --yes", "overlays delete mask --yes"] {
+        assert!(scene.refused(&words(line)).contains("source git"), "{line}");
+    }
+
+    scene
+        .cli
+        .ok(&words("adopt overlay/mask policy/redact --to-api"));
+    let exported = scene.cli.ok(&words("policies export redact"));
+    let applied = scene
+        .cli
+        .apply(&scene.server.write("again.yaml", &exported));
+    assert_eq!(applied["results"][0]["change"], "unchanged");
+    scene.cli.ok(&words("policies delete redact --yes"));
+    assert!(
+        scene
+            .cli
+            .ok(&words("policies list"))
+            .starts_with("no policies")
+    );
+}
