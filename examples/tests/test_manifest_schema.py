@@ -40,6 +40,15 @@ BASES: dict[str, dict[str, Any]] = {
             ],
         },
     },
+    "Overlay": {
+        "metadata": {"name": "schema-test"},
+        "spec": {
+            "config": "processors: {batch/all: {}}",
+            "insert": [{"processor": "batch/all"}],
+            "tests": [{"neverExports": "jane@example.com"}],
+        },
+    },
+    "Policy": {"metadata": {"name": "schema-test"}, "spec": {"destinations": ["*.example.com"]}},
     "Plan": {
         "metadata": {"name": "schema-test"},
         "spec": {"waves": [{"size": 1, "soak": "1m", "gate": {"checks": [{"check": "converged"}]}}, {"size": "100%"}]},
@@ -85,6 +94,18 @@ CASES: list[tuple[str, list[object], list[object]]] = [
     ("Family.spec.policies.0.forbid", [], [{"kind": "exporter", "component": "debug"}]),
     ("Family.spec.policies.0.require.pipeline", ["logs/audit"], ["events", ABSENT]),
     ("Family.spec.policies.1.forbid.kind", ["connector", "exporters"], ["pipeline"]),
+    ("Family.spec.tests", [[{"neverExports": "jane@example.com"}]], [[{}]]),
+    ("Overlay.spec.families", [["pay-*", "w?b"]], [[], ["Pay"], "web"]),
+    ("Overlay.spec.exclude", [["web"]], [["w*"]]),
+    ("Overlay.spec.approvals", [10], [11]),
+    ("Overlay.spec.config", [], [{"processors": {"batch/all": {}}}, ABSENT]),
+    ("Overlay.spec.insert", [], [[], [{}], ABSENT]),
+    ("Overlay.spec.insert.0.pipelines", [["logs", "traces/audit"]], [["events"]]),
+    ("Overlay.spec.insert.0.at", ["first", "last"], ["middle"]),
+    ("Overlay.spec.tests.0.neverExports", [], [" ", ABSENT]),
+    ("Policy.spec.mode", ["warn", "enforce"], ["block"]),
+    ("Policy.spec.rules", [[{"forbid": {"kind": "exporter", "component": "debug"}}]], [[{}]]),
+    ("Policy.spec.destinations", [], [[], ABSENT]),
     ("Plan.metadata.name", [], ["default", "urgent", "rollback"]),
     ("Plan.spec.waves", [[{"size": "100%"}]], [[], ABSENT, [{"size": n + 1} for n in range(33)]]),
     ("Plan.spec.onStop", ["hold", "roll back the wave", "roll back all", "roll-back-wave", "roll-back-all"], ["stop"]),
@@ -117,7 +138,7 @@ CASES: list[tuple[str, list[object], list[object]]] = [
 
 # Where each closed map of the schema occurs in a manifest.
 LEVELS = {
-    "familyMetadata": "Family.metadata",
+    "ownedMetadata": "Family.metadata",
     "family": "Family.spec",
     "role": "Family.spec.roles.0",
     "policy": "Family.spec.policies.0",
@@ -125,6 +146,10 @@ LEVELS = {
     "forbid": "Family.spec.policies.1.forbid",
     "versions": "Family.spec.versions",
     "telemetry": "Family.spec.telemetry",
+    "overlay": "Overlay.spec",
+    "insertion": "Overlay.spec.insert.0",
+    "test": "Overlay.spec.tests.0",
+    "fleetPolicy": "Policy.spec",
     "planMetadata": "Plan.metadata",
     "plan": "Plan.spec",
     "wave": WAVE,
@@ -178,11 +203,12 @@ class ManifestSchemaTest(unittest.TestCase):
                 self.assertTrue("description" in value or "$ref" in value, key)
 
     def test_the_demo_and_the_manual_match_the_schema(self) -> None:
-        files = [*ROOT.glob("deploy/demo/**/*.yaml"), ROOT / "examples/family.yaml"]
+        files = [*ROOT.glob("deploy/demo/**/*.yaml"), *ROOT.glob("deploy/overlays/*.yaml")]
+        files.append(ROOT / "examples/family.yaml")
         in_files = [(path, each) for path in files for each in yaml.safe_load_all(path.read_text(encoding="utf-8"))]
         pages = [ROOT / "README.md", *ROOT.glob("docs/**/*.md")]
         in_pages = [(page, each) for page in pages for each in manifests_in_page(page)]
-        self.assertEqual({manifest["kind"] for _, manifest in in_files}, {"Family", "Plan"})
+        self.assertEqual({manifest["kind"] for _, manifest in in_files}, {"Family", "Overlay", "Plan"})
         self.assertEqual({manifest["kind"] for _, manifest in in_pages}, set(BASES))
         for path, manifest in in_files + in_pages:
             with self.subTest(path=str(path.relative_to(ROOT))):
