@@ -7,6 +7,7 @@ use fleet::certificate::Hash;
 use fleet::governance::actor::Act;
 use formats::certificate::document::Document;
 use formats::certificate::key::PrivateKey;
+use formats::certificate::overlay::{PASSED, UPDATED};
 use futures::stream::BoxStream;
 use partition::control::rollout_state;
 use partition::ledger::{ProposeError, act, entry, now_ms, once, put, table};
@@ -31,6 +32,8 @@ impl ProofService for Api {
         self.require(&request, Act::Read)?;
         let (stored, document) = self.signed(&request.get_ref().rollout).await?;
         let statement = document.statement;
+        let overlay = statement.overlay.unwrap_or_default();
+        let narrow = |count| u32::try_from(count).unwrap_or(u32::MAX);
         let statuses =
             statement
                 .statuses
@@ -54,6 +57,8 @@ impl ProofService for Api {
             caveats: statement.caveats.into_iter().map(Into::into).collect(),
             merkle_root: document.merkle_root,
             key_fingerprint: document.key_fingerprint,
+            families: narrow(overlay.families_with(UPDATED)),
+            tests_passed: narrow(overlay.tests_with(PASSED)),
         }))
     }
 

@@ -4,7 +4,9 @@
 //! completes. The record is signed when it is exported.
 
 mod caveats;
+mod overlay;
 mod record;
+mod survey;
 
 use std::fmt::Write;
 
@@ -16,7 +18,7 @@ pub use record::record;
 
 use partition::ledger::{View, table};
 
-/// Certificates that are kept. The oldest go first.
+/// Certificates of families that are kept, and as many of overlays. The oldest go first.
 pub const KEPT: usize = 1_000;
 /// Agent lines that are kept over all certificates. The newest certificate is kept whatever its size.
 pub const LINES_KEPT: u64 = 2_000_000;

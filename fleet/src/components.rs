@@ -39,7 +39,7 @@ pub enum Policy {
 }
 
 /// The component types that a config defines, without names: `otlp/a` and `otlp/b` are one `otlp`.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, serde::Serialize, serde::Deserialize)]
 pub struct Used {
     pub receivers: BTreeSet<String>,
     pub processors: BTreeSet<String>,

@@ -1,5 +1,6 @@
 //! Config search: which configs use a component, let data past a processor, or send to a destination.
 
+mod allowlist;
 mod destinations;
 #[cfg(test)]
 mod tests;
@@ -8,6 +9,7 @@ mod topology;
 use crate::components::{Kind, canonical_type, type_of};
 use crate::selector::Pattern;
 
+pub use allowlist::{Allowlist, Stray};
 pub use destinations::AGENT_SPECIFIC;
 pub use topology::Topology;
 

@@ -2,6 +2,7 @@
 
 pub mod document;
 pub mod key;
+pub mod overlay;
 mod page;
 
 use fleet::certificate::Hash;

@@ -70,7 +70,7 @@ async fn follow_rollouts(node: &Arc<Node>) {
 }
 
 async fn follow_fleet(node: &Arc<Node>) {
-    let mut watchers = [Watcher::gaps(), Watcher::outliers()];
+    let mut watchers = [Watcher::gaps(), Watcher::outliers(), Watcher::violations()];
     let mut pause = SCAN_PAUSE;
     loop {
         tokio::time::sleep(pause).await;

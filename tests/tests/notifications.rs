@@ -22,7 +22,7 @@ use system_tests::server::Server;
 use system_tests::wait::{SOON, eventually, holds};
 
 #[derive(Clone, Debug)]
-struct Received {
+pub(crate) struct Received {
     path: String,
     headers: HeaderMap,
     body: String,
@@ -34,7 +34,7 @@ impl Received {
         self.headers[name].to_str().unwrap()
     }
 
-    fn json(&self) -> Value {
+    pub(crate) fn json(&self) -> Value {
         serde_json::from_str(&self.body).unwrap()
     }
 
@@ -56,14 +56,14 @@ impl Received {
 }
 
 /// Records requests and answers with `status`, except at `/hangs`, where it never answers.
-struct Receiver {
-    host: String,
+pub(crate) struct Receiver {
+    pub(crate) host: String,
     status: Arc<AtomicU16>,
     requests: Arc<Mutex<Vec<Received>>>,
 }
 
 impl Receiver {
-    async fn start(status: u16) -> Self {
+    pub(crate) async fn start(status: u16) -> Self {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let receiver = Receiver {
             host: listener.local_addr().unwrap().to_string(),
@@ -89,7 +89,7 @@ impl Receiver {
     }
 
     /// Adds a webhook whose path is its name, and returns the secret.
-    fn add(&self, cli: &Cli, name: &str, options: &[&str]) -> String {
+    pub(crate) fn add(&self, cli: &Cli, name: &str, options: &[&str]) -> String {
         let url = format!("http://{}/{name}", self.host);
         cli.ok(&[&["notifications", "add", name, "--url", &url], options].concat())
             .trim()
@@ -102,7 +102,7 @@ impl Receiver {
         requests
     }
 
-    async fn until(&self, name: &str, status: u16, count: usize) -> Vec<Received> {
+    pub(crate) async fn until(&self, name: &str, status: u16, count: usize) -> Vec<Received> {
         eventually(
             PATIENCE,
             &format!("{count} requests to {name}"),

@@ -37,7 +37,7 @@ impl Export {
         format: CertificateFormat,
     ) -> Self {
         let writer = match format {
-            CertificateFormat::Html => Writer::Html(Page::default()),
+            CertificateFormat::Html => Writer::Html(Page::of(&header)),
             CertificateFormat::Json | CertificateFormat::Unspecified => {
                 Writer::Json(Json::default())
             }

@@ -7,7 +7,7 @@ use proto::store::{self, RolloutState};
 
 use crate::{Context, regions};
 
-const NOT_VERIFIED: &str = "not verified";
+pub(super) const NOT_VERIFIED: &str = "not verified";
 const NOT_ENFORCED: &str = "not enforced";
 const OVERRIDDEN: &str = "overridden";
 const MISSING_REGION: &str = "missing region";
@@ -101,9 +101,13 @@ fn missing_regions(cx: &Context, rollout: &store::Rollout) -> Vec<Caveat> {
         .collect();
     for region in regions::left_out(cx) {
         if !regions::is_skipped(rollout, &region.name)
-            && regions::can_match(cx, &rollout.family, rollout.to, &region)
+            && (rollout.overlay.is_some()
+                || regions::can_match(cx, &rollout.family, rollout.to, &region))
         {
-            let detail = "it had no members, and was unavailable when the rollout completed";
+            let detail = match rollout.overlay {
+                Some(_) => "it was unavailable when the rollout completed",
+                None => "it had no members, and was unavailable when the rollout completed",
+            };
             caveats.push(caveat(&region.name, "", detail));
         }
     }

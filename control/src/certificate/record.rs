@@ -8,6 +8,7 @@ use fleet::program::{Condition, ProgramRole, RevisionNumber};
 use formats::certificate::document::{
     Approval, Group, Kind, Line, Role, Statement, StatusCount, TREE,
 };
+use formats::certificate::overlay::OverlayVersion;
 use partition::client::{Query, StoreError};
 use partition::ledger::{
     Fatal, Log, ProposeError, View, delete_any, entry, now_ms, put, put_any, table,
@@ -15,16 +16,18 @@ use partition::ledger::{
 use partition::{Partition, chain, desired_of};
 use proto::store::{self, Link, Write};
 use proto::uid::Uid;
+use state::control::overlays::uses;
 use state::inventory::Row;
 use state::ledger::unchanged;
 
+use super::survey::Survey;
 use super::{KEPT, LINES_KEPT, lines_key, timestamp};
 use crate::Context;
 
 /// Lines in one stored chunk. With the longest names, a chunk is still well below the entry limit.
 const CHUNK_LINES: usize = 2_000;
 const NAME_BYTES_MAX: usize = 253;
-const NOT_APPLIED: &str = "not applied";
+pub(super) const NOT_APPLIED: &str = "not applied";
 /// The family owns the agent, but no role of the revision matches it.
 const NOT_SELECTED: &str = "not selected";
 
@@ -39,7 +42,7 @@ pub async fn record(
         let (cx, rollout) = (cx.clone(), rollout.clone());
         move || {
             let (certificate, chunks) = cx.current(|| observe(&cx, &rollout))??;
-            let removals = removals(&cx.control_ledger.view()?, &rollout.id, certificate.agents)?;
+            let removals = removals(&cx.control_ledger.view()?, &rollout.id, &certificate)?;
             Ok::<_, Fatal>((certificate, chunks, removals))
         }
     });
@@ -72,19 +75,24 @@ pub async fn record(
 }
 
 /// Deletes an earlier attempt for this rollout, and the oldest certificates beyond the limits.
-fn removals(view: &View, rollout: &str, new_lines: u64) -> Result<Vec<Write>, Fatal> {
+fn removals(view: &View, rollout: &str, new: &store::Certificate) -> Result<Vec<Write>, Fatal> {
     let mut all: Vec<(Vec<u8>, u64, store::Certificate)> = view
         .scan(table::CERTIFICATE, &[])
         .collect::<Result<_, _>>()?;
     all.sort_by_key(|(_, version, _)| std::cmp::Reverse(*version));
-    let (mut kept, mut lines) = (1, new_lines);
+    // Counted apart, because one overlay's rollout can add a certificate for each of hundreds of families.
+    let class =
+        |it: &store::Certificate| usize::from(it.family.starts_with(fleet::overlay::PREFIX));
+    let (mut kept, mut lines) = ([0; 2], new.agents);
+    kept[class(new)] = 1;
     let mut writes = Vec::new();
     for (key, _, certificate) in all {
         let id = String::from_utf8_lossy(&key);
         if id != rollout {
-            kept += 1;
+            let kept = &mut kept[class(&certificate)];
+            *kept += 1;
             lines += certificate.agents;
-            if kept <= KEPT && lines <= LINES_KEPT {
+            if *kept <= KEPT && lines <= LINES_KEPT {
                 continue;
             }
             writes.push(delete_any(table::CERTIFICATE, key.as_slice()));
@@ -101,9 +109,15 @@ fn observe(
 ) -> Result<(store::Certificate, Vec<store::CertificateLines>), Fatal> {
     let (mut lines, mut groups) = (Vec::new(), vec![position(&*cx.control_ledger)?]);
     let mut roles = Vec::new();
-    for reply in cx.gather(&Evidence {
-        rollout: rollout.clone(),
-    }) {
+    // One copy, so that an overlay's lines and its families' hashes agree.
+    let documents = rollout.overlay.as_ref().map(|_| cx.control.read().clone());
+    let replies = match &documents {
+        Some(documents) => cx.gather(&Survey::new(documents, rollout)),
+        None => cx.gather(&Evidence {
+            rollout: rollout.clone(),
+        }),
+    };
+    for reply in replies {
         let reply = reply?;
         lines.extend(reply.lines);
         groups.push(reply.group);
@@ -111,12 +125,15 @@ fn observe(
     }
     let observed_ms = now_ms();
     lines.sort_unstable_by(|a, b| (a.kind, &a.name, &a.uid).cmp(&(b.kind, &b.name, &b.uid)));
-    let statement = Statement {
+    let mut statement = Statement {
         groups,
         roles,
         observed_at: timestamp(observed_ms),
         ..statement(cx, rollout, &lines)
     };
+    if let Some(documents) = &documents {
+        super::overlay::complete(cx, documents, rollout, &lines, &mut statement)?;
+    }
     let unencodable = |error| Fatal::because("encode a certificate", error);
     let (mut leaves, mut chunks) = (Vec::with_capacity(lines.len()), Vec::new());
     for part in lines.chunks(CHUNK_LINES) {
@@ -164,6 +181,10 @@ fn statement(cx: &Context, rollout: &store::Rollout, lines: &[Line]) -> Statemen
         by: given.by.clone(),
         plan: given.plan_name.clone(),
     });
+    let overlays = uses(&revision).iter().map(|it| OverlayVersion {
+        name: it.name.clone(),
+        version: it.version,
+    });
     Statement {
         absent: count(Kind::Absent),
         agents: lines.len() as u64,
@@ -176,6 +197,7 @@ fn statement(cx: &Context, rollout: &store::Rollout, lines: &[Line]) -> Statemen
         late_joiners: count(Kind::LateJoiner),
         left_out: count(Kind::LeftOut),
         members: statuses.values().sum(),
+        overlays: overlays.collect(),
         revision: rollout.to,
         revision_hash: hex::encode(&revision.hash),
         rollout: rollout.id.clone(),
@@ -192,7 +214,7 @@ fn statement(cx: &Context, rollout: &store::Rollout, lines: &[Line]) -> Statemen
     }
 }
 
-fn position(ledger: &dyn Log) -> Result<Group, Fatal> {
+pub(super) fn position(ledger: &dyn Log) -> Result<Group, Fatal> {
     let head = ledger.chain_head()?;
     Ok(Group {
         audit_hash: match head.seq {
@@ -212,10 +234,10 @@ struct Evidence {
 }
 
 #[derive(serde::Serialize, serde::Deserialize)]
-struct Observed {
-    lines: Vec<Line>,
-    group: Group,
-    roles: Vec<Role>,
+pub(super) struct Observed {
+    pub lines: Vec<Line>,
+    pub group: Group,
+    pub roles: Vec<Role>,
 }
 
 partition::client::register!(Evidence, "certificate_lines");
@@ -300,7 +322,13 @@ fn has_applied(row: &Row, role: &ProgramRole) -> bool {
     row.reported == Some((role.delivery, Reported::Applied))
 }
 
-fn line(uid: Uid, row: Option<&Row>, role: Option<&ProgramRole>, kind: Kind, status: &str) -> Line {
+pub(super) fn line(
+    uid: Uid,
+    row: Option<&Row>,
+    role: Option<&ProgramRole>,
+    kind: Kind,
+    status: &str,
+) -> Line {
     let listed = Line {
         kind,
         role: role.map(|role| role.name.clone()).unwrap_or_default(),

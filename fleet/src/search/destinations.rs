@@ -1,6 +1,7 @@
 //! Where an exporter sends data, judged by the names of its settings.
 
 use super::SIGNALS;
+use crate::components::type_of;
 use crate::redact::{is_marked, redact_text};
 use crate::selector::Pattern;
 use crate::spelling::{has_reference, is_unresolved};
@@ -22,11 +23,15 @@ const ADDRESS_KEYS: [&str; 9] = [
     "site",
 ];
 
+/// Exporters whose data stays on the host.
+const LOCAL_EXPORTERS: [&str; 4] = ["debug", "file", "logging", "nop"];
+
 #[derive(Debug)]
 pub(super) struct Destination {
     /// In lower case, without secrets.
     address: String,
     is_known: bool,
+    has_known_host: bool,
     /// Set for a setting such as `logs_endpoint`.
     only: Option<&'static str>,
     /// The signals for which another setting replaces this one.
@@ -36,10 +41,18 @@ pub(super) struct Destination {
 /// The destinations of the exporter with this ID.
 pub(super) fn of(config: &Value, id: &str) -> Vec<Destination> {
     let mut found = vec![];
-    match config.at(&["exporters", id]) {
-        Some(settings) => collect(settings, "", &mut found),
-        // The whole section is a reference.
-        None => found.push(Destination::new("${}", "")),
+    if LOCAL_EXPORTERS.contains(&type_of(id)) {
+        return found;
+    }
+    // A load balancer reports a placeholder endpoint under `protocol`, and sends only to its resolver's hosts.
+    let resolver = config.at(&["exporters", id, "resolver"]);
+    let resolver = resolver.filter(|_| type_of(id).replace('_', "") == "loadbalancing");
+    if let Some(settings) = resolver.or(config.at(&["exporters", id])) {
+        collect(settings, "", &mut found);
+    }
+    // The address comes from a reference, a default or other settings, such as a cloud region.
+    if found.iter().all(|it| it.only.is_some()) {
+        found.push(Destination::new("${}", ""));
     }
     let specific: Vec<_> = found.iter().filter_map(|it| it.only).collect();
     found
@@ -82,10 +95,14 @@ impl Destination {
         // Redacted again, or a glob could guess a secret that an older release has stored.
         let address = redact_text(text);
         let authority = authority(&address);
+        let scheme = address.split_once("://").map_or("", |(scheme, _)| scheme);
+        let has_known_host = !(has_reference(scheme)
+            || has_reference(authority)
+            || is_marked(authority)
+            || authority.contains(AGENT_SPECIFIC));
         Destination {
-            is_known: !(has_reference(&address)
-                || is_marked(authority)
-                || authority.contains(AGENT_SPECIFIC)),
+            is_known: has_known_host && !has_reference(&address),
+            has_known_host,
             only: SIGNALS
                 .into_iter()
                 .find(|signal| key.strip_suffix("_endpoint") == Some(signal)),
@@ -102,8 +119,21 @@ impl Destination {
         self.is_known
     }
 
+    pub(super) fn has_known_host(&self) -> bool {
+        self.has_known_host
+    }
+
+    pub(super) fn address(&self) -> &str {
+        &self.address
+    }
+
     /// The glob may match the whole address, its host and port, or its host.
     pub(super) fn matches(&self, glob: &Pattern) -> bool {
+        glob.matches(&self.address) || self.is_at(glob)
+    }
+
+    /// Whether the glob matches its host and port, or its host.
+    pub(super) fn is_at(&self, glob: &Pattern) -> bool {
         let authority = authority(&self.address);
         let port = authority
             .rsplit_once(':')
@@ -111,17 +141,17 @@ impl Destination {
         let host = port
             .map_or(authority, |(host, _)| host)
             .trim_matches(['[', ']']);
-        [&self.address, authority, host]
-            .into_iter()
-            .any(|text| glob.matches(text))
+        glob.matches(authority) || glob.matches(host)
     }
 }
 
-/// Host and port, without credentials. gRPC writes `dns:///host:4317`.
-fn authority(address: &str) -> &str {
-    let rest = address
-        .split_once("://")
-        .map_or(address, |(_, rest)| rest.trim_start_matches('/'));
-    let authority = rest.split(['/', '?']).next().unwrap_or(rest);
+/// Host and port, without credentials. gRPC writes `dns:///host:4317` or `dns://resolver/host:4317`.
+pub(super) fn authority(address: &str) -> &str {
+    let rest = match address.split_once("://") {
+        Some(("dns", rest)) => rest.split_once('/').map_or(rest, |(_, target)| target),
+        Some((_, rest)) => rest.trim_start_matches('/'),
+        None => address,
+    };
+    let authority = rest.split(['/', '?', '#']).next().unwrap_or(rest);
     authority.rsplit('@').next().unwrap_or(authority)
 }

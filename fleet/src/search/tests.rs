@@ -240,6 +240,12 @@ fn a_destination_matches_by_address_or_host() {
             "sender",
             Some(false),
         ),
+        (map([("region", text("eu-west-1"))]), "gateway", None),
+        (
+            map([("logs_endpoint", text("https://logs.example"))]),
+            "gateway pipeline traces",
+            None,
+        ),
         (resolver, "b", Some(true)),
         (split.clone(), "logs.example pipeline logs", Some(true)),
         (split.clone(), "all.example pipeline logs", Some(false)),
@@ -252,6 +258,40 @@ fn a_destination_matches_by_address_or_host() {
             expected,
             "{query}"
         );
+    }
+}
+
+#[test]
+fn a_local_exporter_sends_nowhere() {
+    let config = config(&["logs: otlp > > debug file/audit nop"], Value::Null);
+    assert_eq!(matches("sends-to *", &config), Some(false));
+    let topology = Topology::of(&config).unwrap();
+    assert!(topology.strays(&Allowlist::new(&[])).is_empty());
+}
+
+#[test]
+fn an_allowlist_judges_the_host_that_receives_the_data() {
+    for (glob, address, expected) in [
+        ("*.corp.example", "https://GW.corp.example:4318", Some(true)),
+        ("*.corp.example", "dns:///gw.corp.example:4317", Some(true)),
+        ("*.corp.example", "https://a.corp.example/${X}", Some(true)),
+        ("gw:4317", "gw:4318", Some(false)),
+        ("*.corp.example", "https://x/a.corp.example", Some(false)),
+        ("*.corp.example", "https://x#a.corp.example", Some(false)),
+        ("*.corp.example", "dns://ns.corp.example/x:1", Some(false)),
+        ("https://*.corp/*", "https://gw.corp/v1", Some(true)),
+        ("https://*.corp/*", "http://gw.corp/v1", Some(false)),
+        ("https://*.corp/*", "https://x/gw.corp/v1", Some(false)),
+        ("https://gw/ours", "https://gw/${env:TENANT}", None),
+        ("*.corp.example", "${env:HOST}.corp.example", None),
+        ("*.corp.example", "${env:X:-https://a.corp.example/}", None),
+        ("*", "", None),
+    ] {
+        let config = config(&["logs: otlp > > otlp"], map([("endpoint", text(address))]));
+        let allowed = Allowlist::new(&[glob.to_owned()]);
+        let stray = Topology::of(&config).unwrap().strays(&allowed).pop_first();
+        let is_allowed = stray.map_or(Some(true), |it| it.address.map(|_| false));
+        assert_eq!(is_allowed, expected, "{glob} {address}");
     }
 }
 

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Component;
 use super::destinations::{self, Destination};
+use super::{Allowlist, Component, Stray};
 use crate::components::{Kind, type_of};
 use crate::selector::Pattern;
 use crate::spelling::has_reference;
@@ -16,8 +16,8 @@ pub struct Topology {
     /// For each connector, the pipelines that receive from it.
     connectors: Vec<Vec<usize>>,
     extensions: Vec<Component>,
-    /// For each exporter.
-    destinations: Vec<Vec<Destination>>,
+    /// For each exporter, with its ID.
+    destinations: Vec<(String, Vec<Destination>)>,
 }
 
 #[derive(Debug)]
@@ -89,7 +89,8 @@ impl Topology {
                             pipeline
                                 .exporters
                                 .push(*exporters.entry(id).or_insert_with(|| {
-                                    topology.destinations.push(destinations::of(config, id));
+                                    let found = destinations::of(config, id);
+                                    topology.destinations.push((id.to_owned(), found));
                                     topology.destinations.len() - 1
                                 }));
                         }
@@ -117,28 +118,46 @@ impl Topology {
             .any(|pipeline| !pipeline.exporters.is_empty())
     }
 
+    /// Whether any data can get from a receiver to an exporter.
+    pub fn exports_anything(&self) -> bool {
+        self.exports("", None)
+    }
+
     /// `None` if no destination matches, but one is not fully known.
     pub(super) fn sends_to(&self, signal: &str, glob: &Pattern) -> Option<bool> {
-        let carrying = self.carrying(signal, None);
-        let uses = carrying.iter().flat_map(|pipeline| {
-            pipeline
-                .exporters
-                .iter()
-                .map(|exporter| (*exporter, &pipeline.signal))
-        });
         let mut answer = Some(false);
-        for (exporter, signal) in uses.collect::<BTreeSet<_>>() {
-            for destination in self.destinations[exporter]
-                .iter()
-                .filter(|it| it.takes(signal))
-            {
-                if destination.matches(glob) {
-                    return Some(true);
-                }
-                answer = answer.filter(|_| destination.is_known());
+        for (_, destination) in self.reached(signal) {
+            if destination.matches(glob) {
+                return Some(true);
             }
+            answer = answer.filter(|_| destination.is_known());
         }
         answer
+    }
+
+    /// The destinations that the list does not allow, and the exporters whose destination is not known.
+    pub fn strays(&self, allowed: &Allowlist) -> BTreeSet<Stray> {
+        let stray = |(exporter, destination): (&str, &Destination)| {
+            let is_allowed = allowed.allows(destination);
+            (is_allowed != Some(true)).then(|| Stray {
+                exporter: exporter.to_owned(),
+                address: is_allowed.map(|_| destination.address().to_owned()),
+            })
+        };
+        self.reached("").filter_map(stray).collect()
+    }
+
+    /// The destinations that the signal can reach, each with the ID of its exporter.
+    fn reached(&self, signal: &str) -> impl Iterator<Item = (&str, &Destination)> {
+        let mut uses = BTreeSet::new();
+        for pipeline in self.carrying(signal, None) {
+            uses.extend(pipeline.exporters.iter().map(|at| (*at, &pipeline.signal)));
+        }
+        uses.into_iter().flat_map(|(exporter, signal)| {
+            let (id, destinations) = &self.destinations[exporter];
+            let taking = destinations.iter().filter(|it| it.takes(signal));
+            taking.map(|destination| (id.as_str(), destination))
+        })
     }
 
     /// The pipelines that received data can reach as this signal, or after a connector has converted it to another. An

@@ -7,6 +7,7 @@ use fleet::certificate::{Hash, Merkle};
 use serde::{Deserialize, Serialize};
 
 use super::key::{PrivateKey, PublicKey};
+use super::overlay::{Overlay, OverlayVersion};
 
 pub const FORMAT: &str = "muster.certificate.v1";
 pub const TREE: Merkle = Merkle(super::sha256);
@@ -48,6 +49,12 @@ pub struct Statement {
     pub left_out: u64,
     pub members: u64,
     pub observed_at: String,
+    /// Set if `family` is `overlay/NAME`. `revision` is then the overlay's version, and `roles` is empty.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub overlay: Option<Overlay>,
+    /// The overlays in a family's revision.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub overlays: Vec<OverlayVersion>,
     pub revision: u64,
     pub revision_hash: String,
     pub roles: Vec<Role>,
@@ -66,14 +73,14 @@ pub struct Approval {
 }
 
 /// A check or approval that was not verified, an override, or a region that the certificate does not cover.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Caveat {
     /// The operator who decided it, if one did.
     pub by: String,
     /// The cause, or the operator's reason.
     pub detail: String,
-    /// `not verified`, `not enforced`, `overridden` or `missing region`.
+    /// `not verified`, `not enforced`, `overridden`, `missing region`, `skipped` or `excluded`.
     pub kind: String,
     pub subject: String,
 }
@@ -124,6 +131,12 @@ pub struct Line {
     pub connection: String,
     /// When the agent had applied the config and was healthy.
     pub converged_at: String,
+    /// In an overlay's certificate: what is wrong with an exception.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub detail: String,
+    /// In an overlay's certificate: the agent's family, if it has one.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub family: String,
     pub healthy: bool,
     pub kind: Kind,
     pub name: String,

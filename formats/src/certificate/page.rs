@@ -1,5 +1,7 @@
 //! Renders a certificate as a self-contained HTML page, incrementally so that large ones can be streamed.
 
+mod overlay;
+
 use std::fmt::{self, Write};
 
 use fleet::wording::{plural, thousands};
@@ -14,6 +16,11 @@ const HEAD: &str = r#"<!doctype html>
 <style>
 body { font: 15px/1.5 system-ui, sans-serif; color: #1b1f24; background: #fff; max-width: 80rem; margin: 2rem auto; padding: 0 1rem }
 h2 { margin: 2rem 0 .25rem; font-size: 1.15rem }
+h3 { margin: 1rem 0 .25rem; font-size: 1rem }
+h3 code { font-size: inherit }
+.verdict { border: 2px solid #1b1f24; padding: 0 1rem }
+.verdict p { font-size: 1.2rem }
+pre { font: 12px/1.4 ui-monospace, monospace; background: #f6f8fa; padding: .75rem; white-space: pre-wrap; overflow-wrap: anywhere }
 table { border-collapse: collapse; width: 100%; font-size: 13px }
 th, td { text-align: left; vertical-align: top; padding: .3rem .75rem .3rem 0; border-bottom: 1px solid #d8dee4 }
 tr { break-inside: avoid }
@@ -28,9 +35,9 @@ code { font: 12px ui-monospace, monospace; overflow-wrap: anywhere }
 const HASH_DIGITS: usize = 12;
 
 /// Tracks which section's table is open while agents are appended.
-#[derive(Default)]
 pub struct Page {
     section: Option<Kind>,
+    is_overlay: bool,
 }
 
 /// Escapes text for HTML, and replaces characters that would hide or reorder it.
@@ -50,9 +57,17 @@ impl fmt::Display for Text<'_> {
 }
 
 impl Page {
+    pub fn of(document: &Document) -> Self {
+        Page {
+            section: None,
+            is_overlay: document.statement.overlay.is_some(),
+        }
+    }
+
     /// Renders the whole page at once.
     pub fn render(document: &Document) -> String {
-        let (mut page, mut out) = (Page::default(), Page::begin(document));
+        let mut page = Page::of(document);
+        let mut out = Page::begin(document);
         document
             .agents
             .iter()
@@ -71,22 +86,38 @@ impl Page {
     /// Appends one agent. Call it in document order, so that each section gets one heading.
     pub fn line(&mut self, out: &mut String, line: &Line) {
         if self.section != Some(line.kind) {
-            if self.section.replace(line.kind).is_some() {
-                out.push_str("</table>\n");
-            }
-            let (title, meaning) = section(line.kind);
+            out.push_str(match self.section.replace(line.kind) {
+                Some(_) => "</table>\n",
+                None => "<a id=\"agents\"></a>\n",
+            });
+            let ((title, meaning), standing) = match self.is_overlay {
+                true => (
+                    overlay::section(line.kind),
+                    "Family<th>Role<th>Status<th>Detail",
+                ),
+                false => (section(line.kind), "Role<th>Status"),
+            };
             let _ = writeln!(
                 out,
-                "<h2>{title}</h2>\n<p>{meaning}</p>\n<table>\n<tr><th>Agent<th>UID<th>Role<th>Status<th>Connection<th>Healthy<th>Reported hash<th>Converged<th>Last change reported"
+                "<h2>{title}</h2>\n<p>{meaning}</p>\n<table>\n<tr><th>Agent<th>UID<th>{standing}<th>Connection<th>Healthy<th>Reported hash<th>Converged<th>Last change reported"
             );
+        }
+        let _ = write!(
+            out,
+            "<tr><td>{}<td><code>{}</code>",
+            Text(&line.name),
+            Text(&line.uid)
+        );
+        let standing: &[&str] = match self.is_overlay {
+            true => &[&line.family, &line.role, &line.status, &line.detail],
+            false => &[&line.role, &line.status],
+        };
+        for cell in standing {
+            let _ = write!(out, "<td>{}", Text(cell));
         }
         let _ = writeln!(
             out,
-            "<tr><td>{}<td><code>{}</code><td>{}<td>{}<td>{}<td>{}<td><code>{}</code><td>{}<td>{}",
-            Text(&line.name),
-            Text(&line.uid),
-            Text(&line.role),
-            Text(&line.status),
+            "<td>{}<td>{}<td><code>{}</code><td>{}<td>{}",
             Text(&line.connection),
             if line.healthy { "yes" } else { "no" },
             Text(line.reported_hash.get(..HASH_DIGITS).unwrap_or_default()),
@@ -147,6 +178,22 @@ fn caveats(out: &mut String, statement: &Statement) -> fmt::Result {
 
 fn summary(out: &mut String, document: &Document) -> fmt::Result {
     let statement = &document.statement;
+    match &statement.overlay {
+        Some(overlay) => overlay::verdict(out, statement, overlay)?,
+        None => verdict(out, statement)?,
+    }
+    caveats(out, statement)?;
+    if document.inclusion.is_some() {
+        writeln!(
+            out,
+            "<p><b>This is an excerpt.</b> It lists one of {}.</p>",
+            plural(statement.agents, "agent")
+        )?;
+    }
+    facts(out, statement)
+}
+
+fn verdict(out: &mut String, statement: &Statement) -> fmt::Result {
     let Statement {
         revision,
         members,
@@ -175,15 +222,7 @@ fn summary(out: &mut String, document: &Document) -> fmt::Result {
             "<p>The rollout did not cover <b>{others}</b>: late, absent or left out.</p>"
         )?;
     }
-    caveats(out, statement)?;
-    if document.inclusion.is_some() {
-        writeln!(
-            out,
-            "<p><b>This is an excerpt.</b> It lists one of {}.</p>",
-            plural(statement.agents, "agent")
-        )?;
-    }
-    facts(out, statement)
+    Ok(())
 }
 
 fn facts(out: &mut String, statement: &Statement) -> fmt::Result {
@@ -201,7 +240,7 @@ fn facts(out: &mut String, statement: &Statement) -> fmt::Result {
             .break_glass
             .then(|| "required approvals were skipped (break glass)".to_owned()),
     );
-    let facts = [
+    let mut facts = vec![
         ("Rollout", statement.rollout.clone()),
         ("Revision hash", statement.revision_hash.clone()),
         (
@@ -209,12 +248,22 @@ fn facts(out: &mut String, statement: &Statement) -> fmt::Result {
             format!("{} by {}", statement.started_at, statement.started_by),
         ),
         ("Approvals", approvals.join("; ")),
-        ("Members", statuses.collect::<Vec<_>>().join(", ")),
-        ("Late joiners", thousands(statement.late_joiners)),
-        ("Absent", thousands(statement.absent)),
-        ("Left out", thousands(statement.left_out)),
-        ("Cluster", statement.cluster.clone()),
     ];
+    // An overlay's verdict has these counts.
+    if statement.overlay.is_none() {
+        facts.extend([
+            ("Members", statuses.collect::<Vec<_>>().join(", ")),
+            ("Late joiners", thousands(statement.late_joiners)),
+            ("Absent", thousands(statement.absent)),
+            ("Left out", thousands(statement.left_out)),
+        ]);
+    }
+    if !statement.overlays.is_empty() {
+        let overlays = statement.overlays.iter();
+        let overlays = overlays.map(|it| format!("{} version {}", it.name, it.version));
+        facts.push(("Overlays", overlays.collect::<Vec<_>>().join(", ")));
+    }
+    facts.push(("Cluster", statement.cluster.clone()));
     writeln!(out, "<dl>")?;
     for (name, value) in &facts {
         writeln!(
@@ -226,12 +275,12 @@ fn facts(out: &mut String, statement: &Statement) -> fmt::Result {
     writeln!(out, "</dl>")
 }
 
-fn details(out: &mut String, document: &Document) -> fmt::Result {
+fn roles(out: &mut String, statement: &Statement) -> fmt::Result {
     writeln!(
         out,
         "<h2>Roles</h2>\n<table>\n<tr><th>Role<th>Selector<th>Config hash"
     )?;
-    for role in &document.statement.roles {
+    for role in &statement.roles {
         writeln!(
             out,
             "<tr><td>{}<td><code>{}</code><td><code>{}</code>",
@@ -240,9 +289,17 @@ fn details(out: &mut String, document: &Document) -> fmt::Result {
             Text(&role.delivery_hash)
         )?;
     }
+    writeln!(out, "</table>")
+}
+
+fn details(out: &mut String, document: &Document) -> fmt::Result {
+    match &document.statement.overlay {
+        Some(overlay) => overlay::details(out, overlay)?,
+        None => roles(out, &document.statement)?,
+    }
     writeln!(
         out,
-        "</table>\n<h2>Signature</h2>\n<p>The signature covers the JSON certificate, not this page. To check the JSON and produce this page from it, run <code>muster rollout verify certificate.json --key signing-key.pem --html certificate.html</code> with a public key that you obtained separately.</p>\n<dl>"
+        "<h2>Signature</h2>\n<p>The signature covers the JSON certificate, not this page. To check the JSON and produce this page from it, run <code>muster rollout verify certificate.json --key signing-key.pem --html certificate.html</code> with a public key that you obtained separately.</p>\n<dl>"
     )?;
     for (name, value) in [
         ("Merkle root", &document.merkle_root),

@@ -1,10 +1,12 @@
-//! Events for conditions that last: pending approvals, coverage gaps and outliers.
+//! Events for conditions that last: pending approvals, coverage gaps, outliers and policy violations.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use control::approvals::still_missing;
+use control::survey::{self, Group, GroupKey};
 use fleet::digest::Digest;
+use fleet::gaps::Cause;
 use fleet::reasons::{Located, Waiting};
 use fleet::rollout::Check;
 use fleet::wording::{plural, thousands};
@@ -16,7 +18,7 @@ use proto::store::{self, RolloutState};
 use serde_json::{Value, json};
 
 use super::Error;
-use super::event::{Event, one_line};
+use super::event::{Event, one_line, target};
 use super::known::Known;
 use super::outbox::{self, Webhook};
 use crate::local::Node;
@@ -61,12 +63,7 @@ impl Watcher {
             kind: EventType::CoverageGap,
             known: Known::new(usize::MAX),
             // A pod that is being replaced is missing or unmanaged for a moment, which is not worth a message.
-            hold_ms: |node| {
-                node.gather(&Info)
-                    .map(|info| info.lost_after_ms)
-                    .max()
-                    .unwrap_or(0)
-            },
+            hold_ms: lost_after_ms,
             find: |node| {
                 Ok(crate::coverage::report(node, "", "")?
                     .gaps
@@ -85,6 +82,17 @@ impl Watcher {
             hold_ms: |_| 0,
             find: |node| Ok(usage::outliers(node).iter().map(outlier).collect()),
             batch: Some("new outlier"),
+        }
+    }
+
+    pub(super) fn violations() -> Self {
+        Watcher {
+            kind: EventType::PolicyViolated,
+            known: Known::new(usize::MAX),
+            // A new agent violates the rules until it has applied its first config.
+            hold_ms: lost_after_ms,
+            find: |node| Ok(violations(node)),
+            batch: Some("new policy violation"),
         }
     }
 
@@ -159,6 +167,11 @@ impl Watcher {
     }
 }
 
+fn lost_after_ms(node: &Node) -> u64 {
+    let partitions = node.gather(&Info);
+    partitions.map(|info| info.lost_after_ms).max().unwrap_or(0)
+}
+
 fn key(parts: &[&str]) -> u64 {
     let parts: Vec<&[u8]> = parts.iter().map(|part| part.as_bytes()).collect();
     let digest = Digest::of("muster.condition.v1", &parts);
@@ -224,10 +237,7 @@ fn approval(rollout: &store::Rollout, kind: &str, reason: &str, command: &str) -
     Condition {
         // The reason for a revision changes with each approval that it gets.
         key: key(&[&rollout.id, if kind == "revision" { kind } else { reason }]),
-        text: format!(
-            "The rollout of {} revision {} needs approval",
-            rollout.family, rollout.to
-        ),
+        text: format!("The rollout of {} needs approval", target(rollout)),
         data: json!({
             "rollout": rollout.id,
             "family": rollout.family,
@@ -286,6 +296,49 @@ fn outlier(outlier: &Outlier) -> Condition {
             "ratio": finding.ratio(),
             "peer_group": one_line(&outlier.peer_group),
             "explanation": finding.explanation(),
+        }),
+    }
+}
+
+/// One for each rule, cause and family, so that replacing a pod announces nothing.
+fn violations(node: &Node) -> Vec<Condition> {
+    let has_rules = {
+        let documents = node.control.read();
+        !(documents.policies.is_empty() && documents.overlays.is_empty())
+    };
+    let request = survey::Request {
+        skip_pending: true,
+        ..survey::Request::default()
+    };
+    let report = has_rules.then(|| survey::compliance(node, request).ok());
+    let groups = report.flatten().unwrap_or_default().groups.sorted();
+    let certain = groups
+        .iter()
+        .filter(|(of, _)| of.cause != Cause::UnknownConfig);
+    certain.map(|(of, group)| violation(of, group)).collect()
+}
+
+fn violation(of: &GroupKey, group: &Group) -> Condition {
+    let (rule, cause) = (&of.rule, of.cause.name());
+    let examples: Vec<String> = group.examples.iter().map(|name| one_line(name)).collect();
+    let family = match of.family.as_str() {
+        "" => String::new(),
+        family => format!(" of {family}"),
+    };
+    Condition {
+        key: key(&[rule, cause, &of.family]),
+        text: format!(
+            "{rule}: {}{family} ({cause}), such as {}",
+            plural(group.agents, "agent"),
+            examples.join(", ")
+        ),
+        data: json!({
+            "rule": rule,
+            "cause": cause,
+            "family": of.family,
+            "agents": group.agents,
+            "examples": examples,
+            "detail": one_line(&group.detail),
         }),
     }
 }

@@ -24,6 +24,16 @@ pub(super) fn one_line(text: &str) -> String {
     text[..text.floor_char_boundary(LINE_BYTES_MAX)].replace(char::is_control, " ")
 }
 
+/// What a rollout delivers: `web revision 3` or `overlay/mask version 2`.
+pub(super) fn target(rollout: &proto::store::Rollout) -> String {
+    let noun = if rollout.overlay.is_some() {
+        "version"
+    } else {
+        "revision"
+    };
+    format!("{} {noun} {}", rollout.family, rollout.to)
+}
+
 impl Event {
     pub fn body(&self, format: WebhookFormat) -> Vec<u8> {
         let details: Vec<String> = self.details.iter().map(|line| one_line(line)).collect();

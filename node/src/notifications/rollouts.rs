@@ -6,7 +6,7 @@ use proto::store::{self, NotifierProgress};
 use serde_json::json;
 
 use super::Error;
-use super::event::{Event, one_line};
+use super::event::{Event, one_line, target};
 use super::outbox::{self, Webhook};
 use crate::local::Node;
 
@@ -28,7 +28,10 @@ pub(super) async fn follow_audit(node: &Node, webhooks: &[Webhook]) -> Result<()
         .audit_head()
         .map_err(Fatal::storage)?
         .clamp(cursor, cursor + READ_MAX);
-    let is_announced = |record: &store::ActRecord| record.act.as_ref().and_then(meaning).is_some();
+    let is_announced = |record: &store::ActRecord| {
+        let act = record.act.as_ref();
+        act.is_some_and(|act| meaning(act).is_some() && !is_of_child(node, act))
+    };
     let records = ledger.audit_among(cursor + 1..=end, EVENTS_MAX, is_announced);
     let records = records.map_err(Fatal::storage)?;
     if let Some(last) = records.get(EVENTS_MAX - 1) {
@@ -68,6 +71,16 @@ fn meaning(act: &store::Act) -> Option<(EventType, &'static str)> {
     })
 }
 
+/// An overlay's rollout speaks for the rollouts that it has started, which can be hundreds.
+fn is_of_child(node: &Node, act: &store::Act) -> bool {
+    let id = act.object.strip_prefix("rollout/").unwrap_or_default();
+    let documents = node.control.read();
+    documents
+        .rollouts
+        .get(id)
+        .is_some_and(|doc| !doc.value.parent.is_empty())
+}
+
 fn event(node: &Node, act: &store::Act) -> Option<Event> {
     let (kind, happened) = meaning(act)?;
     let id = act.object.strip_prefix("rollout/")?;
@@ -84,9 +97,9 @@ fn event(node: &Node, act: &store::Act) -> Option<Event> {
     Some(Event {
         kind,
         at_ms: act.at_ms,
-        summary: match family {
-            "" => format!("Rollout {id} {happened}"),
-            _ => format!("The rollout of {family} revision {revision} {happened}"),
+        summary: match &rollout {
+            None => format!("Rollout {id} {happened}"),
+            Some(rollout) => format!("The rollout of {} {happened}", target(rollout)),
         },
         details: vec![
             format!("{}: {}", act.actor, act.detail),

@@ -98,3 +98,29 @@ async fn a_team_changes_its_own_agents_and_families_and_cannot_claim_others() {
         assert_eq!(refused.code(), tonic::Code::Unauthenticated, "{actor}");
     }
 }
+
+#[tokio::test]
+async fn a_team_sees_the_compliance_of_its_own_agents_only() {
+    let (server, admin) = secured();
+    Team::new(&admin, server.opamp, "alpha", 1).await;
+    Team::new(&admin, server.opamp, "omega", 2).await;
+    let policy = "apiVersion: muster/v1\nkind: Policy\nmetadata: {name: audit}\nspec: {destinations: [gateway]}\n";
+    admin.ok(APPLY, &apply(policy));
+    let method = "OverlayService/GetCompliance";
+
+    let own = admin.with_role("viewer@alpha").ok(method, &json!({}));
+    assert_eq!(own["violations"][0]["name"], "alpha");
+    assert!(
+        own["agents"] == "1" && !own.to_string().contains("omega"),
+        "{own}"
+    );
+
+    let first = admin.ok(method, &json!({"pageSize": 1}));
+    let second = admin.ok(
+        method,
+        &json!({"pageSize": 1, "pageToken": first["nextPageToken"]}),
+    );
+    let names = [&first, &second].map(|page| &page["violations"][0]["name"]);
+    assert_eq!(names, ["alpha", "omega"]);
+    assert!(second["nextPageToken"].as_str().is_none_or(str::is_empty));
+}

@@ -1,0 +1,383 @@
+//! What the certificate of an overlay's rollout states about the overlay, its families and its tests.
+
+use std::collections::BTreeMap;
+
+use fleet::family::delivery_hash;
+use fleet::redact::redact_text;
+use fleet::wording::plural;
+use formats::certificate::document::{Caveat, Kind, Line, Role, Statement};
+use formats::certificate::overlay::{
+    EXCLUDED, FAILED, Family, INCONCLUSIVE, NOT_TESTED, NOT_UPDATED, Overlay, PASSED, SKIPPED,
+    Test, TestedConfig, UPDATED,
+};
+use partition::control::Documents;
+use partition::ledger::{Fatal, table};
+use prost::Message;
+use proto::api::{LeakTestResult, TestOutcome};
+use proto::store;
+use state::control::config_map;
+use state::control::overlays::version_in;
+
+use super::caveats::{self, NOT_VERIFIED};
+use crate::Context;
+use crate::overlays::preview::redacted_manifest;
+
+/// The statement must fit in one entry, however many families there are.
+const CAVEATS_MAX: usize = 2_000;
+/// Families that one caveat names.
+const NAMED_MAX: usize = 10;
+
+/// Adds the overlay's part to the statement of its rollout.
+pub(super) fn complete(
+    cx: &Context,
+    documents: &Documents,
+    rollout: &store::Rollout,
+    lines: &[Line],
+    statement: &mut Statement,
+) -> Result<(), Fatal> {
+    let spec = documents
+        .overlay(&rollout.family, rollout.to)
+        .unwrap_or_default();
+    let planned = rollout.overlay.as_ref().map_or(&[][..], |it| &it.families);
+    let families = families(documents, rollout, &spec, lines);
+    let overlay = Overlay {
+        // Every role can export a certificate, so it shows what a viewer may see.
+        manifest: redacted_manifest(documents, &rollout.family, rollout.to),
+        removal: spec.is_removal(),
+        tests: tests(planned, &families),
+        families,
+    };
+    let mut found = family_caveats(&overlay, planned);
+    found.extend(test_caveats(&overlay));
+    found.append(&mut statement.caveats);
+    found.extend(of_children(cx, documents, rollout)?);
+    if found.len() > CAVEATS_MAX {
+        let detail = format!(
+            "{} did not fit: see the families' own certificates",
+            plural((found.len() - CAVEATS_MAX) as u64, "more caveat")
+        );
+        found.truncate(CAVEATS_MAX);
+        found.push(caveat(NOT_VERIFIED, "other caveats".to_owned(), &detail));
+    }
+    (statement.caveats, statement.overlay) = (found, Some(overlay));
+    Ok(())
+}
+
+fn families(
+    documents: &Documents,
+    rollout: &store::Rollout,
+    spec: &fleet::overlay::Overlay,
+    lines: &[Line],
+) -> Vec<Family> {
+    let planned = rollout.overlay.iter().flat_map(|it| &it.families);
+    let planned: BTreeMap<&str, _> = planned.map(|it| (it.family.as_str(), it)).collect();
+    let mut counts: BTreeMap<&str, (u64, u64)> = BTreeMap::new();
+    for line in lines
+        .iter()
+        .filter(|it| matches!(it.kind, Kind::Member | Kind::Exception))
+    {
+        let (members, exceptions) = counts.entry(&line.family).or_default();
+        *members += 1;
+        *exceptions += u64::from(line.kind == Kind::Exception);
+    }
+    let role = |role: &store::Role| Role {
+        delivery_hash: delivery_hash(&config_map(&role.config)).to_hex(),
+        name: role.name.clone(),
+        selector: role.selector.clone(),
+    };
+    let family = |head: &store::Family| {
+        let (stable, plan) = (
+            documents.stable_revision(&head.name)?,
+            planned.get(&*head.name),
+        );
+        let has = version_in(stable, &spec.name);
+        let wanted = if spec.selects(&head.name) {
+            rollout.to
+        } else {
+            0
+        };
+        let status = match plan {
+            None if spec.is_removal() && has == 0 => return None,
+            _ if has == wanted && (wanted != 0 || spec.is_removal()) => UPDATED,
+            _ if has == wanted => EXCLUDED,
+            Some(plan) if !plan.skipped_by.is_empty() => SKIPPED,
+            _ => NOT_UPDATED,
+        };
+        let (members, exceptions) = counts.get(&*head.name).copied().unwrap_or_default();
+        Some(Family {
+            name: head.name.clone(),
+            owner: head.owner.clone(),
+            revision: stable.number,
+            revision_hash: hex::encode(&stable.hash),
+            roles: stable.roles.iter().map(role).collect(),
+            rollout: plan.map(|it| it.child.clone()).unwrap_or_default(),
+            status: status.to_owned(),
+            exceptions,
+            members,
+        })
+    };
+    documents
+        .families
+        .values()
+        .filter_map(|doc| family(&doc.value))
+        .collect()
+}
+
+/// The results for the updated families. A result for a config that has been replaced since proves nothing.
+fn tests(planned: &[store::OverlayFamily], families: &[Family]) -> Vec<Test> {
+    let updated = families.iter().filter(|it| it.status == UPDATED);
+    let updated: BTreeMap<&str, &Family> = updated.map(|it| (it.name.as_str(), it)).collect();
+    let mut tests: BTreeMap<Test, Vec<TestedConfig>> = BTreeMap::new();
+    for (plan, family) in planned
+        .iter()
+        .filter_map(|it| Some((it, updated.get(&*it.family)?)))
+    {
+        for result in plan
+            .tests
+            .iter()
+            .filter_map(|it| LeakTestResult::decode(&it[..]).ok())
+        {
+            let config = TestedConfig {
+                delivery_hash: result.delivery_hash.clone(),
+                family: plan.family.clone(),
+                role: result.role.clone(),
+            };
+            let is_current = family
+                .roles
+                .iter()
+                .any(|it| it.delivery_hash == config.delivery_hash);
+            tests
+                .entry(test(result, is_current))
+                .or_default()
+                .push(config);
+        }
+    }
+    let tests = tests.into_iter();
+    tests
+        .map(|(test, configs)| Test { configs, ..test })
+        .collect()
+}
+
+fn test(result: LeakTestResult, is_current: bool) -> Test {
+    let (outcome, detail) = match result.outcome() {
+        TestOutcome::Passed if is_current => (PASSED, result.detail),
+        TestOutcome::Passed => (
+            NOT_TESTED,
+            "it passed with a config that has changed since".to_owned(),
+        ),
+        TestOutcome::Failed => (FAILED, result.detail),
+        TestOutcome::Inconclusive => (INCONCLUSIVE, result.detail),
+        TestOutcome::NotTested | TestOutcome::Unspecified => (NOT_TESTED, result.detail),
+    };
+    let binary = result.binary.unwrap_or_default();
+    Test {
+        accepted: result.accepted,
+        // `--version` usually prints the name too.
+        binary: match binary.version.starts_with(&binary.name) {
+            true => binary.version,
+            false => format!("{}: {}", binary.name, binary.version),
+        },
+        binary_sha256: binary.sha256,
+        bypassed: result.bypassed,
+        configs: vec![],
+        detail: redact_text(&detail),
+        origin: result.origin,
+        outcome: outcome.to_owned(),
+        value: result.value,
+    }
+}
+
+fn caveat(kind: &str, subject: String, detail: &str) -> Caveat {
+    Caveat {
+        by: String::new(),
+        detail: detail.to_owned(),
+        kind: kind.to_owned(),
+        subject,
+    }
+}
+
+/// `families a, b and 3 more`.
+fn named(mut families: Vec<&str>) -> String {
+    families.sort_unstable();
+    families.dedup();
+    let noun = if families.len() == 1 {
+        "family"
+    } else {
+        "families"
+    };
+    let more = families.len().saturating_sub(NAMED_MAX);
+    families.truncate(NAMED_MAX);
+    match more {
+        0 => format!("{noun} {}", families.join(", ")),
+        more => format!("{noun} {} and {more} more", families.join(", ")),
+    }
+}
+
+fn family_caveats(overlay: &Overlay, planned: &[store::OverlayFamily]) -> Vec<Caveat> {
+    let with = |status| {
+        overlay
+            .families
+            .iter()
+            .filter(move |it| it.status == status)
+    };
+    let mut found = Vec::new();
+    for plan in planned
+        .iter()
+        .filter(|plan| with(SKIPPED).any(|it| it.name == plan.family))
+    {
+        found.push(Caveat {
+            by: plan.skipped_by.clone(),
+            ..caveat(SKIPPED, named(vec![&plan.family]), &plan.skip_reason)
+        });
+    }
+    for (status, kind, detail) in [
+        (
+            NOT_UPDATED,
+            NOT_VERIFIED,
+            "the stable revision lacks this change",
+        ),
+        (EXCLUDED, EXCLUDED, "not selected by the overlay"),
+    ] {
+        let names: Vec<&str> = with(status).map(|it| it.name.as_str()).collect();
+        found.extend((!names.is_empty()).then(|| caveat(kind, named(names), detail)));
+    }
+    found
+}
+
+fn test_caveats(overlay: &Overlay) -> Vec<Caveat> {
+    let mut found = Vec::new();
+    for test in &overlay.tests {
+        let families = named(test.configs.iter().map(|it| it.family.as_str()).collect());
+        let subject = format!("leak test of {} in {families}", test.origin);
+        let mut add = |detail: String| found.push(caveat(NOT_VERIFIED, subject.clone(), &detail));
+        if test.outcome != PASSED {
+            add(format!("{} ({})", test.outcome, test.detail));
+            continue;
+        }
+        if !test.accepted.is_empty() {
+            add(format!(
+                "the value is exported in accepted fields: {}",
+                test.accepted.join(", ")
+            ));
+        }
+        if !test.bypassed.is_empty() {
+            add(format!("it ran without {}", test.bypassed.join(", ")));
+        }
+    }
+    let is_tested = |name: &&str| {
+        let mut configs = overlay.tests.iter().flat_map(|it| &it.configs);
+        configs.any(|it| it.family == *name)
+    };
+    let updated = overlay.families.iter().filter(|it| it.status == UPDATED);
+    let untested: Vec<&str> = updated
+        .map(|it| it.name.as_str())
+        .filter(|it| !is_tested(it))
+        .collect();
+    if !overlay.removal && !untested.is_empty() {
+        let subject = format!("leak tests in {}", named(untested));
+        found.push(caveat(
+            NOT_VERIFIED,
+            subject,
+            "not tested (no test ran in this rollout)",
+        ));
+    }
+    found
+}
+
+/// The caveats of the families' own rollouts. A child's certificate is preferred, because the evidence for its checks
+/// is kept only while it runs.
+fn of_children(
+    cx: &Context,
+    documents: &Documents,
+    parent: &store::Rollout,
+) -> Result<Vec<Caveat>, Fatal> {
+    let view = cx.control_ledger.view()?;
+    let mut shared: BTreeMap<Caveat, Vec<&str>> = BTreeMap::new();
+    let planned = parent.overlay.iter().flat_map(|it| &it.families);
+    for plan in planned.filter(|it| it.skipped_by.is_empty() && !it.child.is_empty()) {
+        let stored = view.get::<store::Certificate>(table::CERTIFICATE, plan.child.as_bytes())?;
+        let stated =
+            stored.and_then(|(_, it)| serde_json::from_str::<Statement>(&it.statement).ok());
+        let found = match (stated, documents.rollouts.get(&plan.child)) {
+            (Some(statement), _) => statement.caveats,
+            (None, Some(child)) => caveats::of(cx, &child.value),
+            (None, None) => vec![caveat(
+                NOT_VERIFIED,
+                "rollout".to_owned(),
+                "its record is no longer kept",
+            )],
+        };
+        for caveat in found {
+            shared.entry(caveat).or_default().push(&plan.family);
+        }
+    }
+    let attributed = |(caveat, families): (Caveat, _)| Caveat {
+        subject: format!("{} in {}", caveat.subject, named(families)),
+        ..caveat
+    };
+    Ok(shared.into_iter().map(attributed).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn family(name: &str, status: &str) -> Family {
+        let role = Role {
+            delivery_hash: "now".into(),
+            name: "agent".into(),
+            selector: String::new(),
+        };
+        Family {
+            name: name.into(),
+            status: status.into(),
+            roles: vec![role],
+            ..Family::default()
+        }
+    }
+
+    fn passed(family: &str, delivery_hash: &str) -> store::OverlayFamily {
+        let result = LeakTestResult {
+            outcome: TestOutcome::Passed.into(),
+            origin: "overlay/mask".into(),
+            delivery_hash: delivery_hash.into(),
+            ..LeakTestResult::default()
+        };
+        store::OverlayFamily {
+            family: family.into(),
+            tests: vec![result.encode_to_vec()],
+            ..store::OverlayFamily::default()
+        }
+    }
+
+    #[test]
+    fn a_pass_counts_only_for_the_config_that_is_certified() {
+        let mut families: Vec<_> = ["a", "b", "changed", "new"]
+            .map(|it| family(it, UPDATED))
+            .into();
+        families.push(family("skipped", SKIPPED));
+        let planned = [
+            passed("a", "now"),
+            passed("b", "now"),
+            passed("changed", "before"),
+            passed("skipped", "now"),
+        ];
+        let overlay = Overlay {
+            tests: tests(&planned, &families),
+            families,
+            ..Overlay::default()
+        };
+        assert_eq!((overlay.tests.len(), overlay.tests_with(PASSED)), (2, 2));
+        let subjects: Vec<_> = test_caveats(&overlay)
+            .into_iter()
+            .map(|it| it.subject)
+            .collect();
+        assert_eq!(
+            subjects,
+            [
+                "leak test of overlay/mask in family changed",
+                "leak tests in family new"
+            ]
+        );
+    }
+}

@@ -1,0 +1,161 @@
+//! A line for every agent in the certificate of an overlay's rollout.
+
+use std::collections::BTreeSet;
+
+use fleet::gaps::{Cause, Demand, OverlayVersion, Situation, Verdict, cause};
+use fleet::overlay::Overlay;
+use formats::certificate::document::{Kind, Line};
+use partition::Partition;
+use partition::client::{Query, StoreError};
+use partition::control::Documents;
+use proto::store::{self, Link};
+use state::inventory::Row;
+
+use super::record::{NOT_APPLIED, Observed, line, position};
+use super::timestamp;
+use crate::survey::scope::{Agent, Check, Scope, Stage, runs_no_collector};
+use crate::survey::short;
+
+const APPLIED: &str = "applied";
+
+#[derive(serde::Serialize, serde::Deserialize)]
+pub(super) struct Survey {
+    /// Has one check, for the certified version.
+    scope: Scope,
+    overlay: Overlay,
+    /// The families of the rollout. They are what a removal is about, since it selects none.
+    planned: BTreeSet<String>,
+}
+
+partition::client::register!(Survey, "overlay_certificate_lines");
+
+impl Query for Survey {
+    type Reply = Result<Observed, StoreError>;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        let program = partition.program();
+        let is_judged = |row: &Row| !row.alias && row.link == Link::Connected;
+        let lines = self
+            .scope
+            .judge()
+            .scan(partition, is_judged, |columns, verdicts| {
+                let rows = columns.rows.values().filter(|row| !row.alias);
+                rows.map(|row| {
+                    self.line(row, &self.scope.agent(row, &program), &verdicts.of(row)[0])
+                })
+                .collect()
+            });
+        Ok(Observed {
+            lines,
+            // After the rows, so that the position covers everything that the lines say.
+            group: position(&*partition.ledger)?,
+            roles: vec![],
+        })
+    }
+}
+
+impl Survey {
+    pub(super) fn new(documents: &Documents, rollout: &store::Rollout) -> Self {
+        let overlay = documents
+            .overlay(&rollout.family, rollout.to)
+            .unwrap_or_default();
+        let version = OverlayVersion {
+            number: rollout.to,
+            overlay: overlay.clone(),
+        };
+        let check = Check {
+            rule: rollout.family.clone(),
+            demand: Demand::Overlay(vec![version]),
+        };
+        let planned = rollout.overlay.iter().flat_map(|it| &it.families);
+        Survey {
+            scope: Scope::new(documents, vec![check]),
+            planned: planned.map(|it| it.family.clone()).collect(),
+            overlay,
+        }
+    }
+
+    fn line(&self, row: &Row, agent: &Agent<'_>, reported: &Verdict) -> Line {
+        let (kind, status, detail) = self.standing(row, agent, reported);
+        let converged = row.delivery.as_ref().filter(|_| kind == Kind::Member);
+        Line {
+            converged_at: timestamp(converged.map_or(0, |it| it.converged_ms)),
+            detail: short(&detail).to_owned(),
+            family: agent.owner.family.to_string(),
+            role: agent.owner.role.to_string(),
+            ..line(row.uid, Some(row), None, kind, status)
+        }
+    }
+
+    /// The agent's kind, status and detail.
+    fn standing(
+        &self,
+        row: &Row,
+        agent: &Agent<'_>,
+        reported: &Verdict,
+    ) -> (Kind, &'static str, String) {
+        let has_overlay = agent
+            .intended
+            .is_some_and(|it| it.overlays.contains_key(&self.overlay.name));
+        let (is_in_scope, family_fault, verdict) = match self.overlay.is_removal() {
+            true => (
+                has_overlay || self.planned.contains(&*agent.owner.family),
+                has_overlay.then_some(Cause::Skipped),
+                Verdict::Met,
+            ),
+            false => (
+                agent.is_subject_to(0),
+                agent.family_fault(0),
+                agent.verdict(0, reported).into_owned(),
+            ),
+        };
+        let situation = Situation {
+            // The certificate names the hashes of stable revisions only.
+            has_applied: agent.runs.is_some_and(|it| it.stage == Stage::Stable),
+            family_fault,
+            ..agent.situation()
+        };
+        let (kind, status) = match (cause(situation), &verdict) {
+            _ if row.is_sdk() => (Kind::LeftOut, "sdk"),
+            _ if runs_no_collector(row) => (Kind::LeftOut, "stopped"),
+            (Cause::Unassigned, _) if !is_in_scope => (Kind::LeftOut, Cause::Unassigned.name()),
+            _ if !is_in_scope => (Kind::LeftOut, "excluded"),
+            _ if row.link != Link::Connected => {
+                match situation.has_applied && family_fault.is_none() {
+                    true => (Kind::Absent, APPLIED),
+                    false => (Kind::Absent, NOT_APPLIED),
+                }
+            }
+            // No other cause applies, so the effective config decides.
+            (Cause::LocalPipeline, Verdict::Met) => (Kind::Member, APPLIED),
+            (Cause::LocalPipeline, Verdict::Unknown(_)) => {
+                (Kind::Exception, Cause::UnknownConfig.name())
+            }
+            (cause, _) => {
+                return (
+                    Kind::Exception,
+                    cause.name(),
+                    detail(agent, cause, &verdict),
+                );
+            }
+        };
+        let detail = if kind == Kind::Exception {
+            verdict.detail()
+        } else {
+            ""
+        };
+        (kind, status, detail.to_owned())
+    }
+}
+
+fn detail(agent: &Agent<'_>, cause: Cause, verdict: &Verdict) -> String {
+    let missing = (cause == Cause::MissingComponent).then(|| agent.missing_components());
+    match (missing.flatten(), cause, verdict) {
+        (Some(components), ..) => format!("its build lacks {components}"),
+        (_, Cause::Drifted, Verdict::Met) => "it runs other settings than it was sent".to_owned(),
+        (_, Cause::Pinned | Cause::NotApplied, Verdict::Met) => {
+            "it does not report its family's stable revision as applied".to_owned()
+        }
+        _ => verdict.detail().to_owned(),
+    }
+}

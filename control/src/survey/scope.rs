@@ -1,0 +1,385 @@
+//! The rules of a survey, what each family sends its agents, and what follows for one agent.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+
+use fleet::components::unmet;
+use fleet::digest::Digest;
+use fleet::family::{delivery_hash, stop_delivery};
+use fleet::gaps::{Cause, Demand, Situation, Verdict};
+use fleet::governance::pin;
+use fleet::offer::Reported;
+use fleet::overlay::Overlay;
+use fleet::program::{Condition, Program};
+use partition::control::Documents;
+use partition::{desired_of, merged_config};
+use proto::opamp::AgentCapabilities;
+use proto::store::{self, Match, RolloutState};
+use serde::{Deserialize, Serialize};
+use state::control::config_map;
+use state::control::overlays::uses;
+use state::inventory::Row;
+
+use super::verdicts::Judge;
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Scope {
+    /// Those of one rule are adjacent.
+    pub checks: Vec<Check>,
+    /// The families that have a stable revision or a rollout.
+    families: BTreeMap<String, Family>,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Check {
+    /// `policy/NAME` or `overlay/NAME`.
+    pub rule: String,
+    pub demand: Demand,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Family {
+    /// For each check, whether it selects the family.
+    selected: Vec<bool>,
+    /// In the order of their stages.
+    configs: Vec<RoleConfig>,
+    /// The running rollout of an overlay has yet to finish with it.
+    awaits_overlay: bool,
+}
+
+/// One role of a revision that agents can be meant to run.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct RoleConfig {
+    pub stage: Stage,
+    role: String,
+    delivery: Digest,
+    /// The version of each overlay that applies to it, by name.
+    pub overlays: BTreeMap<String, u64>,
+    /// The checks that it fails.
+    fails: Vec<usize>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Stage {
+    Stable,
+    /// Of a running rollout.
+    Coming,
+    /// Of a rollout that is paused or halted.
+    Held,
+    Pinned,
+}
+
+impl Scope {
+    /// It can parse the families' configs, so pass a copy of the documents.
+    pub(crate) fn new(documents: &Documents, checks: Vec<Check>) -> Self {
+        let judge = Judge::new(checks.iter().map(|check| &check.demand).collect());
+        let awaiting = awaiting_overlays(documents);
+        let mut families = BTreeMap::new();
+        for (name, head) in &documents.families {
+            let mut configs = Vec::new();
+            for (stage, revision) in revisions(documents, &head.value) {
+                let roles = revision.roles.iter();
+                configs
+                    .extend(roles.map(|role| role_config(stage, revision, role, &checks, &judge)));
+            }
+            let selects = |check: &Check| check.overlays().all(|it| it.selects(name));
+            let family = Family {
+                selected: checks.iter().map(selects).collect(),
+                awaits_overlay: awaiting.contains(name.as_str()),
+                configs,
+            };
+            if family.configs.iter().any(|it| it.stage != Stage::Pinned) {
+                families.insert(name.clone(), family);
+            }
+        }
+        drop(judge);
+        Scope { checks, families }
+    }
+
+    pub(crate) fn judge(&self) -> Judge<'_> {
+        Judge::new(self.checks.iter().map(|check| &check.demand).collect())
+    }
+
+    pub(crate) fn agent<'a>(&'a self, row: &'a Row, program: &'a Program) -> Agent<'a> {
+        let owner = Owner::of(row, program);
+        let family = self.families.get(&*owner.family);
+        let configs = || family.iter().flat_map(|it| &it.configs);
+        let runs = configs().find(|it| row.reported == Some((it.delivery, Reported::Applied)));
+        let is_current = |it: &&RoleConfig| it.stage != Stage::Pinned;
+        let by_role = || {
+            configs()
+                .filter(is_current)
+                .find(|it| it.role == owner.role)
+        };
+        Agent {
+            intended: runs.filter(is_current).or_else(by_role),
+            scope: self,
+            row,
+            program,
+            family,
+            runs,
+            owner,
+        }
+    }
+}
+
+impl Check {
+    fn overlays(&self) -> impl Iterator<Item = &Overlay> {
+        let versions = match &self.demand {
+            Demand::Overlay(versions) => &versions[..],
+            Demand::Rule(_) | Demand::Destinations(_) => &[],
+        };
+        versions.iter().map(|it| &it.overlay)
+    }
+}
+
+fn revisions<'d>(
+    documents: &'d Documents,
+    head: &store::Family,
+) -> Vec<(Stage, &'d store::Revision)> {
+    let rollout = documents.rollouts.get(&head.rollout).map(|doc| &doc.value);
+    let target = rollout
+        .filter(|it| it.prepared)
+        .and_then(|it| match it.state() {
+            RolloutState::Running => Some((Stage::Coming, it.to)),
+            RolloutState::RollingBack | RolloutState::RolledBack => None,
+            _ => Some((Stage::Held, it.to)),
+        });
+    let pins = documents
+        .live_pins()
+        .filter(|pin| pin.value.family == head.name);
+    let pinned: BTreeSet<u64> = pins.map(|pin| pin.value.revision).collect();
+    let pinned = pinned.into_iter().map(|number| (Stage::Pinned, number));
+    let stored = |(stage, number)| {
+        Some((
+            stage,
+            &*documents.revisions.get(&(head.name.clone(), number))?.value,
+        ))
+    };
+    [(Stage::Stable, head.stable)]
+        .into_iter()
+        .chain(target)
+        .chain(pinned)
+        .filter_map(stored)
+        .collect()
+}
+
+fn role_config(
+    stage: Stage,
+    revision: &store::Revision,
+    role: &store::Role,
+    checks: &[Check],
+    judge: &Judge<'_>,
+) -> RoleConfig {
+    let config = config_map(&role.config);
+    let delivery = delivery_hash(&config);
+    let applying = uses(revision)
+        .iter()
+        .filter(|it| !it.exempt_roles.contains(&role.name));
+    let overlays: BTreeMap<String, u64> =
+        applying.map(|it| (it.name.clone(), it.version)).collect();
+    let mut verdicts = None;
+    let fails = |at: &usize| match &checks[*at].demand {
+        Demand::Overlay(versions) => !versions
+            .iter()
+            .any(|it| overlays.get(&it.overlay.name) == Some(&it.number)),
+        Demand::Rule(_) | Demand::Destinations(_) => {
+            let judge = || {
+                judge.config(&format!("delivery {}", delivery.to_hex()).into(), || {
+                    merged_config(&config)
+                })
+            };
+            let verdicts = verdicts.get_or_insert_with(judge).as_ref();
+            verdicts.is_some_and(|all| matches!(all[*at], Verdict::Broken(_)))
+        }
+    };
+    RoleConfig {
+        fails: (0..checks.len()).filter(fails).collect(),
+        role: role.name.clone(),
+        stage,
+        delivery,
+        overlays,
+    }
+}
+
+fn awaiting_overlays(documents: &Documents) -> BTreeSet<&str> {
+    let mut awaiting = BTreeSet::new();
+    let rollouts = documents.rollouts.values().map(|doc| &doc.value);
+    for parent in rollouts.filter(|it| it.state() == RolloutState::Running) {
+        for it in parent
+            .overlay
+            .iter()
+            .flat_map(|progress| &progress.families)
+        {
+            if it.skipped_by.is_empty()
+                && documents.adopted(&it.family, &parent.family) != parent.to
+            {
+                awaiting.insert(it.family.as_str());
+            }
+        }
+    }
+    awaiting
+}
+
+/// Whether the agent has no collector that could export data: it is an SDK, or it has carried out an order to stop.
+pub(crate) fn runs_no_collector(row: &Row) -> bool {
+    row.is_sdk() || row.stopped && row.reported == Some((stop_delivery(), Reported::Applied))
+}
+
+/// Whether an overlay is meant for agents that have no family too.
+pub(super) fn selects_all(overlay: &Overlay) -> bool {
+    overlay.families.iter().any(|glob| glob == "*")
+}
+
+/// The family and role that an agent has, or is about to get. They are empty if it has none.
+#[derive(Default)]
+pub(crate) struct Owner<'a> {
+    pub family: Cow<'a, str>,
+    pub role: Cow<'a, str>,
+    /// The components whose absence keeps it from joining the family.
+    pub lacks: Option<String>,
+}
+
+impl<'a> Owner<'a> {
+    pub(super) fn of(row: &'a Row, program: &Program) -> Self {
+        if let Some((family, role)) = row.owner().filter(|(family, _)| !family.is_empty()) {
+            let (family, role) = (family.into(), role.into());
+            return Owner {
+                family,
+                role,
+                lacks: None,
+            };
+        }
+        if !row.can(AgentCapabilities::AcceptsRemoteConfig) {
+            return Owner::default();
+        }
+        let desired = desired_of(row, None, program);
+        let (family, role) = desired.owner.unwrap_or_default();
+        let mut owner = Owner {
+            family: family.into(),
+            role: role.into(),
+            lacks: None,
+        };
+        for condition in desired.conditions {
+            if let Condition::LacksComponents { family, components } = condition {
+                (owner.family, owner.lacks) = (family.into(), Some(components));
+            }
+        }
+        owner
+    }
+}
+
+/// One agent in a survey. Methods take the index of a check.
+pub(crate) struct Agent<'a> {
+    scope: &'a Scope,
+    row: &'a Row,
+    program: &'a Program,
+    family: Option<&'a Family>,
+    pub owner: Owner<'a>,
+    /// The config that it reports as applied, if it is one of its family's.
+    pub runs: Option<&'a RoleConfig>,
+    /// What it would run without a pin.
+    pub intended: Option<&'a RoleConfig>,
+}
+
+impl Agent<'_> {
+    pub(crate) fn is_subject_to(&self, at: usize) -> bool {
+        let check = &self.scope.checks[at];
+        // A role that its team has renamed keeps the overlay.
+        let has = |overlay: &Overlay| {
+            self.intended
+                .is_some_and(|it| it.overlays.contains_key(&overlay.name))
+        };
+        let selects_role = |it: &Overlay| {
+            self.owner.role.is_empty() || it.selects_role(&self.owner.role) || has(it)
+        };
+        match (&check.demand, self.family) {
+            (Demand::Rule(policy), _) => policy
+                .only
+                .as_ref()
+                .is_none_or(|only| only.matches(self.row)),
+            (_, Some(family)) => family.selected[at] && check.overlays().all(selects_role),
+            (_, None) => check.overlays().all(selects_all),
+        }
+    }
+
+    /// Refines the verdict on its effective config by what it is known to have been sent.
+    pub(crate) fn verdict<'v>(&self, at: usize, reported: &'v Verdict) -> Cow<'v, Verdict> {
+        let overlay = self.scope.checks[at].overlays().next();
+        let sent = self.runs.zip(overlay).and_then(|(runs, overlay)| {
+            Some((*runs.overlays.get(&overlay.name)?, runs.fails.contains(&at)))
+        });
+        match (reported, sent) {
+            // A comparison cannot tell a setting that only the old version had from a default.
+            (Verdict::Met, Some((version, true))) => Cow::Owned(Verdict::Altered(format!(
+                "it runs version {version} of the overlay"
+            ))),
+            // The stored config is redacted. Its agreement with the delivery was judged before that.
+            (Verdict::Altered(_), Some((_, false)))
+                if matches!(self.agreement(), Match::Yes | Match::More) =>
+            {
+                Cow::Owned(Verdict::Met)
+            }
+            _ => Cow::Borrowed(reported),
+        }
+    }
+
+    /// Without a fault of its family: see [`Agent::family_fault`].
+    pub(crate) fn situation(&self) -> Situation {
+        let has_applied = self.runs.is_some_and(|it| it.stage != Stage::Pinned);
+        Situation {
+            is_assigned: self.family.is_some(),
+            is_pinned: pin::of(
+                &self.program.pins,
+                &self.owner.family,
+                self.row.uid.as_bytes(),
+                self.row,
+            )
+            .is_some(),
+            lacks_components: !has_applied && self.missing_components().is_some(),
+            has_drifted: self.agreement() == Match::No,
+            family_fault: None,
+            has_applied,
+        }
+    }
+
+    pub(crate) fn family_fault(&self, at: usize) -> Option<Cause> {
+        self.intended.filter(|it| it.fails.contains(&at))?;
+        Some(match self.scope.checks[at].demand {
+            Demand::Overlay(_) => Cause::Skipped,
+            Demand::Rule(_) | Demand::Destinations(_) => Cause::FamilyConfig,
+        })
+    }
+
+    /// Whether a running rollout is expected to close a gap with this cause.
+    pub(super) fn awaits_fix(&self, at: usize, cause: Cause) -> bool {
+        let fixes = |it: &RoleConfig| {
+            it.stage == Stage::Coming && it.role == self.owner.role && !it.fails.contains(&at)
+        };
+        matches!(
+            cause,
+            Cause::Skipped | Cause::FamilyConfig | Cause::NotApplied
+        ) && self
+            .family
+            .is_some_and(|it| it.awaits_overlay || it.configs.iter().any(fixes))
+    }
+
+    pub(crate) fn missing_components(&self) -> Option<String> {
+        self.owner.lacks.clone().or_else(|| {
+            let family = self.program.family(&self.owner.family)?;
+            let role = family.role(family.stable?, &self.owner.role)?;
+            unmet(
+                &role.needs,
+                self.row.build.as_ref().and_then(|it| it.available()),
+                self.row,
+            )
+        })
+    }
+
+    fn agreement(&self) -> Match {
+        self.row
+            .delivery
+            .as_ref()
+            .map_or(Match::Unknown, |it| it.effective)
+    }
+}

@@ -1,0 +1,177 @@
+//! Judges each distinct config once, and remembers the verdicts.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+
+use fleet::digest::Digest;
+use fleet::gaps::{Demand, Verdict};
+use fleet::search::AGENT_SPECIFIC;
+use fleet::value::Value;
+use partition::Partition;
+use partition::client::Query;
+use partition::client::agents::{GetRecord, merged_effective};
+use proto::uid::Uid;
+use state::inventory::{Columns, Row, effective_key};
+
+/// The cache starts again when it exceeds this.
+const CACHED_BYTES_MAX: usize = 64 << 20;
+/// The memory of a cached verdict or sentence, without its text.
+const OVERHEAD_BYTES: usize = 64;
+/// Agents can report new configs while a scan reads the known ones. After this many rounds, those count as unknown.
+const ROUNDS_MAX: usize = 3;
+
+/// Keyed by content, so every partition of a process can share it, and a hit changes no result.
+static CACHE: Mutex<Cache> = Mutex::new(Cache {
+    verdicts: BTreeMap::new(),
+    bytes: 0,
+});
+
+struct Cache {
+    /// By the demands and the config.
+    verdicts: BTreeMap<(Digest, Arc<str>), Arc<[Verdict]>>,
+    bytes: usize,
+}
+
+type Judging<'a> = Box<dyn Fn(&Value) -> Verdict + 'a>;
+
+/// Judges configs by a list of demands.
+pub(crate) struct Judge<'a> {
+    demands: Vec<&'a Demand>,
+    digest: Digest,
+    /// Prepared on the first cache miss.
+    prepared: OnceLock<Vec<Judging<'a>>>,
+}
+
+/// The verdicts on the effective configs of one partition.
+pub(crate) struct Verdicts {
+    by_config: BTreeMap<Arc<str>, Arc<[Verdict]>>,
+    unreported: Arc<[Verdict]>,
+}
+
+impl Verdicts {
+    /// One for each demand.
+    pub(crate) fn of(&self, row: &Row) -> &[Verdict] {
+        self.by_config
+            .get(&row.effective)
+            .unwrap_or(&self.unreported)
+    }
+}
+
+impl<'a> Judge<'a> {
+    pub(crate) fn new(demands: Vec<&'a Demand>) -> Self {
+        let text = format!("{demands:?}");
+        Judge {
+            digest: Digest::of("muster.demands.v1", &[text.as_bytes()]),
+            demands,
+            prepared: OnceLock::new(),
+        }
+    }
+
+    /// `key` identifies the content that `read` returns. Hold no lock, since this can parse a config.
+    pub(crate) fn config(
+        &self,
+        key: &Arc<str>,
+        read: impl FnOnce() -> Option<Value>,
+    ) -> Option<Arc<[Verdict]>> {
+        let key = (self.digest, key.clone());
+        if let Some(cached) = cache().verdicts.get(&key) {
+            return Some(cached.clone());
+        }
+        let config = read()?;
+        let prepare = |demand: &&'a Demand| {
+            Box::new(demand.judge(|text| proto::yaml::parse(text).ok())) as Judging<'a>
+        };
+        let prepared = self
+            .prepared
+            .get_or_init(|| self.demands.iter().map(prepare).collect());
+        let verdicts: Arc<[Verdict]> = prepared.iter().map(|judge| judge(&config)).collect();
+        let bytes = OVERHEAD_BYTES + key.1.len() + verdicts.iter().map(size).sum::<usize>();
+        let mut cache = cache();
+        if cache.bytes + bytes > CACHED_BYTES_MAX {
+            (cache.verdicts, cache.bytes) = Default::default();
+        }
+        cache.bytes += bytes;
+        cache.verdicts.insert(key, verdicts.clone());
+        Some(verdicts)
+    }
+
+    /// Calls `read` with the rows and the verdicts for all `wanted` ones. Configs are parsed while the rows are unlocked.
+    pub(crate) fn scan<T>(
+        &self,
+        partition: &Partition,
+        wanted: impl Fn(&Row) -> bool,
+        read: impl FnOnce(&Columns, &Verdicts) -> T,
+    ) -> T {
+        let mut verdicts = Verdicts {
+            by_config: BTreeMap::new(),
+            unreported: vec![Verdict::unreported(); self.demands.len()].into(),
+        };
+        let rounds = if self.demands.is_empty() {
+            0
+        } else {
+            ROUNDS_MAX
+        };
+        for _ in 0..rounds {
+            let columns = partition.index().read();
+            let mut unread: BTreeMap<&Arc<str>, Uid> = BTreeMap::new();
+            for row in columns
+                .rows
+                .values()
+                .filter(|row| !row.effective.is_empty())
+            {
+                let key = &row.effective;
+                if !verdicts.by_config.contains_key(key) && !unread.contains_key(key) && wanted(row)
+                {
+                    unread.insert(key, row.uid);
+                }
+            }
+            if unread.is_empty() {
+                return read(&columns, &verdicts);
+            }
+            let unread: Vec<_> = unread
+                .into_iter()
+                .map(|(key, uid)| (key.clone(), uid))
+                .collect();
+            drop(columns);
+            for (key, example) in unread {
+                let mut has_changed = false;
+                let judged = self.config(&key, || {
+                    effective(partition, &key, example, &mut has_changed)
+                });
+                if !has_changed {
+                    let judged = judged.unwrap_or_else(|| verdicts.unreported.clone());
+                    verdicts.by_config.insert(key, judged);
+                }
+            }
+        }
+        read(&partition.index().read(), &verdicts)
+    }
+}
+
+/// The config with this `key`, from the record of an agent that had it. Sets `has_changed` if it has another by now.
+fn effective(
+    partition: &Partition,
+    key: &str,
+    example: Uid,
+    has_changed: &mut bool,
+) -> Option<Value> {
+    let record = GetRecord(example).run(partition).ok()?;
+    let record = record.filter(|(_, agent)| effective_key(agent) == key);
+    *has_changed = record.is_none();
+    let mut config = record?.1.effective?;
+    for file in &mut config.files {
+        file.substitutions.fill(AGENT_SPECIFIC.to_owned());
+    }
+    merged_effective(partition, &config)
+}
+
+fn size(verdict: &Verdict) -> usize {
+    match verdict {
+        Verdict::Broken(texts) => texts.iter().map(|text| OVERHEAD_BYTES + text.len()).sum(),
+        other => OVERHEAD_BYTES + other.detail().len(),
+    }
+}
+
+fn cache() -> MutexGuard<'static, Cache> {
+    CACHE.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,188 @@
+//! Judges one config by one demand of a policy or an overlay.
+
+use serde::{Deserialize, Serialize};
+
+use crate::overlay::Overlay;
+use crate::search::{Allowlist, Topology};
+use crate::spelling::is_unresolved;
+use crate::validate::{Finding, Policy, Rule, Severity, check_policies};
+use crate::value::{Map, Segment, Value};
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum Demand {
+    Rule(Policy),
+    /// Globs of the allowed destinations.
+    Destinations(Vec<String>),
+    /// Any of these versions will do: the stable one, then one that is being rolled out.
+    Overlay(Vec<OverlayVersion>),
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct OverlayVersion {
+    pub number: u64,
+    pub overlay: Overlay,
+}
+
+/// From best to worst. The texts are sentences for display.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Verdict {
+    Met,
+    Unknown(String),
+    /// Every pipeline has the overlay's components, but one of them has other settings.
+    Altered(String),
+    /// Never empty.
+    Broken(Vec<String>),
+}
+
+impl Verdict {
+    pub fn unreported() -> Self {
+        Verdict::Unknown("it reports no readable effective config".to_owned())
+    }
+
+    fn hidden() -> Self {
+        Verdict::Unknown("its config has no pipelines, or a reference hides them".to_owned())
+    }
+
+    /// The first sentence; empty if the demand is met.
+    pub fn detail(&self) -> &str {
+        match self {
+            Verdict::Met => "",
+            Verdict::Unknown(text) | Verdict::Altered(text) => text,
+            Verdict::Broken(texts) => texts.first().map_or("", String::as_str),
+        }
+    }
+}
+
+impl Demand {
+    /// Returns a function that judges merged configs. Preparing it compiles globs, so use it for many. `parse` reads an
+    /// overlay's YAML.
+    pub fn judge(&self, parse: fn(&str) -> Option<Value>) -> impl Fn(&Value) -> Verdict {
+        let (mut allowed, mut components) = (Allowlist::new(&[]), Vec::new());
+        match self {
+            Demand::Rule(_) => {}
+            Demand::Destinations(globs) => allowed = Allowlist::new(globs),
+            Demand::Overlay(versions) => {
+                for version in versions {
+                    let parsed = parse(&version.overlay.config).unwrap_or_default();
+                    let sections = parsed.as_map().map(crate::merge::expand);
+                    components.push(Value::Map(sections.unwrap_or_default()));
+                }
+            }
+        }
+        move |merged| {
+            let of_collector = |(_, config)| match self {
+                Demand::Rule(policy) => by_rule(config, policy),
+                Demand::Destinations(_) => by_destinations(config, &allowed),
+                Demand::Overlay(versions) => {
+                    let versions = versions.iter().zip(&components);
+                    let verdicts =
+                        versions.map(|(it, defined)| by_overlay(config, &it.overlay, defined));
+                    verdicts.min().unwrap_or(Verdict::Met)
+                }
+            };
+            let collectors = crate::bridge::configs(merged).into_iter();
+            collectors
+                .map(of_collector)
+                .max()
+                .unwrap_or_else(Verdict::hidden)
+        }
+    }
+}
+
+fn by_rule(config: &Value, policy: &Policy) -> Verdict {
+    let topology = Topology::of(config);
+    // A collector that waits for its first config has a pipeline from `nop` to `nop`.
+    let is_idle = topology.as_ref().is_some_and(|it| !it.exports_anything());
+    if is_idle && matches!(policy.rule, Rule::RequireProcessor { .. }) {
+        return Verdict::Met;
+    }
+    let findings = check_policies(config, std::slice::from_ref(policy));
+    let errors = findings.iter().filter(|it| it.severity == Severity::Error);
+    let breaches: Vec<Option<String>> = errors.map(|it| breach(config, &policy.rule, it)).collect();
+    let certain: Vec<String> = breaches.iter().flatten().cloned().collect();
+    match topology {
+        _ if !certain.is_empty() => Verdict::Broken(certain),
+        None => Verdict::hidden(),
+        Some(_) if breaches.is_empty() => Verdict::Met,
+        Some(_) => Verdict::Unknown("a reference hides its components".to_owned()),
+    }
+}
+
+/// `None` if a reference hides whether the rule is broken there.
+fn breach(config: &Value, rule: &Rule, finding: &Finding) -> Option<String> {
+    match (rule, finding.path.segments()) {
+        (Rule::RequireProcessor { processor, .. }, [_, _, Segment::Key(id), _]) => {
+            let pipeline = config.at(&["service", "pipelines", id])?;
+            let list = pipeline.at(&["processors"]).unwrap_or(pipeline);
+            let mut items = list.as_list().unwrap_or_default().iter().chain([list]);
+            (!items.any(is_unresolved))
+                .then(|| format!("pipeline {id} has no {processor} processor"))
+        }
+        (Rule::ForbidComponent { kind, component }, [_, _, ..]) => {
+            Some(format!("it has the forbidden {kind} {component}"))
+        }
+        _ => None,
+    }
+}
+
+fn by_destinations(config: &Value, allowed: &Allowlist) -> Verdict {
+    let Some(topology) = Topology::of(config) else {
+        return Verdict::hidden();
+    };
+    let strays = topology.strays(allowed);
+    let certain = strays.iter().filter(|stray| stray.address.is_some());
+    let certain: Vec<String> = certain.map(ToString::to_string).collect();
+    match strays.first() {
+        None => Verdict::Met,
+        Some(stray) if certain.is_empty() => Verdict::Unknown(stray.to_string()),
+        Some(_) => Verdict::Broken(certain),
+    }
+}
+
+fn by_overlay(config: &Value, overlay: &Overlay, components: &Value) -> Verdict {
+    match overlay.gaps(config) {
+        None => return Verdict::hidden(),
+        Some(gaps) if !gaps.is_empty() => return Verdict::Broken(gaps),
+        Some(_) => {}
+    }
+    for insertion in &overlay.insert {
+        let (section, id) = (insertion.kind.section(), &insertion.id);
+        let alone = |document: &Value| {
+            let component = Map::from([(id.clone(), document.at(&[section, id])?.clone())]);
+            Some(Value::Map(Map::from([(
+                section.to_owned(),
+                Value::Map(component),
+            )])))
+        };
+        if let Some((wanted, found)) = alone(components).zip(alone(config))
+            && crate::drift::content(&wanted, &found, &[]).is_drift()
+        {
+            let kind = insertion.kind;
+            return Verdict::Altered(format!(
+                "{kind} {id} has other settings than the overlay gives it"
+            ));
+        }
+        if let Some(key) = missing_setting(components.at(&[section, id]), config.at(&[section, id]))
+        {
+            let kind = insertion.kind;
+            return Verdict::Unknown(format!(
+                "{kind} {id} does not report the overlay's setting {key}"
+            ));
+        }
+    }
+    Verdict::Met
+}
+
+/// A missing key is no drift, because collectors leave empty values out of their reports. It proves no setting either.
+fn missing_setting<'v>(wanted: Option<&'v Value>, found: Option<&Value>) -> Option<&'v String> {
+    let is_empty = |value: &Value| match value {
+        Value::Map(map) => map.is_empty(),
+        Value::List(list) => list.is_empty(),
+        Value::String(text) => text.is_empty() || is_unresolved(value),
+        other => matches!(other, Value::Null | Value::Bool(false) | Value::Int(0)),
+    };
+    let mut settings = wanted?.as_map()?.iter();
+    let missing = settings
+        .find(|(key, value)| !is_empty(value) && found.and_then(|it| it.at(&[key])).is_none());
+    missing.map(|(key, _)| key)
+}

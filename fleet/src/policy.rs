@@ -1,0 +1,47 @@
+//! Rules for the configs of every family.
+
+use crate::leak_test::LeakTest;
+use crate::search::{Allowlist, Stray, Topology};
+use crate::validate::{Finding, Policy};
+use crate::value::{Path, Value};
+
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct FleetPolicy {
+    pub name: String,
+    pub owner: String,
+    /// Otherwise a violation is only a warning.
+    pub enforced: bool,
+    pub rules: Vec<Policy>,
+    /// Globs of the allowed destinations. Empty allows any.
+    pub destinations: Vec<String>,
+    pub tests: Vec<LeakTest>,
+}
+
+impl FleetPolicy {
+    /// Its name where policies and overlays are listed together.
+    pub fn rule(&self) -> String {
+        format!("policy/{}", self.name)
+    }
+}
+
+/// An error for each destination that is not allowed, and a warning for each that only the agent knows.
+pub fn check_destinations(config: &Value, allowed: &Allowlist) -> Vec<Finding> {
+    let Some(topology) = Topology::of(config) else {
+        let message = "the pipelines come from a reference or a local file, so their destinations cannot be checked";
+        return vec![Finding::warning(
+            Path::of(["service", "pipelines"]),
+            message,
+        )];
+    };
+    let finding = |stray: Stray| {
+        let path = Path::of(["exporters", &stray.exporter]);
+        match stray.address {
+            Some(_) => Finding::error(
+                path,
+                format!("{stray}: change its address, or ask the policy's owner to allow it"),
+            ),
+            None => Finding::warning(path, format!("{stray}, so it cannot be checked")),
+        }
+    };
+    topology.strays(allowed).into_iter().map(finding).collect()
+}
