@@ -2,7 +2,7 @@
 
 use muster_loadtest::Script;
 use proto::api::FamilyStatus::{Busy, Done, Skipped};
-use system_tests::scene::{BROKEN, PATIENCE};
+use system_tests::scene::BROKEN;
 
 use super::*;
 
@@ -85,19 +85,9 @@ async fn a_failed_gate_halts_every_family_and_a_rollback_returns_them_all() {
     }
 
     scene.cli.ok(&["rollout", "rollback", OVERLAY]);
-    // The family that had completed returns with the rollback plan, whose two waves soak for 30 s each.
-    eventually(PATIENCE, "every agent to return", async || {
-        let configs = scene
-            .fleet
-            .agents()
-            .into_iter()
-            .map(|it| it.effective_config());
-        let broken = configs.filter(|it| it.contains(BROKEN)).count();
-        holds(broken == 0, broken)
-    })
-    .await;
     let returned = scene.state(&id, "rolled back").await;
     assert_eq!(statuses(&returned), [FamilyStatus::RolledBack; 3]);
+    assert_eq!(running(&scene, BROKEN), [""; 0]);
     assert_eq!(running(&scene, PATTERN), FAMILIES);
     assert_eq!(json(&scene, "overlays list")["overlays"][0]["stable"], 1);
 }
