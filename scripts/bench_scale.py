@@ -123,7 +123,7 @@ class Target:
         if shown not in self.bench.commands:
             self.bench.commands.append(shown)
         tokens = {
-            "MUSTER_LOADTEST_TOKEN": self.muster("tokens", "create", "bench").strip(),
+            "MUSTER_LOADTEST_TOKEN": self.muster("tokens", "create", f"bench-{time.time_ns()}").strip(),
             "MUSTER_LOADTEST_METRICS_TOKEN": self.admin_token_file.read_text().strip(),
         }
         command = [str(word) for word in (self.bench.loadtest, *words, "--server", self.opamp_url, *local)]

@@ -99,7 +99,8 @@ impl Api {
             .as_ref()
             .filter(|_| domain.state == State::RollingBack);
         let is_parent = stored.overlay.is_some();
-        let waiting = self.node.waiting.of(&stored.id);
+        let mut waiting = self.node.waiting.of(&stored.id);
+        waiting.extend(self.manual_checks_of_children(stored));
         let waiting = waiting.iter().filter(|_| !domain.state.is_final());
         let waiting_reasons: Vec<_> = waiting.map(typed::waiting).collect();
         api::Rollout {

@@ -20,8 +20,10 @@ use partition::control::{Documents, is_draft};
 use partition::{Partition, merged_config};
 
 mod hosts;
+mod policies;
 
 pub use hosts::incomplete;
+pub use policies::fleet_policies;
 
 /// Errors that a message repeats; all of them stand with the revision.
 const ERRORS_TOLD: usize = 5;
@@ -52,6 +54,18 @@ fn finding(role: &str, severity: &str, message: String) -> Finding {
 /// Does it stand in the way of the revision?
 pub fn is_error(finding: &Finding) -> bool {
     finding.severity == ERROR
+}
+
+/// No policy or test blocks a return to an earlier revision, so their errors become warnings.
+pub fn for_start(findings: Vec<Finding>, back: bool) -> Vec<Finding> {
+    let soften = |it: Finding| match back {
+        true => Finding {
+            path: it.path,
+            ..warning(&it.role, it.message)
+        },
+        false => it,
+    };
+    findings.into_iter().map(soften).collect()
 }
 
 /// Everything that stands in the way, a line each.

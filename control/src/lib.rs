@@ -9,10 +9,13 @@ pub mod checks;
 pub mod controller;
 pub mod drift;
 pub mod folding;
+pub mod leak_tests;
 pub mod ops;
+pub mod overlays;
 pub mod preview;
 pub mod preview_quota;
 pub mod regions;
+pub mod survey;
 pub mod typed;
 
 use std::sync::Arc;
@@ -36,6 +39,8 @@ pub struct Context {
     pub asker: ask::Asker,
     /// What the collectors' own metrics show about open waves.
     pub evidence: Evidence,
+    /// `None` if the server has no collector binary.
+    tester: Option<Arc<dyn leak_tests::LeakTester>>,
 }
 
 impl Context {
@@ -47,7 +52,12 @@ impl Context {
             tally: Arc::default(),
             asker: ask::Asker::new(ask),
             evidence: Evidence::default(),
+            tester: None,
         }
+    }
+
+    pub fn with_tester(self, tester: Option<Arc<dyn leak_tests::LeakTester>>) -> Self {
+        Context { tester, ..self }
     }
 
     /// Whether this node leads the control group. Only the leader answers operators and moves rollouts.

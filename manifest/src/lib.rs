@@ -31,7 +31,7 @@ use fleet::validate::Policy;
 pub use changes::{change_text, changes, setting_changes};
 pub use family::policy_text;
 pub use inline::inline;
-pub use overlay::{ComposeError, compose, exempt_roles, overlay_manifest};
+pub use overlay::{ComposeError, compose, exempt_roles, overlay_manifest, trial_config};
 pub use plan::size_text;
 pub use safeguards::{weakened, weakened_plan};
 pub use settings::{

@@ -112,6 +112,52 @@ fn add_file<'o>(
     overlay::verify(&authored, &generated, &merged).map_err(|cause| (*first, cause))
 }
 
+/// The overlay's components alone, in one pipeline for each signal that has them in a composed config. Many families share
+/// it, so a collector validates it once. `None` if the overlay adds nothing to that config.
+pub fn trial_config(overlay: &Overlay, composed: &ConfigMap) -> Option<ConfigMap> {
+    let generated = proto::yaml::parse(&composed.get(FILE)?.body).ok()?;
+    let mut used: BTreeMap<&str, Vec<&Insertion>> = BTreeMap::new();
+    for (id, pipeline) in generated.at(&["service", "pipelines"])?.as_map()? {
+        let lists = |it: &&Insertion| {
+            let list = pipeline.at(&[it.kind.section()]).and_then(Value::as_list);
+            list.is_some_and(|ids| ids.contains(&text(&it.id)))
+        };
+        used.entry(fleet::components::type_of(id))
+            .or_default()
+            .extend(overlay.insert.iter().filter(lists));
+    }
+    used.retain(|_, insertions| !insertions.is_empty());
+    let pipeline = |insertions: &[&Insertion]| {
+        let list = |kind: Kind| {
+            let ids = overlay
+                .insert
+                .iter()
+                .filter(|it| it.kind == kind && insertions.contains(it));
+            let ids = ids
+                .map(|it| text(&it.id))
+                .chain((kind != Kind::Processor).then(|| text("nop/trial")));
+            (kind.section().to_owned(), Value::List(ids.collect()))
+        };
+        Value::Map(INSERTABLE.map(list).into())
+    };
+    let pipelines = used
+        .iter()
+        .map(|(signal, it)| (signal.to_string(), pipeline(it)));
+    let nop = || Value::Map(map([("nop/trial", Value::Null)]));
+    let service = Value::Map(map([("pipelines", Value::Map(pipelines.collect()))]));
+    let frame = map([
+        ("receivers", nop()),
+        ("exporters", nop()),
+        ("service", service),
+    ]);
+    let config = fleet::merge::over(frame, components(&overlay.config).ok()?.as_map()?);
+    let file = ConfigFile {
+        body: proto::yaml::to_yaml(&Value::Map(config)),
+        content_type: CONTENT_TYPE.to_owned(),
+    };
+    (!used.is_empty()).then(|| ConfigMap::from([(CONFIG_NAME.to_owned(), file)]))
+}
+
 /// The manifest of a stored version. `None` for a version that removes the overlay.
 pub fn overlay_manifest(documents: &Documents, name: &str, version: u64) -> Option<Manifest> {
     let spec = documents

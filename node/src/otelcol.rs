@@ -350,8 +350,9 @@ fn closed(text: &str) -> Option<&str> {
 }
 
 fn variable(inner: &str, is_whole: bool, references: &mut BTreeSet<String>) -> String {
+    // The collector parses a default as YAML, where an escape or a tag could spell a reference.
     if let Some((_, default)) = inner.split_once(":-")
-        && !default.contains(['$', '{', '}'])
+        && !default.contains(['$', '{', '}', '\\', '!'])
     {
         return format!("${{env:{UNSET}:-{default}}}");
     }

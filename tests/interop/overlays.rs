@@ -99,6 +99,16 @@ fn an_overlay_that_leaks_cannot_start(site: &Site) {
         "tests": [{"neverExports": PERSONAL[0]}],
     });
     let overlay = json!({"apiVersion": "muster/v1", "kind": "Overlay", "metadata": {"name": "weak"}, "spec": spec});
+    let mistyped = overlay
+        .to_string()
+        .replace("allow_all_keys", "allow_all_keyz");
+    let refused = site
+        .cli
+        .run(&["apply", "-f", &site.file("mistyped.yaml", &mistyped)]);
+    assert!(
+        refused.code != 0 && refused.stderr.contains("allow_all_keyz"),
+        "{refused:#?}"
+    );
     site.cli
         .ok(&["apply", "-f", &site.file("weak.yaml", &overlay.to_string())]);
     let refused = site

@@ -1,6 +1,7 @@
 //! Overlays and policies: one change in every family, through the command line.
 
 mod control;
+mod exceptions;
 mod keeping;
 mod policies;
 mod staging;

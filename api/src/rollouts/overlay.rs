@@ -3,6 +3,7 @@
 use control::overlays::progress::{Progress, is_urgent, listed, results};
 use fleet::bucket::{Bucket, Counts};
 use fleet::overlay::stages::{self, Status};
+use fleet::reasons::{Located, Waiting};
 use fleet::rollout::State;
 use partition::control::{Documents, rollout_state};
 use proto::api::{self, FamilyStatus};
@@ -12,6 +13,24 @@ use super::waves::counts_view;
 use crate::Api;
 
 impl Api {
+    /// The manual checks that a parent's children wait for, each once. Empty for any other rollout.
+    pub(super) fn manual_checks_of_children(
+        &self,
+        parent: &store::Rollout,
+    ) -> Vec<Located<Waiting>> {
+        let mut checks = Vec::new();
+        for family in listed(parent) {
+            for waiting in self.node.waiting.of(&family.child) {
+                if matches!(waiting.reason, Waiting::ManualApproval { .. })
+                    && !checks.contains(&waiting)
+                {
+                    checks.push(waiting);
+                }
+            }
+        }
+        checks
+    }
+
     /// The fields of a parent that come from its families.
     pub(super) fn count_families(&self, parent: &store::Rollout) -> api::Rollout {
         let documents = &self.node.control.read().clone();
@@ -29,6 +48,10 @@ impl Api {
             match progress.child(family).filter(|it| it.prepared) {
                 Some(child) => {
                     let counts = self.observed(child).total();
+                    if view.status() == FamilyStatus::Running {
+                        let waiting = self.node.waiting.of(&child.id);
+                        view.detail = waiting.first().map(ToString::to_string).unwrap_or_default();
+                    }
                     view.members = counts.members();
                     view.converged = counts.of(Bucket::Converged) + counts.of(Bucket::Unchanged);
                     view.failed = super::failed(child, &counts);

@@ -102,8 +102,8 @@ pub(super) fn of(method: &str) -> Option<(Act, Rule)> {
         "GetPreview" => (Read, rule!(Object, GetPreviewRequest, |s, r| s.preview(&r.id))),
         "Apply" | "ExplainApply" => (Edit, InHandler),
         "ValidateRevision" => (Edit, revision!(ValidateRevisionRequest)),
-        "DeleteFamily" => (Edit, rule!(Object, DeleteFamilyRequest, |s, r| s.family(&r.name))),
-        "DeactivateFamily" => (Edit, rule!(Object, DeactivateFamilyRequest, |s, r| s.family(&r.name))),
+        "DeleteFamily" => (Edit, rule!(Object, DeleteFamilyRequest, |s, r| s.removal(&r.name))),
+        "DeactivateFamily" => (Edit, rule!(Object, DeactivateFamilyRequest, |s, r| s.removal(&r.name))),
 
         "GetRollout" => (Read, rule!(Object, GetRolloutRequest, |s, r| s.rollout(&r.id))),
         "WatchRollout" => (Read, rule!(Object, WatchRolloutRequest, |s, r| s.rollout(&r.id))),

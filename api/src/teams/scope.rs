@@ -220,6 +220,25 @@ impl<'a> Scope<'a> {
         })
     }
 
+    /// Deleting or deactivating a family frees its agents for a family of another name, which an overlay may not select.
+    pub fn removal(&self, name: &str) -> Checked {
+        self.family(name)?;
+        let documents = self.api.node.control.read();
+        let overlays = documents
+            .stable_revision(name)
+            .map(|it| documents.overlays_of(it));
+        let mut overlays = overlays.into_iter().flatten().map(|(_, overlay)| overlay);
+        match overlays
+            .find(|it| !it.exclude.is_empty() || !it.families.iter().any(|glob| glob == "*"))
+        {
+            None => Ok(()),
+            Some(overlay) => Err(outside(format!(
+                "family {name} has overlay {}, which does not select every family: ask an operator whose role is not limited to a team",
+                overlay.name
+            ))),
+        }
+    }
+
     /// Revision 0 is the latest.
     pub fn revision(&self, name: &str, number: u64) -> Checked {
         self.family(name)?;

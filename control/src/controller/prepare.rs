@@ -348,10 +348,11 @@ fn draw(
             .as_ref()
             .is_some_and(|(from, _)| *from != stored.family)
     };
+    // Pinned agents are exceptions in the overlay's certificate. As members, a family of them would halt every family.
     if !stored.parent.is_empty() {
         candidates
             .iter_mut()
-            .for_each(|of| of.retain(|it| !is_taken(it)));
+            .for_each(|of| of.retain(|it| !is_taken(it) && !it.pinned));
     }
     let missing = revision_settings(family, revision).missing;
     if missing == components::Policy::Block

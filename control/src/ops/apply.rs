@@ -37,7 +37,7 @@ pub async fn apply<F: Future<Output = Findings>>(
     lint: impl FnOnce(Vec<FamilySpec>) -> F,
 ) -> Result<Vec<Outcome>> {
     sources::check_request(request)?;
-    let (manifests, changed) = block_in_place(|| -> Result<_> {
+    let (manifests, changed, trials) = block_in_place(|| -> Result<_> {
         let documents = cx.control.read().clone();
         sources::check_applier(&documents, &request.source, caller.name())?;
         let manifests = validation::parse(&documents, &request.manifests)?;
@@ -46,8 +46,10 @@ pub async fn apply<F: Future<Output = Findings>>(
         let families = objects::families(&manifests);
         let changed = families.filter(|family| validation::is_needed(&documents, family));
         let changed: Vec<FamilySpec> = changed.cloned().collect();
-        Ok((manifests, changed))
+        let trials = overlays::trials(&documents, &manifests);
+        Ok((manifests, changed, trials))
     })?;
+    let lint = |families| lint([families, trials].concat());
     let findings = validation::against_fleet(cx, changed, lint).await?;
     let key = once("apply", "", &request.idempotency_key);
     commit(cx, caller.name(), &key, |tx| {
@@ -231,7 +233,8 @@ fn validate(
                 errors.extend(validation::plan_errors(name, spec, true))
             }
             Manifest::Overlay { spec, .. } if is_changed => {
-                errors.extend(overlays::errors(documents, spec))
+                errors.extend(overlays::errors(documents, spec));
+                errors.extend(overlays::refusals(spec, slow_findings));
             }
             Manifest::Budget(_)
             | Manifest::Plan { .. }

@@ -1,10 +1,11 @@
 //! Stores overlays and fleet-wide policies, and skips families in an overlay's rollout.
 
+use fleet::family::Role;
 use fleet::overlay::stages::Status;
 use fleet::overlay::{Overlay, qualified};
 use fleet::policy::FleetPolicy;
 use fleet::selector::Version;
-use manifest::Manifest;
+use manifest::{FamilySpec, Manifest};
 use partition::control::Documents;
 use partition::control::overlays::{fleet_policy_to_store, overlay_to_store};
 use partition::ledger::{now_ms, once};
@@ -15,6 +16,7 @@ use super::error::{Invalid, NotFound, Refused, Result};
 use super::lookup;
 use super::objects::Outcome;
 use super::transaction::{Transaction, commit};
+use super::validation::Findings;
 use crate::overlays::progress::{Progress, listed};
 use crate::overlays::revisions::with_version;
 use crate::preview::Preview;
@@ -57,6 +59,62 @@ pub(super) fn errors(documents: &Documents, overlay: &Overlay) -> Vec<String> {
         )
     };
     stable.filter_map(compose).map(line).collect()
+}
+
+/// Stand-in families with which the real collectors validate the components of each changed overlay. Otherwise a typing
+/// error would reach the teams' revisions, where they cannot fix it.
+pub(super) fn trials(documents: &Documents, manifests: &[Manifest]) -> Vec<FamilySpec> {
+    let overlays = manifests.iter().filter_map(|manifest| match manifest {
+        Manifest::Overlay { spec, .. } => Some(&**spec),
+        _ => None,
+    });
+    let is_changed = |overlay: &&Overlay| {
+        let stored = documents.revision(&qualified(&overlay.name), 0);
+        stored.is_none_or(|it| it.value.hash != overlay.hash().as_bytes())
+    };
+    let trial = |overlay: &Overlay| {
+        let selected = documents
+            .families
+            .keys()
+            .filter(|name| overlay.selects(name));
+        let stable = selected.filter_map(|name| documents.stable_revision(name));
+        let composed = stable.filter_map(|it| {
+            with_version(documents, it, &overlay.name, Some((u64::MAX, overlay))).ok()
+        });
+        let stand_ins = |revision: store::Revision| {
+            let stand_in = move |role: Role| {
+                Some(Role {
+                    name: format!("{}/{}", revision.family, role.name),
+                    config: manifest::trial_config(overlay, &role.config)?,
+                    baseline: Default::default(),
+                    ..role
+                })
+            };
+            let roles: Vec<_> = revision
+                .roles
+                .iter()
+                .filter_map(partition::control::role)
+                .collect();
+            roles.into_iter().filter_map(stand_in)
+        };
+        FamilySpec {
+            name: qualified(&overlay.name),
+            roles: composed.flat_map(stand_ins).collect(),
+            ..manifest::spec_of(&Default::default(), &Default::default())
+        }
+    };
+    overlays.filter(is_changed).map(trial).collect()
+}
+
+/// The first refusal among the results of [`trials`]. The others usually repeat it.
+pub(super) fn refusals(overlay: &Overlay, findings: &Findings) -> Option<String> {
+    let mut found = findings.get(&qualified(&overlay.name))?.iter();
+    let refusal = found.find(|it| checks::is_error(it))?;
+    let (family, role) = refusal.role.split_once('/')?;
+    Some(format!(
+        "overlay {} does not run in family {family}, role {role}: {}",
+        overlay.name, refusal.message
+    ))
 }
 
 /// Stores a changed overlay. `outcome` gets its version.

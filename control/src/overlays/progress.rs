@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use fleet::bucket::{Bucket, Counts};
 use fleet::governance::freeze::Freeze;
 use fleet::overlay::Overlay;
 use fleet::overlay::stages::{self, Status};
@@ -141,10 +142,22 @@ impl<'d> Progress<'d> {
         let family = |it: &OverlayFamily| stages::Family {
             status: self.status(it),
             // A rollback has no canary family.
-            changes: it.changes && self.parent.roll_back.is_none(),
+            changes: it.changes
+                && self.parent.roll_back.is_none()
+                && !self.child(it).is_some_and(proved_nothing),
         };
         families.iter().map(family).collect()
     }
+}
+
+/// Whether a child completed without updating any agent, because all were away, pinned or left out.
+fn proved_nothing(child: &store::Rollout) -> bool {
+    let mut waves = child
+        .ended_counts
+        .iter()
+        .map(|it| Counts::from_members(&it.members));
+    rollout_state(child.state()) == State::Completed
+        && waves.all(|it| it.of(Bucket::Converged) == 0)
 }
 
 /// The families of a parent, as stored. Empty for any other rollout.

@@ -328,6 +328,14 @@ async fn finish(
         "rollback.finish"
     } else {
         change.writes = crate::certificate::record(cx, &parent, version).await?;
+        // An ended rollout counts each family that it lists as done or skipped.
+        let is_active = |it: &OverlayFamily| {
+            documents.stable_revision(&it.family).is_some() || !it.skipped_by.is_empty()
+        };
+        parent
+            .overlay
+            .iter_mut()
+            .for_each(|it| it.families.retain(is_active));
         // A family that was activated while the certificate was recorded still needs the version.
         let now = cx.control.read().clone();
         let progress = Progress::new(&now, &parent);

@@ -193,7 +193,7 @@ mod tests {
                 .into_iter()
                 .chain([("new", 0, None)])
                 .map(family)
-                .collect()
+                .collect::<Vec<_>>()
                 .into(),
             ..Program::default()
         }

@@ -66,4 +66,17 @@ async fn a_team_can_halt_an_overlay_but_not_undo_or_write_one() {
         admin.json(&["overlays", "list"])["overlays"][0]["latest"],
         1
     );
+
+    // Without its family, the team's agents could join one that the overlay does not select.
+    admin.apply(&server.write("named.yaml", &overlay(PATTERN, "families: [own]")));
+    admin.ok(&words(
+        "rollout start overlay/mask --plan fast --supersede restart --yes --wait",
+    ));
+    for line in ["families delete own --yes", "families deactivate own --yes"] {
+        let output = team.run(&words(line));
+        assert!(
+            output.code == 6 && output.stderr.contains("has overlay mask"),
+            "{line}: {output:#?}"
+        );
+    }
 }

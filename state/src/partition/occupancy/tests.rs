@@ -197,7 +197,7 @@ fn joining(agents: u16) -> (Index, IndexMirror, Arc<Program>) {
     (1..=agents).for_each(|n| join(&mut mirror, n, ["a", "b"][usize::from(n % 2)]));
     mirror.publish();
     let mut program = program(&mut Draw(1));
-    for family in &mut program.families {
+    for family in program.families.iter_mut() {
         family.rollout = None;
         family.stable = Some(fleet::program::RevisionNumber(1));
         for roles in family.revisions.values_mut() {

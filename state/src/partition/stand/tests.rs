@@ -234,7 +234,8 @@ fn who_has_gone_to_another_role_of_its_family_is_excluded_and_not_waited_for() {
         }),
         undone: vec![],
         unfinished: vec![],
-    }];
+    }]
+    .into();
     let rollout = store::Rollout {
         id: ID.into(),
         family: "web".into(),
@@ -321,7 +322,7 @@ fn families(names: &[&str], owner_change: OwnerChange) -> Program {
             .map(|n: i64| -n)
             .zip(names)
             .map(family)
-            .collect()
+            .collect::<Vec<_>>()
             .into(),
         ..program(&mut Draw(1))
     }
