@@ -78,7 +78,10 @@ def measure(bench: Bench, name: str, families: str, change: str, rollout: tuple[
         # A few agents make every family stable, so that the fleet joins without a first rollout.
         first = start_agents(target, FAMILIES, "--seed", 2, "--transport", "ws")
         try:
-            wait_for("the first agents", lambda: json.loads(target.muster("agents", "list", "-o", "json"))["total"] == FAMILIES)
+            wait_for(
+                "the first agents",
+                lambda: json.loads(target.muster("agents", "list", "-o", "json"))["total"] == FAMILIES,
+            )
             apply(target, PLANS + families)
             names = [it["name"] for it in json.loads(target.muster("families", "list", "-o", "json"))["families"]]
             for each in names:
