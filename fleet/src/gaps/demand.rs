@@ -181,8 +181,8 @@ fn missing_setting<'v>(wanted: Option<&'v Value>, found: Option<&Value>) -> Opti
         Value::String(text) => text.is_empty() || is_unresolved(value),
         other => matches!(other, Value::Null | Value::Bool(false) | Value::Int(0)),
     };
-    let mut settings = wanted?.as_map()?.iter();
-    let missing = settings
-        .find(|(key, value)| !is_empty(value) && found.and_then(|it| it.at(&[key])).is_none());
+    // A config that has no pipeline for the component does not define it.
+    let (mut settings, found) = (wanted?.as_map()?.iter(), found?);
+    let missing = settings.find(|(key, value)| !is_empty(value) && found.at(&[key]).is_none());
     missing.map(|(key, _)| key)
 }
