@@ -1,7 +1,7 @@
 //! Overlays on the control leader.
 //!
 //! An overlay is composed into ordinary revisions (`revisions`), and its rollout, the parent, starts one ordinary rollout
-//! for each family, a child (`reconcile`). Partitions know nothing of either.
+//! for each family, a child (`reconcile`). The desired state has only the results.
 
 pub mod preview;
 pub mod progress;

@@ -22,7 +22,7 @@ const TIME_MAX: Duration = Duration::from_secs(20);
 /// Another process can take a port before the collector binds it.
 const STARTS_MAX: usize = 3;
 
-/// The results of one config's tests, in the order of the tests. The caller fills in what was tested and for whom.
+/// The results of one config's tests, in the order of the tests. The caller sets the family, role, origin and delivery hash.
 #[derive(Clone, Debug)]
 pub struct Run {
     pub results: Vec<LeakTestResult>,
