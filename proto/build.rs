@@ -5,7 +5,7 @@ use prost_types::field_descriptor_proto::{Label, Type};
 use prost_types::{DescriptorProto, FileDescriptorSet};
 use tonic_prost_build::Builder;
 
-const FILES: [&str; 22] = [
+const FILES: [&str; 24] = [
     "opamp/v1/opamp.proto",
     "muster/edge/v1/edge.proto",
     "muster/cluster/v1/cluster.proto",
@@ -17,6 +17,7 @@ const FILES: [&str; 22] = [
     "muster/store/v1/overlays.proto",
     "muster/v1/types.proto",
     "muster/v1/overlay_types.proto",
+    "muster/v1/change_types.proto",
     "muster/v1/agents.proto",
     "muster/v1/families.proto",
     "muster/v1/rollouts.proto",
@@ -28,6 +29,7 @@ const FILES: [&str; 22] = [
     "muster/v1/proof.proto",
     "muster/v1/notifications.proto",
     "muster/v1/overlays.proto",
+    "muster/v1/authoring.proto",
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
