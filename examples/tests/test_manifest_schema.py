@@ -113,6 +113,7 @@ CASES: list[tuple[str, list[object], list[object]]] = [
     ("Plan.spec.urgent", [True], []),
     (f"{WAVE}.size", ["5", "0.5%", "10 %"], [0, "0%", "101%", 1.5, "half", ABSENT]),
     (f"{WAVE}.soak", [0, "0", "1.5h", "1h 30m", "90 minutes", "1w"], [30, "30", "1M", "-1h", "soon"]),
+    (f"{WAVE}.groupBy", ["k8s.cluster.name", "label:site"], ["a = b", "label:", ["a"]]),
     (f"{WAVE}.zone", ["eu-west-1a"], [["a"]]),
     (f"{WAVE}.maxInFlight", [1], [0, "10%"]),
     (f"{WAVE}.maxUnreachable", [0, "5%"], [-1]),

@@ -177,6 +177,7 @@ fn delivery() -> store::Delivery {
         restarts: 1,
         restarted_ms: vec![],
         reoffered: true,
+        key_accepted: false,
         earlier: vec![vec![5; 32], vec![6; 32]],
         asking: vec![],
         unanswered_epoch: 0,
@@ -583,6 +584,7 @@ fn revisions_are_frozen() {
         tests: vec![],
         composition: None,
         overlay: None,
+        variables: None,
         family: text("edge"),
         number: 4,
         hash: vec![1; 32],
@@ -639,6 +641,7 @@ fn plan() -> store::Plan {
         max_in_flight: 20,
         selector: text("env = prod"),
         zone: text("a"),
+        group_by: String::new(),
         max_unreachable: Some(count(3)),
         unreachable_ms: 120_000,
         deadline_ms: 3_600_000,
@@ -1002,6 +1005,7 @@ fn freezes_pins_budgets_and_sources_are_frozen() {
         families: texts(&["edge", "web"]),
         created_by: text("ana"),
         created_ms: 83,
+        weekly: None,
     };
     frozen("freeze", &freeze);
     let pin = store::Pin {
