@@ -20,7 +20,7 @@ test('an editor and an approver roll out redaction, from the catalog to the audi
   })
 
   await test.step('write the family, with errors shown at their line', async () => {
-    await link(page, 'New family from selector').click()
+    await link(page, 'Change these agents').click()
     await expect(link(card(page, 'Matching agents'), '6 agents')).toBeVisible()
     const spec = 'approvals: 1\n  policies: [{require: {pipeline: logs, processor: redaction}}]'
     const unredacted = family({ name: 'pii', spec })

@@ -3,7 +3,7 @@ import { Link } from 'react-router'
 import type { RevisionSummary } from '../gen/muster/v1/families_pb'
 import { revision } from '../model/format'
 import { revisionOf, version } from '../model/overlay'
-import { revisionStatus } from '../model/status'
+import { revisionBadge } from '../model/revisions'
 import { Badge } from '../ui/Badge'
 import { Button } from '../ui/Button'
 import { Card } from '../ui/Page'
@@ -37,7 +37,7 @@ export function RevisionList({ title, family, revisions, current, href }: Props)
               <span className="grow">
                 <span className="row between">
                   <strong>{revisionOf(family, summary.number)}</strong>
-                  <Badge {...revisionStatus(summary.revisionState)} />
+                  <Badge {...revisionBadge(summary)} />
                 </span>
                 <span className="clamp">{describe(summary)}</span>
                 <small>

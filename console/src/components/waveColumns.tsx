@@ -1,6 +1,6 @@
 import type { WaveSpec } from '../gen/muster/v1/types_pb'
 import { count, duration } from '../model/format'
-import { checkLabel, gateLabel, sizeLabel } from '../model/plan'
+import { checkLabel, gateLabel, sizeLabel, waveSizeLabel } from '../model/plan'
 import type { Column } from '../ui/DataTable'
 import { Chips } from './Chips'
 
@@ -21,7 +21,7 @@ export const WAVE_COLUMNS: Column<{ spec?: WaveSpec }>[] = [
     layout: 'wrap',
     cell: ({ spec }) => (
       <>
-        {sizeLabel(spec?.size)} {spec && <Chips items={limits(spec)} />}
+        {waveSizeLabel(spec)} {spec && <Chips items={limits(spec)} />}
       </>
     ),
   },

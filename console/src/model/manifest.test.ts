@@ -25,6 +25,9 @@ spec:
       config: "a: 1\\nb: 2"
 `)
 
+const lineOf = (role: string, path: string, line = 0, message = '') =>
+  manifest.findingLine('Family', 'logs', { role, path, line, message })
+
 test('a path has plain keys, quoted keys and indexes', () => {
   expect(parsePath('exporters."otlp/a.b".headers[0]')).toEqual(['exporters', 'otlp/a.b', 'headers', 0])
 })
@@ -42,13 +45,19 @@ test('finds a field, or the parent of a missing one', () => {
 })
 
 test('finds a key inside a config', () => {
-  expect(manifest.configLine('logs', 'agent', 'exporters."otlp/a.b".endpoint')).toBe(13)
-  expect(manifest.configLine('logs', 'split', 'service.pipelines.logs')).toBe(20)
+  expect(lineOf('agent', 'exporters."otlp/a.b".endpoint')).toBe(13)
+  expect(lineOf('split', 'service.pipelines.logs')).toBe(20)
+})
+
+test('finds a syntax error in the config that it names', () => {
+  expect(lineOf('agent', 'config', 3)).toBe(12)
+  expect(lineOf('split', 'config', 2, 'config `two` is not valid YAML')).toBe(20)
+  expect(lineOf('split', 'config', 9, 'config `one` is not valid YAML')).toBe(17)
 })
 
 test('falls back to the config key when the text has no such line', () => {
-  expect(manifest.configLine('logs', 'agent', '(root)')).toBe(9)
-  expect(manifest.configLine('logs', 'quoted', 'b')).toBe(22)
+  expect(lineOf('agent', '(root)')).toBe(9)
+  expect(lineOf('quoted', 'b')).toBe(22)
 })
 
 test('reports a syntax error at its line', () => {

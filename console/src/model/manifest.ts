@@ -1,6 +1,8 @@
 import { isMap, isNode, isScalar, isSeq, parseAllDocuments, parseDocument, Scalar } from 'yaml'
+import type { Finding } from '../gen/muster/v1/families_pb'
 
 type Segment = string | number
+type Located = Pick<Finding, 'role' | 'path' | 'line' | 'message'>
 
 export interface Problem {
   severity: 'error' | 'warning'
@@ -40,33 +42,76 @@ function textAt(root: unknown, path: Segment[]): string {
   return isScalar(node) ? (node.source ?? '') : ''
 }
 
+const KINDS = ['Family', 'Overlay', 'Plan', 'Policy', 'Budget']
+
+/** The texts of a `config` or `baseline`, which is one text or a map of named ones. */
+function filesOf(node: unknown) {
+  const files = isMap(node)
+    ? node.items.map(({ key, value }) => ({ name: isScalar(key) ? key.source : undefined, value }))
+    : [{ name: undefined, value: node }]
+  return files.flatMap(({ name, value }) =>
+    isScalar(value) && typeof value.value === 'string' ? [{ name, node: value, body: value.value }] : [],
+  )
+}
+
+function rolesOf(contents: unknown) {
+  const roles = descend(contents, ['spec', 'roles']).node
+  return (isSeq(roles) ? roles.items : []).map((node) => ({
+    node,
+    name: textAt(node, ['name']),
+    selector: textAt(node, ['selector']),
+    configs: filesOf(descend(node, ['config']).node).map(({ body }) => body),
+  }))
+}
+
 /** A manifest as it is being edited, which may be invalid. */
 export function readManifest(text: string) {
   const documents = parseAllDocuments(text)
-  const families = documents
-    .filter(({ contents }) => textAt(contents, ['kind']) === 'Family')
-    .map(({ contents }) => {
-      const roles = descend(contents, ['spec', 'roles']).node
+  const objects = documents
+    .filter(({ contents }) => KINDS.includes(textAt(contents, ['kind'])))
+    .map(({ contents }) => ({
+      contents,
+      kind: textAt(contents, ['kind']).toLowerCase(),
+      name: textAt(contents, ['metadata', 'name']),
+    }))
+  const families = objects
+    .filter(({ kind }) => kind === 'family')
+    .map(({ name, contents }) => {
+      const rows = descend(contents, ['spec', 'variables', 'values']).node
       return {
-        name: textAt(contents, ['metadata', 'name']),
-        roles: (isSeq(roles) ? roles.items : []).map((node) => ({
-          node,
-          name: textAt(node, ['name']),
-          selector: textAt(node, ['selector']),
-        })),
+        name,
+        precedence: Number(textAt(contents, ['spec', 'precedence'])),
+        roles: rolesOf(contents),
+        /** The text of its document. */
+        yaml: contents ? text.slice(contents.range[0], contents.range[2]) : '',
+        /** The keys of the rows of its variables. */
+        rows: isMap(rows) ? rows.items.flatMap(({ key }) => (isScalar(key) ? (key.source ?? []) : [])) : [],
       }
     })
 
-  const names = (kind: string) =>
-    documents
-      .filter(({ contents }) => textAt(contents, ['kind']) === kind)
-      .map(({ contents }) => textAt(contents, ['metadata', 'name']))
+  /** The line of a finding in the config of `owner`, which is YAML inside a YAML string. */
+  function configLine(owner: unknown, { path, line, message }: Located): number {
+    const isBaseline = line > 0 && path === 'baseline'
+    const config = descend(owner, [isBaseline ? 'baseline' : 'config'])
+    // Only a literal block keeps its line breaks.
+    const files = filesOf(config.node).filter(({ node }) => node.type === Scalar.BLOCK_LITERAL)
+    const header = ({ node }: (typeof files)[number]) => lineAt(text, node.range?.[0] ?? 0)
+    let best = { depth: 0, line: lineAt(text, config.offset) }
+    if (line > 0) {
+      // Of several files, only the message names the one with the syntax error.
+      const file = files.find(({ name }) => name === undefined || message.includes(`\`${name}\``))
+      return file ? header(file) + Math.min(line, file.body.trimEnd().split('\n').length) : best.line
+    }
+    for (const file of files) {
+      const { depth, offset } = descend(parseDocument(file.body).contents, parsePath(path))
+      if (depth > best.depth) best = { depth, line: header(file) + lineAt(file.body, offset) }
+    }
+    return best.line
+  }
 
   return {
+    objects,
     families,
-    plans: names('Plan'),
-    overlays: names('Overlay'),
-    policies: names('Policy'),
 
     syntaxErrors: documents.flatMap(({ errors }) =>
       errors.map((error): Problem => ({
@@ -82,21 +127,19 @@ export function readManifest(text: string) {
       return contents ? lineAt(text, descend(contents, parsePath(path)).offset) : undefined
     },
 
-    /** The line of a key in a role's collector config, which is YAML inside a YAML string. */
-    configLine(family: string, role: string, path: string): number | undefined {
-      const node = families.find(({ name }) => name === family)?.roles.find(({ name }) => name === role)?.node
-      if (!node) return undefined
-      const config = descend(node, ['config'])
-      const files = isMap(config.node) ? config.node.items.map(({ value }) => value) : [config.node]
-      let best = { depth: 0, line: lineAt(text, config.offset) }
-      for (const file of files) {
-        // Only a literal block keeps its line breaks.
-        if (!isScalar(file) || file.type !== Scalar.BLOCK_LITERAL || typeof file.value !== 'string') continue
-        const { depth, offset } = descend(parseDocument(file.value).contents, parsePath(path))
-        if (depth > best.depth) best = { depth, line: lineAt(text, file.range?.[0] ?? 0) + lineAt(file.value, offset) }
-      }
-      return best.line
+    /** The line of a finding about the object with this kind and name. */
+    findingLine(kind: string, name: string, finding: Located): number | undefined {
+      const contents = objects.find((object) => object.kind === kind.toLowerCase() && object.name === name)?.contents
+      if (!contents) return undefined
+      if (/^spec\./.test(finding.path)) return lineAt(text, descend(contents, parsePath(finding.path)).offset)
+      if (kind === 'Overlay') return finding.path ? configLine(descend(contents, ['spec']).node, finding) : undefined
+      const role = rolesOf(contents).find((candidate) => candidate.name === finding.role)
+      return role && configLine(role.node, finding)
     },
+
+    /** The role whose text holds this offset, or comes last before it. */
+    roleAt: (offset: number) =>
+      families.flatMap(({ roles }) => roles).findLast(({ node }) => isNode(node) && (node.range?.[0] ?? 0) <= offset),
   }
 }
 

@@ -1,10 +1,24 @@
-import { CheckKind, OnStop, type Check, type Gate, type Size } from '../gen/muster/v1/types_pb'
-import { count } from './format'
+import { CheckKind, OnStop, type Check, type Gate, type Size, type WaveSpec } from '../gen/muster/v1/types_pb'
+import { count, plural } from './format'
 import { enumLabel } from './status'
 
 export function sizeLabel(size: Size | undefined): string {
   if (size?.size.case === undefined) return 'the rest'
   return size.size.case === 'count' ? count(size.size.value) : `${size.size.value}%`
+}
+
+/** With `groupBy`, the size counts groups instead of agents. */
+export function waveSizeLabel(spec: WaveSpec | undefined): string {
+  const size = spec?.size?.size
+  const label = sizeLabel(spec?.size)
+  if (!spec?.groupBy || size?.case === undefined) return label
+  return `${size.case === 'count' ? plural(size.value, 'group') : `${label} of groups`} by ${spec.groupBy}`
+}
+
+/** Such as `40 rows: eu, us, …`. */
+export function withExamples(total: bigint, noun: string, examples: string[]): string {
+  const names = examples.map((example) => example || '(no value)')
+  return `${plural(total, noun)}: ${[...names, ...(total > names.length ? ['…'] : [])].join(', ')}`
 }
 
 export function checkLabel(check: Check | undefined): string {

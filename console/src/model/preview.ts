@@ -1,5 +1,6 @@
 import type { PreviewResponse, Requirement } from '../gen/muster/v1/families_pb'
 import type { OverlayPreview } from '../gen/muster/v1/overlay_types_pb'
+import { capitalize } from './format'
 import { RequirementKind } from '../gen/muster/v1/types_pb'
 
 const { REJECTED, DRAFT, OLDER_REVISION, POLICY, COMPONENTS } = RequirementKind
@@ -7,6 +8,10 @@ const { REJECTED, DRAFT, OLDER_REVISION, POLICY, COMPONENTS } = RequirementKind
 /** The server refuses the start. For the other kinds it accepts the rollout, which then waits. */
 export const isBlocking = ({ kind }: Requirement) =>
   [REJECTED, DRAFT, OLDER_REVISION, POLICY, COMPONENTS].includes(kind)
+
+/** A message can begin with the family's name, which keeps its case. */
+export const requirementText = ({ message }: Requirement, family: string) =>
+  message.startsWith(family) ? message : capitalize(message)
 
 export const requires = (preview: PreviewResponse, kind: RequirementKind) =>
   preview.requirements.some((requirement) => requirement.kind === kind)

@@ -1,3 +1,6 @@
+import { isMap, isSeq, parseDocument } from 'yaml'
+import { addTerm } from './selector'
+
 export const familyTemplate = (selector: string, precedence: bigint) => `apiVersion: muster/v1
 kind: Family
 metadata:
@@ -25,6 +28,47 @@ spec:
               receivers: [otlp]
               processors: [batch]
               exporters: [debug]
+`
+
+/** A copy of a family that outranks it for the agents that match `selector`, with its configs and safeguards. */
+export function narrowedFamily(yaml: string, selector: string, precedence: bigint): string {
+  const document = parseDocument(yaml)
+  document.setIn(['metadata', 'name'], 'my-family')
+  document.setIn(['spec', 'precedence'], precedence)
+  const roles = document.getIn(['spec', 'roles'])
+  for (const role of isSeq(roles) ? roles.items : []) {
+    if (isMap(role)) role.set('selector', addTerm(String(role.get('selector')), bareTerms(selector)))
+  }
+  return document.toString({ lineWidth: 0 })
+}
+
+const bareTerms = (selector: string) => selector.trim().replace(/^\{(.*)\}$/s, '$1')
+
+/** A name for the plan of a canary, so that the same selector finds the same plan again. */
+export const canaryPlanName = (selector: string) =>
+  `canary-${selector.toLowerCase()}`
+    .replace(/[^a-z0-9]+/g, '-')
+    .slice(0, 63)
+    .replace(/-$/, '')
+
+/** In each role, updates the agents that match `selector` first, and waits for an operator before it goes on. */
+export const canaryPlan = (name: string, selector: string) => `apiVersion: muster/v1
+kind: Plan
+metadata:
+  name: ${JSON.stringify(name)}
+spec:
+  interleave: true
+  waves:
+    - size: 1000
+      selector: ${JSON.stringify(selector)}
+      soak: 2m
+      gate:
+        checks: [converged, healthy, no restart loop, {person: canary}]
+    - size: 10%
+      soak: 5m
+    - size: 50%
+      soak: 5m
+    - size: 100%
 `
 
 export const PLAN_TEMPLATE = `apiVersion: muster/v1

@@ -2,7 +2,8 @@ import { defaultKeymap, history, historyKeymap } from '@codemirror/commands'
 import { yamlLanguage } from '@codemirror/lang-yaml'
 import { syntaxHighlighting } from '@codemirror/language'
 import { lintGutter, setDiagnostics, type Diagnostic } from '@codemirror/lint'
-import { EditorState } from '@codemirror/state'
+import { openSearchPanel, search, searchKeymap } from '@codemirror/search'
+import { EditorState, type Extension } from '@codemirror/state'
 import { EditorView, highlightActiveLine, keymap, lineNumbers } from '@codemirror/view'
 import { parseMixed } from '@lezer/common'
 import { classHighlighter } from '@lezer/highlight'
@@ -11,6 +12,7 @@ import type { Problem } from '../model/manifest'
 
 export interface EditorHandle {
   goToLine: (line: number) => void
+  openSearch: () => void
 }
 
 interface Props {
@@ -20,6 +22,8 @@ interface Props {
   /** Without it, the text is read-only. */
   onChange?: (text: string) => void
   problems?: Problem[]
+  /** Must be the same value on every render, because a new one discards the edits. */
+  extensions?: Extension
   ref?: Ref<EditorHandle>
 }
 
@@ -42,7 +46,7 @@ const typeOverSelection = EditorView.domEventHandlers({
 const lineOf = ({ state: { doc } }: EditorView, line: number) => doc.line(Math.min(line, doc.lines))
 
 /** Tab moves the focus and does not indent, so that the editor is no keyboard trap. */
-export function YamlEditor({ label, initialText, onChange, problems, ref }: Props) {
+export function YamlEditor({ label, initialText, onChange, problems, extensions, ref }: Props) {
   const parent = useRef<HTMLDivElement>(null)
   const view = useRef<EditorView>(undefined)
   const editable = onChange !== undefined
@@ -68,13 +72,16 @@ export function YamlEditor({ label, initialText, onChange, problems, ref }: Prop
           : [],
         lineNumbers(),
         language,
-
+        // The browser's own search sees only the lines that are on the screen.
+        search({ top: true }),
+        keymap.of(searchKeymap),
+        extensions ?? [],
         syntaxHighlighting(classHighlighter),
       ],
     })
     view.current = editor
     return () => editor.destroy()
-  }, [initialText, label, editable])
+  }, [initialText, label, editable, extensions])
 
   useEffect(() => {
     const editor = view.current
@@ -91,6 +98,9 @@ export function YamlEditor({ label, initialText, onChange, problems, ref }: Prop
     goToLine(line) {
       view.current?.dispatch({ selection: { anchor: lineOf(view.current, line).to }, scrollIntoView: true })
       view.current?.focus()
+    },
+    openSearch() {
+      if (view.current) openSearchPanel(view.current)
     },
   }))
 

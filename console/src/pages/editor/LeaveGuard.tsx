@@ -10,8 +10,9 @@ export function LeaveGuard({ dirty }: { dirty: boolean }) {
     if (dirty) event.preventDefault()
   })
   const blocker = useBlocker(
-    ({ currentLocation, nextLocation }) =>
-      dirty && nextLocation.state !== SAVED && nextLocation.pathname !== currentLocation.pathname,
+    // The query string chooses the text to start from, so a change to it discards the edits too.
+    ({ currentLocation: from, nextLocation: to }) =>
+      dirty && to.state !== SAVED && (to.pathname !== from.pathname || to.search !== from.search),
   )
   if (blocker.state !== 'blocked') return null
   return (

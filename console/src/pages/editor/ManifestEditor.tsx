@@ -1,51 +1,57 @@
 import { keepPreviousData, useQuery } from '@tanstack/react-query'
-import { useMemo, useRef, useState, type ReactNode } from 'react'
-import { useNavigate } from 'react-router'
+import { useMemo, useRef, type ReactNode } from 'react'
 import { useDenial } from '../../api/caller'
-import { call, rpc } from '../../api/client'
+import type { RevisionSummary } from '../../gen/muster/v1/families_pb'
 import { Permission } from '../../gen/muster/v1/types_pb'
-import { diffTexts, parseUnified } from '../../model/diff'
-import { count } from '../../model/format'
+import { parseUnified } from '../../model/diff'
 import { readManifest, type Problem } from '../../model/manifest'
-import { overlayKey, revisionOf } from '../../model/overlay'
-import { paths } from '../../paths'
-import { Action, type Submission } from '../../ui/Action'
+import { findConflicts } from '../../model/merge'
 import { Button } from '../../ui/Button'
 import { DiffView } from '../../ui/DiffView'
 import { download } from '../../ui/download'
-import { TextField } from '../../ui/fields'
 import { useDebounced } from '../../ui/hooks'
 import { Loaded } from '../../ui/Loaded'
-import { Message } from '../../ui/Message'
-import { Notice, ToneIcon } from '../../ui/Notice'
+import { Notice } from '../../ui/Notice'
 import { Card, Page } from '../../ui/Page'
 import { YamlEditor, type EditorHandle } from '../../ui/YamlEditor'
-import { LeaveGuard, SAVED } from './LeaveGuard'
+import { configCompletion } from './configCompletion'
+import { conflictMarks } from './conflictMarks'
+import { DraftPipelines } from './DraftPipelines'
+import { LeaveGuard } from './LeaveGuard'
 import { RoleMatches } from './RoleMatches'
-import { asManifests, refuseExistingPlans, refuseExistingPolicies, validate } from './validate'
+import { RoleTakeovers } from './RoleTakeovers'
+import { SampleRun } from './SampleRun'
+import { SaveAction } from './SaveAction'
+import { TextChanges } from './TextChanges'
+import { useMerge, type Merge, type Stored } from './useMerge'
+import { validate } from './validate'
+import { ValidationList } from './ValidationList'
 
 const DEBOUNCE_MS = 500
-const PROBLEMS_SHOWN = 50
+const EXTENSIONS = [configCompletion, conflictMarks]
+const FAILED_BEFORE: Problem = { severity: 'warning', message: 'This text is unchanged since its rollout failed.' }
 
 interface Props {
   title: string
   parent: { label: string; to: string }
   /** Read once: a later value does not replace the user's edits. */
   initialText: string
-  /** What is being edited; unset for a new object. An overlay or a policy has its prefix. A plan or a policy has revision 0. */
-  existing?: { name: string; revision: bigint; source: string; redacted: boolean }
+  /** Unset for a new object. */
+  stored?: Stored
+  /** The revision that `initialText` came from, if its rollout failed. */
+  failed?: RevisionSummary
   children?: ReactNode
 }
 
-export function ManifestEditor({ title, parent, initialText, existing, children }: Props) {
-  const navigate = useNavigate()
+export function ManifestEditor({ title, parent, initialText, stored, failed, children }: Props) {
   const editor = useRef<EditorHandle>(null)
-  const [original] = useState(initialText)
-  const [text, setText] = useState(original)
+  const { text, setText, start, expected, incoming } = useMerge(initialText, stored)
   const settled = useDebounced(text, DEBOUNCE_MS)
-  const roles = useMemo(() => readManifest(settled).families.flatMap((family) => family.roles), [settled])
+  const families = useMemo(() => readManifest(settled).families, [settled])
+  const roles = useMemo(() => families.flatMap((family) => family.roles), [families])
+  const source = stored?.latest.source
   const readOnly =
-    useDenial(Permission.EDIT) ?? (existing?.redacted ? 'Secrets in this manifest are hidden from you.' : undefined)
+    useDenial(Permission.EDIT) ?? (stored?.redacted ? 'Secrets in this manifest are hidden from you.' : undefined)
   const validation = useQuery({
     queryKey: ['validation', settled],
     queryFn: ({ signal }) => validate(settled, signal),
@@ -55,34 +61,14 @@ export function ManifestEditor({ title, parent, initialText, existing, children 
     gcTime: 0,
   })
   const checked = text === settled && !validation.isPlaceholderData ? validation.data : undefined
-  const draft = checked?.problems.some(({ severity }) => severity === 'error') === true && checked.storable
+  const hasErrors = checked?.problems.some(({ severity }) => severity === 'error') === true
 
   function blocker(): string | undefined {
     if (readOnly) return readOnly
-    if (existing && text === original) return 'Nothing has changed.'
+    if (incoming) return 'Merge the newer changes first.'
+    if (text === expected?.yaml) return 'Nothing has changed.'
     if (!checked) return 'The manifest has not been validated yet.'
     return checked.storable || checked.patch ? undefined : 'Fix the errors first.'
-  }
-
-  async function save({ value, idempotencyKey }: Submission) {
-    // Any other object in the text must be new, so that a changed name cannot overwrite one.
-    const { families, plans, overlays, policies } = readManifest(text)
-    await refuseExistingPlans(plans.filter((name) => name !== existing?.name))
-    await refuseExistingPolicies(policies.filter((name) => `policy/${name}` !== existing?.name))
-    const expected = [...families.map(({ name }) => name), ...overlays.map(overlayKey)].map(
-      (name) => [name, name === existing?.name ? existing.revision : 0n] as const,
-    )
-    const { results } = await call(rpc.apply, {
-      manifests: asManifests(text),
-      note: value('note'),
-      draft,
-      expectedRevisions: Object.fromEntries(expected),
-      idempotencyKey,
-    })
-    const saved = results.find((result) => result.revision > 0n)
-    const family = saved && (saved.kind === 'Overlay' ? overlayKey(saved.name) : saved.name)
-    await navigate(family ? paths.family(family) : parent.to, { state: SAVED })
-    return family ? `Saved ${family} ${revisionOf(family, saved.revision)}. Preview it to start a rollout.` : 'Saved.'
   }
 
   return (
@@ -90,49 +76,58 @@ export function ManifestEditor({ title, parent, initialText, existing, children 
       title={title}
       parent={parent}
       actions={
-        existing?.source ? (
-          <Button
-            variant="primary"
-            disabledReason={blocker() ?? (checked?.patch ? undefined : 'The edit changes nothing.')}
-            onClick={() => download(`${existing.name.replace('/', '-')}.patch`, 'text/x-diff', [checked?.patch ?? ''])}
-          >
-            Download patch
-          </Button>
-        ) : (
-          <Action
-            label={draft ? 'Save as draft' : 'Save'}
-            variant="primary"
-            wide={existing !== undefined}
-            title={draft ? 'Save a draft' : 'Save the manifest'}
-            description={
-              draft ? 'A draft has errors and cannot be rolled out.' : 'Nothing is delivered until you start a rollout.'
-            }
-            disabledReason={blocker() ?? (checked?.patch ? 'A Git source owns an object with this name.' : undefined)}
-            run={save}
-          >
-            {existing && <Changes before={original} after={text} />}
-            <TextField label="Note" name="note" hint="Why you made this change." autoFocus />
-          </Action>
-        )
+        <>
+          {!readOnly && <Button onClick={() => editor.current?.openSearch()}>Find and replace</Button>}
+          {families[0] && (
+            <SampleRun
+              family={families[0]}
+              disabledReason={readOnly ?? (hasErrors ? 'Fix the errors first.' : undefined)}
+            />
+          )}
+          {source ? (
+            <Button
+              variant="primary"
+              disabledReason={blocker() ?? (checked?.patch ? undefined : 'The edit changes nothing.')}
+              onClick={() => download(`${stored.key.replace('/', '-')}.patch`, 'text/x-diff', [checked?.patch ?? ''])}
+            >
+              Download patch
+            </Button>
+          ) : (
+            <SaveAction
+              text={text}
+              expected={expected}
+              draft={hasErrors && checked.storable}
+              disabledReason={blocker() ?? (checked?.patch ? 'A Git source owns an object with this name.' : undefined)}
+              list={parent.to}
+            />
+          )}
+        </>
       }
     >
-      {existing?.source && (
+      {source && (
         <Notice tone="info">
-          The Git source {existing.source} owns this manifest. Your edit becomes a patch to commit there.
+          The Git source {source} owns this manifest. Your edit becomes a patch to commit there.
         </Notice>
       )}
-      {children}
-      <div className="with-aside wide">
+      {start.merges === 0 && children}
+      {incoming && <Incoming incoming={incoming} text={text} />}
+      <div className="with-aside editor-layout">
         <div className="card">
           <YamlEditor
+            // A merge starts a new undo history, so that Undo cannot drop the other operator's changes unnoticed.
+            key={start.merges}
             ref={editor}
             label="Manifest"
-            initialText={original}
+            initialText={start.text}
             onChange={readOnly ? undefined : setText}
             problems={checked?.problems}
+            extensions={readOnly ? undefined : EXTENSIONS}
           />
         </div>
         <div className="stack">
+          {families.map((family, index) => (
+            <RoleTakeovers key={index} family={family} />
+          ))}
           <Card title="Validation" aside={!readOnly && !checked && !validation.error && 'Checking…'} flush>
             {readOnly ? (
               <Notice tone="muted" title="Read-only">
@@ -140,60 +135,50 @@ export function ManifestEditor({ title, parent, initialText, existing, children 
               </Notice>
             ) : (
               <Loaded query={validation}>
-                {({ problems }) => <Problems problems={problems} onSelect={(line) => editor.current?.goToLine(line)} />}
+                {({ problems, notChecked }) => (
+                  <ValidationList
+                    problems={failed && settled === initialText ? [FAILED_BEFORE, ...problems] : problems}
+                    notChecked={notChecked}
+                    onSelect={(line) => editor.current?.goToLine(line)}
+                  />
+                )}
               </Loaded>
             )}
           </Card>
-          <RoleMatches roles={roles} />
           {validation.data?.patch && (
             <Card title="Patch" flush>
               <DiffView label="Patch" lines={parseUnified(validation.data.patch)} />
             </Card>
           )}
+          <DraftPipelines roles={roles} />
+          <RoleMatches roles={roles} />
         </div>
       </div>
-      <LeaveGuard dirty={text !== original} />
+      <LeaveGuard dirty={text !== (start.merges > 0 ? expected?.yaml : start.text)} />
     </Page>
   )
 }
 
-/** A component of its own, so that the diff is computed only while the dialog is open. */
-function Changes({ before, after }: { before: string; after: string }) {
+function Incoming({ incoming, text }: { incoming: NonNullable<Merge['incoming']>; text: string }) {
+  const { revision, before, after, merge } = incoming
   return (
-    <div className="card">
-      <DiffView label="Your changes" lines={diffTexts(before, after)} />
-    </div>
-  )
-}
-
-function Problems({ problems, onSelect }: { problems: Problem[]; onSelect: (line: number) => void }) {
-  return (
-    <ul className="list" aria-live="polite">
-      {problems.length === 0 && (
-        <li className="item">
-          <ToneIcon tone="ok" />
-          No problems found
-        </li>
-      )}
-      {problems.slice(0, PROBLEMS_SHOWN).map(({ severity, message, line }, index) => (
-        <li key={index} className="item">
-          <ToneIcon tone={severity === 'error' ? 'bad' : 'warn'} />
-          <span className="grow prewrap">
-            <span className="sr-only">{severity}: </span>
-            {line !== undefined && (
-              <button type="button" className="link" onClick={() => onSelect(line)}>
-                Line {line}
-              </button>
-            )}
-            <span className="block">
-              <Message text={message} />
-            </span>
-          </span>
-        </li>
-      ))}
-      {problems.length > PROBLEMS_SHOWN && (
-        <li className="item muted">{count(problems.length - PROBLEMS_SHOWN)} more</li>
-      )}
-    </ul>
+    <Notice
+      tone="warn"
+      title={`${revision ?? 'Another version'} was saved while you were editing`}
+      action={
+        <Button
+          variant="primary"
+          disabledReason={findConflicts(text).length > 0 ? 'Resolve the earlier conflicts first.' : undefined}
+          onClick={merge}
+        >
+          Merge
+        </Button>
+      }
+    >
+      Merge these changes into your text before you save.
+      <div className="card incoming">
+        <TextChanges label="Their changes" before={before} after={after} />
+      </div>
+    </Notice>
   )
 }

@@ -7,7 +7,7 @@ import { paths } from '../../paths'
 import { Card } from '../../ui/Page'
 
 /** The most roles that a family can have. */
-const ROLES_MAX = 32
+export const ROLES_MAX = 32
 
 export function RoleMatches({ roles }: { roles: { name: string; selector: string }[] }) {
   if (roles.length === 0) return null

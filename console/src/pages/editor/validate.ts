@@ -3,9 +3,12 @@ import { call, rpc } from '../../api/client'
 import { errorMessage, hasCode } from '../../api/errors'
 import { Severity } from '../../gen/muster/v1/types_pb'
 import { readManifest, type Problem } from '../../model/manifest'
+import { findConflicts } from '../../model/merge'
 
 export interface Validation {
   problems: Problem[]
+  /** What the checks left out, as sentences. */
+  notChecked: string[]
   /** The server would store the manifest: as a draft if a problem is an error. */
   storable: boolean
   /** The edit as a unified diff, when a Git source owns the object. */
@@ -14,51 +17,63 @@ export interface Validation {
 
 export const asManifests = (yaml: string) => [{ path: 'manifest.yaml', yaml }]
 
+const refused = (problems: Problem[]): Validation => ({
+  problems,
+  notChecked: ['The remaining checks run once these errors are fixed.'],
+  storable: false,
+  patch: '',
+})
+
 /** Checks a manifest on the server without storing it, and finds the line of each problem. */
 export async function validate(text: string, signal: AbortSignal): Promise<Validation> {
+  const conflicts = findConflicts(text)
+  if (conflicts.length > 0) {
+    const message = 'You and another operator changed the same lines. Choose what to keep.'
+    return refused(conflicts.map(({ start }) => ({ severity: 'error', message, line: start })))
+  }
   const manifest = readManifest(text)
-  if (manifest.syntaxErrors.length > 0) return { problems: manifest.syntaxErrors, storable: false, patch: '' }
+  if (manifest.syntaxErrors.length > 0) return refused(manifest.syntaxErrors)
 
-  const request = { manifests: asManifests(text), dryRun: true, draft: true }
+  const request = { manifests: asManifests(text), dryRun: true }
   try {
-    const { results } = await call(rpc.apply, request, signal)
-    const problems = results.flatMap(({ name, findings }) =>
-      findings.map(({ level, role, path, message }): Problem => ({
-        severity: level === Severity.ERROR ? 'error' : 'warning',
-        message: path ? `${path}: ${message}` : message,
-        line: manifest.configLine(name, role, path),
+    const { results } = await call(rpc.apply, { ...request, draft: true }, signal)
+    const problems = results.flatMap(({ kind, name, findings }) =>
+      findings.map((finding): Problem => ({
+        severity: finding.level === Severity.ERROR ? 'error' : 'warning',
+        message: describe(finding),
+        line: manifest.findingLine(kind, name, finding),
       })),
     )
-    return { problems, storable: true, patch: '' }
+    return {
+      problems,
+      notChecked: [...new Set(results.flatMap(({ notChecked }) => notChecked))],
+      storable: true,
+      patch: '',
+    }
   } catch (error) {
     if (!hasCode(error, Code.InvalidArgument, Code.FailedPrecondition, Code.AlreadyExists)) throw error
+    // Without `draft`, so that a config with errors yields those and no patch.
     const { problems, errors, patch } = await call(rpc.explainApply, request, signal)
-    if (patch) return { problems: [], storable: false, patch }
-    const located = problems.map(({ document, field, message }): Problem => ({
+    if (patch) {
+      const notChecked = ['Warnings are not shown for a patch. Run `muster diff` on the commit to see them.']
+      return { problems: [], notChecked, storable: false, patch }
+    }
+    const located = problems.map(({ document, field, message, line, file }): Problem => ({
       severity: 'error',
       message,
-      line: manifest.fieldLine(document, field),
+      line: line > 0 && !file ? line : manifest.fieldLine(document, field),
     }))
     // `errors` repeats `problems` as text.
     const unlocated = (errors.length > 0 ? errors : [errorMessage(error)]).map((message): Problem => ({
       severity: 'error',
       message,
     }))
-    return { problems: located.length > 0 ? located : unlocated, storable: false, patch: '' }
+    return refused(located.length > 0 ? located : unlocated)
   }
 }
 
-/** Plans have no revisions, so Apply would replace one of the same name without notice. */
-export async function refuseExistingPlans(names: string[]) {
-  if (names.length === 0) return
-  const taken = (await call(rpc.listPlans, {})).plans.find(({ name }) => names.includes(name))
-  if (taken) throw new Error(`The plan ${taken.name} already exists. Choose another name, or edit it under Plans.`)
-}
-
-/** Policies have no revisions either. */
-export async function refuseExistingPolicies(names: string[]) {
-  if (names.length === 0) return
-  const taken = (await call(rpc.listPolicies, {})).policies.find(({ name }) => names.includes(name))
-  if (taken)
-    throw new Error(`The policy ${taken.name} already exists. Choose another name, or edit it under Compliance.`)
+/** The position in a syntax error counts from the start of its config, which is not what the editor shows. */
+function describe({ path, line, message }: { path: string; line: number; message: string }): string {
+  if (line > 0) return message.replace(/line \d+, column \d+: /, '')
+  return path && path !== '(root)' ? `${path}: ${message}` : message
 }

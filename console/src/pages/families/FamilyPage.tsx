@@ -3,12 +3,14 @@ import { useDenial } from '../../api/caller'
 import { rpc } from '../../api/client'
 import { fleetPoll, useApi } from '../../api/query'
 import { OverlayLinks, RevisionLink } from '../../components/links'
+import { FailureNotice } from '../../components/RevisionFailure'
 import { RolloutTable } from '../../components/RolloutTable'
 import { usePreview } from '../../components/usePreview'
 import type { Family, Revision, RevisionSummary } from '../../gen/muster/v1/families_pb'
 import { Permission } from '../../gen/muster/v1/types_pb'
 import { parseRevision, revision } from '../../model/format'
 import { isEarlier } from '../../model/overlay'
+import { startingRevision } from '../../model/revisions'
 import { paths } from '../../paths'
 import { Badge } from '../../ui/Badge'
 import { Button, LinkButton } from '../../ui/Button'
@@ -18,10 +20,12 @@ import { Empty, Notice } from '../../ui/Notice'
 import { Page } from '../../ui/Page'
 import { PAGE_SIZE, Pager } from '../../ui/Pager'
 import { Tabs, useTab } from '../../ui/Tabs'
+import { CanaryPreview } from './CanaryPreview'
 import { FamilySettings } from './FamilySettings'
 import { FamilySidebar } from './FamilySidebar'
 import { RevisionDiff } from './RevisionDiff'
 import { RevisionView } from './RevisionView'
+import { SourceBadge, SyncNotice } from './SourceSync'
 
 const TABS = { revision: 'Revision', changes: 'Changes', rollouts: 'Rollouts', settings: 'Settings' }
 
@@ -48,7 +52,7 @@ export default function FamilyPage() {
               tone={family.target > 0n && family.target !== family.stable ? 'info' : 'muted'}
               label={`target: ${revision(family.target)}`}
             />
-            {family.source && <Badge tone="muted" label={`Git: ${family.source}`} />}
+            {family.source && <SourceBadge family={family} />}
           </>
         )
       }
@@ -59,6 +63,8 @@ export default function FamilyPage() {
           family &&
           shown && (
             <>
+              <FailureNotice family={name} revision={shown} />
+              {family.source && <SyncNotice family={family} />}
               {family.rollout && (
                 <Notice tone="info">
                   Rollout <Link to={paths.rollout(family.rollout)}>{family.rollout}</Link> is open.
@@ -92,13 +98,20 @@ export default function FamilyPage() {
 function Actions({ family, shown, revisions }: { family: Family; shown: Revision; revisions: RevisionSummary[] }) {
   const preview = usePreview()
   const back = isEarlier(revisions, shown.number, family.stable)
+  const canary = useUrlState().get('canary')
+  const start = startingRevision(revisions, family)
   return (
     <>
-      <LinkButton to={paths.editFamily(family.name)} disabledReason={useDenial(Permission.EDIT)}>
-        Edit
+      <LinkButton
+        variant={shown.failure ? 'primary' : 'default'}
+        to={paths.editFamily(family.name, { canary })}
+        disabledReason={useDenial(Permission.EDIT)}
+      >
+        {start === family.latest ? 'Edit' : `Edit from ${revision(start)}`}
       </LinkButton>
+      {canary && <CanaryPreview family={family.name} revision={shown.number} selector={canary} />}
       <Button
-        variant="primary"
+        variant={shown.failure || canary ? 'default' : 'primary'}
         disabledReason={preview.busyReason}
         onClick={() => preview.open({ family: family.name, revision: shown.number, back })}
       >

@@ -1,6 +1,7 @@
 import { rpc } from '../../api/client'
 import { POLL, useApi } from '../../api/query'
 import { ConfigChanges } from '../../components/ConfigChanges'
+import { Effects } from '../../components/Effects'
 import { Findings } from '../../components/Findings'
 import { SettingChanges } from '../../components/SettingChanges'
 import type { DiffRevisionsResponse, RevisionSummary } from '../../gen/muster/v1/families_pb'
@@ -53,6 +54,7 @@ function Differences({ diff, asText }: { diff: DiffRevisionsResponse; asText: bo
   if (roles.length === 0 && diff.settingChanges.length === 0) return <Empty title="No difference" />
   return (
     <>
+      <Effects effects={diff.effects} />
       <Findings findings={diff.findings} />
       <SettingChanges from={diff.from} changes={diff.settingChanges} />
       {roles.map(({ role, text, configChanges }) => (

@@ -8,13 +8,14 @@ import type { Family, Revision } from '../../gen/muster/v1/families_pb'
 import { Permission, RevisionState } from '../../gen/muster/v1/types_pb'
 import { duration, plural, revision as revisionLabel, shortHash, timestamp } from '../../model/format'
 import { GENERATED_FILE, version } from '../../model/overlay'
-import { revisionStatus } from '../../model/status'
+import { revisionBadge } from '../../model/revisions'
 import { paths } from '../../paths'
 import { Action } from '../../ui/Action'
 import { Badge } from '../../ui/Badge'
 import { Message } from '../../ui/Message'
 import { Notice } from '../../ui/Notice'
 import { Card, Facts } from '../../ui/Page'
+import { VariablesCard } from './VariablesCard'
 
 export function RevisionView({ family, revision }: { family: Family; revision: Revision }) {
   const name = revisionLabel(revision.number)
@@ -34,7 +35,7 @@ export function RevisionView({ family, revision }: { family: Family; revision: R
         title={`Revision ${name}`}
         aside={
           <>
-            <Badge {...revisionStatus(revision.revisionState)} />
+            <Badge {...revisionBadge(revision)} />
             {revision.revisionState === RevisionState.DRAFT && (
               <Action
                 label="Validate"
@@ -83,6 +84,7 @@ export function RevisionView({ family, revision }: { family: Family; revision: R
           }}
         />
       </Card>
+      {revision.variables && <VariablesCard variables={revision.variables} />}
       {revision.roles.map(({ name: role, selector, after, matched, config }) => (
         <Card
           key={role}

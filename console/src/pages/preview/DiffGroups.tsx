@@ -3,6 +3,7 @@ import { AgentLinks } from '../../components/AgentLinks'
 import { ConfigChanges } from '../../components/ConfigChanges'
 import type { DiffGroup, PreviewResponse } from '../../gen/muster/v1/families_pb'
 import { plural } from '../../model/format'
+import { withExamples } from '../../model/plan'
 import { Badge } from '../../ui/Badge'
 import { Button } from '../../ui/Button'
 import { Empty } from '../../ui/Notice'
@@ -46,6 +47,16 @@ function Group({ group, withDiff }: { group: DiffGroup; withDiff: boolean }) {
         <span className="grow" />
         <AgentLinks uids={group.examples} />
       </div>
+      {group.rows > 0n && (
+        <small>
+          Variables from{' '}
+          {withExamples(
+            group.rows,
+            'row',
+            group.rowExamples.map((key) => key || 'default'),
+          )}
+        </small>
+      )}
       {withDiff && !group.unchanged && <ConfigChanges label={`Changes for ${title}`} changes={group.changes} />}
     </div>
   )

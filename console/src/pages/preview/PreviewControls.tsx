@@ -3,8 +3,9 @@ import { useDenial } from '../../api/caller'
 import { call, rpc } from '../../api/client'
 import { POLL, useApi } from '../../api/query'
 import { Approve, Reject } from '../../components/ReviewActions'
+import { FailureNotice } from '../../components/RevisionFailure'
 import { usePreview } from '../../components/usePreview'
-import type { PreviewResponse } from '../../gen/muster/v1/families_pb'
+import type { PreviewResponse, RevisionSummary } from '../../gen/muster/v1/families_pb'
 import { Permission, RequirementKind } from '../../gen/muster/v1/types_pb'
 import { plural } from '../../model/format'
 import { revisionOf } from '../../model/overlay'
@@ -59,7 +60,7 @@ export function PreviewOptions({ preview }: { preview: PreviewResponse }) {
   )
 }
 
-export function PreviewActions({ preview }: { preview: PreviewResponse }) {
+export function PreviewActions({ preview, summary }: { preview: PreviewResponse; summary?: RevisionSummary }) {
   const navigate = useNavigate()
   const request = requestOf(preview)
   const subject = { family: preview.family, revision: preview.revision }
@@ -78,11 +79,12 @@ export function PreviewActions({ preview }: { preview: PreviewResponse }) {
         {...subject}
         plan={planName(request)}
         revisionHash={preview.revisionHash}
+        author={summary?.author}
         disabledReason={rejected ?? (needsApproval ? undefined : 'This rollout needs no approval.')}
       />
       <Action
         label="Start rollout"
-        variant="primary"
+        variant={summary?.failure ? 'danger' : 'primary'}
         title={`Roll out ${preview.family} ${revisionOf(preview.family, preview.revision)}`}
         description={`Changes the config of ${plural(preview.changed, 'agent')} with the plan ${planName(request)}.${needsApproval ? ' The rollout waits for its approvals.' : ''}`}
         permission={Permission.MOVE_ROLLOUT}
@@ -104,6 +106,7 @@ export function PreviewActions({ preview }: { preview: PreviewResponse }) {
           return undefined
         }}
       >
+        {summary && <FailureNotice family={preview.family} revision={summary} />}
         {preview.needsReach && (
           <TextField
             label="Confirm the number of agents"

@@ -1,13 +1,20 @@
 import { Link } from 'react-router'
 import { AgentLinks } from '../../components/AgentLinks'
 import { WAVE_COLUMNS } from '../../components/waveColumns'
-import type { RolePreview } from '../../gen/muster/v1/families_pb'
+import type { RolePreview, WavePreview } from '../../gen/muster/v1/families_pb'
 import { count, plural } from '../../model/format'
+import { withExamples } from '../../model/plan'
 import { paths } from '../../paths'
-import { DataTable } from '../../ui/DataTable'
+import { DataTable, type Column } from '../../ui/DataTable'
 import { Message } from '../../ui/Message'
 import { Notice } from '../../ui/Notice'
 import { Card, Facts } from '../../ui/Page'
+
+const GROUPS: Column<WavePreview> = {
+  header: 'Groups',
+  layout: 'wrap',
+  cell: ({ groups, groupExamples }) => groups > 0n && withExamples(groups, 'group', groupExamples),
+}
 
 export function RolePreviewCard({ role }: { role: RolePreview }) {
   const waves = role.waves.map((wave, index) => ({ ...wave, number: index + 1 }))
@@ -50,6 +57,7 @@ export function RolePreviewCard({ role }: { role: RolePreview }) {
           columns={[
             { header: 'Wave', cell: ({ number }) => number },
             { header: 'Agents', cell: ({ agents }) => <b>{count(agents)}</b> },
+            ...(waves.some(({ groups }) => groups > 0n) ? [GROUPS] : []),
             ...WAVE_COLUMNS,
           ]}
         />

@@ -1,0 +1,108 @@
+import { AgentLinks } from '../../components/AgentLinks'
+import { Effects } from '../../components/Effects'
+import { LeakTests } from '../../components/LeakTests'
+import { OverlayLinks } from '../../components/links'
+import { SettingChanges } from '../../components/SettingChanges'
+import type { PreviewResponse } from '../../gen/muster/v1/families_pb'
+import { count, plural, sum } from '../../model/format'
+import { DataTable } from '../../ui/DataTable'
+import { Notice } from '../../ui/Notice'
+import { Card } from '../../ui/Page'
+import { Stat } from '../../ui/Stat'
+import { DiffGroups } from './DiffGroups'
+import { OverlayPreviewCards } from './OverlayPreviewCards'
+import { RolePreviewCard } from './RolePreviewCard'
+
+/** A whole preview without its controls: effects, reach, diffs and waves. */
+export function PreviewDetails({ preview }: { preview: PreviewResponse }) {
+  const { overlay, schedule } = preview
+  return (
+    <>
+      <Effects effects={preview.effects} />
+      {overlay ? <OverlayPreviewCards preview={preview} overlay={overlay} /> : <FamilyPreviewCards preview={preview} />}
+      {schedule.length > 0 && (
+        <Card title="Order and rollback">
+          <ul className="schedule">
+            {schedule.map((step, index) => (
+              <li key={index}>{step}</li>
+            ))}
+          </ul>
+        </Card>
+      )}
+    </>
+  )
+}
+
+/** Only what a family's rollout changes, for a page that shows its progress. */
+export function PreviewChanges({ preview }: { preview: PreviewResponse }) {
+  return (
+    <>
+      <Effects effects={preview.effects} />
+      <SettingChanges from={preview.comparedRevision} changes={preview.settingChanges} />
+      <DiffGroups preview={preview} />
+    </>
+  )
+}
+
+function FamilyPreviewCards({ preview }: { preview: PreviewResponse }) {
+  const { leftOut, overlays } = preview
+  return (
+    <>
+      {overlays.length > 0 && (
+        <Notice tone="info" title="Delivered with overlays">
+          <OverlayLinks overlays={overlays} />
+        </Notice>
+      )}
+      <PreviewReach preview={preview} />
+      {leftOut.length > 0 && (
+        <Card title="Left out" flush>
+          <DataTable
+            stack
+            label="Left out"
+            rows={leftOut}
+            rowId={(_, index) => String(index)}
+            columns={[
+              { header: 'Reason', layout: 'wrap', cell: ({ why }) => why },
+              { header: 'Agents', layout: 'number', cell: ({ agents }) => count(agents) },
+              { header: 'Examples', layout: 'wrap', cell: ({ examples }) => <AgentLinks uids={examples} /> },
+            ]}
+          />
+        </Card>
+      )}
+      <LeakTests tests={preview.tests} />
+      <SettingChanges from={preview.comparedRevision} changes={preview.settingChanges} />
+      <DiffGroups preview={preview} />
+      {preview.roles.map((role) => (
+        <RolePreviewCard key={role.role} role={role} />
+      ))}
+    </>
+  )
+}
+
+export function PreviewReach({ preview }: { preview: PreviewResponse }) {
+  const { members, changed, leftOut, takeoverCounts } = preview
+  return (
+    <div className="stats">
+      <Stat label="Members" value={members} note={`${count(preview.owned)} owned now`} />
+      <Stat label="Changed" value={changed} tone="info" note="get a new config" />
+      <Stat label="Unchanged" value={members - changed} note="are sent nothing" />
+      <Stat
+        label="Left out"
+        value={sum(leftOut.map(({ agents }) => agents))}
+        tone="warn"
+        note={`${count(preview.absent)} absent`}
+      />
+      <Stat
+        label="Taken over"
+        value={sum(takeoverCounts.map(({ agents }) => agents))}
+        tone="warn"
+        note="from other families"
+      />
+      <Stat
+        label="Waves"
+        value={BigInt(preview.roles.flatMap(({ waves }) => waves).length)}
+        note={`in ${plural(preview.roles.length, 'role')}`}
+      />
+    </div>
+  )
+}
