@@ -98,13 +98,16 @@ impl Api {
         &self,
         request: &api::ListAuditRequest,
     ) -> Result<api::ListAuditResponse, Status> {
-        if !request.allow_partial {
-            return self.node.complete(|| self.readable_page(request))?;
-        }
-        let (page, unreadable) = self.node.partial(|| self.readable_page(request));
+        let read = || self.readable_page(request);
+        let (page, unreadable) = match request.allow_partial {
+            true => self.node.partial(read),
+            false => (self.node.complete(read)?, vec![]),
+        };
+        let page = page?;
         Ok(api::ListAuditResponse {
             unreadable,
-            ..page?
+            agent_names: names::of_objects(&self.node, &page.entries).collect(),
+            ..page
         })
     }
 
@@ -119,7 +122,11 @@ impl Api {
         };
         let range = format!("{} {}", request.since_ms, request.until_ms);
         let (object, actor, action) = (&request.object, &request.actor, &request.action);
-        let cursor = Cursor::new(&["audit", object, actor, action, &range]);
+        let list = match request.operators_only {
+            true => "audit of operators",
+            false => "audit",
+        };
+        let cursor = Cursor::new(&[list, object, actor, action, &range]);
         let position = cursor.position(&request.page_token)?;
         let group_count = self.node.clients().len() + 1;
         if position
@@ -130,6 +137,8 @@ impl Api {
         }
         // A group that was added after the first page has only newer entries, so it contributes none.
         let start = |group: usize| match &position {
+            // Only the control group writes about rollouts. The console polls their entries, so spare the partitions a scan.
+            _ if group > 0 && object.starts_with("rollout/") => 0,
             Some(position) => position.numbers.get(group).copied().unwrap_or(0),
             None => u64::MAX,
         };
@@ -162,7 +171,7 @@ impl Api {
         Ok(api::ListAuditResponse {
             entries,
             next_page_token,
-            unreadable: vec![],
+            ..Default::default()
         })
     }
 

@@ -2,10 +2,10 @@
 
 mod export;
 
-use control::certificate::{KEPT, LINES_KEPT};
+use control::certificate::{KEPT, LINES_KEPT, read_lines};
 use fleet::certificate::Hash;
 use fleet::governance::actor::Act;
-use formats::certificate::document::Document;
+use formats::certificate::document::{Document, Kind, Line};
 use formats::certificate::key::PrivateKey;
 use formats::certificate::overlay::{PASSED, UPDATED};
 use futures::stream::BoxStream;
@@ -20,6 +20,9 @@ use super::{Api, heavy, write_error};
 
 /// The document key under which the cluster's only [`store::SigningKey`] is stored.
 const SIGNING_KEY: &str = "certificates";
+
+/// The most agents that a summary names. The first chunk of a certificate holds more.
+const NAMED_MAX: usize = 100;
 
 #[tonic::async_trait]
 impl ProofService for Api {
@@ -43,6 +46,7 @@ impl ProofService for Api {
                     agents: count.agents,
                 });
         Ok(Response::new(api::CertificateSummary {
+            named: heavy::run(|| self.named_agents(&statement.rollout))?,
             rollout: statement.rollout,
             family: statement.family,
             revision: statement.revision,
@@ -130,6 +134,32 @@ impl Api {
         let root = Hash::try_from(stored.agents_root.as_slice()).map_err(damaged)?;
         let document = Document::sign(statement, &root, &key).map_err(damaged)?;
         Ok((stored, document))
+    }
+
+    /// The first lines of a certificate, up to its first plain member.
+    fn named_agents(&self, rollout: &str) -> Result<Vec<api::CertificateAgent>, Status> {
+        let lines = self.read_stored(|view| read_lines(view, rollout, 0))?;
+        let mut named = Vec::new();
+        for text in lines.unwrap_or_default().lines().take(NAMED_MAX) {
+            let line: Line = serde_json::from_str(text).map_err(damaged)?;
+            let kind = match line.kind {
+                Kind::Exception => "exception",
+                Kind::LateJoiner => "late_joiner",
+                Kind::Absent => "absent",
+                Kind::LeftOut => "left_out",
+                Kind::Member => break,
+            };
+            named.push(api::CertificateAgent {
+                kind: kind.to_owned(),
+                uid: line.uid,
+                name: line.name,
+                role: line.role,
+                status: line.status,
+                family: line.family,
+                detail: line.detail,
+            });
+        }
+        Ok(named)
     }
 
     fn certificate(&self, name: &str) -> Result<store::Certificate, Status> {

@@ -1,18 +1,36 @@
-//! Resolves `agent/NAME` in an audit filter to uids, because audit entries identify agents by uid.
+//! Translates between agents' names and uids, because audit entries identify agents by uid.
 
 use std::collections::BTreeSet;
 
 use node::Node;
 use partition::Partition;
+use partition::client::agents::GetRow;
 use partition::client::{Query, StoreError};
 use partition::ledger::table;
-use proto::store;
 use proto::uid::Uid;
+use proto::{api, store};
 use state::inventory::{Interner, Row};
 use tonic::Status;
 
 /// The most agents that one name may resolve to.
 const NAMESAKES_MAX: usize = 10_000;
+
+/// The most agents of one page whose names are looked up.
+const NAMES_MAX: usize = 1_000;
+
+/// The uid and name of each agent that is the object of an entry. Forgotten and unreachable agents are left out.
+pub(super) fn of_objects(
+    node: &Node,
+    entries: &[api::AuditEntry],
+) -> impl Iterator<Item = (String, String)> + use<> {
+    let uid = |entry: &api::AuditEntry| entry.object.strip_prefix("agent/")?.parse::<Uid>().ok();
+    let uids: BTreeSet<Uid> = entries.iter().filter_map(uid).collect();
+    let uids: Vec<Uid> = uids.into_iter().take(NAMES_MAX).collect();
+    let located = node.locate(&uids).into_iter();
+    let queries: Vec<_> = located.map(|(at, uid)| (at, GetRow(uid))).collect();
+    let rows = node.scatter(&queries).into_iter().flatten().flatten();
+    rows.map(|row| (row.uid.to_string(), row.name()))
+}
 
 /// Returns `agent/UID` for every agent that has the name, including disconnected and forgotten ones.
 pub(super) fn resolve(node: &Node, object: &str) -> Result<BTreeSet<String>, Status> {

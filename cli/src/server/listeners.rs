@@ -1,5 +1,6 @@
 //! The two listeners of whoever serves agents and operators: `muster serve` and `muster gateway`.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -86,6 +87,7 @@ pub async fn listen<L: Link, A: Access + Clone>(
             .prepare()
             .into_axum_router()
             .merge(pages)
+            .merge(opamp_endpoint(options, bound.address()))
             .fallback_service(behind.api.layer(measure)),
         open_paths,
         registry,
@@ -107,6 +109,17 @@ pub async fn listen<L: Link, A: Access + Clone>(
     served.context("the OpAMP listener failed")?;
     let (_ended, _too) = tokio::join!(exporting, reporting);
     Ok(())
+}
+
+/// Tells the console how agents reach this process. Like the API, it needs an operator's token.
+fn opamp_endpoint(options: &Edge, address: SocketAddr) -> axum::Router {
+    let endpoint = serde_json::json!({
+        "port": address.port(),
+        "path": options.opamp_path,
+        "tls": options.tls_cert.is_some(),
+    });
+    let respond = move || std::future::ready(axum::Json(endpoint.clone()));
+    axum::Router::new().route("/console/opamp", axum::routing::get(respond))
 }
 
 /// Lists only what this listener serves; the descriptors also have the services between processes.

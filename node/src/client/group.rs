@@ -6,6 +6,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use fleet::audit::{Broken, Head};
+use fleet::governance::actor::is_reserved;
 use fleet::governance::grants::is_named;
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -141,6 +142,7 @@ pub fn is_wanted(act: &proto::store::Act, request: &proto::api::ListAuditRequest
     act.object.starts_with(&request.object)
         && act.action.starts_with(&request.action)
         && (request.actor.is_empty() || is_named(&act.actor, &request.actor))
+        && !(request.operators_only && is_reserved(&act.actor))
         && is_within(act.at_ms, request.since_ms, request.until_ms)
 }
 
