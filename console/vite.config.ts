@@ -29,6 +29,9 @@ export default defineConfig({
     // Libraries mark modules "use client", which means nothing without server rendering.
     rolldownOptions: { onLog: (level, log, report) => log.code !== 'MODULE_LEVEL_DIRECTIVE' && report(level, log) },
   },
-  server: { fs: { allow: ['.', '../deploy/overlays'] }, proxy: { '^/muster\\.v1\\.': server, '/auth/config': server } },
+  server: {
+    fs: { allow: ['.', '../deploy/overlays'] },
+    proxy: { '^/muster\\.v1\\.': server, '/auth/config': server, '/console/opamp': server },
+  },
   test: { include: ['src/**/*.test.ts'] },
 })

@@ -81,7 +81,7 @@ test('no page has a serious accessibility finding in either theme', async ({ pag
   await expect(page.getByRole('dialog')).toBeHidden()
 
   await page.keyboard.press('Control+k')
-  await page.getByRole('combobox', { name: 'Page, family or agent' }).fill('logs')
+  await page.getByRole('combobox', { name: 'Page, family, rollout, agent or command' }).fill('logs')
   await expect(page.getByRole('option', { name: 'logs Family' })).toBeVisible()
   await expectAccessible(page, 'go to')
   await page.keyboard.press('Enter')

@@ -1,4 +1,4 @@
-import { act, heading, link } from './support/console'
+import { act, button, goTo, heading, link } from './support/console'
 import { expect, test } from './support/test'
 
 test('a new install guides to the first agent, and the catalog survives a server restart', async ({ page, server }) => {
@@ -21,4 +21,12 @@ test('a new install guides to the first agent, and the catalog survives a server
   await page.getByRole('combobox', { name: 'Selector' }).fill('tier = gold')
   await page.keyboard.press('Enter')
   await expect(heading(page, '1 agent')).toBeVisible()
+
+  await goTo(page, 'Cluster')
+  await expect(page.getByText('The cluster is healthy')).toBeVisible()
+  await server.kill()
+  await expect(page.getByText("The cluster's status is unknown")).toBeVisible()
+  await goTo(page, 'Pins')
+  await expect(heading(page, 'This page could not be loaded')).toBeVisible()
+  await expect(button(page, 'Reload')).toBeVisible()
 })

@@ -55,6 +55,14 @@ test('screenshots', async ({ page }) => {
   try {
     await expect.poll(demo.output, { timeout: 240_000 }).toContain('The fleet stays up')
     const { origin } = new URL(/Console: (\S+)/.exec(demo.output())?.[1] ?? '')
+
+    await page.goto(origin)
+    await card(page, 'Recent rollouts')
+      .getByRole('link', { name: /^overlay/ })
+      .click()
+    await expect(card(page, 'Certificate')).toContainText('unassigned')
+    await save(page, 'certificate')
+
     const id = await startRollout(origin)
 
     await page.emulateMedia({ colorScheme: 'dark' })

@@ -35,14 +35,14 @@ export const paths = {
   agent: (uid: string) => `/agents/${segment(uid)}`,
   agentUsage: (uid: string) => `/agents/${segment(uid)}?tab=usage`,
   usage: (params?: { view?: 'outliers'; family?: string }) => withParams('/usage', params),
-  family(this: void, name: string, params?: { revision?: bigint; from?: bigint; tab?: string }) {
+  family(this: void, name: string, params?: { revision?: bigint; from?: bigint; tab?: string; canary?: string }) {
     const named = overlayName(name)
     return named ? overlay(named, params?.revision) : withParams(`/families/${segment(name)}`, params)
   },
   newFamily: (params?: { selector?: string; agent?: string; name?: string }) => withParams('/families/_new', params),
-  editFamily(name: string) {
+  editFamily(name: string, params?: { canary?: string; revision?: bigint }) {
     const named = overlayName(name)
-    return named ? editOverlay(named) : `/families/${segment(name)}/edit`
+    return withParams(named ? editOverlay(named) : `/families/${segment(name)}/edit`, params)
   },
   overlay,
   newOverlay: () => '/overlays/_new',
@@ -54,5 +54,6 @@ export const paths = {
   rollout: (id: string) => `/rollouts/${segment(id)}`,
   newPlan: () => '/plans/_new',
   editPlan: (name: string) => `/plans/${segment(name)}/edit`,
-  audit: (params?: { object?: string }) => withParams('/audit', params),
+  /** An object's events include those of agents and the controller. */
+  audit: (params?: { object: string }) => withParams('/audit', params && { ...params, view: 'all' }),
 }

@@ -1,12 +1,25 @@
 import type { ComponentType } from 'react'
 import { createBrowserRouter } from 'react-router'
+import type { Kind } from './model/objects'
 import { App } from './shell/App'
-import { NotFound, RouteError } from './shell/RouteError'
+import { NotFound, PageUnavailable, RouteError } from './shell/RouteError'
 import { Skeleton } from './ui/Loaded'
+
+function unavailable(cause: unknown): never {
+  throw new PageUnavailable("A page's code could not be downloaded.", { cause })
+}
 
 const page = (path: string, load: () => Promise<{ default: ComponentType }>) => ({
   path,
-  lazy: async () => ({ Component: (await load()).default }),
+  lazy: async () => ({ Component: (await load().catch(unavailable)).default }),
+})
+
+const editor = (path: string, kind: Kind) => ({
+  path,
+  async lazy() {
+    const { EditorPage } = await import('./pages/editor/EditorPage').catch(unavailable)
+    return { element: <EditorPage key={path} kind={kind} /> }
+  },
 })
 
 // The server returns index.html only for known prefixes, so a new top-level path must be added there too.
@@ -29,20 +42,20 @@ export const router = createBrowserRouter([
           page('/families', () => import('./pages/families/FamiliesPage')),
           page('/families/_new', () => import('./pages/editor/NewFamilyPage')),
           page('/families/:name', () => import('./pages/families/FamilyPage')),
-          page('/families/:name/edit', () => import('./pages/editor/EditFamilyPage')),
+          editor('/families/:name/edit', 'family'),
           page('/overlays', () => import('./pages/overlays/OverlaysPage')),
-          page('/overlays/_new', () => import('./pages/editor/OverlayEditorPage')),
+          editor('/overlays/_new', 'overlay'),
           page('/overlays/:name', () => import('./pages/overlays/OverlayPage')),
-          page('/overlays/:name/edit', () => import('./pages/editor/OverlayEditorPage')),
+          editor('/overlays/:name/edit', 'overlay'),
           page('/compliance', () => import('./pages/compliance/CompliancePage')),
-          page('/compliance/policies/_new', () => import('./pages/editor/PolicyEditorPage')),
-          page('/compliance/policies/:name/edit', () => import('./pages/editor/PolicyEditorPage')),
+          editor('/compliance/policies/_new', 'policy'),
+          editor('/compliance/policies/:name/edit', 'policy'),
           page('/previews/:id', () => import('./pages/preview/PreviewPage')),
           page('/rollouts', () => import('./pages/rollouts/RolloutsPage')),
           page('/rollouts/:id', () => import('./pages/rollouts/RolloutPage')),
           page('/plans', () => import('./pages/PlansPage')),
-          page('/plans/_new', () => import('./pages/editor/PlanEditorPage')),
-          page('/plans/:name/edit', () => import('./pages/editor/PlanEditorPage')),
+          editor('/plans/_new', 'plan'),
+          editor('/plans/:name/edit', 'plan'),
           page('/freezes', () => import('./pages/FreezesPage')),
           page('/pins', () => import('./pages/PinsPage')),
           page('/audit', () => import('./pages/audit/AuditPage')),

@@ -11,6 +11,7 @@ export const family = ({
   role = 'agent',
   processors = 'batch',
   exporter = 'debug',
+  exporterSettings = '{}',
   precedence = 100,
   spec = '',
 } = {}) => `apiVersion: muster/v1
@@ -29,7 +30,7 @@ spec:
           batch: {}
           ${processors.includes('redaction') ? 'redaction: {allow_all_keys: true, blocked_values: ["4[0-9]{15}"]}' : ''}
         exporters:
-          ${exporter}: {}
+          ${exporter}: ${exporterSettings}
         service:
           pipelines:
             logs:

@@ -3,6 +3,7 @@ import { createClient, type Interceptor } from '@connectrpc/connect'
 import { createGrpcWebTransport } from '@connectrpc/connect-web'
 import { AdminService } from '../gen/muster/v1/admin_pb'
 import { AgentService } from '../gen/muster/v1/agents_pb'
+import { AuthoringService } from '../gen/muster/v1/authoring_pb'
 import { ClusterService } from '../gen/muster/v1/cluster_pb'
 import { CoverageService } from '../gen/muster/v1/coverage_pb'
 import { FamilyService } from '../gen/muster/v1/families_pb'
@@ -16,10 +17,13 @@ import { session } from './session'
 
 const TIMEOUT_MS = 60_000
 
-const authenticate: Interceptor = (next) => async (request) => {
+async function identity(): Promise<[header: string, value: string]> {
   const token = session.token() ?? (session.provider() && (await (await import('./oidc')).idToken()))
-  if (token) request.header.set('authorization', `Bearer ${token}`)
-  else request.header.set('muster-user', session.user())
+  return token ? ['authorization', `Bearer ${token}`] : ['muster-user', session.user()]
+}
+
+const authenticate: Interceptor = (next) => async (request) => {
+  request.header.set(...(await identity()))
   return next(request)
 }
 
@@ -29,6 +33,7 @@ const transport = createGrpcWebTransport({ baseUrl: location.origin, interceptor
 export const rpc = {
   ...AdminService.method,
   ...AgentService.method,
+  ...AuthoringService.method,
   ...ClusterService.method,
   ...CoverageService.method,
   ...FamilyService.method,
@@ -50,6 +55,16 @@ export async function call<I extends DescMessage, O extends DescMessage>(
 }
 
 export const verifyAudit = (signal: AbortSignal) => createClient(AdminService, transport).verifyAudit({}, { signal })
+
+export const exportAudit = (range: { sinceMs: bigint; untilMs: bigint }, signal: AbortSignal) =>
+  createClient(AdminService, transport).exportAudit(range, { signal })
+
+/** The OpAMP listener of the process that serves the console. */
+export async function opampListener(signal: AbortSignal) {
+  const response = await fetch('/console/opamp', { headers: [await identity()], signal })
+  if (!response.ok) throw new Error(`The server responded with ${response.status}.`)
+  return (await response.json()) as { port: number; path: string; tls: boolean }
+}
 
 export const exportCertificate = (rollout: string, format: CertificateFormat) =>
   createClient(ProofService, transport).exportCertificate({ rollout, format })

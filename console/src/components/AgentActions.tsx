@@ -3,7 +3,8 @@ import type { ChangedAgents } from '../gen/muster/v1/agents_pb'
 import { Permission } from '../gen/muster/v1/types_pb'
 import { plural } from '../model/format'
 import { parseLabels, splitList } from '../model/labels'
-import { Action } from '../ui/Action'
+import { Action, type ActionProps } from '../ui/Action'
+import { ActionMenu } from '../ui/ActionMenu'
 import { Select, TextArea, TextField } from '../ui/fields'
 import { toast } from '../ui/toast'
 
@@ -31,73 +32,82 @@ async function forget(target: AgentTarget, idempotencyKey: string): Promise<Chan
   return results
 }
 
-/** What an operator can do to one agent or many. `subject` names them, such as `12 agents`. */
-export function AgentActions({
-  target,
-  subject,
-  onForgotten,
-}: {
+interface Props {
   target: AgentTarget
+  /** Names the agents, such as `12 agents`. */
   subject: string
   onForgotten: () => void
-}) {
+  /** The labels of the actions that get a button. The others go into a menu. Unset: all get one. */
+  prominent?: string[]
+}
+
+/** What an operator can do to one agent or many. */
+export function AgentActions({ prominent, ...props }: Props) {
+  const all = actions(props)
+  const inMenu = all.filter(({ label }) => prominent && !prominent.includes(label))
   return (
     <>
-      <Action
-        label="Label"
-        title={`Label ${subject}`}
-        description="A label overrides an attribute with the same key. An unassigned agent may join a family immediately."
-        permission={Permission.MANAGE_AGENTS}
-        run={async ({ value, idempotencyKey }) =>
-          report(
-            'Labelled',
-            await call(rpc.labelAgents, {
-              ...target,
-              set: parseLabels(value('set')),
-              remove: splitList(value('remove')),
-              idempotencyKey,
-            }),
-          )
-        }
-      >
+      {all.map((action) => !inMenu.includes(action) && <Action key={action.label} {...action} />)}
+      {inMenu.length > 0 && <ActionMenu actions={inMenu} />}
+    </>
+  )
+}
+
+const actions = ({ target, subject, onForgotten }: Props): ActionProps[] => [
+  {
+    label: 'Label',
+    title: `Label ${subject}`,
+    description: 'A label overrides an attribute with the same key. An unassigned agent may join a family immediately.',
+    permission: Permission.MANAGE_AGENTS,
+    run: async ({ value, idempotencyKey }) =>
+      report(
+        'Labelled',
+        await call(rpc.labelAgents, {
+          ...target,
+          set: parseLabels(value('set')),
+          remove: splitList(value('remove')),
+          idempotencyKey,
+        }),
+      ),
+    children: (
+      <>
         <TextArea label="Set labels" name="set" hint="One key=value per line." autoFocus />
         <TextField label="Remove labels" name="remove" hint="Keys, separated by commas." />
-      </Action>
-      <Action
-        label="Restart"
-        title={`Restart ${subject}`}
-        description="Each Supervisor restarts its collector once. Restarts do not go in waves."
-        permission={Permission.MANAGE_AGENTS}
-        run={async ({ idempotencyKey }) =>
-          report('Requested a restart of', await call(rpc.restartAgents, { ...target, idempotencyKey }))
-        }
-      />
-      <Action
-        label="Retry"
-        title={`Retry ${subject}`}
-        description="Allows a config that was refused or not acknowledged to be offered again."
-        permission={Permission.MANAGE_AGENTS}
-        run={async ({ idempotencyKey }) =>
-          report('Retried', await call(rpc.retryAgents, { ...target, idempotencyKey }))
-        }
-      />
-      <Action
-        label="Resolve owner"
-        title={`Resolve the owner of ${subject}`}
-        description="Applies to agents whose owner and matching selectors disagree."
-        permission={Permission.MANAGE_AGENTS}
-        run={async ({ value, idempotencyKey }) =>
-          report(
-            'Resolved the owner of',
-            await call(rpc.resolveOwner, {
-              ...target,
-              keep: value('owner') === 'keep',
-              reason: value('reason'),
-              idempotencyKey,
-            }),
-          )
-        }
-      >
+      </>
+    ),
+  },
+  {
+    label: 'Restart',
+    title: `Restart ${subject}`,
+    description: 'Each Supervisor restarts its collector once. Restarts do not go in waves.',
+    permission: Permission.MANAGE_AGENTS,
+    run: async ({ idempotencyKey }) =>
+      report('Requested a restart of', await call(rpc.restartAgents, { ...target, idempotencyKey })),
+  },
+  {
+    label: 'Retry',
+    title: `Retry ${subject}`,
+    description: 'Allows a config that was refused or not acknowledged to be offered again.',
+    permission: Permission.MANAGE_AGENTS,
+    run: async ({ idempotencyKey }) => report('Retried', await call(rpc.retryAgents, { ...target, idempotencyKey })),
+  },
+  {
+    label: 'Resolve owner',
+    title: `Resolve the owner of ${subject}`,
+    description: 'Applies to agents whose owner and matching selectors disagree.',
+    permission: Permission.MANAGE_AGENTS,
+    run: async ({ value, idempotencyKey }) =>
+      report(
+        'Resolved the owner of',
+        await call(rpc.resolveOwner, {
+          ...target,
+          keep: value('owner') === 'keep',
+          reason: value('reason'),
+          idempotencyKey,
+        }),
+      ),
+    children: (
+      <>
         <Select
           label="Decision"
           name="owner"
@@ -107,20 +117,24 @@ export function AgentActions({
           ]}
         />
         <TextField label="Reason" name="reason" />
-      </Action>
-      <Action
-        label="Stop or start"
-        title={`Stop or start ${subject}`}
-        description="Stopping sends an empty config, so the collector stops processing telemetry until you start it again."
-        permission={Permission.STOP_COLLECTORS}
-        run={async ({ value, idempotencyKey }) => {
-          const start = value('order') === 'start'
-          return report(
-            start ? 'Started' : 'Stopped',
-            await call(rpc.stopCollectors, { ...target, start, reason: value('reason'), idempotencyKey }),
-          )
-        }}
-      >
+      </>
+    ),
+  },
+  {
+    label: 'Stop or start',
+    title: `Stop or start ${subject}`,
+    description:
+      'Stopping sends an empty config, so the collector stops processing telemetry until you start it again.',
+    permission: Permission.STOP_COLLECTORS,
+    async run({ value, idempotencyKey }) {
+      const start = value('order') === 'start'
+      return report(
+        start ? 'Started' : 'Stopped',
+        await call(rpc.stopCollectors, { ...target, start, reason: value('reason'), idempotencyKey }),
+      )
+    },
+    children: (
+      <>
         <Select
           label="Action"
           name="order"
@@ -130,19 +144,19 @@ export function AgentActions({
           ]}
         />
         <TextField label="Reason" name="reason" required />
-      </Action>
-      <Action
-        label="Forget"
-        variant="danger"
-        title={`Forget ${subject}`}
-        description="Removes the inventory record. An agent that is still running enrols again."
-        permission={Permission.MANAGE_AGENTS}
-        run={async ({ idempotencyKey }) => {
-          const results = await forget(target, idempotencyKey)
-          if (results.some(({ changed }) => changed > 0n)) onForgotten()
-          return report('Forgot', ...results)
-        }}
-      />
-    </>
-  )
-}
+      </>
+    ),
+  },
+  {
+    label: 'Forget',
+    variant: 'danger',
+    title: `Forget ${subject}`,
+    description: 'Removes the inventory record. An agent that is still running enrols again.',
+    permission: Permission.MANAGE_AGENTS,
+    async run({ idempotencyKey }) {
+      const results = await forget(target, idempotencyKey)
+      if (results.some(({ changed }) => changed > 0n)) onForgotten()
+      return report('Forgot', ...results)
+    },
+  },
+]

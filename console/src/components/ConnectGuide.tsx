@@ -1,20 +1,40 @@
 import { useState } from 'react'
 import { Link } from 'react-router'
-import { rpc } from '../api/client'
-import { fleetPoll, POLL, useApi } from '../api/query'
+import { opampListener, rpc } from '../api/client'
+import { fleetPoll, namedQuery, POLL, useApi, usePolled } from '../api/query'
 import { session } from '../api/session'
 import { plural } from '../model/format'
 import { shellQuote } from '../model/shell'
 import { paths } from '../paths'
 import { LinkButton } from '../ui/Button'
 import { TextField } from '../ui/fields'
+import { useDraft } from '../ui/hooks'
+import { Skeleton } from '../ui/Loaded'
 import { Notice } from '../ui/Notice'
 import { Snippet } from '../ui/Snippet'
 
-const DEFAULT_ENDPOINT = `${location.protocol === 'https:' ? 'wss' : 'ws'}://${location.hostname}:4320/v1/opamp`
+const DEFAULT_LISTENER = { port: 4320, path: '/v1/opamp', tls: false }
 
 export function ConnectGuide() {
-  const [endpoint, setEndpoint] = useState(DEFAULT_ENDPOINT)
+  const listener = usePolled(namedQuery('opamp listener', null, opampListener), { poll: POLL.never })
+  if (listener.isPending) return <Skeleton />
+  const { port, path, tls } = listener.data ?? DEFAULT_LISTENER
+  // A proxy may serve TLS in front of a listener that does not.
+  const scheme = tls || location.protocol === 'https:' ? 'wss' : 'ws'
+  return (
+    <>
+      {!listener.data && (
+        <Notice tone="warn" title="The server did not report its OpAMP port">
+          The endpoint below has the default port and path. Check them.
+        </Notice>
+      )}
+      <Steps serverEndpoint={`${scheme}://${location.hostname}:${port}${path}`} />
+    </>
+  )
+}
+
+function Steps({ serverEndpoint }: { serverEndpoint: string }) {
+  const [endpoint, setEndpoint] = useDraft(serverEndpoint)
   const [version, setVersion] = useState('0.158')
   const [executable, setExecutable] = useState('/usr/local/bin/otelcol-contrib')
   const summary = useApi(

@@ -16,6 +16,32 @@ export function healthSegments(group: GroupAgentsResponse_Group): Segment[] {
   ]
 }
 
+/** These agents are already in the legend under their health, so they get a line of their own. */
+function ConfigProblems({
+  group,
+  link,
+}: {
+  group: GroupAgentsResponse_Group
+  link: (state: string) => string | undefined
+}) {
+  const problems = [
+    { text: `${count(group.failed)} failed`, agents: group.failed, to: link('failing') },
+    { text: `${count(group.drifted)} drifted`, agents: group.drifted, to: link('drifted') },
+  ].filter(({ agents }) => agents > 0n)
+  if (problems.length === 0) return null
+  return (
+    <p className="of-these">
+      Of these,{' '}
+      {problems.map(({ text, to }, index) => (
+        <span key={text}>
+          {index > 0 && ' and '}
+          {to ? <Link to={to}>{text}</Link> : text}
+        </span>
+      ))}
+    </p>
+  )
+}
+
 /** A tile for each group, with a cell for each agent, or for a share of them in a large group. */
 export function FleetMap({ response, by, filter }: { response: GroupAgentsResponse; by: string; filter: AgentFilter }) {
   return (
@@ -42,13 +68,10 @@ export function FleetMap({ response, by, filter }: { response: GroupAgentsRespon
                 Array.from({ length: cells[index] ?? 0 }, (_, cell) => <i key={tone + cell} data-tone={tone} />),
               )}
             </div>
-            <Legend
-              segments={[
-                ...segments.map((segment) => ({ ...segment, to: link(segment.label) })),
-                { label: 'failed', tone: 'bad', value: group.failed, to: link('failing') },
-                { label: 'drifted', tone: 'warn', value: group.drifted, to: link('drifted') },
-              ]}
-            />
+            <div>
+              <Legend segments={segments.map((segment) => ({ ...segment, to: link(segment.label) }))} />
+              <ConfigProblems group={group} link={link} />
+            </div>
           </li>
         )
       })}

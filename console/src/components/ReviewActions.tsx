@@ -1,8 +1,10 @@
+import { useAuthorDenial } from '../api/caller'
 import { call, rpc } from '../api/client'
 import { Permission } from '../gen/muster/v1/types_pb'
 import { shortHash } from '../model/format'
 import { revisionOf } from '../model/overlay'
 import { Action } from '../ui/Action'
+import type { Variant } from '../ui/Button'
 import { TextField } from '../ui/fields'
 
 interface Subject {
@@ -11,17 +13,21 @@ interface Subject {
 }
 
 export function Approve({
+  author,
+  variant,
   disabledReason,
   ...request
-}: Subject & { plan: string; revisionHash: string; disabledReason?: string }) {
+}: Subject & { plan: string; revisionHash: string; author?: string; variant?: Variant; disabledReason?: string }) {
+  const ownWork = useAuthorDenial(author)
   const name = `${request.family} ${revisionOf(request.family, request.revision)}`
   return (
     <Action
       label="Approve"
+      variant={variant}
       title={`Approve ${name}`}
       description={`The approval covers revision hash ${shortHash(request.revisionHash)} with the plan ${request.plan || 'default'}. Editing either voids it.`}
       permission={Permission.APPROVE}
-      disabledReason={disabledReason}
+      disabledReason={ownWork ?? disabledReason}
       run={async ({ value, idempotencyKey }) => {
         const { findings } = await call(rpc.approve, { ...request, reason: value('reason'), idempotencyKey })
         const warnings = findings.filter(({ path }) => path === 'plan' || path === 'approver')

@@ -25,10 +25,20 @@ test('lists only what needs an operator, failures first', () => {
     rollout('manual', RolloutState.RUNNING, WaitingKind.OPERATOR),
     rollout('halted', RolloutState.HALTED),
   ]
-  expect(attentionItems(fleet, open, [], []).map(({ to }) => to)).toEqual([
+  expect(attentionItems(fleet, { open }).map(({ to }) => to)).toEqual([
     '/rollouts/halted',
-    '/agents?state=failed',
+    '/agents?state=failing',
     '/rollouts/manual',
     '/agents?state=owner+changing',
   ])
+})
+
+test('an agent that has failed and is unhealthy counts once', () => {
+  const titles = (healthy: bigint) => {
+    const states = [{ state: AgentState.FAILED, agents: 4n }]
+    const fleet = create(FleetSummarySchema, { connected: 10n, healthy, states })
+    return attentionItems(fleet, { open: [], unhealthyFailing: 4n }).map(({ title }) => title)
+  }
+  expect(titles(6n)).toEqual(['4 agents have failed'])
+  expect(titles(5n)).toEqual(['4 agents have failed', '1 other agent is unhealthy'])
 })

@@ -2,7 +2,7 @@ import type { FleetSummary } from '../gen/muster/v1/agents_pb'
 import type { Rollout } from '../gen/muster/v1/rollouts_pb'
 import { RolloutState, WaitingKind } from '../gen/muster/v1/types_pb'
 import { paths } from '../paths'
-import { plural } from './format'
+import { plural, sum } from './format'
 import { revisionOf } from './overlay'
 import { describeCause, describeWaiting } from './reasons'
 import { needsOperator } from './rollout'
@@ -26,12 +26,48 @@ const ADVICE = new Map([
   ['restart loop', 'The collector keeps restarting.'],
 ])
 
+/** An agent that has failed and is unhealthy is one problem, so it counts only as failed. */
+function agentItems(fleet: FleetSummary, unhealthyFailing: bigint): AttentionItem[] {
+  const items: AttentionItem[] = []
+  const failing = sum(fleet.states.filter(({ state }) => agentStatus(state).tone === 'bad').map(({ agents }) => agents))
+  // The two counts come from separate calls.
+  const both = unhealthyFailing < failing ? unhealthyFailing : failing
+  if (failing > 0n) {
+    const health = both > 0n ? `${plural(both, 'of them is', 'of them are')} unhealthy. ` : ''
+    items.push({
+      tone: 'bad',
+      title: `${plural(failing, 'agent has', 'agents have')} failed`,
+      detail: `${health}Fix the cause, then retry or roll out a new revision.`,
+      to: paths.agents({ state: 'failing' }),
+    })
+  }
+  const others = fleet.connected - fleet.healthy - both
+  if (others > 0n) {
+    const other = both > 0n ? 'other ' : ''
+    items.push({
+      tone: 'warn',
+      title: `${plural(others, `${other}agent is`, `${other}agents are`)} unhealthy`,
+      detail: 'Telemetry may not be flowing.',
+      to: paths.agents({ state: 'unhealthy' }),
+    })
+  }
+  return items
+}
+
+interface Observations {
+  open: Rollout[]
+  unreviewed?: Rollout[]
+  clusterWaits?: string[]
+  /** Connected agents whose config has failed and that are unhealthy. */
+  unhealthyFailing?: bigint
+  missing?: bigint
+  outliers?: bigint
+}
+
 /** What will not resolve without an operator, most urgent first. */
 export function attentionItems(
   fleet: FleetSummary,
-  open: Rollout[],
-  unreviewed: Rollout[],
-  clusterWaits: string[],
+  { open, unreviewed = [], clusterWaits = [], unhealthyFailing = 0n, missing = 0n, outliers = 0n }: Observations,
 ): AttentionItem[] {
   const items: AttentionItem[] = clusterWaits
     .slice(0, 1)
@@ -58,24 +94,7 @@ export function attentionItems(
       to: paths.rollout(id),
     })
   }
-  for (const { state, filter, agents } of fleet.states) {
-    const { label, tone } = agentStatus(state)
-    if (tone !== 'bad' || agents === 0n) continue
-    items.push({
-      tone,
-      title: `${plural(agents, 'agent')}: ${label}`,
-      detail: 'Fix the cause, then retry or roll out a new revision.',
-      to: paths.agents({ state: filter }),
-    })
-  }
-  if (fleet.connected > fleet.healthy) {
-    items.push({
-      tone: 'warn',
-      title: `${plural(fleet.connected - fleet.healthy, 'connected agent')}: unhealthy`,
-      detail: 'Telemetry may not be flowing.',
-      to: paths.agents({ state: 'unhealthy' }),
-    })
-  }
+  items.push(...agentItems(fleet, unhealthyFailing))
   for (const { filter, agents } of fleet.conditions) {
     const detail = ADVICE.get(filter)
     if (detail && agents > 0n)
@@ -85,6 +104,22 @@ export function attentionItems(
         detail,
         to: paths.agents({ state: filter }),
       })
+  }
+  if (missing > 0n) {
+    items.push({
+      tone: 'warn',
+      title: `${plural(missing, 'expected collector is', 'expected collectors are')} missing`,
+      detail: 'Connect a collector, or correct the expectation.',
+      to: '/coverage?kind=missing',
+    })
+  }
+  if (outliers > 0n) {
+    items.push({
+      tone: 'warn',
+      title: plural(outliers, 'usage outlier'),
+      detail: 'Far from the other collectors with the same config.',
+      to: paths.usage({ view: 'outliers' }),
+    })
   }
   return items.sort((a, b) => Number(b.tone === 'bad') - Number(a.tone === 'bad'))
 }

@@ -31,5 +31,5 @@ test('a wave that has ended still shows its evidence', () => {
 test('a pass without one passing member is not shown as a pass', () => {
   const label = (passed: number) =>
     checkStatus(undefined, create(CheckEvidenceSchema, { outcome: Outcome.PASS, passed })).label
-  expect([0, 1].map(label)).toEqual(['not verified', 'pass'])
+  expect([0, 1].map(label)).toEqual(['not verified', 'passed'])
 })

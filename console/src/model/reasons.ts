@@ -93,7 +93,7 @@ const SENTENCES: Record<Exclude<Kind, Kind.UNSPECIFIED>, (reason: Reason, status
   [Kind.APPROVALS]: (r) =>
     `Has ${count(r.done)} of ${plural(r.needed, 'approval')}${r.voided > 0n ? ` (${count(r.voided)} voided by a change to the revision or plan)` : ''}`,
   [Kind.DECISION]: () => 'No more agents are updated until you resume or roll back',
-  [Kind.ROLLBACK_HALTED]: () => 'The rollback is stopped until you resume it',
+  [Kind.ROLLBACK_HALTED]: () => 'The rollback is halted until you resume it',
   [Kind.NOT_STARTED]: () => 'No agent has been updated. Resume the rollout, or roll back to cancel it',
   [Kind.FAMILIES]: (r) => `${count(r.done)} of ${families(r.needed)} done`,
 
@@ -126,7 +126,7 @@ const SENTENCES: Record<Exclude<Kind, Kind.UNSPECIFIED>, (reason: Reason, status
   [Kind.ROLLED_BACK]: (r) => `Rolled back by ${r.actor}${aside(r.detail)}`,
   [Kind.ABORTED]: (r) => `Cancelled by ${r.actor} before any agent was updated${aside(r.detail)}`,
   [Kind.SUPERSEDED]: (r) => `Replaced by rollout ${r.name} of ${revision(r.revision)}, which ${r.actor} started`,
-  [Kind.FAMILY_STOPPED]: (r) => `Stopped in family ${r.family}${r.detail && `. ${r.detail}`}`,
+  [Kind.FAMILY_STOPPED]: (r) => `Halted in family ${r.family}${r.detail && `. ${r.detail}`}`,
   [Kind.OVERLAY_STARTED]: (r) => `Started on ${families(r.total)}`,
   [Kind.OVERLAY_COMPLETED]: (r) => `Completed in ${count(r.done)} of ${families(r.total)}`,
   [Kind.OVERLAY_ROLLED_BACK]: (r) => `Rolled back in ${families(r.done)}`,

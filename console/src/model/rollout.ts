@@ -42,12 +42,15 @@ export function buckets(counts: Counts | undefined, open: boolean) {
   return fields
     .map((field) => ({
       bucket: BUCKETS[field][0],
-      label: field === 'waiting' && !open ? NOT_BEGUN : BUCKETS[field][0],
+      label: field === 'waiting' && !open ? NOT_BEGUN : field === 'returned' ? 'rolled back' : BUCKETS[field][0],
       tone: BUCKETS[field][1],
       value: counts?.[field] ?? 0n,
     }))
     .filter((bucket) => bucket.value > 0n)
 }
+
+export const bucketTone = (bucket: string): Tone | undefined =>
+  Object.values(BUCKETS).find(([name]) => name === bucket)?.[1]
 
 export const rolloutTitle = ({ family, from, to }: Rollout) =>
   `${family} ${from > 0n ? `${revisionOf(family, from)} → ` : ''}${revisionOf(family, to)}`
@@ -84,6 +87,19 @@ const ALLOWED_IN = {
   rollback: [PLANNED, AWAITING_APPROVAL, RUNNING, PAUSED, HALTED],
 }
 export type Verb = keyof typeof ALLOWED_IN
+
+export const VERB_LABELS: Record<Verb, string> = {
+  pause: 'Pause',
+  resume: 'Resume',
+  halt: 'Halt',
+  rollback: 'Roll back',
+}
+
+/** The verbs that the rollout may ever take. An overlay's rollout controls the ones that it started, except for a halt. */
+export function verbsOf(rollout: Rollout): Verb[] {
+  if (!isOpen(rollout)) return []
+  return rollout.parent ? ['halt'] : (Object.keys(VERB_LABELS) as Verb[])
+}
 
 /** Why the rollout's state rules out a verb, or `undefined` if it does not. */
 export function verbBlocker(rollout: Rollout, verb: Verb): string | undefined {

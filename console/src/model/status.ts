@@ -24,10 +24,18 @@ export function enumLabel(names: Record<number, string>, value: number): string 
   return name?.toLowerCase().replaceAll('_', ' ') ?? 'unknown'
 }
 
-function statusOf<E extends number>(names: Record<number, string>, tones: Partial<Record<Tone, E[]>>) {
+/** Roles, waves and families use the rollout's words for what has happened to it. */
+const STAGE_LABELS = { stopped: 'halted', returned: 'rolled back' }
+
+/** `renamed` replaces labels that `enumLabel` derives from the API. */
+function statusOf<E extends number>(
+  names: Record<number, string>,
+  tones: Partial<Record<Tone, E[]>>,
+  renamed: Record<string, string> = {},
+) {
   const entries = Object.entries(tones) as [Tone, E[]][]
   return (value: E): Status => ({
-    label: enumLabel(names, value),
+    label: renamed[enumLabel(names, value)] ?? enumLabel(names, value),
     tone: entries.find(([, values]) => values.includes(value))?.[0] ?? 'muted',
   })
 }
@@ -59,25 +67,37 @@ export const rolloutStatus = statusOf<RolloutState>(RolloutState, {
   bad: [RolloutState.HALTED],
 })
 
-export const roleStatus = statusOf<RoleState>(RoleState, {
-  ok: [RoleState.DONE],
-  info: [RoleState.RUNNING],
-  warn: [RoleState.ROLLING_BACK, RoleState.RETURNED],
-  bad: [RoleState.STOPPED],
-})
+export const roleStatus = statusOf<RoleState>(
+  RoleState,
+  {
+    ok: [RoleState.DONE],
+    info: [RoleState.RUNNING],
+    warn: [RoleState.ROLLING_BACK, RoleState.RETURNED],
+    bad: [RoleState.STOPPED],
+  },
+  STAGE_LABELS,
+)
 
-export const waveStatus = statusOf<WaveState>(WaveState, {
-  ok: [WaveState.PASSED],
-  info: [WaveState.IN_FLIGHT, WaveState.SOAKING],
-  warn: [WaveState.ROLLING_BACK, WaveState.RETURNED],
-  bad: [WaveState.STOPPED, WaveState.ROLLBACK_HALTED],
-})
+export const waveStatus = statusOf<WaveState>(
+  WaveState,
+  {
+    ok: [WaveState.PASSED],
+    info: [WaveState.IN_FLIGHT, WaveState.SOAKING],
+    warn: [WaveState.ROLLING_BACK, WaveState.RETURNED],
+    bad: [WaveState.STOPPED, WaveState.ROLLBACK_HALTED],
+  },
+  STAGE_LABELS,
+)
 
-export const outcomeStatus = statusOf<Outcome>(Outcome, {
-  ok: [Outcome.PASS],
-  warn: [Outcome.INCONCLUSIVE],
-  bad: [Outcome.FAIL],
-})
+export const outcomeStatus = statusOf<Outcome>(
+  Outcome,
+  {
+    ok: [Outcome.PASS],
+    warn: [Outcome.INCONCLUSIVE],
+    bad: [Outcome.FAIL],
+  },
+  { pass: 'passed', fail: 'failed' },
+)
 
 export const gapStatus = statusOf<GapKind>(GapKind, {
   info: [GapKind.OUTDATED],
@@ -85,12 +105,16 @@ export const gapStatus = statusOf<GapKind>(GapKind, {
   bad: [GapKind.MISSING],
 })
 
-export const familyStatus = statusOf<FamilyStatus>(FamilyStatus, {
-  ok: [FamilyStatus.DONE],
-  info: [FamilyStatus.RUNNING],
-  warn: [FamilyStatus.BUSY, FamilyStatus.SKIPPED, FamilyStatus.ROLLING_BACK, FamilyStatus.ROLLED_BACK],
-  bad: [FamilyStatus.STOPPED],
-})
+export const familyStatus = statusOf<FamilyStatus>(
+  FamilyStatus,
+  {
+    ok: [FamilyStatus.DONE],
+    info: [FamilyStatus.RUNNING],
+    warn: [FamilyStatus.BUSY, FamilyStatus.SKIPPED, FamilyStatus.ROLLING_BACK, FamilyStatus.ROLLED_BACK],
+    bad: [FamilyStatus.STOPPED],
+  },
+  STAGE_LABELS,
+)
 
 export const testStatus = statusOf<TestOutcome>(TestOutcome, {
   ok: [TestOutcome.PASSED],

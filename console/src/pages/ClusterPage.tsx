@@ -55,13 +55,22 @@ function AbandonRegion({ region }: { region: string }) {
   )
 }
 
-const REGION_COLUMNS: Column<ClusterRegion>[] = [
+/** The copies of the region's least replicated partition, which a small cluster keeps below the replication factor. */
+function copies({ name, replicationFactor }: ClusterRegion, groups: ClusterGroup[]): string {
+  const counts = groups.filter(({ region }) => region === name).map(({ replicas }) => replicas.length)
+  if (counts.length === 0) return '–'
+  const fewest = Math.min(...counts)
+  return fewest < replicationFactor ? `${fewest} (${replicationFactor} with enough nodes)` : String(fewest)
+}
+
+const regionColumns = (groups: ClusterGroup[]): Column<ClusterRegion>[] => [
   { header: 'Region', cell: ({ name }) => <strong>{name}</strong> },
   { header: 'Status', cell: (region) => <Badge {...regionStatus(region)} /> },
   { header: 'Partitions', layout: 'number', cell: ({ partitions }) => partitions },
-  { header: 'Replication factor', layout: 'number', cell: ({ replicationFactor }) => replicationFactor },
+  { header: 'Copies', layout: 'number', cell: (region) => copies(region, groups) },
   {
     header: 'Actions',
+    layout: 'actions',
     cell: ({ name, partitionsWithoutQuorum }) => partitionsWithoutQuorum > 0 && <AbandonRegion region={name} />,
   },
 ]
@@ -126,7 +135,11 @@ export default function ClusterPage() {
       <Loaded query={query}>
         {({ waitsFor, remarks, regions, nodes, groups, gateways }) => (
           <>
-            {waitsFor.length > 0 ? (
+            {query.error ? (
+              <Notice tone="muted" title="The cluster's status is unknown">
+                The tables show its last report.
+              </Notice>
+            ) : waitsFor.length > 0 ? (
               <Notice tone="bad" title="The cluster is waiting for">
                 {waitsFor.join('\n')}
               </Notice>
@@ -135,7 +148,7 @@ export default function ClusterPage() {
             )}
             {remarks.length > 0 && <Notice tone="warn">{remarks.map(capitalize).join('\n')}</Notice>}
             <Card title="Regions" flush>
-              <DataTable label="Regions" rows={regions} columns={REGION_COLUMNS} rowId={({ name }) => name} />
+              <DataTable label="Regions" rows={regions} columns={regionColumns(groups)} rowId={({ name }) => name} />
             </Card>
             <Card title="Nodes" flush>
               <DataTable stack label="Nodes" rows={nodes} columns={NODE_COLUMNS} rowId={({ id }) => String(id)} />

@@ -1,72 +1,72 @@
-import { Search } from 'lucide-react'
-import { useEffect, useState } from 'react'
+import { useContext, useState } from 'react'
 import { useNavigate } from 'react-router'
+import { CallerContext, denial } from '../api/caller'
 import { rpc } from '../api/client'
 import { POLL, useApi } from '../api/query'
+import { Permission } from '../gen/muster/v1/types_pb'
+import { COMMANDS, matching, rolloutEntries, type PaletteEntry } from '../model/palette'
 import { paths } from '../paths'
-import { Button } from '../ui/Button'
 import { Combobox } from '../ui/Combobox'
 import { useDebounced } from '../ui/hooks'
 import { Modal } from '../ui/Modal'
 import { NAVIGATION } from './navigation'
 
 const RESULTS_MAX = 12
+const ONCE = { poll: POLL.never }
+const PROMPT = 'Page, family, rollout, agent or command'
 
-/** Jumps to a page, a family or an agent by name. */
-export function GoTo() {
-  const [open, setOpen] = useState(false)
-  useEffect(() => {
-    function onKeyDown(event: KeyboardEvent) {
-      if (event.key !== 'k' || !(event.ctrlKey || event.metaKey)) return
-      event.preventDefault()
-      setOpen(true)
-    }
-    addEventListener('keydown', onKeyDown)
-    return () => removeEventListener('keydown', onKeyDown)
-  }, [])
-
-  return (
-    <>
-      <Button aria-keyshortcuts="Control+K Meta+K" onClick={() => setOpen(true)}>
-        <Search aria-hidden />
-        Go to
-        <kbd aria-hidden>Ctrl K</kbd>
-      </Button>
-      {open && <GoToDialog onClose={() => setOpen(false)} />}
-    </>
-  )
+/** The open and the latest rollouts, and any other whose whole ID is typed. */
+function useRollouts(text: string) {
+  const open = useApi(rpc.listRollouts, { openOnly: true, pageSize: 50 }, ONCE)
+  const latest = useApi(rpc.listRollouts, { pageSize: 10 }, ONCE)
+  const named = useApi(rpc.getRollout, { id: text }, { ...ONCE, enabled: /^ro-[\w-]{6,}$/.test(text) })
+  const all = [...(open.data?.rollouts ?? []), ...(latest.data?.rollouts ?? []), ...(named.data ? [named.data] : [])]
+  return [...new Map(all.map((rollout) => [rollout.id, rollout])).values()]
 }
 
-function GoToDialog({ onClose }: { onClose: () => void }) {
+/** Jumps to a page or an object by name, or to the dialog of a command. */
+export function GoTo({ onClose }: { onClose: () => void }) {
   const navigate = useNavigate()
+  const caller = useContext(CallerContext)
   const [input, setInput] = useState('')
   const text = input.trim().toLowerCase()
   const settled = useDebounced(text, 250)
-  const families = useApi(rpc.listFamilies, { pageSize: 1000 }, { poll: POLL.never })
-  const overlays = useApi(rpc.listOverlays, {}, { poll: POLL.never })
-  const agents = useApi(
-    rpc.listAgents,
-    { text: settled, pageSize: 6 },
-    { poll: POLL.never, enabled: settled.length > 1 },
-  )
+  const families = useApi(rpc.listFamilies, { pageSize: 1000 }, ONCE).data?.families ?? []
+  const overlays = useApi(rpc.listOverlays, {}, ONCE).data?.overlays ?? []
+  const rollouts = useRollouts(settled)
+  const agents = useApi(rpc.listAgents, { text: settled, pageSize: 6 }, { ...ONCE, enabled: settled.length > 1 })
 
-  const named = [
+  const named: PaletteEntry[] = [
     ...NAVIGATION.flatMap(({ pages }) => pages).map(({ label, to }) => ({ label, to, note: 'Page' })),
-    ...(families.data?.families ?? []).map(({ name }) => ({ label: name, to: paths.family(name), note: 'Family' })),
-    ...(overlays.data?.overlays ?? []).map(({ name }) => ({ label: name, to: paths.overlay(name), note: 'Overlay' })),
-  ].filter(({ label }) => label.toLowerCase().includes(text))
+    ...families.map(({ name }) => ({ label: name, to: paths.family(name), note: 'Family' })),
+    ...overlays.map(({ name }) => ({ label: name, to: paths.overlay(name), note: 'Overlay' })),
+    ...rollouts.flatMap(rolloutEntries),
+    ...COMMANDS,
+    ...families.map(({ name }) => ({
+      label: `Edit ${name}`,
+      to: paths.editFamily(name),
+      note: 'Command',
+      permission: Permission.EDIT,
+    })),
+  ]
+  const allowed = named.filter(({ permission }) => !denial(caller, permission))
   const found = (settled === text ? (agents.data?.agents ?? []) : []).map(({ name, uid }) => ({
     label: name,
     to: paths.agent(uid),
     note: 'Agent',
   }))
   const search = { label: `Search agents for "${input.trim()}"`, to: paths.agents({ text: input.trim() }), note: '' }
-  const suggestions = [...[...named, ...found].slice(0, RESULTS_MAX), ...(text ? [search] : [])].map((entry) => ({
-    ...entry,
-    id: entry.to,
+  const entries: PaletteEntry[] = [
+    ...[...matching(allowed, text), ...found].slice(0, RESULTS_MAX),
+    ...(text ? [search] : []),
+  ]
+  const suggestions = entries.map(({ label, note, to, command }) => ({
+    label,
+    note,
+    id: `${to} ${command ?? ''}`,
     choose() {
       onClose()
-      void navigate(entry.to)
+      void navigate(to, { state: command })
     },
   }))
 
@@ -75,8 +75,8 @@ function GoToDialog({ onClose }: { onClose: () => void }) {
       <Combobox
         inline
         autoFocus
-        aria-label="Page, family or agent"
-        placeholder="Page, family or agent"
+        aria-label={PROMPT}
+        placeholder={PROMPT}
         value={input}
         onChange={setInput}
         onEnter={() => suggestions[0]?.choose()}

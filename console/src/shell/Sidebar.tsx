@@ -9,8 +9,8 @@ import { enumLabel } from '../model/status'
 import { Action } from '../ui/Action'
 import { Button } from '../ui/Button'
 import { TextField } from '../ui/fields'
-import { GoTo } from './GoTo'
 import { NAVIGATION } from './navigation'
+import { Shortcuts } from './Shortcuts'
 import { applyTheme, storedTheme, THEMES } from './theme'
 
 const THEME_ICONS = { system: Monitor, light: Sun, dark: Moon }
@@ -30,7 +30,7 @@ export function Sidebar({ caller }: { caller: Caller }) {
         </Button>
       </div>
       <div className="sidebar-body">
-        <GoTo />
+        <Shortcuts />
         <nav aria-label="Main">
           {NAVIGATION.map(({ section, pages }) => (
             <div key={section}>

@@ -1,5 +1,6 @@
 import { useMutation } from '@tanstack/react-query'
 import { useRef, useState, type ReactNode } from 'react'
+import { useLocation, useNavigate } from 'react-router'
 import { useDenial } from '../api/caller'
 import { newIdempotencyKey } from '../api/client'
 import { errorMessage, isTransient } from '../api/errors'
@@ -17,7 +18,7 @@ export interface Submission {
   idempotencyKey: string
 }
 
-interface Props {
+export interface ActionProps {
   label: string
   title: string
   description?: ReactNode
@@ -25,26 +26,36 @@ interface Props {
   disabledReason?: string
   variant?: Variant
   wide?: boolean
+  /** The dialog opens on arrival if the palette has navigated here with this command. */
+  command?: string
   /** Makes the change, and may return a message for a toast. An error is shown in the form. */
   run: (submission: Submission) => Promise<string | undefined>
   children?: ReactNode
 }
 
 /** A button that confirms a change in a dialog, with `children` as its form fields. */
-export function Action(props: Props) {
-  const [open, setOpen] = useState(false)
-  const denial = useDenial(props.permission)
+export function Action(props: ActionProps) {
+  const [clicked, setClicked] = useState(false)
+  const blocker = useDenial(props.permission) ?? props.disabledReason
+  const location = useLocation()
+  const navigate = useNavigate()
+  // The command is history state and not part of the URL, so that no link can open a dialog.
+  const commanded = props.command !== undefined && location.state === props.command
+  function close() {
+    setClicked(false)
+    if (commanded) void navigate({ search: location.search }, { replace: true, preventScrollReset: true })
+  }
   return (
     <>
-      <Button variant={props.variant} disabledReason={denial ?? props.disabledReason} onClick={() => setOpen(true)}>
+      <Button variant={props.variant} disabledReason={blocker} onClick={() => setClicked(true)}>
         {props.label}
       </Button>
-      {open && <ActionDialog {...props} onClose={() => setOpen(false)} />}
+      {(clicked || (commanded && !blocker)) && <ActionDialog {...props} onClose={close} />}
     </>
   )
 }
 
-function ActionDialog({
+export function ActionDialog({
   label,
   title,
   description,
@@ -53,7 +64,7 @@ function ActionDialog({
   run,
   children,
   onClose,
-}: Props & { onClose: () => void }) {
+}: ActionProps & { onClose: () => void }) {
   // A request that got no response may have been stored. Submitting the same values again reuses its key.
   const unanswered = useRef<{ values: string; key: string }>(undefined)
   const mutation = useMutation({

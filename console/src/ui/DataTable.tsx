@@ -1,6 +1,7 @@
 import { getCoreRowModel, useReactTable, type ColumnDef, type RowSelectionState } from '@tanstack/react-table'
 import { ArrowDown, ArrowUp } from 'lucide-react'
 import type { ReactNode } from 'react'
+import { onTableKeyDown } from './rowKeys'
 
 export interface Column<T> {
   header: string
@@ -42,7 +43,7 @@ export function DataTable<T>({ label, rows, columns, rowId, empty, stack, sort, 
 
   if (rows.length === 0 && empty) return empty
   return (
-    <div className="table-scroll" tabIndex={0} role="group" aria-label={`${label} table`}>
+    <div className="table-scroll" tabIndex={0} role="group" aria-label={`${label} table`} onKeyDown={onTableKeyDown}>
       <table aria-label={label} className={stack ? 'stacked' : undefined}>
         <thead>
           <tr>
@@ -63,7 +64,7 @@ export function DataTable<T>({ label, rows, columns, rowId, empty, stack, sort, 
         </thead>
         <tbody>
           {table.getRowModel().rows.map((row) => (
-            <tr key={row.id} data-selected={row.getIsSelected() || undefined}>
+            <tr key={row.id} tabIndex={-1} data-selected={row.getIsSelected() || undefined}>
               {selection && (
                 <td data-layout="select">
                   <input

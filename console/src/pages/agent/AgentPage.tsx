@@ -3,7 +3,8 @@ import { useDenial } from '../../api/caller'
 import { rpc } from '../../api/client'
 import { useApi } from '../../api/query'
 import { AgentActions } from '../../components/AgentActions'
-import { DriftKind, Permission } from '../../gen/muster/v1/types_pb'
+import type { Agent } from '../../gen/muster/v1/agents_pb'
+import { DriftKind, Permission, ReasonKind } from '../../gen/muster/v1/types_pb'
 import { capitalize } from '../../model/format'
 import { agentStatus, enumLabel, healthStatus } from '../../model/status'
 import { paths } from '../../paths'
@@ -20,6 +21,16 @@ import { Ownership } from './Ownership'
 import { Timeline } from './Timeline'
 
 const TABS = { summary: 'Summary', usage: 'Usage', config: 'Config', ownership: 'Ownership', timeline: 'Timeline' }
+
+function prominentActions({ agentState, conditionReasons }: Agent): string[] {
+  const has = (kind: ReasonKind) => conditionReasons.some((reason) => reason.kind === kind)
+  return [
+    'Label',
+    'Restart',
+    ...(agentStatus(agentState).tone === 'bad' || has(ReasonKind.CONFLICT) ? ['Retry'] : []),
+    ...(has(ReasonKind.OWNER_CHANGING) ? ['Resolve owner'] : []),
+  ]
+}
 
 export default function AgentPage() {
   const { uid = '' } = useParams()
@@ -51,6 +62,7 @@ export default function AgentPage() {
             <AgentActions
               target={{ uids: [agent.uid] }}
               subject={agent.name}
+              prominent={prominentActions(agent)}
               onForgotten={() => void navigate(paths.agents())}
             />
           </>

@@ -13,6 +13,7 @@ import { Empty, Notice } from '../../ui/Notice'
 import { Pager } from '../../ui/Pager'
 import { ColumnPicker } from './ColumnPicker'
 import { chosenColumns, USAGE_PRESET } from './columns'
+import { ComponentHint } from './ComponentHint'
 import { ExportCsv } from './ExportCsv'
 import { FilterNotices } from './FilterNotices'
 import { useAgentRows } from './useAgentRows'
@@ -43,6 +44,7 @@ export function AgentList({ filter }: { filter: AgentFilter }) {
     <>
       <Unreadable partitions={query.data?.unreadable} />
       <FilterNotices filter={filter} response={query.data} />
+      {query.data?.total === 0n && <ComponentHint filter={filter} />}
       {cannotRank && (
         <Notice tone="info" title="Sorted by name">
           Sorting by usage works with a selector and a family. Remove the other filters.
@@ -87,6 +89,10 @@ export function AgentList({ filter }: { filter: AgentFilter }) {
                   unranked > 0n ? (
                     <Empty title="None of these agents sends its own metrics">
                       <TelemetryHint /> Or <Link to={url.href({ sort: '' })}>sort by name</Link>.
+                    </Empty>
+                  ) : filter.bucket ? (
+                    <Empty title="No member has this status now">
+                      This list is current. A rollout that has ended keeps the counts that it ended with.
                     </Empty>
                   ) : Object.keys(filter).length > 0 ? (
                     <Empty title="No agents match">Change or clear the filters.</Empty>

@@ -7,6 +7,7 @@ import { Button, LinkButton } from '../../ui/Button'
 import { useDraft, useUrlState } from '../../ui/hooks'
 import { Empty } from '../../ui/Notice'
 import { Page } from '../../ui/Page'
+import { moveRow } from '../../ui/rowKeys'
 import { Tabs, useTab } from '../../ui/Tabs'
 import { AgentGroups } from './AgentGroups'
 import { AgentList } from './AgentList'
@@ -27,6 +28,11 @@ export default function AgentsPage() {
       title="Agents"
       actions={
         <>
+          {view !== 'map' && (
+            <button type="button" className="skip-link link" onClick={() => moveRow(1)}>
+              Skip to the list
+            </button>
+          )}
           <Tabs compact label="View" param="view" options={VIEWS} />
           {filter.lacks && (
             <LinkButton variant="primary" to={paths.newOverlay()} disabledReason={denial}>
@@ -37,7 +43,7 @@ export default function AgentsPage() {
             to={paths.newFamily({ selector: filter.selector })}
             disabledReason={denial ?? (filter.selector ? undefined : 'Enter a selector first.')}
           >
-            New family from selector
+            Change these agents
           </LinkButton>
         </>
       }

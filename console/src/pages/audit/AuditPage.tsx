@@ -1,9 +1,10 @@
 import { Link } from 'react-router'
 import { rpc } from '../../api/client'
-import { useApi } from '../../api/query'
+import { POLL, useApi } from '../../api/query'
 import { Unreadable } from '../../components/Unreadable'
 import type { AuditEntry } from '../../gen/muster/v1/admin_pb'
 import { parseUtc, shortHash, timestamp } from '../../model/format'
+import { lookup } from '../../model/labels'
 import { paths } from '../../paths'
 import { DataTable, type Column } from '../../ui/DataTable'
 import { FilterField } from '../../ui/fields'
@@ -12,10 +13,18 @@ import { Loaded } from '../../ui/Loaded'
 import { Empty } from '../../ui/Notice'
 import { Page } from '../../ui/Page'
 import { PAGE_SIZE, Pager } from '../../ui/Pager'
-import { Tabs } from '../../ui/Tabs'
+import { Tabs, useTab } from '../../ui/Tabs'
+import { ExportAudit } from './ExportAudit'
 import { VerifyAudit } from './VerifyAudit'
 
-const KINDS = { '': 'All', 'family/': 'Families', 'overlay/': 'Overlays', 'rollout/': 'Rollouts', 'agent/': 'Agents' }
+const VIEWS = { operators: 'Operators', all: 'All events' }
+const KINDS = {
+  '': 'All objects',
+  'family/': 'Families',
+  'overlay/': 'Overlays',
+  'rollout/': 'Rollouts',
+  'agent/': 'Agents',
+}
 
 const OBJECT_PAGES = new Map<string, (name: string) => string>([
   ['agent', paths.agent],
@@ -24,24 +33,24 @@ const OBJECT_PAGES = new Map<string, (name: string) => string>([
   ['rollout', paths.rollout],
 ])
 
-function AuditObject({ object }: { object: string }) {
+function AuditObject({ object, agentNames }: { object: string; agentNames: Record<string, string> }) {
   const [kind = '', ...rest] = object.split('/')
   const name = rest.join('/')
   const to = name && OBJECT_PAGES.get(kind)?.(name)
   return to ? (
     <Link to={to} title={object}>
-      {kind === 'agent' ? `agent/…${name.slice(-8)}` : object}
+      {kind === 'agent' ? `agent/${lookup(agentNames, name) ?? `…${name.slice(-8)}`}` : object}
     </Link>
   ) : (
     object
   )
 }
 
-const COLUMNS: Column<AuditEntry>[] = [
+const columns = (agentNames: Record<string, string>): Column<AuditEntry>[] => [
   { header: 'Time', cell: ({ atMs }) => <span className="muted">{timestamp(atMs)}</span> },
   { header: 'Actor', cell: ({ actor }) => actor },
   { header: 'Action', cell: ({ action }) => <code>{action}</code> },
-  { header: 'Object', cell: ({ object }) => <AuditObject object={object} /> },
+  { header: 'Object', cell: ({ object }) => <AuditObject object={object} agentNames={agentNames} /> },
   { header: 'Detail', layout: 'wrap', cell: ({ detail }) => detail },
   {
     header: 'Hash',
@@ -55,6 +64,7 @@ const COLUMNS: Column<AuditEntry>[] = [
 
 export default function AuditPage() {
   const url = useUrlState()
+  const operatorsOnly = useTab('view', VIEWS) === 'operators'
   const query = useApi(
     rpc.listAudit,
     {
@@ -65,18 +75,26 @@ export default function AuditPage() {
       untilMs: parseUtc(url.get('until')),
       limit: PAGE_SIZE,
       pageToken: url.get('page'),
+      operatorsOnly,
       allowPartial: true,
     },
-    { keepPrevious: true },
+    // Operators' events are rare, so finding a page of them can read every partition's whole log.
+    { keepPrevious: true, poll: operatorsOnly ? POLL.slow : POLL.normal },
   )
   const filter = (key: string) => ({ value: url.get(key), onApply: (value: string) => url.set({ [key]: value }) })
   return (
     <Page
       title="Audit"
-      description="Operator actions, rollout steps and offers, newest first."
+      description={
+        operatorsOnly
+          ? 'What operators did, newest first.'
+          : 'Operator actions, rollout steps and offers, newest first.'
+      }
       actions={
         <>
+          <Tabs compact label="View" param="view" options={VIEWS} />
           <Tabs compact label="Kind of object" param="object" options={KINDS} />
+          <ExportAudit since={url.get('since')} until={url.get('until')} />
           <VerifyAudit />
         </>
       }
@@ -91,15 +109,21 @@ export default function AuditPage() {
       <Unreadable partitions={query.data?.unreadable} items="events" />
       <div className="card">
         <Loaded query={query}>
-          {({ entries, nextPageToken }) => (
+          {({ entries, nextPageToken, agentNames }) => (
             <>
               <DataTable
                 stack
                 label="Audit events"
                 rows={entries}
-                columns={COLUMNS}
+                columns={columns(agentNames)}
                 rowId={({ group, seq }) => `${group}/${seq}`}
-                empty={<Empty title="No events match" />}
+                empty={
+                  <Empty title={operatorsOnly ? 'No operator action matches' : 'No events match'}>
+                    {operatorsOnly && (
+                      <Link to={url.href({ view: 'all' })}>Include the events of agents and the controller</Link>
+                    )}
+                  </Empty>
+                }
               />
               <Pager next={nextPageToken} />
             </>

@@ -1,6 +1,6 @@
 import type { UseQueryResult } from '@tanstack/react-query'
 import { Link } from 'react-router'
-import type { CoverageGap, CoverageReport } from '../../gen/muster/v1/coverage_pb'
+import { GapKind, type CoverageGap, type CoverageReport } from '../../gen/muster/v1/coverage_pb'
 import { gapCount, GAPS } from '../../model/coverage'
 import { plural } from '../../model/format'
 import { gapStatus } from '../../model/status'
@@ -45,6 +45,11 @@ const COLUMNS: Column<CoverageGap>[] = [
         )}
       </>
     ),
+  },
+  {
+    header: 'Next step',
+    layout: 'actions',
+    cell: ({ kind }) => kind === GapKind.MISSING && <Link to="/connect">Connect a collector</Link>,
   },
 ]
 

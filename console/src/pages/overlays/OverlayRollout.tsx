@@ -1,4 +1,4 @@
-import { Link } from 'react-router'
+import { Link, useLocation } from 'react-router'
 import { call, rpc } from '../../api/client'
 import { LeakTests } from '../../components/LeakTests'
 import { FamilyLink } from '../../components/links'
@@ -19,7 +19,9 @@ import { Empty } from '../../ui/Notice'
 import { Card } from '../../ui/Page'
 import { Time } from '../../ui/Time'
 import { Certificate } from '../rollouts/Certificate'
+import { RolloutChange } from '../rollouts/RolloutChange'
 import { RolloutNotices } from '../rollouts/RolloutNotices'
+import { useCertificate } from '../rollouts/useRollout'
 
 const { PENDING, BUSY, RUNNING, STOPPED, DONE, SKIPPED } = FamilyStatus
 
@@ -30,20 +32,32 @@ const urgency = ({ status }: FamilyProgress) => [BUSY, STOPPED].indexOf(status)
 export function OverlayRollout({ rollout }: { rollout: Rollout }) {
   const { overlay: progress } = rollout
   if (!progress) return null
+  if (rollout.rolloutState === RolloutState.AWAITING_APPROVAL) {
+    return (
+      <>
+        <RolloutNotices rollout={rollout} />
+        <RolloutChange rollout={rollout} forApproval />
+      </>
+    )
+  }
   return (
     <>
       <RolloutNotices rollout={rollout} />
+      {rollout.rolloutState === RolloutState.COMPLETED && <Certificate rollout={rollout} />}
       <Progress rollout={rollout} progress={progress} />
       <Families rollout={rollout} families={progress.families} />
+      <RolloutChange rollout={rollout} />
       <LeakTests tests={progress.tests} />
-      {rollout.rolloutState === RolloutState.COMPLETED && <Certificate rollout={rollout.id} />}
     </>
   )
 }
 
 function Progress({ rollout, progress }: { rollout: Rollout; progress: OverlayProgress }) {
   const { id, total, plan, actor, createdMs } = rollout
+  const { pathname } = useLocation()
   const { families, stages, stage, removal } = progress
+  // The certificate counts every agent in scope, and these counts only the members of the families' rollouts.
+  const showsAgents = useCertificate(rollout).data === undefined
   const segments = buckets(total, isOpen(rollout))
   const finished = families.filter(({ status }) => status === DONE).length
   const skipped = families.filter(({ status }) => status === SKIPPED).length
@@ -52,18 +66,24 @@ function Progress({ rollout, progress }: { rollout: Rollout; progress: OverlayPr
   return (
     <section className="card card-body progress" aria-label="Progress">
       <div className="row between">
-        <span>
-          <b className="figure">{percent(done(total), total?.members ?? 0n)}</b>{' '}
-          <span className="muted">of {plural(total?.members ?? 0n, 'agent')} converged or unchanged</span>
-        </span>
+        {showsAgents && (
+          <span>
+            <b className="figure">{percent(done(total), total?.members ?? 0n)}</b>{' '}
+            <span className="muted">of {plural(total?.members ?? 0n, 'agent')} converged or unchanged</span>
+          </span>
+        )}
         <span>
           {removal && 'Removal: '}
           {count(finished)} of {plural(families.length - skipped, 'family', 'families')} done
           {skipped > 0 && `, ${count(skipped)} skipped`}
         </span>
       </div>
-      <Meter segments={segments} />
-      <Legend segments={segments} />
+      {showsAgents && (
+        <>
+          <Meter segments={segments} />
+          <Legend segments={segments} />
+        </>
+      )}
       <div className="row between">
         <div className="row" role="group" aria-label="Stages">
           {staged &&
@@ -83,7 +103,7 @@ function Progress({ rollout, progress }: { rollout: Rollout; progress: OverlayPr
           <span>
             Plan {plan}, by {actor}, <Time ms={createdMs} />
           </span>
-          <Link to={paths.audit({ object: `rollout/${id}` })}>Audit events</Link>
+          {pathname !== paths.rollout(id) && <Link to={paths.rollout(id)}>Timeline and details</Link>}
         </span>
       </div>
     </section>

@@ -1,9 +1,10 @@
 import { Link } from 'react-router'
 import { Findings } from '../../components/Findings'
+import { FailureNotice } from '../../components/RevisionFailure'
 import type { RevisionSummary } from '../../gen/muster/v1/families_pb'
 import { shortHash, timestamp } from '../../model/format'
 import { overlayKey, version } from '../../model/overlay'
-import { revisionStatus } from '../../model/status'
+import { revisionBadge } from '../../model/revisions'
 import { paths } from '../../paths'
 import { Badge } from '../../ui/Badge'
 import { Empty, Notice } from '../../ui/Notice'
@@ -20,13 +21,14 @@ export function VersionView({ name, summary, manifest }: { name: string; summary
           {summary.rejected}
         </Notice>
       )}
+      <FailureNotice family={overlayKey(name)} revision={summary} />
       <Findings findings={summary.findings} />
       <Card
         title={`Version ${version(summary.number)}`}
         flush
         aside={
           <>
-            <Badge {...revisionStatus(summary.revisionState)} />
+            <Badge {...revisionBadge(summary)} />
             <Link to={paths.compliance({ rule: overlayKey(name) })}>Compliance</Link>
             <Link to={paths.audit({ object: overlayKey(name) })}>Audit events</Link>
           </>

@@ -1,10 +1,11 @@
 import { ChevronRight } from 'lucide-react'
 import { Link } from 'react-router'
 import { rpc } from '../../api/client'
-import { POLL, useApi } from '../../api/query'
+import { fleetPoll, POLL, useApi } from '../../api/query'
 import type { FleetSummary } from '../../gen/muster/v1/agents_pb'
 import { attentionItems } from '../../model/attention'
-import { Loaded } from '../../ui/Loaded'
+import { sum } from '../../model/format'
+import { Loaded, Skeleton } from '../../ui/Loaded'
 import { Empty, ToneIcon } from '../../ui/Notice'
 import { Card } from '../../ui/Page'
 
@@ -12,11 +13,29 @@ export function Attention({ fleet }: { fleet: FleetSummary }) {
   const open = useApi(rpc.listRollouts, { openOnly: true, pageSize: 20 })
   const unreviewed = useApi(rpc.listRollouts, { unreviewed: true, pageSize: 10 }, { poll: POLL.slow })
   const cluster = useApi(rpc.getCluster, {}, { poll: POLL.slow })
+  const hasUnhealthy = fleet.connected > fleet.healthy
+  const failing = useApi(
+    rpc.groupAgents,
+    { state: 'failing', by: 'link' },
+    { poll: fleetPoll(fleet.agents), enabled: hasUnhealthy },
+  )
+  // The same requests as those of the totals above, so they are sent once.
+  const outliers = useApi(rpc.listOutliers, { pageSize: 1 }, { poll: POLL.never })
+  const coverage = useApi(rpc.getCoverage, { pageSize: 1 }, { poll: POLL.never })
   return (
     <Card title="Needs attention" flush>
       <Loaded query={open}>
         {({ rollouts }) => {
-          const items = attentionItems(fleet, rollouts, unreviewed.data?.rollouts ?? [], cluster.data?.waitsFor ?? [])
+          if (failing.isLoading) return <Skeleton />
+          const groups = (hasUnhealthy && failing.data?.groups) || []
+          const items = attentionItems(fleet, {
+            open: rollouts,
+            unreviewed: unreviewed.data?.rollouts,
+            clusterWaits: cluster.data?.waitsFor,
+            unhealthyFailing: sum(groups.map(({ connected, healthy }) => connected - healthy)),
+            missing: coverage.data?.total?.missing,
+            outliers: outliers.data?.total,
+          })
           if (items.length === 0) return <Empty title="Nothing is waiting for an operator" />
           return (
             <ul className="list">

@@ -1,22 +1,31 @@
 import { Code } from '@connectrpc/connect'
 import { useMutation } from '@tanstack/react-query'
 import { Download } from 'lucide-react'
+import { Link } from 'react-router'
 import { call, exportCertificate, rpc } from '../../api/client'
 import { errorMessage, hasCode } from '../../api/errors'
-import { POLL, useApi } from '../../api/query'
-import { CertificateFormat, type CertificateSummary } from '../../gen/muster/v1/proof_pb'
-import { capitalize, count, timestamp } from '../../model/format'
+import { CertificateFormat, type CertificateAgent, type CertificateSummary } from '../../gen/muster/v1/proof_pb'
+import type { Rollout } from '../../gen/muster/v1/rollouts_pb'
+import { discrepancies, namedKind, namedTotal, statusSegments, verdict } from '../../model/certificate'
+import { capitalize, count, plural, timestamp } from '../../model/format'
 import { shellQuote } from '../../model/shell'
+import { paths } from '../../paths'
+import { Badge } from '../../ui/Badge'
 import { Button } from '../../ui/Button'
+import type { Column } from '../../ui/DataTable'
 import { download } from '../../ui/download'
 import { Loaded } from '../../ui/Loaded'
+import { LongTable } from '../../ui/LongTable'
 import { Message } from '../../ui/Message'
+import { Legend, Meter } from '../../ui/Meter'
 import { Empty, Notice } from '../../ui/Notice'
 import { Card, Facts } from '../../ui/Page'
 import { Snippet } from '../../ui/Snippet'
 import { toast } from '../../ui/toast'
+import { useCertificate, useListsMembers } from './useRollout'
 
 const KEY_FILE = 'signing-key.pem'
+const NAMED_SHOWN = 5
 
 async function certificateFile(rollout: string, format: CertificateFormat) {
   const parts = []
@@ -24,17 +33,19 @@ async function certificateFile(rollout: string, format: CertificateFormat) {
   return parts
 }
 
-export function Certificate({ rollout }: { rollout: string }) {
-  const query = useApi(rpc.getCertificate, { rollout }, { poll: POLL.never })
-  const stem = `certificate-${rollout.replaceAll('/', '-')}`
+export function Certificate({ rollout }: { rollout: Rollout }) {
+  const { id } = rollout
+  const query = useCertificate(rollout)
+  const stem = `certificate-${id.replaceAll('/', '-')}`
   return (
     <Card
       title="Certificate"
+      flush
       aside={
         query.data && (
           <>
-            <Save label="JSON" name={`${stem}.json`} load={() => certificateFile(rollout, CertificateFormat.JSON)} />
-            <Save label="HTML" name={`${stem}.html`} load={() => certificateFile(rollout, CertificateFormat.HTML)} />
+            <Save label="JSON" name={`${stem}.json`} load={() => certificateFile(id, CertificateFormat.JSON)} />
+            <Save label="HTML" name={`${stem}.html`} load={() => certificateFile(id, CertificateFormat.HTML)} />
             <Save
               label="Public key"
               name={KEY_FILE}
@@ -52,20 +63,28 @@ export function Certificate({ rollout }: { rollout: string }) {
         <Loaded query={query}>
           {(summary) => (
             <>
-              {summary.caveats.map(({ kind, subject, detail, by }, index) => (
-                <Notice key={index} tone="warn" title={`${capitalize(kind)}${by && ` by ${by}`}: ${subject}`}>
-                  {capitalize(detail)}
-                </Notice>
-              ))}
-              <Summary summary={summary} />
-              <p className="muted">
-                The JSON is signed, and the HTML is a page to read. Give an auditor the public key by a separate route.
-                Verifying needs no server:
-              </p>
-              <Snippet
-                label="verify command"
-                text={`muster rollout verify ${shellQuote(`${stem}.json`)} --key ${KEY_FILE}`}
-              />
+              <Statement rollout={rollout} summary={summary} />
+              <Named summary={summary} />
+              <details className="card-body verify">
+                <summary>Signature and verification</summary>
+                <div className="stack">
+                  <Facts
+                    facts={{
+                      'Revision hash': <code>{summary.revisionHash}</code>,
+                      'Merkle root': <code>{summary.merkleRoot}</code>,
+                      'Signing key': <code>{summary.keyFingerprint}</code>,
+                    }}
+                  />
+                  <p className="muted">
+                    The JSON is signed, and the HTML is a page to read. Give an auditor the public key by a separate
+                    route. Verifying needs no server:
+                  </p>
+                  <Snippet
+                    label="verify command"
+                    text={`muster rollout verify ${shellQuote(`${stem}.json`)} --key ${KEY_FILE}`}
+                  />
+                </div>
+              </details>
             </>
           )}
         </Loaded>
@@ -74,23 +93,85 @@ export function Certificate({ rollout }: { rollout: string }) {
   )
 }
 
-function Summary({ summary }: { summary: CertificateSummary }) {
-  const statuses = summary.statuses.map(({ status, agents }) => `${count(agents)} ${status}`).join(', ')
+/** Every number here is the certificate's, so that the page and the file cannot disagree. */
+function Statement({ rollout, summary }: { rollout: Rollout; summary: CertificateSummary }) {
+  const listed = useListsMembers(rollout)
+  // An exception's status may have changed since, so only the table below can name it.
+  const segments = statusSegments(summary).map((segment) => ({
+    ...segment,
+    to: listed && segment.tone === 'ok' ? paths.agents({ rollout: rollout.id, bucket: segment.label }) : undefined,
+  }))
+  const others = [
+    summary.lateJoiners > 0n && plural(summary.lateJoiners, 'late joiner'),
+    summary.absent > 0n && `${count(summary.absent)} absent`,
+    summary.leftOut > 0n && `${count(summary.leftOut)} left out`,
+  ]
   return (
-    <Facts
-      facts={{
-        Recorded: timestamp(summary.observedMs),
-        Families: summary.families > 0 && count(summary.families),
-        'Leak tests passed': summary.testsPassed > 0 && count(summary.testsPassed),
-        Members: statuses || 'none',
-        Exceptions: count(summary.exceptions),
-        'Late joiners': count(summary.lateJoiners),
-        Absent: summary.absent > 0n && count(summary.absent),
-        'Left out': summary.leftOut > 0n && count(summary.leftOut),
-        'Merkle root': <code>{summary.merkleRoot}</code>,
-        'Signing key': <code>{summary.keyFingerprint}</code>,
-      }}
-    />
+    <div className="card-body">
+      <section className="progress verdict" aria-label={rollout.overlay ? 'Agents in scope' : 'Progress'}>
+        <b className="figure">{verdict(summary)}</b>
+        <Meter segments={segments} />
+        <Legend segments={segments} />
+      </section>
+      {summary.caveats.map(({ kind, subject, detail, by }, index) => (
+        <Notice key={index} tone="warn" title={`${capitalize(kind)}${by && ` by ${by}`}: ${subject}`}>
+          {capitalize(detail)}
+        </Notice>
+      ))}
+      <Facts
+        facts={{
+          Recorded: timestamp(summary.observedMs),
+          'Approved by': rollout.approvals.map(({ by }) => by).join(', '),
+          Families: summary.families > 0 && count(summary.families),
+          'Leak tests passed': summary.testsPassed > 0 && count(summary.testsPassed),
+          'Not members': others.filter(Boolean).join(', '),
+        }}
+      />
+      {discrepancies(rollout, summary).map((note) => (
+        <small key={note}>{note}</small>
+      ))}
+    </div>
+  )
+}
+
+const NAMED_COLUMNS: Column<CertificateAgent>[] = [
+  {
+    header: 'Agent',
+    cell: ({ uid, name }) =>
+      name ? (
+        <Link to={paths.agent(uid)} title={name}>
+          {name}
+        </Link>
+      ) : (
+        <code>{uid}</code>
+      ),
+  },
+  { header: 'Listed as', cell: (agent) => <Badge {...namedKind(agent)} /> },
+  { header: 'Role', cell: ({ family, role }) => [family, role].filter(Boolean).join('/') },
+  {
+    header: 'Status then',
+    layout: 'wrap',
+    cell: ({ status, detail }) => <Message text={detail ? `${status} (${detail})` : status} />,
+  },
+]
+
+/** The agents that the certificate does not count as running the revision. */
+function Named({ summary }: { summary: CertificateSummary }) {
+  const { named } = summary
+  const more = namedTotal(summary) - BigInt(named.length)
+  return (
+    <>
+      {named.length > 0 && (
+        <LongTable
+          label="Named agents"
+          rows={named}
+          columns={NAMED_COLUMNS}
+          rowId={({ uid }) => uid}
+          step={NAMED_SHOWN}
+        />
+      )}
+      {more > 0n && <p className="pager muted">The download names {plural(more, 'more agent')}.</p>}
+    </>
   )
 }
 

@@ -2,6 +2,7 @@ import { scaleLinear, scaleUtc } from 'd3-scale'
 import { area, curveStepAfter, line } from 'd3-shape'
 import type { Rollout } from '../../gen/muster/v1/rollouts_pb'
 import { count, duration } from '../../model/format'
+import { isOpen } from '../../model/rollout'
 import { useNow } from '../../ui/hooks'
 import { Empty } from '../../ui/Notice'
 import { Card, Facts } from '../../ui/Page'
@@ -14,16 +15,14 @@ const compact = new Intl.NumberFormat('en-US', { notation: 'compact' })
 
 export function ConvergenceChart({ rollout }: { rollout: Rollout }) {
   const { convergence, window: times } = rollout
+  // The server keeps a curve only until the family's next rollout, but keeps the times.
+  if (convergence.length === 0 && !times?.converged && !isOpen(rollout)) return null
   return (
     <Card title="Convergence">
       {convergence.length > 0 ? (
         <Curve rollout={rollout} />
       ) : (
-        <Empty title="No curve">
-          {rollout.endedMs > 0n
-            ? 'It covers members that still run this revision, until the next rollout.'
-            : 'No member has converged yet.'}
-        </Empty>
+        !times?.converged && <Empty title="No agent has converged yet" />
       )}
       {times && times.converged > 0n && (
         <div className="facts-row">

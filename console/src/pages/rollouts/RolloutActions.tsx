@@ -1,46 +1,43 @@
 import { call, rpc } from '../../api/client'
 import type { Rollout } from '../../gen/muster/v1/rollouts_pb'
 import { Permission } from '../../gen/muster/v1/types_pb'
-import { rolloutTitle, verbBlocker, type Verb } from '../../model/rollout'
+import { rolloutTitle, VERB_LABELS, verbBlocker, verbsOf, type Verb } from '../../model/rollout'
 import { rolloutStatus } from '../../model/status'
 import { Action } from '../../ui/Action'
 import { TextField } from '../../ui/fields'
 
 const VERBS = {
   pause: {
-    label: 'Pause',
     method: rpc.pauseRollout,
     description: 'Sends no more offers until you resume. Agents keep what they have.',
   },
   resume: {
-    label: 'Resume',
     method: rpc.resumeRollout,
     description: 'Resuming after a halt accepts the failures seen so far. New failures stop the rollout again.',
   },
   halt: {
-    label: 'Halt',
     method: rpc.haltRollout,
     description: 'Sends no more offers. A rollout that has not started is aborted.',
   },
   rollback: {
-    label: 'Roll back',
     method: rpc.rollbackRollout,
     description: 'Every agent that was offered the revision gets the config it would have had without this rollout.',
   },
 } as const
 
 export function RolloutActions({ rollout }: { rollout: Rollout }) {
-  return (Object.keys(VERBS) as Verb[]).map((verb) => <VerbAction key={verb} rollout={rollout} verb={verb} />)
+  return verbsOf(rollout).map((verb) => <VerbAction key={verb} rollout={rollout} verb={verb} />)
 }
 
 /** `label` tells a second button for the same verb from the one in the page's header. */
 export function VerbAction({ rollout, verb, label }: { rollout: Rollout; verb: Verb; label?: string }) {
-  const { label: name, method, description } = VERBS[verb]
-  // The overlay's rollout controls the ones that it started. A family's team can only halt it.
-  if (rollout.parent && verb !== 'halt') return null
+  const { method, description } = VERBS[verb]
+  const name = VERB_LABELS[verb]
+  if (!verbsOf(rollout).includes(verb)) return null
   return (
     <Action
       label={label ?? name}
+      command={label ? undefined : verb}
       variant={verb === 'rollback' ? 'danger' : 'default'}
       title={`${name} ${rolloutTitle(rollout)}`}
       description={rollout.parent ? "Halts the overlay's rollout in every family." : description}

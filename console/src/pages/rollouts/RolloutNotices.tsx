@@ -1,4 +1,5 @@
 import { Link } from 'react-router'
+import { useAuthorDenial } from '../../api/caller'
 import { call, rpc } from '../../api/client'
 import { POLL, useApi } from '../../api/query'
 import { AgentLinks } from '../../components/AgentLinks'
@@ -19,6 +20,7 @@ import { TextField } from '../../ui/fields'
 import { Notice } from '../../ui/Notice'
 import { Card } from '../../ui/Page'
 import { ReasonActions } from './ReasonActions'
+import { useListsMembers } from './useRollout'
 
 const ERRORS_SHOWN = 10
 
@@ -29,16 +31,20 @@ export function RolloutNotices({ rollout }: { rollout: Rollout }) {
   // A rollout that paused by itself keeps what it was waiting for as its first cause.
   const blocker = causes.at(-1)?.kind === ReasonKind.NO_PROGRESS && causes[0]
   const status = rolloutStatus(rolloutState)
+  const title = capitalize(status.label) + (rollingBack && `: ${rollingBack}`)
   const awaitsApproval = rolloutState === RolloutState.AWAITING_APPROVAL
+  const ownWork = useAuthorDenial(awaitsApproval ? rollout.author : undefined)
+  const listed = useListsMembers(rollout)
   const hasOwnNotice = ({ why }: WaitingReason) =>
     awaitsApproval || (why?.kind === ReasonKind.REGION_UNAVAILABLE && rollout.awaitedRegions.length > 0)
   return (
     <>
       <Unreadable partitions={rollout.unreadable} />
-      {cause && status.tone !== 'info' && !awaitsApproval && (
+      {/* A completed rollout's certificate says how it ended. */}
+      {cause && !['info', 'ok'].includes(status.tone) && !awaitsApproval && (
         <Notice
           tone={status.tone}
-          title={capitalize(status.label) + (rollingBack && `: ${rollingBack}`)}
+          title={cause.startsWith(title) ? undefined : title}
           action={blocker && <ReasonActions rollout={rollout} reason={blocker} />}
         >
           {capitalize(cause)}
@@ -50,7 +56,7 @@ export function RolloutNotices({ rollout }: { rollout: Rollout }) {
           title={awaitsApproval ? 'Needs approval' : 'Needs an unavailable region'}
           action={awaitsApproval ? <Approval rollout={rollout} /> : <SkipRegions rollout={rollout} />}
         >
-          {waitingReasons.filter(hasOwnNotice).map(describeWaiting).join('\n')}
+          {[...waitingReasons.filter(hasOwnNotice).map(describeWaiting), ownWork].filter(Boolean).join('. ')}
         </Notice>
       )}
       {waitingReasons
@@ -89,9 +95,7 @@ export function RolloutNotices({ rollout }: { rollout: Rollout }) {
                   <code className="block prewrap">{error}</code>
                   <span className="muted">{plural(agents, 'agent')}: </span>
                   <AgentLinks uids={examples} />{' '}
-                  {agents > 3n && !rollout.overlay && (
-                    <Link to={paths.agents({ rollout: id, bucket: kind })}>and more</Link>
-                  )}
+                  {agents > 3n && listed && <Link to={paths.agents({ rollout: id, bucket: kind })}>and more</Link>}
                 </div>
               </li>
             ))}
@@ -109,7 +113,7 @@ function useRevisionHash(family: string, number: bigint) {
   return (ofFamily.data?.revision ?? ofOverlay.data?.versions.find((summary) => summary.number === number))?.hash
 }
 
-function Approval({ rollout: { family, to, plan, back, supersedes } }: { rollout: Rollout }) {
+function Approval({ rollout: { family, to, plan, back, supersedes, author } }: { rollout: Rollout }) {
   const preview = usePreview()
   const hash = useRevisionHash(family, to)
   return (
@@ -118,13 +122,15 @@ function Approval({ rollout: { family, to, plan, back, supersedes } }: { rollout
         disabledReason={preview.busyReason}
         onClick={() => preview.open({ family, revision: to, plan, back, supersede: supersedes && 'restart' })}
       >
-        Preview
+        Preview again
       </Button>
       <Reject family={family} revision={to} />
       <Approve
         family={family}
         revision={to}
         plan={plan}
+        author={author}
+        variant="primary"
         revisionHash={hash ?? ''}
         disabledReason={hash ? undefined : 'Loading the revision.'}
       />

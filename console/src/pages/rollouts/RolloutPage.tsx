@@ -1,5 +1,5 @@
 import { Link, useParams } from 'react-router'
-import { FamilyLink, RevisionLink, RolloutLink } from '../../components/links'
+import { AgentCount, FamilyLink, RevisionLink, RolloutLink } from '../../components/links'
 import type { Rollout } from '../../gen/muster/v1/rollouts_pb'
 import { RolloutState } from '../../gen/muster/v1/types_pb'
 import { count, duration, percent, plural } from '../../model/format'
@@ -17,9 +17,11 @@ import { ConvergenceChart } from './ConvergenceChart'
 import { RevisionCosts } from './RevisionCosts'
 import { RoleWaves } from './RoleWaves'
 import { RolloutActions } from './RolloutActions'
+import { RolloutChange } from './RolloutChange'
 import { RolloutNotices } from './RolloutNotices'
 import { RolloutStatus } from './RolloutStatus'
-import { useRollout } from './useRollout'
+import { RolloutTimeline } from './RolloutTimeline'
+import { useCertificate, useListsMembers, useRollout } from './useRollout'
 
 export default function RolloutPage() {
   const { id = '' } = useParams()
@@ -34,45 +36,56 @@ export default function RolloutPage() {
       actions={data && <RolloutActions rollout={data} />}
     >
       <Loaded query={query}>
-        {(rollout) =>
-          rollout.overlay ? (
-            <OverlayRollout rollout={rollout} />
-          ) : (
-            <>
-              {rollout.parent && (
-                <Notice tone="info">
-                  Part of the overlay rollout <RolloutLink id={rollout.parent} />. Pause, resume or roll it back there.
-                </Notice>
-              )}
-              <RolloutNotices rollout={rollout} />
-              <div className="with-aside wide">
-                <div className="stack">
-                  <Progress rollout={rollout} />
-                  {rollout.roles.map((role) => (
-                    <RoleWaves key={role.role} rollout={rollout} role={role} />
-                  ))}
-                  <RevisionCosts rollout={rollout} />
-                  {rollout.rolloutState === RolloutState.COMPLETED && <Certificate rollout={rollout.id} />}
-                </div>
-                <div className="stack">
-                  <ConvergenceChart rollout={rollout} />
-                  <Details rollout={rollout} />
-                </div>
+        {(rollout) => (
+          <>
+            {rollout.parent && (
+              <Notice tone="info">
+                Part of the overlay rollout <RolloutLink id={rollout.parent} />. Pause, resume or roll it back there.
+              </Notice>
+            )}
+            {!rollout.overlay && <RolloutNotices rollout={rollout} />}
+            <div className="with-aside wide">
+              <div className="stack">
+                {rollout.overlay ? <OverlayRollout rollout={rollout} /> : <FamilyRollout rollout={rollout} />}
               </div>
-            </>
-          )
-        }
+              <div className="stack">
+                <Details rollout={rollout} />
+                <RolloutTimeline rollout={rollout} />
+                {!rollout.overlay && rollout.startedMs > 0n && <ConvergenceChart rollout={rollout} />}
+              </div>
+            </div>
+          </>
+        )}
       </Loaded>
     </Page>
   )
 }
 
+function FamilyRollout({ rollout }: { rollout: Rollout }) {
+  const certificate = useCertificate(rollout)
+  const completed = rollout.rolloutState === RolloutState.COMPLETED
+  if (rollout.rolloutState === RolloutState.AWAITING_APPROVAL) return <RolloutChange rollout={rollout} forApproval />
+  return (
+    <>
+      {completed && <Certificate rollout={rollout} />}
+      {(!completed || (certificate.error && !certificate.data)) && <Progress rollout={rollout} />}
+      {completed && <RolloutChange rollout={rollout} />}
+      {rollout.roles.map((role) => (
+        <RoleWaves key={role.role} rollout={rollout} role={role} />
+      ))}
+      {!completed && <RolloutChange rollout={rollout} />}
+      <RevisionCosts rollout={rollout} />
+    </>
+  )
+}
+
 function Progress({ rollout }: { rollout: Rollout }) {
   const { id, total } = rollout
+  const listed = useListsMembers(rollout)
   const members = total?.members ?? 0n
   const segments = buckets(total, isOpen(rollout)).map((segment) => ({
     ...segment,
-    to: paths.agents({ rollout: id, bucket: segment.bucket }),
+    to: listed ? paths.agents({ rollout: id, bucket: segment.bucket }) : undefined,
   }))
   return (
     <section className="card card-body progress" aria-label="Progress">
@@ -81,7 +94,11 @@ function Progress({ rollout }: { rollout: Rollout }) {
           <b className="figure">{percent(done(total), members)}</b>{' '}
           <span className="muted">converged or unchanged</span>
         </span>
-        <Link to={paths.agents({ rollout: id })}>{plural(members, 'member')}</Link>
+        {listed ? (
+          <Link to={paths.agents({ rollout: id })}>{plural(members, 'member')}</Link>
+        ) : (
+          plural(members, 'member')
+        )}
       </div>
       <Meter segments={segments} />
       <Legend segments={segments} />
@@ -89,53 +106,66 @@ function Progress({ rollout }: { rollout: Rollout }) {
   )
 }
 
+function approvers({ approvals, approvalsNeeded, debt }: Rollout): string {
+  const names = approvals.map(({ by }) => by).join(', ')
+  if (approvals.length >= approvalsNeeded) return names || 'No approval needed'
+  return `${names || 'Nobody'} (${count(approvalsNeeded)} needed${debt ? ', skipped' : ''})`
+}
+
 function Details({ rollout }: { rollout: Rollout }) {
   const { id, family, from, to, startedMs, endedMs, debt } = rollout
+  const listed = useListsMembers(rollout)
+  // The certificate counts these as they were at the end.
+  const certified = useCertificate(rollout).data !== undefined
   return (
     <Card
       title="Details"
       aside={
-        <>
-          {from > 0n && <Link to={paths.family(family, { tab: 'changes', from, revision: to })}>Diff</Link>}
-          <Link to={paths.audit({ object: `rollout/${id}` })}>Audit events</Link>
-        </>
+        from > 0n &&
+        !rollout.overlay && (
+          <Link to={paths.family(family, { tab: 'changes', from, revision: to })}>Compare revisions</Link>
+        )
       }
     >
       <Facts
         facts={{
           ID: <code>{id}</code>,
-          Family: <FamilyLink name={family} />,
-          Revision: (
+          [rollout.overlay ? 'Overlay' : 'Family']: <FamilyLink name={family} />,
+          [rollout.overlay ? 'Version' : 'Revision']: (
             <>
               {rollout.back && 'Back to '}
               <RevisionLink family={family} number={to} />
             </>
           ),
           Plan: rollout.plan,
-          By: rollout.actor,
+          Author: rollout.author,
+          'Started by': rollout.actor,
+          'Approved by': !rollout.parent && approvers(rollout),
           Created: <Time ms={rollout.createdMs} />,
           Ended: endedMs > 0n && <Time ms={endedMs} />,
           Duration: startedMs > 0n && endedMs > startedMs && duration(endedMs - startedMs),
           'If a gate fails': onStopLabel(rollout.stopAction),
           Replaces: rollout.supersedes && <RolloutLink id={rollout.supersedes} />,
-          Absent: rollout.absent > 0n && (
-            <Link to={paths.agents({ rollout: id, bucket: 'absent' })}>{count(rollout.absent)}</Link>
+          Absent: !certified && rollout.absent > 0n && (
+            <AgentCount value={rollout.absent} filter={listed ? { rollout: id, bucket: 'absent' } : undefined} />
           ),
-          'Late joiners': rollout.late > 0n && count(rollout.late),
+          'Late joiners': !certified && rollout.late > 0n && count(rollout.late),
           'Left behind': rollout.leftBehind > 0n && (
             <Link to={paths.agents({ family, state: 'left behind' })}>{count(rollout.leftBehind)}</Link>
           ),
           Review: debt?.reviewedBy && `${debt.reviewedBy}: ${debt.note}`,
         }}
       />
-      <details>
-        <summary>Order and rollback</summary>
-        <ul className="schedule">
-          {rollout.schedule.map((step, index) => (
-            <li key={index}>{step}</li>
-          ))}
-        </ul>
-      </details>
+      {rollout.schedule.length > 0 && (
+        <details>
+          <summary>Order and rollback</summary>
+          <ul className="schedule">
+            {rollout.schedule.map((step, index) => (
+              <li key={index}>{step}</li>
+            ))}
+          </ul>
+        </details>
+      )}
     </Card>
   )
 }

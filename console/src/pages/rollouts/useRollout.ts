@@ -1,5 +1,7 @@
 import { rpc } from '../../api/client'
 import { isLarge, POLL, useApi } from '../../api/query'
+import type { Rollout } from '../../gen/muster/v1/rollouts_pb'
+import { RolloutState } from '../../gen/muster/v1/types_pb'
 import { isOpen } from '../../model/rollout'
 
 export const useRollout = (id: string) =>
@@ -8,3 +10,17 @@ export const useRollout = (id: string) =>
     { id },
     { poll: (rollout) => (rollout && isOpen(rollout) && !isLarge(rollout.total?.members) ? POLL.live : POLL.normal) },
   )
+
+export const useCertificate = ({ id, rolloutState }: Rollout) =>
+  useApi(rpc.getCertificate, { rollout: id }, { poll: POLL.never, enabled: rolloutState === RolloutState.COMPLETED })
+
+/** Whether the catalog can list the rollout's members. The server discards them when the family's next rollout starts. */
+export function useListsMembers(rollout: Rollout): boolean {
+  const open = isOpen(rollout)
+  const probe = useApi(
+    rpc.listAgents,
+    { rollout: rollout.id, pageSize: 1 },
+    { poll: POLL.never, enabled: !open && !rollout.overlay },
+  )
+  return !rollout.overlay && (open || probe.isSuccess)
+}

@@ -1,0 +1,59 @@
+import type { CertificateAgent, CertificateSummary } from '../gen/muster/v1/proof_pb'
+import type { Rollout } from '../gen/muster/v1/rollouts_pb'
+import { count, plural } from './format'
+import { overlayName, revisionOf } from './overlay'
+import { buckets, bucketTone } from './rollout'
+import type { Status } from './status'
+
+/** The statuses of members that are not exceptions. */
+const VERIFIED = ['converged', 'unchanged', 'applied']
+
+export function verdict({ family, revision, members, exceptions }: CertificateSummary): string {
+  const what = revisionOf(family, revision)
+  if (members === 0n) return `No agent needed ${what}`
+  const share = exceptions > 0n ? `${count(members - exceptions)} of ` : members > 1n ? 'All ' : ''
+  return `${share}${plural(members, 'agent')} ran ${what}${exceptions > 0n ? `, with ${plural(exceptions, 'exception')}` : ''}`
+}
+
+const exceptionTone = (status: string) => (bucketTone(status) === 'bad' ? 'bad' : 'warn')
+
+/** The members by status, the verified ones first. */
+export const statusSegments = ({ statuses }: CertificateSummary) =>
+  statuses
+    .map(
+      ({ status, agents }) =>
+        ({
+          label: status,
+          tone: VERIFIED.includes(status) ? ('ok' as const) : exceptionTone(status),
+          value: agents,
+        }) satisfies Status & { value: bigint },
+    )
+    .sort((a, b) => Number(b.tone === 'ok') - Number(a.tone === 'ok'))
+
+export const namedKind = ({ kind, status }: CertificateAgent): Status => ({
+  label: kind.replaceAll('_', ' '),
+  tone: kind === 'exception' ? exceptionTone(status) : 'muted',
+})
+
+export const namedTotal = (summary: CertificateSummary) =>
+  summary.exceptions + summary.lateJoiners + summary.absent + summary.leftOut
+
+/** Explains where a rollout's own counts differ from those of its certificate. */
+export function discrepancies(rollout: Rollout, summary: CertificateSummary): string[] {
+  if (overlayName(rollout.family)) return []
+  const notes = []
+  if (rollout.absent > summary.absent) {
+    notes.push(
+      `${plural(rollout.absent, 'agent was', 'agents were')} absent at the start, and ${count(summary.absent)} still at the end. One that returned counts as a late joiner.`,
+    )
+  }
+  const certified = (bucket: string) => summary.statuses.find(({ status }) => status === bucket)?.agents ?? 0n
+  const counted = buckets(rollout.total, false).filter(({ bucket, value }) => certified(bucket) !== value)
+  if (counted.length > 0) {
+    const list = counted.map(({ label, value }) => `${count(value)} ${label}`).join(', ')
+    notes.push(
+      `The waves below count ${list}. That was at the last gate check, and the certificate was recorded after it.`,
+    )
+  }
+  return notes
+}
