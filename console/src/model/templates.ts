@@ -57,7 +57,6 @@ kind: Plan
 metadata:
   name: ${JSON.stringify(name)}
 spec:
-  interleave: true
   waves:
     - size: 1000
       selector: ${JSON.stringify(selector)}

@@ -92,12 +92,14 @@ function Choice({ selector, owners }: { selector: string; owners: { value: strin
             <li className="item choice">
               <p className="grow">
                 <strong className="block">Try a change on them first</strong>
-                Edit <FamilyLink name={family} /> and make these agents the first wave. They keep its policies, and the
-                rest of the family follows when you pass the canary.
+                Edit <FamilyLink name={family} /> and make these agents the first wave of their roles. They keep its
+                policies, and the rest of each role follows when you pass the canary.
               </p>
-              <LinkButton variant="primary" to={paths.editFamily(family, { canary: selector })}>
-                Canary on these agents
-              </LinkButton>
+              <div>
+                <LinkButton variant="primary" to={paths.editFamily(family, { canary: selector })}>
+                  Canary on these agents
+                </LinkButton>
+              </div>
             </li>
             <li className="item choice">
               <p className="grow">
@@ -105,7 +107,9 @@ function Choice({ selector, owners }: { selector: string; owners: { value: strin
                 Start a family from a copy of their configs and policies. They leave {family}, and its later changes do
                 not reach them.
               </p>
-              <LinkButton to={url.href({ copy: family })}>New family from their config</LinkButton>
+              <div>
+                <LinkButton to={url.href({ copy: family })}>New family from their config</LinkButton>
+              </div>
             </li>
           </ul>
         </Card>

@@ -18,8 +18,9 @@ export function CanaryPreview({ family, revision, selector }: { family: string; 
     <Action
       label="Preview canary"
       variant="primary"
+      wide
       title="Preview with a canary plan"
-      description="Saves this plan. In each role it updates the chosen agents first, then waits until an operator passes the check."
+      description="Saves this plan. In each role it updates the chosen agents first, then waits until an operator passes the check. A role with none of them does not wait."
       permission={Permission.EDIT}
       run={async ({ idempotencyKey }) => {
         const manifests = [{ path: 'plan.yaml', yaml }]

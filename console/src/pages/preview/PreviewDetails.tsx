@@ -1,3 +1,4 @@
+import type { ReactNode } from 'react'
 import { AgentLinks } from '../../components/AgentLinks'
 import { Effects } from '../../components/Effects'
 import { LeakTests } from '../../components/LeakTests'
@@ -13,12 +14,13 @@ import { DiffGroups } from './DiffGroups'
 import { OverlayPreviewCards } from './OverlayPreviewCards'
 import { RolePreviewCard } from './RolePreviewCard'
 
-/** A whole preview without its controls: effects, reach, diffs and waves. */
-export function PreviewDetails({ preview }: { preview: PreviewResponse }) {
+/** A whole preview without its controls: effects, then `children`, then reach, diffs and waves. */
+export function PreviewDetails({ preview, children }: { preview: PreviewResponse; children?: ReactNode }) {
   const { overlay, schedule } = preview
   return (
     <>
       <Effects effects={preview.effects} />
+      {children}
       {overlay ? <OverlayPreviewCards preview={preview} overlay={overlay} /> : <FamilyPreviewCards preview={preview} />}
       {schedule.length > 0 && (
         <Card title="Order and rollback">

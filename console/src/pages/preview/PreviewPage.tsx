@@ -55,33 +55,34 @@ function Preview({ preview, summary }: { preview: PreviewResponse; summary?: Rev
     <>
       <PreviewOptions preview={preview} />
       {summary && <FailureNotice family={preview.family} revision={summary} />}
-      {requirements.map((requirement, index) => (
-        <Notice key={index} tone={isBlocking(requirement) ? 'bad' : 'info'}>
-          {requirement.kind === RequirementKind.OPEN_ROLLOUT ? (
-            <>
-              This {overlay ? 'overlay' : 'family'} has an{' '}
-              <Link to={paths.family(preview.family, { tab: 'rollouts' })}>open rollout</Link>. Finish it, roll it back,
-              or choose above how to replace it.
-            </>
-          ) : (
-            requirementText(requirement, preview.family)
-          )}
-        </Notice>
-      ))}
-      {conflicts.length > 0 && (
-        <Notice tone="bad" title="Agents match two roles">
-          {conflicts.join('\n')}
-        </Notice>
-      )}
-      {takeoverCounts.length > 0 && <Takeovers preview={preview} />}
-      {members > preview.reachLimit && (
-        <Notice tone="warn">
-          This rollout reaches {plural(members, 'agent')}, above the reach limit of {count(preview.reachLimit)}. Check
-          the selectors.
-        </Notice>
-      )}
-      <Findings findings={preview.findings} />
-      <PreviewDetails preview={preview} />
+      <PreviewDetails preview={preview}>
+        {requirements.map((requirement, index) => (
+          <Notice key={index} tone={isBlocking(requirement) ? 'bad' : 'info'}>
+            {requirement.kind === RequirementKind.OPEN_ROLLOUT ? (
+              <>
+                This {overlay ? 'overlay' : 'family'} has an{' '}
+                <Link to={paths.family(preview.family, { tab: 'rollouts' })}>open rollout</Link>. Finish it, roll it
+                back, or choose above how to replace it.
+              </>
+            ) : (
+              requirementText(requirement, preview.family)
+            )}
+          </Notice>
+        ))}
+        {conflicts.length > 0 && (
+          <Notice tone="bad" title="Agents match two roles">
+            {conflicts.join('\n')}
+          </Notice>
+        )}
+        {takeoverCounts.length > 0 && <Takeovers preview={preview} />}
+        {members > preview.reachLimit && (
+          <Notice tone="warn">
+            This rollout reaches {plural(members, 'agent')}, above the reach limit of {count(preview.reachLimit)}. Check
+            the selectors.
+          </Notice>
+        )}
+        <Findings findings={preview.findings} />
+      </PreviewDetails>
     </>
   )
 }
