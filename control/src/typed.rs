@@ -9,6 +9,10 @@ use fleet::versions::Spread;
 use fleet::waves::Size;
 use proto::{api, store};
 
+pub use effects::Effects;
+
+mod effects;
+
 /// Sizes and success rates are kept in thousandths of a percent.
 const PER_PERCENT: f64 = 1000.0;
 
@@ -112,6 +116,7 @@ pub fn wave(wave: &WaveSpec, first: bool) -> api::WaveSpec {
             .map(ToString::to_string)
             .unwrap_or_default(),
         zone: wave.zone.clone().unwrap_or_default(),
+        group_by: wave.group_by.clone().unwrap_or_default(),
         soak_ms: wave.soak_ms,
         max_in_flight: wave.max_in_flight,
         max_unreachable: wave.max_unreachable.map(size),

@@ -14,6 +14,10 @@ use crate::redact;
 use crate::value::{Map, Path, Segment, Value};
 use std::fmt;
 
+pub use effects::{Effect, EffectKind, effects};
+
+mod effects;
+
 /// Domain of the digest by which identical diffs are grouped.
 const DOMAIN: &str = "muster.diff.v1";
 

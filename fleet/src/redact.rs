@@ -38,6 +38,7 @@ mod shapes;
 mod statement;
 mod text;
 
+pub(crate) use authored::{expects_secret, redact_path};
 pub use authored::{literal_secrets, redact_changes};
 pub use text::redact_text;
 

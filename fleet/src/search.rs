@@ -1,7 +1,7 @@
 //! Config search: which configs use a component, let data past a processor, or send to a destination.
 
 mod allowlist;
-mod destinations;
+pub(crate) mod destinations;
 #[cfg(test)]
 mod tests;
 mod topology;
@@ -12,6 +12,7 @@ use crate::selector::Pattern;
 pub use allowlist::{Allowlist, Stray};
 pub use destinations::AGENT_SPECIFIC;
 pub use topology::Topology;
+pub(crate) use topology::ids;
 
 pub const SIGNALS: [&str; 4] = ["logs", "metrics", "traces", "profiles"];
 

@@ -1,5 +1,6 @@
 //! Literal secrets in configs that operators wrote. These are stored as written and redacted when shown.
 
+use super::keys::{Class, class_of};
 use super::place::Place;
 use super::{redact, walk};
 use crate::diff::Change;
@@ -35,7 +36,12 @@ pub fn redact_changes(changes: &[Change], before: &Value, after: &Value) -> Vec<
     changes.iter().map(redact_one).collect()
 }
 
-fn redact_path(path: &Path) -> Path {
+/// Whether the setting at `path`, or the environment variable that fills it, is named like a secret.
+pub(crate) fn expects_secret(path: &Path, variable: &str) -> bool {
+    Place::of(path).class() == Class::Secret || class_of(variable) != Class::Plain
+}
+
+pub(crate) fn redact_path(path: &Path) -> Path {
     path.segments()
         .iter()
         .fold(Path::root(), |path, segment| match segment {

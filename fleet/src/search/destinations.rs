@@ -23,11 +23,14 @@ const ADDRESS_KEYS: [&str; 9] = [
     "site",
 ];
 
+/// The address of an exporter that has no address setting.
+pub(crate) const IMPLIED: &str = "${}";
+
 /// Exporters whose data stays on the host.
 const LOCAL_EXPORTERS: [&str; 4] = ["debug", "file", "logging", "nop"];
 
 #[derive(Debug)]
-pub(super) struct Destination {
+pub(crate) struct Destination {
     /// In lower case, without secrets.
     address: String,
     is_known: bool,
@@ -39,7 +42,7 @@ pub(super) struct Destination {
 }
 
 /// The destinations of the exporter with this ID.
-pub(super) fn of(config: &Value, id: &str) -> Vec<Destination> {
+pub(crate) fn of(config: &Value, id: &str) -> Vec<Destination> {
     let mut found = vec![];
     if LOCAL_EXPORTERS.contains(&type_of(id)) {
         return found;
@@ -52,7 +55,7 @@ pub(super) fn of(config: &Value, id: &str) -> Vec<Destination> {
     }
     // The address comes from a reference, a default or other settings, such as a cloud region.
     if found.iter().all(|it| it.only.is_some()) {
-        found.push(Destination::new("${}", ""));
+        found.push(Destination::new(IMPLIED, ""));
     }
     let specific: Vec<_> = found.iter().filter_map(|it| it.only).collect();
     found
@@ -111,7 +114,7 @@ impl Destination {
         }
     }
 
-    pub(super) fn takes(&self, signal: &str) -> bool {
+    pub(crate) fn takes(&self, signal: &str) -> bool {
         self.only.is_none_or(|only| only == signal) && !self.except.contains(&signal)
     }
 
@@ -123,7 +126,7 @@ impl Destination {
         self.has_known_host
     }
 
-    pub(super) fn address(&self) -> &str {
+    pub(crate) fn address(&self) -> &str {
         &self.address
     }
 
@@ -146,7 +149,7 @@ impl Destination {
 }
 
 /// Host and port, without credentials. gRPC writes `dns:///host:4317` or `dns://resolver/host:4317`.
-pub(super) fn authority(address: &str) -> &str {
+pub(crate) fn authority(address: &str) -> &str {
     let rest = match address.split_once("://") {
         Some(("dns", rest)) => rest.split_once('/').map_or(rest, |(_, target)| target),
         Some((_, rest)) => rest.trim_start_matches('/'),

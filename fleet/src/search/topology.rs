@@ -201,7 +201,7 @@ impl Topology {
 }
 
 /// A list of component IDs. `None` if it is a reference, or contains one.
-fn ids(list: Option<&Value>) -> Option<Vec<&str>> {
+pub(crate) fn ids(list: Option<&Value>) -> Option<Vec<&str>> {
     match list {
         None | Some(Value::Null) => Some(vec![]),
         Some(list) => list

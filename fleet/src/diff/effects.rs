@@ -1,0 +1,372 @@
+//! What a config change can do that a reviewer must not miss.
+//!
+//! Components are judged by the names of their settings, so this finds the usual cases and proves no change harmless.
+
+mod settings;
+#[cfg(test)]
+mod tests;
+mod usage;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::components::{Kind, type_of};
+use crate::redact::{REDACTED, redact_path, redact_text};
+use crate::search::destinations::{self, IMPLIED};
+use crate::search::ids;
+use crate::value::{Path, Value};
+use usage::{Component, in_use};
+
+/// Longer subjects are cut.
+const SUBJECT_CHARS_MAX: usize = 300;
+
+/// Most important first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum EffectKind {
+    NewDestination,
+    /// A destination that got other signals before.
+    NewSignal,
+    TlsOff,
+    VerificationOff,
+    NewSecretReference,
+    NewFilePath,
+    NewListener,
+    PipelineRemoved,
+}
+
+/// One consequence of a change. It holds no secret.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Effect {
+    pub kind: EffectKind,
+    /// The destination, component, reference, file path, address or pipeline.
+    pub subject: String,
+    /// For a destination, only the signals that it did not get before.
+    pub signals: BTreeSet<String>,
+    pub path: Path,
+}
+
+/// The effects of replacing one merged config with another, most important first. The configs may hold secrets.
+pub fn effects(before: &Value, after: &Value) -> Vec<Effect> {
+    if before == after {
+        return vec![];
+    }
+    let (old, new) = (in_use(before), in_use(after));
+    let previous = |component: &Component| {
+        let at = old.binary_search_by_key(&(component.kind, component.id), |it| (it.kind, it.id));
+        at.ok().map(|at| &old[at])
+    };
+    let is_changed = |it: &&Component| {
+        previous(it).is_none_or(|old| (old.settings, &old.signals) != (it.settings, &it.signals))
+    };
+    let mut found = removed_pipelines(before, after);
+    let mut known: Option<Known> = None;
+    for component in new.iter().filter(is_changed) {
+        let mut facts = facts(after, component);
+        if !facts.is_empty() {
+            let known = known.get_or_insert_with(|| Known::of(before, &old));
+            facts.retain_mut(|fact| known.keep_new(fact));
+            found.extend(shown(component, facts));
+        }
+        found.extend(previous(component).map_or(vec![], |old| lost_tls(old, component)));
+    }
+    merged(found)
+}
+
+/// Something that a component does, which is an effect unless the old config did it too.
+struct Fact {
+    kind: EffectKind,
+    /// Equal in both configs if it is the same thing. It may hold a secret.
+    identity: String,
+    subject: Subject,
+    signals: BTreeSet<String>,
+    /// Within the component.
+    setting: Path,
+}
+
+#[derive(Clone)]
+enum Subject {
+    /// It holds no secret.
+    Text(String),
+    /// The value of a setting, which is redacted only if it is shown.
+    Setting(Path),
+    /// The component's name, and the settings that say where it sends.
+    Location,
+}
+
+/// The facts of the old config, with their signals.
+struct Known(BTreeMap<(EffectKind, String), BTreeSet<String>>);
+
+impl Known {
+    fn of(config: &Value, components: &[Component]) -> Self {
+        let mut known: BTreeMap<_, BTreeSet<String>> = BTreeMap::new();
+        for fact in components.iter().flat_map(|it| facts(config, it)) {
+            let signals = known.entry((fact.kind, fact.identity)).or_default();
+            signals.extend(fact.signals);
+        }
+        Known(known)
+    }
+
+    /// Reduces the fact to what is new in it. False if nothing is.
+    fn keep_new(&self, fact: &mut Fact) -> bool {
+        let Some(signals) = self.0.get(&(fact.kind, fact.identity.clone())) else {
+            return true;
+        };
+        if fact.kind != EffectKind::NewDestination {
+            return false;
+        }
+        fact.kind = EffectKind::NewSignal;
+        fact.signals.retain(|signal| !signals.contains(signal));
+        !fact.signals.is_empty()
+    }
+}
+
+impl Fact {
+    fn new(
+        component: &Component,
+        kind: EffectKind,
+        setting: &Path,
+        identity: String,
+        subject: Subject,
+    ) -> Self {
+        Fact {
+            kind,
+            identity,
+            subject,
+            signals: component
+                .signals
+                .iter()
+                .map(|it| (*it).to_owned())
+                .collect(),
+            setting: setting.clone(),
+        }
+    }
+}
+
+fn facts(config: &Value, component: &Component) -> Vec<Fact> {
+    let leaves = component.settings.leaves();
+    let is_server = settings::is_server(component);
+    let sends = component.kind == Kind::Exporter && !is_server;
+    let mut facts = match sends {
+        true => destination_facts(config, component, &leaves),
+        false => vec![],
+    };
+    let mut add = |kind, path: &Path, identity, subject| {
+        facts.push(Fact::new(component, kind, path, identity, subject));
+    };
+    let name = component.name();
+    for (path, value) in &leaves {
+        if !sends && settings::disables_tls(path, value) {
+            add(
+                EffectKind::TlsOff,
+                path,
+                format!("{name} {path}"),
+                Subject::Text(name.clone()),
+            );
+        }
+        if !sends && settings::disables_verification(path, value) {
+            add(
+                EffectKind::VerificationOff,
+                path,
+                format!("{name} {path}"),
+                Subject::Text(name.clone()),
+            );
+        }
+        let Some(text) = value.as_str().filter(|text| !text.is_empty()) else {
+            continue;
+        };
+        // A secret that moves to another component can reach another destination, so it is new there.
+        for reference in settings::secret_references(&component.path(path), text) {
+            add(
+                EffectKind::NewSecretReference,
+                path,
+                format!("{name} {reference}"),
+                Subject::Text(reference),
+            );
+        }
+        if settings::is_file(component, path, text) {
+            // Likewise, a receiver that reads a key file as logs is new, although an exporter has used the file.
+            add(
+                EffectKind::NewFilePath,
+                path,
+                format!("{} {text}", component.kind),
+                Subject::Setting(path.clone()),
+            );
+        }
+        if !sends && settings::is_listener(component, path, text) {
+            add(
+                EffectKind::NewListener,
+                path,
+                text.to_owned(),
+                Subject::Setting(path.clone()),
+            );
+        }
+    }
+    if is_server {
+        for (path, address) in settings::default_listeners(component) {
+            add(
+                EffectKind::NewListener,
+                &path,
+                address.clone(),
+                Subject::Text(address),
+            );
+        }
+    }
+    facts
+}
+
+/// Where an exporter sends, and how safely. A destination keeps its identity if the exporter or the scheme is renamed.
+fn destination_facts(config: &Value, exporter: &Component, leaves: &[(Path, &Value)]) -> Vec<Fact> {
+    let find = |is_wanted: &dyn Fn(&Path, &Value) -> bool| {
+        let found = leaves.iter().find(|(path, value)| is_wanted(path, value));
+        found.map(|(path, _)| path)
+    };
+    let (insecure, unverified) = (
+        find(&settings::disables_tls),
+        find(&settings::disables_verification),
+    );
+    let mut facts = vec![];
+    for destination in destinations::of(config, exporter.id) {
+        let mut signals = exporter.signals.clone();
+        signals.retain(|signal| destination.takes(signal));
+        if signals.is_empty() && !exporter.signals.is_empty() {
+            continue;
+        }
+        let address = destination.address();
+        let is_it = |text: &str| text.to_lowercase() == address;
+        let setting = find(&|_, value| value.as_str().is_some_and(is_it))
+            .or_else(|| find(&|_, value| value.as_str().is_some_and(|it| is_it(&redact_text(it)))));
+        let (identity, subject) = match setting.filter(|_| address != IMPLIED) {
+            Some(setting) => {
+                let rest = address.split_once("://").map_or(address, |(_, rest)| rest);
+                (
+                    rest.trim_matches('/').to_owned(),
+                    Subject::Setting(setting.clone()),
+                )
+            }
+            None => (location(exporter, exporter.settings), Subject::Location),
+        };
+        let root = Path::root();
+        let setting = setting.unwrap_or(&root);
+        // The scheme overrides `insecure`.
+        let plain = match address.split_once("://") {
+            Some(("http", _)) => Some(setting),
+            Some(("https", _)) => None,
+            _ => insecure,
+        };
+        for (kind, setting) in [
+            (EffectKind::NewDestination, Some(setting)),
+            (EffectKind::TlsOff, plain),
+            (
+                EffectKind::VerificationOff,
+                unverified.filter(|_| plain.is_none()),
+            ),
+        ] {
+            facts.extend(setting.map(|setting| Fact {
+                kind,
+                identity: identity.clone(),
+                subject: subject.clone(),
+                signals: signals.iter().map(|it| (*it).to_owned()).collect(),
+                setting: setting.clone(),
+            }));
+        }
+    }
+    facts
+}
+
+/// Such as `exporter awss3 (eu-west-1, audit-logs)`.
+fn location(exporter: &Component, settings: &Value) -> String {
+    let leaves = settings.leaves().into_iter();
+    let named = leaves.filter(|(path, _)| settings::is_location(path));
+    let parts: Vec<&str> = named.filter_map(|(_, value)| value.as_str()).collect();
+    match parts.is_empty() {
+        true => exporter.name(),
+        false => format!("{} ({})", exporter.name(), parts.join(", ")),
+    }
+}
+
+fn shown(component: &Component, facts: Vec<Fact>) -> Vec<Effect> {
+    if facts.is_empty() {
+        return vec![];
+    }
+    let redacted = component.redacted();
+    let effect = |fact: Fact| Effect {
+        kind: fact.kind,
+        subject: match fact.subject {
+            Subject::Text(text) => text,
+            Subject::Setting(path) => {
+                let text = redacted.get(&path).and_then(Value::as_str);
+                redact_text(text.unwrap_or(REDACTED))
+            }
+            Subject::Location => location(component, &redacted),
+        },
+        signals: fact.signals,
+        path: component.path(&fact.setting),
+    };
+    facts.into_iter().map(effect).collect()
+}
+
+/// TLS or client authentication that ends because its settings are removed.
+fn lost_tls(old: &Component, new: &Component) -> Vec<Effect> {
+    let lost = |blocks: fn(&Component) -> Vec<Path>| {
+        let (mut lost, kept) = (blocks(old), blocks(new));
+        lost.retain(|path| new.settings.get(path).is_some() && !kept.contains(path));
+        lost
+    };
+    let plain = lost(settings::enabling_blocks);
+    let mut unverified = lost(settings::verifying_blocks);
+    unverified.retain(|path| !plain.contains(path));
+    let fact = |kind, path: &Path| {
+        Fact::new(
+            new,
+            kind,
+            &path.key("tls"),
+            String::new(),
+            Subject::Text(new.name()),
+        )
+    };
+    let plain = plain.iter().map(|path| fact(EffectKind::TlsOff, path));
+    let unverified = unverified
+        .iter()
+        .map(|path| fact(EffectKind::VerificationOff, path));
+    shown(new, plain.chain(unverified).collect())
+}
+
+fn removed_pipelines(before: &Value, after: &Value) -> Vec<Effect> {
+    let [old, new] = [before, after].map(|config| config.at(&["service", "pipelines"]));
+    if new.is_some_and(|it| it.as_str().is_some()) {
+        return vec![]; // a reference hides them
+    }
+    let [old, new] = [old, new].map(|it| it.and_then(Value::as_map));
+    let is_kept = |id: &str, stages: &Value| {
+        new.into_iter().flatten().any(|(other, others)| {
+            let is_new = old.is_none_or(|old| !old.contains_key(other));
+            other == id || is_new && type_of(other) == type_of(id) && others == stages
+        })
+    };
+    // A Supervisor runs such a pipeline until its first config.
+    let discards = |stages: &Value| ids(stages.at(&["exporters"])).is_some_and(|it| it == ["nop"]);
+    let removed = old.into_iter().flatten();
+    removed
+        .filter(|(id, stages)| !is_kept(id, stages) && !discards(stages))
+        .map(|(id, _)| Effect {
+            kind: EffectKind::PipelineRemoved,
+            subject: id.clone(),
+            signals: [type_of(id).to_owned()].into(),
+            path: Path::of(["service", "pipelines", id]),
+        })
+        .collect()
+}
+
+/// One effect for each kind and subject, with the first path.
+fn merged(effects: Vec<Effect>) -> Vec<Effect> {
+    let mut merged: BTreeMap<(EffectKind, String), Effect> = BTreeMap::new();
+    for mut effect in effects {
+        let key = (effect.kind, effect.subject.clone());
+        if let Some((end, _)) = effect.subject.char_indices().nth(SUBJECT_CHARS_MAX) {
+            effect.subject.replace_range(end.., "…");
+        }
+        effect.path = redact_path(&effect.path);
+        let signals = std::mem::take(&mut effect.signals);
+        merged.entry(key).or_insert(effect).signals.extend(signals);
+    }
+    merged.into_values().collect()
+}

@@ -1,0 +1,204 @@
+//! Recognises files, listening addresses, secret references and TLS settings by their names.
+
+use crate::components::Kind;
+use crate::redact::{expects_secret, redact_text};
+use crate::spelling::scalar;
+use crate::value::{Path, Segment, Value};
+
+use super::usage::Component;
+
+/// Receivers and extensions whose `endpoint` is an address to listen on. In others, it is a target to connect to.
+const SERVERS: [&str; 29] = [
+    "awsfirehose",
+    "awsxray",
+    "carbon",
+    "cloudflare",
+    "collectd",
+    "datadog",
+    "envoyals",
+    "faro",
+    "fluentforward",
+    "healthcheck",
+    "healthcheckv2",
+    "influxdb",
+    "jaeger",
+    "libhoney",
+    "loki",
+    "opencensus",
+    "otelarrow",
+    "otlp",
+    "pprof",
+    "prometheusremotewrite",
+    "remotetap",
+    "sapm",
+    "signalfx",
+    "skywalking",
+    "splunkhec",
+    "statsd",
+    "webhookevent",
+    "zipkin",
+    "zpages",
+];
+
+/// Settings that name a part of a URL, although they end in `path`.
+const URL_PATHS: [&str; 4] = ["url_path", "metrics_path", "health_path", "raw_path"];
+
+/// The keys of a path, innermost first.
+fn keys(path: &Path) -> impl Iterator<Item = &str> {
+    let segments = path.segments().iter().rev();
+    segments.filter_map(|segment| match segment {
+        Segment::Key(key) => Some(key.as_str()),
+        Segment::Index(_) => None,
+    })
+}
+
+fn key(path: &Path) -> &str {
+    keys(path).next().unwrap_or_default()
+}
+
+fn last_word(path: &Path) -> &str {
+    key(path).rsplit('_').next().unwrap_or_default()
+}
+
+/// Whether the component accepts connections. The `prometheus` exporter is scraped, and sends nothing.
+pub(super) fn is_server(component: &Component) -> bool {
+    match component.kind {
+        Kind::Receiver | Kind::Extension => component.is_one_of(&SERVERS),
+        Kind::Exporter => component.is_one_of(&["prometheus"]),
+        Kind::Processor => component.is_one_of(&["remotetap"]),
+        Kind::Connector => false,
+    }
+}
+
+pub(super) fn is_listener(component: &Component, path: &Path, text: &str) -> bool {
+    let is_wildcard = ["0.0.0.0:", "[::]:", ":"]
+        .iter()
+        .any(|it| text.starts_with(it));
+    match key(path) {
+        "listen_address" => true,
+        "endpoint" => is_wildcard || is_server(component),
+        _ => false,
+    }
+}
+
+/// The addresses that a server listens on because its settings name none.
+pub(super) fn default_listeners(component: &Component) -> Vec<(Path, String)> {
+    let lacks_address = |settings: &Value| {
+        let is_address = |(path, _): &(Path, &Value)| key(path) == "endpoint";
+        !settings.leaves().iter().any(is_address)
+    };
+    let default = format!("the default address of {}", component.name());
+    let Some(protocols) = component
+        .settings
+        .at(&["protocols"])
+        .and_then(Value::as_map)
+    else {
+        let listens = lacks_address(component.settings) && !component.is_one_of(&["otlp"]);
+        return listens
+            .then(|| (Path::root(), default))
+            .into_iter()
+            .collect();
+    };
+    let unset = protocols.iter().filter(|(_, it)| lacks_address(it));
+    unset
+        .map(|(protocol, _)| {
+            let address = match (component.is_one_of(&["otlp"]), protocol.as_str()) {
+                (true, "grpc") => "localhost:4317".to_owned(),
+                (true, "http") => "localhost:4318".to_owned(),
+                _ => format!("{default} ({protocol})"),
+            };
+            (Path::of(["protocols", protocol]), address)
+        })
+        .collect()
+}
+
+pub(super) fn is_file(component: &Component, path: &Path, text: &str) -> bool {
+    if keys(path).any(|key| key == "exclude" || key == "headers") {
+        return false;
+    }
+    match last_word(path) {
+        "file" | "files" | "filename" | "directory" | "dir" => true,
+        "path" | "paths" => {
+            !is_server(component) && !URL_PATHS.iter().any(|it| key(path).ends_with(it))
+        }
+        // Deeper down, `include` lists names of metrics, devices and the like.
+        "include" => {
+            component.kind == Kind::Receiver
+                && keys(path).count() == 1
+                && text.contains(['/', '\\', '*', '.', '$'])
+        }
+        _ => false,
+    }
+}
+
+/// Whether the setting says where an exporter without an address sends, as with a cloud service.
+pub(super) fn is_location(path: &Path) -> bool {
+    matches!(last_word(path), "bucket" | "project" | "realm" | "region")
+}
+
+/// The references in a text that may hold a secret, without their defaults.
+///
+/// Most environment variables hold a host's name or address, so one counts only if it or its setting is named like a secret.
+pub(super) fn secret_references(path: &Path, text: &str) -> Vec<String> {
+    let references = text.split("$$").flat_map(|part| part.split("${").skip(1));
+    let secret = |rest: &str| {
+        // Without a closing brace, its default is another reference.
+        let (reference, _) = rest.split_once('}').or_else(|| rest.split_once(":-"))?;
+        let reference = reference.split(":-").next()?;
+        match reference.split_once(':').unwrap_or(("env", reference)) {
+            ("var" | "yaml", _) => None,
+            ("env", name) => expects_secret(path, name).then(|| format!("${{env:{name}}}")),
+            (provider @ ("http" | "https"), _) => {
+                let host = crate::search::destinations::authority(reference);
+                Some(format!("${{{provider}://{host}/…}}"))
+            }
+            (provider, name) => Some(format!("${{{provider}:{}}}", redact_text(name))),
+        }
+    };
+    references.filter_map(secret).collect()
+}
+
+fn is(value: &Value, word: &str) -> bool {
+    scalar(value).is_some_and(|text| text.eq_ignore_ascii_case(word))
+}
+
+pub(super) fn disables_tls(path: &Path, value: &Value) -> bool {
+    key(path) == "insecure" && is(value, "true")
+}
+
+pub(super) fn disables_verification(path: &Path, value: &Value) -> bool {
+    key(path).ends_with("skip_verify") && is(value, "true")
+}
+
+/// The `tls` blocks without which the component would not use TLS: a server's with a certificate, and any of Kafka's.
+pub(super) fn enabling_blocks(component: &Component) -> Vec<Path> {
+    let is_kafka = component.is_one_of(&["kafka", "kafkametrics"]);
+    let accepts = |path: &Path| {
+        let listens =
+            component.is_one_of(&["syslog", "tcplog"]) && component.kind == Kind::Receiver;
+        (listens || is_server(component)) && matches!(key(path), "cert_file" | "cert_pem")
+    };
+    tls_blocks(component, |path| is_kafka || accepts(path))
+}
+
+/// The `tls` blocks that demand client certificates.
+pub(super) fn verifying_blocks(component: &Component) -> Vec<Path> {
+    tls_blocks(component, |path| key(path) == "client_ca_file")
+}
+
+/// For each `tls` block that has such a setting, the path of the map that the block is in.
+fn tls_blocks(component: &Component, is_wanted: impl Fn(&Path) -> bool) -> Vec<Path> {
+    let leaves = component.settings.leaves().into_iter();
+    // A collector reports the settings that no file sets, too.
+    let set = leaves.filter(|(path, value)| !value.is_null() && !is(value, "") && is_wanted(path));
+    set.filter_map(|(path, _)| {
+        let mut keys: Vec<&str> = keys(&path).collect();
+        keys.reverse();
+        let at = keys.iter().position(|key| *key == "tls")?;
+        // Kafka's `auth.tls` has moved to `tls`.
+        Some(Path::of(
+            keys[..at].iter().copied().filter(|key| *key != "auth"),
+        ))
+    })
+    .collect()
+}

@@ -1,0 +1,167 @@
+use super::*;
+use crate::value::testing::flow;
+
+const BASE: &str = "{
+    receivers: {otlp: {protocols: {grpc: {endpoint: localhost:4317}}}, filelog: {include: [/var/log/a.log]}},
+    processors: {batch: {}},
+    exporters: {otlp: {endpoint: a.example:4317}, otlphttp: {endpoint: https://b.example}},
+    service: {pipelines: {
+        logs: {receivers: [otlp, filelog], processors: [batch], exporters: [otlp]},
+        traces: {receivers: [otlp], exporters: [otlphttp]}}}}";
+
+fn lines(before: &str, after: &str) -> Vec<String> {
+    let line = |it: Effect| {
+        let signals = Vec::from_iter(it.signals).join("+");
+        format!("{:?} {} [{signals}]", it.kind, it.subject)
+    };
+    effects(&flow(before), &flow(after))
+        .into_iter()
+        .map(line)
+        .collect()
+}
+
+fn edited(edits: &[(&str, &str)]) -> String {
+    edits.iter().fold(BASE.to_owned(), |config, (old, new)| {
+        assert!(config.contains(old), "{old}");
+        config.replace(old, new)
+    })
+}
+
+#[test]
+fn each_risky_edit_is_named() {
+    let cases: [(&str, &str, &[&str]); 12] = [
+        (
+            "a.example",
+            "C.example",
+            &["NewDestination C.example:4317 [logs]"],
+        ),
+        (
+            "exporters: [otlp]",
+            "exporters: [otlp, otlphttp]",
+            &["NewSignal https://b.example [logs]"],
+        ),
+        (
+            "a.example:4317",
+            r#""${env:BACKEND}""#,
+            &["NewDestination ${env:BACKEND} [logs]"],
+        ),
+        (
+            "a.example:4317",
+            "a.example:4317, tls: {insecure: true}",
+            &["TlsOff a.example:4317 [logs]"],
+        ),
+        (
+            "https://b",
+            "http://b",
+            &["TlsOff http://b.example [traces]"],
+        ),
+        (
+            "b.example",
+            "b.example, tls: {insecure_skip_verify: true}",
+            &["VerificationOff https://b.example [traces]"],
+        ),
+        (
+            "b.example",
+            r#"b.example, headers: {authorization: "Bearer ${env:A}"}"#,
+            &["NewSecretReference ${env:A} [traces]"],
+        ),
+        (
+            "batch: {}",
+            r#"batch: {a: "${DB_PASSWORD} ${file:/etc/shadow} ${env:NODE} $${env:TOKEN}"}"#,
+            &[
+                "NewSecretReference ${env:DB_PASSWORD} [logs]",
+                "NewSecretReference ${file:/etc/shadow} [logs]",
+            ],
+        ),
+        (
+            "a.log]",
+            "a.log, /home/*/.ssh/*], exclude: [/b.log]",
+            &["NewFilePath /home/*/.ssh/* [logs]"],
+        ),
+        (
+            "localhost:4317",
+            "0.0.0.0:4317",
+            &["NewListener 0.0.0.0:4317 [logs+traces]"],
+        ),
+        (
+            "protocols: {",
+            "protocols: {http: null, ",
+            &["NewListener localhost:4318 [logs+traces]"],
+        ),
+        (
+            "traces: {receivers: [otlp], exporters: [otlphttp]}",
+            "",
+            &["PipelineRemoved traces [traces]"],
+        ),
+    ];
+    for (old, new, expected) in cases {
+        assert_eq!(lines(BASE, &edited(&[(old, new)])), expected, "{new}");
+    }
+    let moved = effects(&flow(BASE), &flow(&edited(&[("a.example", "c.example")])));
+    assert_eq!(moved[0].path.to_string(), "exporters.otlp.endpoint");
+}
+
+#[test]
+fn harmless_edits_and_unused_components_have_no_effect() {
+    let cases: [&[(&str, &str)]; 6] = [
+        &[("batch: {}", "batch: {timeout: 5s}")],
+        &[("otlphttp", "otlphttp/b")],
+        &[("traces: {", "traces/app: {")],
+        &[(
+            "exporters: {",
+            "exporters: {otlp/unused: {endpoint: http://c.example}, ",
+        )],
+        &[("b.example", "b.example/, tls: {insecure: true}")],
+        &[
+            (
+                "receivers: {",
+                "receivers: {redis: {endpoint: cache:6379, metrics_path: /m}, ",
+            ),
+            ("[otlp, filelog]", "[otlp, filelog, redis]"),
+        ],
+    ];
+    for edits in cases {
+        assert_eq!(lines(BASE, &edited(edits)), [""; 0], "{edits:?}");
+    }
+}
+
+#[test]
+fn removing_a_servers_tls_settings_turns_tls_or_verification_off() {
+    let with =
+        |tls: &str| edited(&[("localhost:4317", &format!("localhost:4317, tls: {{{tls}}}"))]);
+    let mutual = with("cert_file: /c, client_ca_file: /ca");
+    assert_eq!(lines(&mutual, BASE), ["TlsOff receiver otlp [logs+traces]"]);
+    assert_eq!(
+        lines(&mutual, &with("cert_file: /c")),
+        ["VerificationOff receiver otlp [logs+traces]"]
+    );
+}
+
+#[test]
+fn components_count_where_the_config_does_not_show_whether_they_are_used() {
+    let partial = "{exporters: {awss3: {s3uploader: {region: eu, s3_bucket: audit}}, prometheus: {endpoint: 0.0.0.0:8889}}}";
+    assert_eq!(
+        lines("{}", partial),
+        [
+            "NewDestination exporter awss3 (eu, audit) []",
+            "NewListener 0.0.0.0:8889 []"
+        ]
+    );
+    let hidden = edited(&[("exporters: [otlp]", r#"exporters: "${env:LIST}""#)]);
+    assert_eq!(lines(BASE, &hidden), ["NewSignal https://b.example [logs]"]);
+}
+
+#[test]
+fn no_secret_is_shown_and_a_rotation_is_no_new_destination() {
+    let with = |secret: &str| {
+        let settings = format!(
+            r#""https://user:{secret}@c.example/?token={secret}", headers: {{a: "${{env:TOKEN:-{secret}}}", b: "${{https://d.example/{secret}}}"}}"#
+        );
+        edited(&[("https://b.example", &settings)])
+    };
+    let [one, other] = [1, 2].map(|it| crate::digest::Digest::of("test", &[&[it]]).to_hex());
+    let found = effects(&flow(BASE), &flow(&with(&one)));
+    assert_eq!(found.len(), 3, "{found:?}");
+    assert!(!format!("{found:?}").contains(&one), "{found:?}");
+    assert_eq!(lines(&with(&one), &with(&other)), [""; 0]);
+}
