@@ -2,6 +2,8 @@
 
 use control::ops::{approval, deletion, freezes, pins};
 use fleet::governance::actor::Act;
+use fleet::governance::freeze::NO_END_MS;
+use fleet::governance::weekly::time_text;
 use fleet::program::PinTarget;
 use partition::ledger::now_ms;
 use proto::api::governance_service_server::GovernanceService;
@@ -136,16 +138,31 @@ impl GovernanceService for Api {
 }
 
 fn freeze_view(stored: &store::Freeze) -> api::Freeze {
-    let (state, freeze_state) = match now_ms() {
-        now if stored.until_ms <= now => ("over", api::WindowState::Ended),
-        now if stored.from_ms > now => ("coming", api::WindowState::Scheduled),
-        _ => ("holds", api::WindowState::Active),
+    let now = now_ms();
+    let window = partition::control::freeze(stored).window(now);
+    let (state, freeze_state) = match &window {
+        None => ("over", api::WindowState::Ended),
+        Some(window) if window.start > now => ("coming", api::WindowState::Scheduled),
+        Some(_) => ("holds", api::WindowState::Active),
     };
+    let window = window
+        .filter(|_| stored.weekly.is_some())
+        .unwrap_or_default();
     api::Freeze {
         name: stored.name.clone(),
         reason: stored.reason.clone(),
         from_ms: stored.from_ms,
-        until_ms: stored.until_ms,
+        until_ms: match stored.until_ms {
+            NO_END_MS => 0,
+            until_ms => until_ms,
+        },
+        weekly: stored.weekly.as_ref().map(|it| api::WeeklyWindow {
+            start: time_text(it.start_minute),
+            end: time_text(it.end_minute),
+            time_zone: it.time_zone.clone(),
+        }),
+        window_from_ms: window.start,
+        window_until_ms: window.end,
         families: stored.families.clone(),
         created_by: stored.created_by.clone(),
         state: state.to_owned(),

@@ -527,6 +527,61 @@ async fn no_wave_starts_in_a_freeze_and_a_rollback_does() {
     assert!(empty.contains("freeze x has no reason"), "{empty}");
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_weekly_freeze_blocks_until_its_window_ends_and_not_between_windows() {
+    const DAY_MS: u64 = 24 * 3_600_000;
+    let scene = Scene::of(2).await;
+    scene.store("one").await;
+    let today = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs() * 1_000 / DAY_MS;
+    let name = |day: u64| ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"][(day % 7) as usize];
+    let set = |from: u64, until: u64, zone: &str| {
+        let window = format!("{} 00:00-{} 00:00", name(from), name(until));
+        scene.cli.run(&[
+            "freeze",
+            "set",
+            "rest",
+            "--reason",
+            "no cover",
+            "--weekly",
+            &window,
+            "--time-zone",
+            zone,
+        ])
+    };
+    assert!(
+        set(today, today + 2, "Berlin")
+            .stderr
+            .contains("not a known time zone")
+    );
+    assert!(set(today, today + 2, "UTC").stdout.contains("it holds now"));
+    let id = scene.start("quick").await;
+    let frozen = scene
+        .until(&id, "the freeze to be waited for", |it| {
+            waiting(it, ReasonKind::Freeze).is_some()
+        })
+        .await;
+    assert_eq!(
+        waiting(&frozen, ReasonKind::Freeze).unwrap().until_ms,
+        (today + 2) * DAY_MS
+    );
+
+    assert!(
+        set(today + 3, today + 4, "Europe/Berlin")
+            .stdout
+            .contains("it next holds")
+    );
+    scene.state(&id, "completed").await;
+    let listed = scene.cli.ok(&["freeze", "list"]);
+    assert!(
+        listed.contains("coming") && listed.contains("00:00 Europe/Berlin"),
+        "{listed}"
+    );
+    assert_eq!(
+        scene.cli.ok(&["freeze", "end", "rest"]),
+        "freeze rest has ended\n"
+    );
+}
+
 // === pins ===
 
 #[tokio::test(flavor = "multi_thread")]

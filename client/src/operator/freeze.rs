@@ -1,9 +1,9 @@
 //! `muster freeze`: time windows in which no rollout wave may start.
 
-use clap::{Args, Subcommand};
+use clap::{ArgGroup, Args, Subcommand};
 use proto::api;
 
-use crate::exit::Failure;
+use crate::exit::{Code, Failure};
 use crate::operator::client::{Client, Governance, idempotency_key};
 use crate::operator::moment::{Ends, Point};
 use crate::output::{Output, now_ms};
@@ -15,7 +15,8 @@ replaces that freeze. Times are in UTC: 14:02 (today), 2026-11-27 or 2026-11-27T
 
 Examples:
   muster freeze set black-friday --from 2026-11-27 --until 2026-11-30 --reason 'sales week'
-  muster freeze set incident --for 2h --family web --family db --reason INC-4711";
+  muster freeze set incident --for 2h --family web --family db --reason INC-4711
+  muster freeze set weekend --weekly 'Fri 16:00-Mon 08:00' --time-zone Europe/Berlin --reason 'no cover'";
 
 #[derive(Subcommand)]
 pub enum Command {
@@ -41,6 +42,10 @@ pub enum Command {
 }
 
 #[derive(Args)]
+#[command(
+    mut_group("Ends", |group| group.required(false)),
+    group(ArgGroup::new("extent").args(["until", "lasts", "weekly"]).required(true).multiple(true))
+)]
 pub struct SetArgs {
     /// Name of the freeze
     name: String,
@@ -51,7 +56,13 @@ pub struct SetArgs {
     #[arg(long, value_name = "TIME", value_parser = Point::parse)]
     from: Option<Point>,
     #[command(flatten)]
-    ends: Ends,
+    ends: Option<Ends>,
+    /// Hold only in this window of each week, e.g. 'Fri 16:00-Mon 08:00'; it needs no end
+    #[arg(long, value_name = "WINDOW", value_parser = window, requires = "time_zone")]
+    weekly: Option<(String, String)>,
+    /// IANA time zone of --weekly, e.g. Europe/Berlin
+    #[arg(long, value_name = "ZONE", requires = "weekly")]
+    time_zone: Option<String>,
     /// Freeze only this family (repeatable) [default: all families]
     #[arg(long = "family", value_name = "FAMILY")]
     families: Vec<String>,
@@ -63,7 +74,16 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
             let request = request(args, now_ms());
             let action = format!("set freeze {}", request.name);
             let call = client.call(&action, Governance::set_freeze, &request);
-            out.show(&call.await?, render::freeze)
+            let freeze = call.await?;
+            if request.weekly.is_some() && freeze.weekly.is_none() {
+                let name = &request.name;
+                let message =
+                    format!("the server has no weekly freezes, so freeze {name} holds all week");
+                let hint =
+                    format!("end it with `muster freeze end {name}`, and upgrade the server");
+                return Err(Failure::new(Code::Failed, message).hint(hint));
+            }
+            out.show(&freeze, render::freeze)
         }
         Command::End { name } => {
             let action = format!("end freeze {name}");
@@ -82,11 +102,20 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
                 ..Default::default()
             };
             let call = client.call("list freezes", Governance::list_freezes, &request);
-            out.show(&call.await?, |response, style| {
+            out.list(&call.await?, |response, style| {
                 render::freezes(response, past, style)
             })
         }
     }
+}
+
+/// The start and the end, which the server checks.
+fn window(text: &str) -> Result<(String, String), &'static str> {
+    let parts = text
+        .split_once(['-', '–'])
+        .or_else(|| text.split_once(" to "));
+    let (start, end) = parts.ok_or("expected a start and an end, such as 'Fri 16:00-Mon 08:00'")?;
+    Ok((start.trim().to_owned(), end.trim().to_owned()))
 }
 
 fn request(args: SetArgs, now_ms: u64) -> api::SetFreezeRequest {
@@ -96,7 +125,12 @@ fn request(args: SetArgs, now_ms: u64) -> api::SetFreezeRequest {
         name: args.name,
         reason: args.reason,
         from_ms,
-        until_ms: args.ends.at_ms(start_ms, now_ms),
+        until_ms: args.ends.map_or(0, |ends| ends.at_ms(start_ms, now_ms)),
+        weekly: args.weekly.map(|(start, end)| api::WeeklyWindow {
+            start,
+            end,
+            time_zone: args.time_zone.unwrap_or_default(),
+        }),
         families: args.families,
         idempotency_key: idempotency_key(),
     }
@@ -147,5 +181,14 @@ mod tests {
             parse("--for 2h --family web --family db").unwrap().families,
             ["web", "db"]
         );
+    }
+
+    #[test]
+    fn a_weekly_freeze_needs_a_time_zone_and_no_end() {
+        let until = |options| parse(&format!("--weekly a-b {options}")).map(|it| it.until_ms);
+        assert_eq!(until("--time-zone UTC"), Some(0));
+        assert_eq!(until("--time-zone UTC --for 1s"), Some(NOON + 1_000));
+        assert_eq!(until(""), None);
+        assert!(parse("--for 2h --time-zone UTC").is_none());
     }
 }

@@ -159,21 +159,56 @@ pub fn freezes(response: &api::ListFreezesResponse, past: bool, style: &Style) -
                 .to_owned()
         };
     }
+    let has_weekly = response.freezes.iter().any(|it| it.weekly.is_some());
+    let mut headers = vec!["NAME", "STATE", "FROM", "UNTIL"];
+    headers.extend(has_weekly.then_some("EVERY WEEK"));
+    headers.extend(["FAMILIES", "BY", "REASON"]);
     table(
-        &["NAME", "STATE", "FROM", "UNTIL", "FAMILIES", "BY", "REASON"],
+        &headers,
         response.freezes.iter().map(|freeze| {
             let tone = window_tone(freeze_state(freeze));
-            vec![
+            let (from, until) = freeze_window(freeze);
+            let mut row = vec![
                 clean(&freeze.name).into(),
                 style.cell(tone, &clean(&freeze.state)),
-                timestamp(freeze.from_ms).into(),
-                timestamp(freeze.until_ms).into(),
+                from.into(),
+                until.into(),
+            ];
+            row.extend(has_weekly.then(|| or_dash(&weekly(freeze)).into()));
+            row.extend([
                 families(&freeze.families).into(),
                 or_dash(&freeze.created_by).into(),
                 style.fit(or_dash(&freeze.reason), REASON_WIDTH).into(),
-            ]
+            ]);
+            row
         }),
     )
+}
+
+/// For a weekly freeze that has not ended, its current or next window.
+fn freeze_window(freeze: &api::Freeze) -> (String, String) {
+    let (from_ms, until_ms) = match freeze.window_until_ms {
+        0 => (freeze.from_ms, freeze.until_ms),
+        until_ms => (freeze.window_from_ms, until_ms),
+    };
+    (timestamp(from_ms), timestamp(until_ms))
+}
+
+/// Such as `Fri 16:00 to Mon 08:00 Europe/Berlin`. Empty for a freeze that does not recur.
+fn weekly(freeze: &api::Freeze) -> String {
+    let Some(api::WeeklyWindow {
+        start,
+        end,
+        time_zone,
+    }) = &freeze.weekly
+    else {
+        return String::new();
+    };
+    let until = match freeze.until_ms {
+        0 => String::new(),
+        until_ms => format!(", until {}", timestamp(until_ms)),
+    };
+    clean(&format!("{start} to {end} {time_zone}{until}"))
 }
 
 /// Confirms `freeze set` or `freeze end`.
@@ -186,8 +221,13 @@ pub fn freeze(freeze: &api::Freeze, _: &Style) -> String {
         [] => "all families".to_owned(),
         some => families(some),
     };
-    let (from, until) = (timestamp(freeze.from_ms), timestamp(freeze.until_ms));
-    format!("freeze {name} blocks new waves of {blocked} from {from} until {until}\n")
+    let (from, until) = freeze_window(freeze);
+    let recurs = match (&freeze.weekly, freeze_state(freeze)) {
+        (None, _) => String::new(),
+        (Some(_), WindowState::Active) => format!(" every {}\nit holds now,", weekly(freeze)),
+        (Some(_), _) => format!(" every {}\nit next holds", weekly(freeze)),
+    };
+    format!("freeze {name} blocks new waves of {blocked}{recurs} from {from} until {until}\n")
 }
 
 pub fn pins(response: &api::ListPinsResponse, style: &Style) -> String {

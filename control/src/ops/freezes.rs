@@ -3,14 +3,16 @@
 use std::num::NonZero;
 
 use fleet::family::check_name;
+use fleet::governance::freeze::{self, NO_END_MS};
+use fleet::governance::weekly::Weekly;
 use partition::control;
 use partition::ledger::{delete_any, now_ms, once, table};
 use proto::api::{EndFreezeRequest, SetFreezeRequest};
-use proto::store::Freeze;
+use proto::store::{Freeze, WeeklyWindow};
 
 use super::error::{Error, Invalid, NotFound, Result};
-use super::lookup;
 use super::transaction::{Transaction, commit, timestamp, with_reason};
+use super::{lookup, overlays};
 use crate::Context;
 
 /// Every wave is checked against each freeze that has not ended.
@@ -24,14 +26,29 @@ pub async fn set(cx: &Context, request: &SetFreezeRequest, actor: &str) -> Resul
     Invalid::check_length("reason", &request.reason)?;
     check_name("freeze", &request.name).map_err(Invalid::from)?;
     let now = now_ms();
+    let weekly = request
+        .weekly
+        .as_ref()
+        .map(|it| Weekly::parse(&it.start, &it.end, &it.time_zone));
+    let weekly = weekly
+        .transpose()
+        .map_err(|error| Invalid::from(freeze::Error::from(error)))?;
     let freeze = Freeze {
         name: request.name.clone(),
         reason: request.reason.clone(),
         from_ms: NonZero::new(request.from_ms).map_or(now, NonZero::get),
-        until_ms: request.until_ms,
+        until_ms: match (&weekly, request.until_ms) {
+            (Some(_), 0 | NO_END_MS..) => NO_END_MS,
+            (_, until_ms) => until_ms,
+        },
         families: request.families.clone(),
         created_by: actor.to_owned(),
         created_ms: now,
+        weekly: weekly.map(|it| WeeklyWindow {
+            start_minute: it.start_minute,
+            end_minute: it.end_minute,
+            time_zone: it.time_zone,
+        }),
     };
     control::freeze(&freeze).check(now).map_err(Invalid::from)?;
     let key = once("freeze.set", &request.name, &request.idempotency_key);
@@ -41,6 +58,11 @@ pub async fn set(cx: &Context, request: &SetFreezeRequest, actor: &str) -> Resul
 
 pub(super) fn stage(tx: &mut Transaction<'_>, freeze: &Freeze) -> Result<()> {
     let (documents, now) = (tx.documents, freeze.created_ms);
+    let weekly = control::freeze(freeze).weekly;
+    if weekly.is_some() {
+        // An older leader would hold it all week.
+        overlays::check_upgraded(documents)?;
+    }
     for family in &freeze.families {
         lookup::family(documents, family)?;
     }
@@ -56,8 +78,15 @@ pub(super) fn stage(tx: &mut Transaction<'_>, freeze: &Freeze) -> Result<()> {
         [] => "all families".to_owned(),
         families => families.join(", "),
     };
-    let [from, until] = [freeze.from_ms, freeze.until_ms].map(timestamp);
-    let detail = format!("{families}, from {from} until {until}");
+    let weekly = weekly.map_or(String::new(), |it| format!(", every {it}"));
+    let until = match freeze.until_ms {
+        NO_END_MS => String::new(),
+        until_ms => format!(" until {}", timestamp(until_ms)),
+    };
+    let detail = format!(
+        "{families}{weekly}, from {}{until}",
+        timestamp(freeze.from_ms)
+    );
     tx.save(freeze, "freeze.set", with_reason(detail, &freeze.reason));
     Ok(())
 }

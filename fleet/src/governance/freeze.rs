@@ -1,10 +1,16 @@
 //! Freezes: windows in which no wave starts. A wave that runs soaks on; rollbacks and urgent plans pass.
 
+use std::ops::Range;
+
+use super::weekly::{self, Weekly};
 use crate::reasons::Waiting;
 use crate::rollout::{Direction, Rollout};
 
-/// A freeze ends within a year.
+/// A freeze ends within a year. A weekly one starts within a year, and need not end.
 pub const LIFE_MS_MAX: u64 = 366 * 24 * 3_600_000;
+
+/// The `until_ms` of a weekly freeze without an end: the year 9000, which every client can print.
+pub const NO_END_MS: u64 = 221_845_392_000_000;
 
 /// A window, in wall time: it is for people.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,6 +25,8 @@ pub struct Freeze {
     pub until_ms: u64,
     /// Families it is about; empty: all.
     pub families: Vec<String>,
+    /// Between `from_ms` and `until_ms`, it holds only in this window.
+    pub weekly: Option<Weekly>,
 }
 
 /// Why a freeze is refused.
@@ -44,6 +52,17 @@ pub enum Error {
         /// Name.
         name: String,
     },
+    /// A weekly freeze that would not hold in the foreseeable future.
+    #[error(
+        "freeze {name} has no weekly window before its end or within a year: check its start and end times"
+    )]
+    NoWindow {
+        /// Name.
+        name: String,
+    },
+    /// Its weekly window cannot be read.
+    #[error(transparent)]
+    Weekly(#[from] weekly::Error),
     /// Nobody will know why.
     #[error("freeze {name} has no reason: pass --reason, which blocked rollouts display")]
     NoReason {
@@ -62,8 +81,12 @@ impl Freeze {
         if self.until_ms <= now_ms {
             return Err(Error::Past { name });
         }
-        if self.until_ms - now_ms > LIFE_MS_MAX {
+        if self.weekly.is_none() && self.until_ms - now_ms > LIFE_MS_MAX {
             return Err(Error::TooLong { name });
+        }
+        let next = self.window(now_ms);
+        if next.is_none_or(|next| next.start.saturating_sub(now_ms) > LIFE_MS_MAX) {
+            return Err(Error::NoWindow { name });
         }
         match self.reason.trim().is_empty() {
             true => Err(Error::NoReason { name }),
@@ -71,17 +94,37 @@ impl Freeze {
         }
     }
 
+    /// Its current or next window. `None` if the last one is over.
+    pub fn window(&self, now_ms: u64) -> Option<Range<u64>> {
+        let weekly = self.weekly.as_ref();
+        let weekly = weekly.and_then(|it| it.window(now_ms.max(self.from_ms)));
+        // With a time zone that only a newer release knows, it is safer to hold throughout.
+        let Range { start, end } = weekly.unwrap_or(0..u64::MAX);
+        let window = start.max(self.from_ms)..end.min(self.until_ms);
+        (!window.is_empty() && now_ms < window.end).then_some(window)
+    }
+
+    /// Whether it holds for any family.
+    pub fn is_active(&self, now_ms: u64) -> bool {
+        self.window(now_ms).is_some_and(|it| it.contains(&now_ms))
+    }
+
     pub fn holds(&self, family: &str, now_ms: u64) -> bool {
         let about = self.families.is_empty() || self.families.iter().any(|name| name == family);
-        about && (self.from_ms..self.until_ms).contains(&now_ms)
+        about && self.is_active(now_ms)
+    }
+
+    /// When the window that holds now ends.
+    fn lifts_ms(&self, now_ms: u64) -> u64 {
+        self.window(now_ms).map_or(now_ms, |it| it.end)
     }
 }
 
 /// The freeze on this family that ends last, in words.
 pub fn on_family(freezes: &[Freeze], family: &str, now_ms: u64) -> Option<String> {
     let holding = freezes.iter().filter(|freeze| freeze.holds(family, now_ms));
-    let last = holding.max_by_key(|freeze| freeze.until_ms)?;
-    let minutes = (last.until_ms - now_ms).div_ceil(60_000);
+    let last = holding.max_by_key(|freeze| freeze.lifts_ms(now_ms))?;
+    let minutes = (last.lifts_ms(now_ms) - now_ms).div_ceil(60_000);
     Some(format!(
         "{} ({}, {minutes} minutes left)",
         last.name, last.reason
@@ -108,12 +151,12 @@ pub fn blocks(
         let owner = takes_from.iter().find(|from| freeze.holds(from, now_ms))?;
         Some((freeze, Some(owner)))
     });
-    let (last, owner) = holding.max_by_key(|(freeze, _)| freeze.until_ms)?;
+    let (last, owner) = holding.max_by_key(|(freeze, _)| freeze.lifts_ms(now_ms))?;
     Some(Waiting::Freeze {
         name: last.name.clone(),
         detail: last.reason.clone(),
         family: owner.cloned().unwrap_or_default(),
-        until_ms: last.until_ms,
+        until_ms: last.lifts_ms(now_ms),
     })
 }
 
@@ -129,6 +172,7 @@ mod tests {
             from_ms: 1_000,
             until_ms: 61_000,
             families: vec!["web".into()],
+            weekly: None,
         }
     }
 
@@ -234,5 +278,36 @@ mod tests {
             said(mute, 0),
             "freeze black-friday has no reason: pass --reason, which blocked rollouts display"
         );
+    }
+
+    #[test]
+    fn a_weekly_freeze_blocks_until_the_end_of_each_window() {
+        // Time 0 is a Thursday.
+        const DAY: u64 = 24 * 3_600_000;
+        let weekend = |from_ms, until_ms| Freeze {
+            from_ms,
+            until_ms,
+            weekly: Some(Weekly::parse("Sat 00:00", "Mon 00:00", "UTC").unwrap()),
+            ..freeze()
+        };
+        let until = |freeze: Freeze, now| match blocks(&[freeze], ("web", &[]), &rollout(), now)? {
+            Waiting::Freeze { until_ms, .. } => Some(until_ms),
+            other => panic!("{other}"),
+        };
+        assert_eq!(weekend(0, NO_END_MS).check(0), Ok(()));
+        for (day, end) in [(1, None), (2, Some(4)), (4, None), (703, Some(704))] {
+            assert_eq!(
+                until(weekend(0, NO_END_MS), day * DAY),
+                end.map(|day| day * DAY)
+            );
+        }
+        assert_eq!(until(weekend(0, 3 * DAY), 2 * DAY), Some(3 * DAY));
+        assert_eq!(
+            weekend(3 * DAY, NO_END_MS).window(0),
+            Some(3 * DAY..4 * DAY)
+        );
+        for never in [weekend(0, DAY), weekend(400 * DAY, NO_END_MS)] {
+            assert!(matches!(never.check(0), Err(Error::NoWindow { .. })));
+        }
     }
 }

@@ -8,3 +8,4 @@ pub mod grants;
 pub mod pin;
 pub mod supersede;
 pub mod urgent;
+pub mod weekly;

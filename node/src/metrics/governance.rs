@@ -41,7 +41,7 @@ impl Governance {
             longest_approval_wait_ms: waits.max().unwrap_or(0),
             pending_reviews: reviews.filter(|review| review.reviewed_ms == 0).count(),
             freezes: freezes
-                .filter(|freeze| (freeze.from_ms..freeze.until_ms).contains(&now_ms))
+                .filter(|freeze| partition::control::freeze(freeze).is_active(now_ms))
                 .count(),
             pins: pins
                 .filter(|pin| !pin.ended && now_ms < pin.until_ms)
