@@ -2,12 +2,19 @@
 //!
 //! A wave may be for a selector or a zone only: it then takes members that match, in their order, until its cumulative
 //! size is reached or no more match. Who is left over goes in a later wave, at last in one that is added for them.
+//!
+//! A wave with `groupBy` counts and takes whole groups instead of members.
 
 use std::collections::BTreeMap;
 
 use crate::digest::Digest;
 use crate::rollout::WaveSpec;
 use crate::selector::Facts;
+use groups::Dealer;
+
+pub use groups::{Group, Groups, group_of, is_key};
+
+mod groups;
 
 /// How far a wave reaches: so much of the role's members has been in a wave when it ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,6 +52,8 @@ pub struct Assigned {
     pub specs: Vec<u32>,
     /// Wave of each candidate, in the order in which they were given.
     pub waves: Vec<u32>,
+    /// For each wave, the groups of its members, in order. Empty if the role's sizes count only agents.
+    pub groups: Vec<Vec<Group>>,
 }
 
 /// Labels and attributes that name an agent's zone, the first that is there counts.
@@ -97,6 +106,11 @@ pub enum Error {
         /// The selector or zone.
         what: String,
     },
+    /// Probably a typing error.
+    #[error(
+        "the plan groups by `{0}`, which no agent of the rollout has: correct or remove `groupBy`"
+    )]
+    NoGroups(String),
     /// A first wave that is everybody.
     #[error(
         "the first wave takes all {members} members of the role: a canary must leave at least one; give a smaller first size"
@@ -133,13 +147,14 @@ pub fn check(sizes: &[Size]) -> Result<(), Error> {
 }
 
 /// Do sizes of one kind grow as they are written? Others compare in a fleet only: see [`ends`].
-pub fn check_growing(sizes: &[Size]) -> Result<(), Error> {
-    let smaller = |pair: &[Size]| match (pair[0], pair[1]) {
+pub fn check_growing(plan: &[WaveSpec]) -> Result<(), Error> {
+    let smaller = |pair: &[WaveSpec]| match (pair[0].size, pair[1].size) {
+        _ if pair[0].group_by != pair[1].group_by => false,
         (Size::Count(before), Size::Count(after)) => after < before,
         (Size::Percent(before), Size::Percent(after)) => after < before,
         _ => false,
     };
-    match sizes.windows(2).position(smaller) {
+    match plan.windows(2).position(smaller) {
         Some(before) => Err(Error::Shrinks { wave: before + 2 }),
         None => Ok(()),
     }
@@ -184,6 +199,8 @@ pub fn ends(members: u64, sizes: &[Size]) -> Result<Vec<u64>, Error> {
 
 /// Puts the ordered members of a role into waves. `may(candidate, wave)`: does the wave's selector and zone take it?
 ///
+/// Members without a `group` wait for a wave that counts agents, or for one of 100 %.
+///
 /// # Errors
 ///
 /// As [`ends`]; that a wave takes nobody is no error of one role: see [`check_everybody`].
@@ -191,60 +208,78 @@ pub fn assign<C>(
     ordered: &[C],
     plan: &[WaveSpec],
     may: impl Fn(&C, usize) -> bool,
+    group: impl Fn(&C) -> Option<Group>,
 ) -> Result<Assigned, Error> {
     let members = ordered.len() as u64;
     let sizes: Vec<Size> = plan.iter().map(|wave| wave.size).collect();
     let open = |wave: &WaveSpec| wave.selector.is_none() && wave.zone.is_none();
-    if plan.iter().all(open) {
+    if plan
+        .iter()
+        .all(|wave| open(wave) && wave.group_by.is_none())
+    {
         ends(members, &sizes)?;
     } else {
         check(&sizes)?;
     }
+    let mut dealer = Dealer::new(ordered.iter().map(group).collect());
     let mut left: Vec<usize> = (0..ordered.len()).collect();
     let mut assigned = Assigned {
-        waves: vec![0; ordered.len()],
+        waves: vec![u32::MAX; ordered.len()],
         ..Assigned::default()
     };
-    let mut placed = 0;
     for (at, wave) in plan.iter().enumerate() {
-        let end = match wave.size {
-            Size::Count(count) => count.min(members),
-            Size::Percent(percent) => share(members, percent).max(1),
-        };
-        let room = end.saturating_sub(placed);
-        let mut taken = 0;
-        left.retain(|index| {
-            let takes = taken < room && (open(wave) || may(&ordered[*index], at));
-            if takes {
-                taken += 1;
-                assigned.waves[*index] = u32::try_from(assigned.ends.len()).unwrap_or(u32::MAX);
+        let eligible = left
+            .iter()
+            .copied()
+            .filter(|index| open(wave) || may(&ordered[*index], at));
+        let taken: Vec<usize> = match dealer.as_mut().filter(|_| wave.group_by.is_some()) {
+            Some(dealer) => {
+                let mut eligible = eligible.collect();
+                dealer.choose(wave, &mut eligible);
+                eligible
             }
-            !takes
-        });
-        if taken == 0 {
-            continue;
-        }
-        placed += taken;
-        if assigned.ends.is_empty() && placed == members && members > 1 {
+            None => {
+                let end = match wave.size {
+                    Size::Count(count) => count.min(members),
+                    Size::Percent(percent) => share(members, percent).max(1),
+                };
+                let room = end.saturating_sub(assigned.placed());
+                eligible
+                    .take(usize::try_from(room).unwrap_or(usize::MAX))
+                    .collect()
+            }
+        };
+        if taken.len() == ordered.len() && members > 1 {
             return Err(Error::CanaryIsEverybody { members });
         }
-        assigned.ends.push(placed);
-        assigned.specs.push(u32::try_from(at).unwrap_or(u32::MAX));
+        assigned.push(at, &taken, dealer.as_mut());
+        left.retain(|index| assigned.waves[*index] == u32::MAX);
     }
-    if placed < members {
-        if assigned.ends.is_empty() && members > 1 {
-            return Err(Error::NoCanary { members });
-        }
-        let wave = u32::try_from(assigned.ends.len()).unwrap_or(u32::MAX);
-        for index in left {
-            assigned.waves[index] = wave;
-        }
-        assigned.ends.push(members);
-        assigned
-            .specs
-            .push(u32::try_from(plan.len()).unwrap_or(u32::MAX));
+    if assigned.ends.is_empty() && members > 1 {
+        return Err(Error::NoCanary { members });
     }
+    assigned.push(plan.len(), &left, dealer.as_mut());
     Ok(assigned)
+}
+
+impl Assigned {
+    fn placed(&self) -> u64 {
+        self.ends.last().copied().unwrap_or(0)
+    }
+
+    /// Adds the plan's wave `spec` with these members, unless there are none.
+    fn push(&mut self, spec: usize, members: &[usize], dealer: Option<&mut Dealer>) {
+        if members.is_empty() {
+            return;
+        }
+        for index in members {
+            self.waves[*index] = u32::try_from(self.ends.len()).unwrap_or(u32::MAX);
+        }
+        self.ends.push(self.placed() + members.len() as u64);
+        self.specs.push(u32::try_from(spec).unwrap_or(u32::MAX));
+        self.groups
+            .extend(dealer.map(|dealer| dealer.place(members)));
+    }
 }
 
 /// Does the wave's selector and zone take an agent with these facts?

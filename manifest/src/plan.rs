@@ -65,6 +65,7 @@ fn wave(value: &Value, at: &str, reader: &mut Reader) -> Option<WaveSpec> {
         at,
         &[
             "size",
+            "groupBy",
             "selector",
             "zone",
             "soak",
@@ -92,6 +93,7 @@ fn wave(value: &Value, at: &str, reader: &mut Reader) -> Option<WaveSpec> {
     };
     Some(WaveSpec {
         size,
+        group_by: reader.optional(map, at, "groupBy"),
         selector,
         zone: reader.optional(map, at, "zone"),
         soak_ms: duration(map, at, "soak", reader).unwrap_or(0),

@@ -3,11 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::family::order;
+use fleet::redact::redact_text;
 use fleet::rollout::{Direction, HeldByPins, OutOfStep, PlanSpec, Role, Rollout, State, WaveSpec};
-use fleet::waves::{self, Assigned};
-use proto::store;
+use fleet::waves::{self, Assigned, Groups};
 use proto::uid::Uid;
+use proto::{api, store};
 
+use super::EXAMPLES;
 use crate::Context;
 use partition::client::Query;
 use partition::client::rollouts::WaveMatcher;
@@ -23,6 +25,25 @@ pub struct Assignment {
     pub roles: Vec<Assigned>,
     /// What such a rollout would be.
     pub rollout: Rollout,
+    groups: Groups,
+}
+
+impl Assignment {
+    /// Adds the groups to the previewed waves of the revision's role at this index.
+    pub(super) fn describe_groups(&self, role: usize, waves: &mut [api::WavePreview]) {
+        for (at, wave) in waves.iter_mut().enumerate() {
+            let Some(spec) = wave.spec.as_mut().filter(|it| !it.group_by.is_empty()) else {
+                continue;
+            };
+            let Some(groups) = self.roles[role].groups.get(at) else {
+                spec.group_by.clear(); // this role's sizes count agents
+                continue;
+            };
+            let names = groups.iter().map(|it| redact_text(self.groups.name(*it)));
+            wave.group_examples = names.take(EXAMPLES).collect();
+            wave.groups = groups.len() as u64;
+        }
+    }
 }
 
 /// Why there is no assignment.
@@ -65,7 +86,14 @@ pub fn assign(
     };
     let matcher = WaveMatcher::new(cx);
     let takes = |uid: Uid, spec: &WaveSpec| matcher.takes(uid, spec);
-    place(candidates, revision, plan, (back, order), takes)
+    place(
+        candidates,
+        revision,
+        plan,
+        (back, order),
+        cx.groups(plan),
+        takes,
+    )
 }
 
 /// As [`assign`]; `takes` says whether the selector and zone of a wave take an agent.
@@ -74,6 +102,7 @@ fn place(
     revision: &store::Revision,
     plan: &PlanSpec,
     (back, order): (bool, BTreeMap<String, Vec<String>>),
+    mut groups: Groups,
     takes: impl Fn(Uid, &WaveSpec) -> bool,
 ) -> Result<Assignment, Unassignable> {
     let seed = format!("{}/{}", revision.family, revision.number);
@@ -84,15 +113,29 @@ fn place(
     let mut placed = BTreeMap::new();
     let mut roles = Vec::new();
     let mut continue_at = Vec::new();
-    for (role, stored) in revision.roles.iter().enumerate() {
-        let ordered = changed(candidates, role).map(Candidate::for_waves);
-        let ordered = waves::order(ordered.collect(), &seed);
-        let assigned = waves::assign(&ordered, &plan.waves, |c, wave| may(&c.uid, wave));
+    let in_order = |role| {
+        waves::order(
+            changed(candidates, role)
+                .map(Candidate::for_waves)
+                .collect(),
+            &seed,
+        )
+    };
+    let by_role: Vec<_> = (0..revision.roles.len()).map(in_order).collect();
+    check_groups(candidates, plan, &groups).map_err(Unassignable::Nobody)?;
+    groups.order(&by_role, &seed);
+    for (ordered, stored) in by_role.iter().zip(&revision.roles) {
+        let assigned = waves::assign(
+            ordered,
+            &plan.waves,
+            |c, wave| may(&c.uid, wave),
+            |c| groups.of(&c.uid),
+        );
         let assigned = assigned.map_err(|source| Unassignable::Role {
             role: stored.name.clone(),
             source,
         })?;
-        continue_at.push(waves::continued(&ordered, &assigned.waves));
+        continue_at.push(waves::continued(ordered, &assigned.waves));
         for (candidate, wave) in ordered.iter().zip(&assigned.waves) {
             if let Ok(uid) = Uid::from_wire(&candidate.uid) {
                 placed.insert(uid, *wave);
@@ -105,11 +148,24 @@ fn place(
     }
     waves::check_everybody(&plan.waves, &found).map_err(Unassignable::Nobody)?;
     let rollout = planned(revision, plan, (back, order), (&roles, &continue_at));
-    rollout.check_in_step(|before, from, spec| {
-        let index = revision.roles.iter().position(|r| r.name == before.name);
-        let members = changed(candidates, index.unwrap_or(usize::MAX));
-        let later = members.filter(|c| placed.get(&c.uid).is_some_and(|w| *w as usize >= from));
-        later.filter(|c| takes(c.uid, spec)).count() as u64
+    let members = |role: &Role| {
+        let index = revision.roles.iter().position(|r| r.name == role.name);
+        changed(candidates, index.unwrap_or(usize::MAX))
+    };
+    rollout.check_in_step(|before, from, spec, (role, wave)| {
+        let group = |c: &Candidate| {
+            groups
+                .of(c.uid.as_bytes())
+                .filter(|_| spec.group_by.is_some())
+        };
+        let in_wave = members(role).filter(|c| placed.get(&c.uid) == Some(&wave));
+        let own: BTreeSet<_> = in_wave.map(group).collect();
+        // An agent without a group may use any gateway, and a gateway without one may serve any agent.
+        let serves =
+            |c: &&Candidate| own.contains(&None) || group(c).is_none() || own.contains(&group(c));
+        let later =
+            members(before).filter(|c| placed.get(&c.uid).is_some_and(|w| *w as usize >= from));
+        later.filter(serves).filter(|c| takes(c.uid, spec)).count() as u64
     })?;
     rollout.check_pins(|role| {
         let index = revision.roles.iter().position(|r| r.name == role.name);
@@ -123,7 +179,27 @@ fn place(
         placed,
         roles,
         rollout,
+        groups,
     })
+}
+
+/// Refuses a `groupBy` key that no member has. Unchanged members count, since only a role without the key may be changing.
+fn check_groups(
+    candidates: &[Vec<Candidate>],
+    plan: &PlanSpec,
+    groups: &Groups,
+) -> Result<(), waves::Error> {
+    let mut members = candidates
+        .iter()
+        .flatten()
+        .filter(|c| c.role.is_some())
+        .peekable();
+    match plan.group_by().filter(|_| members.peek().is_some()) {
+        Some(key) if members.all(|c| groups.of(c.uid.as_bytes()).is_none()) => {
+            Err(waves::Error::NoGroups(key.to_owned()))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// The rollout that would have these waves, its roles in their order.
@@ -262,6 +338,7 @@ mod tests {
             ahead: false,
             pinned: false,
             taken_from: None,
+            row: None,
         }
     }
 
@@ -303,6 +380,7 @@ mod tests {
             &revision,
             &plan,
             (back, control::order(&revision, None)),
+            Groups::default(),
             takes,
         );
         placed.map_err(|error| error.to_string())

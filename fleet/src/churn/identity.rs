@@ -43,6 +43,14 @@ impl Identity {
         let parts: Vec<&[u8]> = parts.into_iter().map(str::as_bytes).collect();
         Some(Identity(Digest::of("muster.identity.v1", &parts)))
     }
+
+    /// An identity that only agents of this group share.
+    pub(crate) fn within(self, group: &str) -> Self {
+        Identity(Digest::of(
+            "muster.identity.group.v1",
+            &[self.0.as_bytes(), group.as_bytes()],
+        ))
+    }
 }
 
 #[cfg(test)]

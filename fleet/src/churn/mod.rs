@@ -54,6 +54,9 @@ pub struct Agent {
     /// Any number that is the same for the agents of one region. The controller sets it.
     #[serde(skip)]
     pub region: u32,
+    /// Its group, if the plan has `groupBy`. The controller sets it.
+    #[serde(skip)]
+    pub group: Option<crate::waves::Group>,
 }
 
 /// The part of a list entry that churn changes.

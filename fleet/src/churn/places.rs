@@ -190,7 +190,9 @@ impl Pass<'_> {
 
     /// How many more present agents fit into the waves up to this one; negative if they have too many.
     fn headroom(&self, wave: u32) -> i64 {
-        let Size::Percent(percent) = self.rollout.wave(self.role, wave).size else {
+        let spec = self.rollout.wave(self.role, wave);
+        // A group stays whole, however many agents it has by now.
+        let (Size::Percent(percent), None) = (spec.size, spec.group_by) else {
             return i64::MAX;
         };
         // With interleaving, a member that moved to a later wave could fall behind the agents that rely on it.
@@ -206,7 +208,7 @@ impl Pass<'_> {
     fn overflow(&self, wave: u32) -> u32 {
         let takes_any = |later: &u32| {
             let spec = self.rollout.wave(self.role, *later);
-            spec.selector.is_none() && spec.zone.is_none()
+            spec.selector.is_none() && spec.zone.is_none() && spec.group_by.is_none()
         };
         (wave + 1..self.last_wave())
             .find(takes_any)
@@ -353,17 +355,43 @@ impl Pass<'_> {
             self.findings(wave).unconfirmed = gone().any(|agent| agent.offered_ms.is_some());
             return;
         }
+        spares.sort_by_key(|at| (self.suspects.contains(at), Reverse(self.agents[*at].wave())));
+        let followers = match spec.group_by {
+            Some(_) => self.keep_one_group(&mut spares, &vacancies),
+            None => vec![],
+        };
         spares.retain(|at| self.agents[*at].eligible);
         if spares.is_empty() {
             self.findings(wave).refill = refill;
         }
-        spares.sort_by_key(|at| (self.suspects.contains(at), Reverse(self.agents[*at].wave())));
         spares.truncate(usize::try_from(self.headroom(wave)).unwrap_or(0).max(1));
         for (old, new) in vacancies.into_iter().zip(spares) {
             self.seat(new, old, wave, false);
             self.vacate(old, self.was_absent(&self.agents[old]));
             self.outcome.refilled = Some(wave);
         }
+        for at in followers {
+            self.entry(at).wave = wave;
+        }
+    }
+
+    /// Narrows the spares of a wave with `groupBy` to the groups that it had, or else to one other group. Returns that
+    /// group's members, which all move into the wave.
+    fn keep_one_group(&self, spares: &mut Vec<usize>, vacancies: &[usize]) -> Vec<usize> {
+        let group = |at: &usize| self.agents[*at].group;
+        let own: BTreeSet<_> = vacancies.iter().filter_map(group).collect();
+        let eligible = spares.iter().filter(|at| self.agents[**at].eligible);
+        let others: Vec<_> = eligible.filter_map(group).collect();
+        if others.iter().any(|it| own.contains(it)) {
+            spares.retain(|at| group(at).is_some_and(|it| own.contains(&it)));
+            return vec![];
+        }
+        let Some(other) = others.first() else {
+            return vec![];
+        };
+        spares.retain(|at| group(at) == Some(*other));
+        let members = spares.iter().filter(|at| self.agents[**at].entry.is_some());
+        members.copied().collect()
     }
 
     /// The revision may have killed the wave's members, and no member of the role has outlived a soak with it.

@@ -88,6 +88,7 @@ impl World {
             lost: false,
             returned_ms: 0,
             region: 0,
+            group: None,
         });
         at
     }
@@ -470,4 +471,57 @@ fn pods_that_were_replaced_without_a_goodbye_are_no_outage() {
         world.arrive(world.agents[at].identity);
     }
     assert_eq!(world.outage(), None);
+}
+
+/// Waves that group by site. Agent 0 is a site by itself, and the others form sites of three.
+fn sites(open_waves: u32) -> World {
+    let mut world = World::new(40, open_waves);
+    for wave in &mut world.rollout.plan.waves {
+        wave.group_by = Some("site".into());
+    }
+    for (agent, number) in world.agents.iter_mut().zip(0_u32..) {
+        agent.group = Some(number.div_ceil(3));
+    }
+    world
+}
+
+#[test]
+fn a_wave_whose_group_has_gone_draws_one_whole_group() {
+    let mut world = sites(1);
+    world.leave(0, false);
+    world.wait(20);
+    assert_eq!(world.pass(false).refilled, Some(0));
+    assert_eq!(world.holders(0), [19, 20, 21]);
+}
+
+#[test]
+fn a_wave_prefers_newcomers_of_its_own_group() {
+    let mut world = sites(1);
+    world.leave(0, false);
+    let new = world.arrive(None);
+    world.agents[new].group = Some(0);
+    world.wait(20);
+    world.pass(false);
+    assert_eq!(world.holders(0), [new]);
+}
+
+#[test]
+fn a_shrinking_fleet_splits_no_group() {
+    let mut world = sites(1);
+    (20..40).for_each(|at| world.leave(at, false));
+    world.pass(true);
+    assert_eq!(world.holders(1), [1, 2, 3]);
+}
+
+#[test]
+fn an_agent_of_another_group_is_no_successor() {
+    let mut world = sites(2);
+    let new = world.replace(1);
+    let uids = |at: usize| vec![world.agents[at].uid];
+    let groups = crate::waves::Groups::new([("a".into(), uids(1)), ("b".into(), uids(new))].into());
+    for at in [1, new] {
+        groups.mark(&mut world.agents[at]);
+    }
+    world.pass(false);
+    assert_eq!(world.holders(1), [2, 3]);
 }

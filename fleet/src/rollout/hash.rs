@@ -33,6 +33,7 @@ fn wave(wave: &WaveSpec) -> String {
     // Destructured, so that a new field cannot be left out of the hash.
     let WaveSpec {
         size: share,
+        group_by,
         selector,
         zone,
         soak_ms,
@@ -51,8 +52,12 @@ fn wave(wave: &WaveSpec) -> String {
     let selector = selector.as_ref().map(ToString::to_string);
     let [max_unreachable, max_failures] = [max_unreachable, max_failures]
         .map(|limit| limit.map_or("None".to_owned(), |limit| format!("Some({})", size(limit))));
+    // Nothing for a wave without it, whose hash must stay the same.
+    let group_by = group_by
+        .as_ref()
+        .map_or(String::new(), |key| format!(" by {key:?}"));
     format!(
-        "{} {selector:?} {zone:?} {soak_ms} {max_in_flight} {max_unreachable} {unreachable_ms} {deadline_ms:?} \
+        "{}{group_by} {selector:?} {zone:?} {soak_ms} {max_in_flight} {max_unreachable} {unreachable_ms} {deadline_ms:?} \
          {success} {max_failures} {min_sample} [{}]",
         size(*share),
         checks.iter().map(check).collect::<Vec<_>>().join(", ")

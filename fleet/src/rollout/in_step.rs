@@ -3,6 +3,7 @@
 //! `interleave` is for gateways that are not shared, and only the waves can say what they are not shared across: a wave
 //! with a zone or a selector is a part of the fleet that has gateways of its own, one without takes agents that may use
 //! any gateway. So a wave may go only when everybody of the roles before it has gone that its own zone and selector take.
+//! With `groupBy`, each group is such a part too.
 
 use super::{Role, Rollout, WaveSpec};
 
@@ -34,15 +35,15 @@ impl Rollout {
 
     /// Refuses an interleaved rollout in which somebody would go before those that have to go first where it is.
     ///
-    /// `late(before, wave, spec)`: how many members of role `before` that change, in its waves from `wave` on, are taken by
-    /// the zone and selector of `spec`? See [`crate::waves::takes`].
+    /// `late(before, from, spec, (role, wave))`: how many members of role `before` that change, in its waves from `from` on,
+    /// are in the part of the fleet that this wave of `role` takes by its `spec`? See [`crate::waves::takes`].
     ///
     /// # Errors
     ///
     /// The first wave that would go too early.
     pub fn check_in_step(
         &self,
-        late: impl Fn(&Role, usize, &WaveSpec) -> u64,
+        late: impl Fn(&Role, usize, &WaveSpec, (&Role, u32)) -> u64,
     ) -> Result<(), OutOfStep> {
         let roles = self.roles.iter().filter(|_| self.plan.interleave);
         for role in roles {
@@ -54,7 +55,7 @@ impl Rollout {
                 if from == before.wave_ends.len() {
                     continue;
                 }
-                let late = late(before, from, &self.wave(role, wave));
+                let late = late(before, from, &self.wave(role, wave), (role, wave));
                 if late > 0 {
                     return Err(OutOfStep {
                         role: role.name.clone(),

@@ -29,6 +29,8 @@ pub struct PlanSpec {
 pub struct WaveSpec {
     /// Cumulative.
     pub size: Size,
+    /// An attribute or `label:KEY`. `size` then counts its values, and the wave takes all members of each.
+    pub group_by: Option<String>,
     /// Only these members.
     pub selector: Option<Selector>,
     /// Only members in this zone.
@@ -72,6 +74,19 @@ pub enum Error {
     /// A size that is none.
     #[error(transparent)]
     Size(#[from] waves::Error),
+    /// A `groupBy` that names no key.
+    #[error(
+        "wave {wave}: groupBy `{key}` is not a key: use one attribute, such as k8s.cluster.name, or label:KEY"
+    )]
+    GroupKey {
+        /// Number from 1.
+        wave: usize,
+        /// As given.
+        key: String,
+    },
+    /// Sizes are cumulative, so they must count the same groups.
+    #[error("the waves group by both `{0}` and `{1}`: use one key in a plan")]
+    GroupKeys(String, String),
     /// A gate that everything passes.
     #[error(
         "wave {wave}: success is {} %: use more than 0 % and at most 100 %; to gate on other checks alone, set `observe: true` on `converged`",
@@ -201,15 +216,25 @@ impl PlanSpec {
         self.waves.iter().map(|wave| wave.size).collect()
     }
 
+    /// The key that its waves group by, if any does.
+    pub fn group_by(&self) -> Option<&str> {
+        self.waves.iter().find_map(|wave| wave.group_by.as_deref())
+    }
+
     /// Everything that is wrong with it, without a fleet.
     pub fn check(&self) -> Vec<Error> {
         let mut errors = Vec::new();
         if self.waves.is_empty() || self.waves.len() > WAVES_MAX {
             errors.push(Error::Waves(self.waves.len()));
         }
-        let sizes = self.sizes();
-        let wrong = waves::check(&sizes).and_then(|()| waves::check_growing(&sizes));
+        let wrong = waves::check(&self.sizes()).and_then(|()| waves::check_growing(&self.waves));
         errors.extend(wrong.err().map(Error::Size));
+        let mut keys = self.waves.iter().filter_map(|wave| wave.group_by.as_ref());
+        if let Some(first) = keys.next()
+            && let Some(other) = keys.find(|key| *key != first)
+        {
+            errors.push(Error::GroupKeys(first.clone(), other.clone()));
+        }
         let is_canary = |wave: &WaveSpec| {
             let small = !matches!(wave.size, Size::Percent(percent) if percent > CANARY_MAX);
             small && wave.soak_ms > 0
@@ -240,6 +265,7 @@ impl WaveSpec {
     pub fn of(size: Size, soak_ms: u64) -> Self {
         WaveSpec {
             size,
+            group_by: None,
             selector: None,
             zone: None,
             soak_ms,
@@ -252,6 +278,9 @@ impl WaveSpec {
     }
 
     fn check(&self, wave: usize, errors: &mut Vec<Error>) {
+        if let Some(key) = self.group_by.clone().filter(|key| !waves::is_key(key)) {
+            errors.push(Error::GroupKey { wave, key });
+        }
         let gate = &self.gate;
         if gate.success == 0 || gate.success > WHOLE {
             errors.push(Error::Success {
@@ -435,6 +464,7 @@ mod tests {
         let wave = WaveSpec {
             size: Size::Percent(10_000),
             selector: Some(Selector::parse("env = prod").unwrap()),
+            group_by: None,
             zone: Some("a".into()),
             soak_ms: 60_000,
             max_in_flight: 20,
@@ -504,5 +534,28 @@ mod tests {
             OnStop::RollBackAll.scope("a", 1, 2, &rejected),
             Some(Scope::All)
         );
+    }
+
+    #[test]
+    fn a_plan_groups_by_one_key_and_its_hash_covers_that() {
+        let plan = |keys: [Option<&str>; 2]| {
+            let waves = [5, 1].into_iter().zip(keys).map(|(count, key)| WaveSpec {
+                group_by: key.map(str::to_owned),
+                ..WaveSpec::of(Size::Count(count), 0)
+            });
+            PlanSpec::of(waves.collect())
+        };
+        // One site is more than five agents.
+        assert_eq!(messages(&plan([None, Some("label:site")])), [""; 0]);
+        assert!(messages(&plan([Some("site"); 2]))[0].starts_with("wave 2 is smaller"));
+        assert!(messages(&plan([Some("a"), Some("b")]))[0].contains("both `a` and `b`"));
+        for key in ["", "a = b", "a, b", "!a", "*", " a", "label:"] {
+            assert!(
+                messages(&plan([None, Some(key)]))[0].contains("is not a key"),
+                "{key}"
+            );
+        }
+        let hashes = [None, Some("a"), Some("b")].map(|key| plan([None, key]).hash());
+        assert!(hashes[0] != hashes[1] && hashes[1] != hashes[2]);
     }
 }

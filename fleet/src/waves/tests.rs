@@ -4,6 +4,15 @@ use super::*;
 use crate::selector::Selector;
 use proptest::prelude::*;
 
+/// For members without groups.
+fn assign<C>(
+    ordered: &[C],
+    plan: &[WaveSpec],
+    may: impl Fn(&C, usize) -> bool,
+) -> Result<Assigned, Error> {
+    super::assign(ordered, plan, may, |_| None)
+}
+
 #[test]
 fn the_default_sizes_of_a_large_fleet_are_exact() {
     let sizes = [
@@ -276,4 +285,74 @@ fn every_refusal_of_sizes_names_the_wave_and_the_way_out() {
     let nobody = |wave| check_everybody(&[wave], &[false]).unwrap_err().to_string();
     assert!(nobody(wave).starts_with("wave 1 selects `env = lab`, which matches no agent"));
     assert!(nobody(zoned).starts_with("wave 1 selects `env = lab` in zone a"));
+}
+
+fn by_site(size: Size) -> WaveSpec {
+    WaveSpec {
+        group_by: Some("site".into()),
+        ..WaveSpec::of(size, 0)
+    }
+}
+
+fn grouped(members: &[Option<Group>], plan: &[WaveSpec]) -> Result<Assigned, Error> {
+    super::assign(members, plan, |_, _| true, |group| *group)
+}
+
+#[test]
+fn waves_take_one_group_then_a_tenth_then_the_rest_with_the_ungrouped() {
+    let members: Vec<_> = [None]
+        .into_iter()
+        .chain((0..120).map(|n| Some(n % 40)))
+        .collect();
+    let plan = [Size::Count(1), Size::Percent(10_000), Size::Percent(WHOLE)].map(by_site);
+    for plan in [&plan[..], &plan[..2]] {
+        let assigned = grouped(&members, plan).unwrap();
+        assert_eq!(assigned.ends, [3, 12, 121]);
+        assert_eq!(assigned.groups[..2], [vec![0], vec![1, 2, 3]]);
+        assert_eq!(assigned.waves[0], 2);
+    }
+}
+
+#[test]
+fn the_group_of_a_single_canary_is_finished_first() {
+    let plan = [WaveSpec::of(Size::Count(1), 0), by_site(Size::Count(1))];
+    let assigned = grouped(&[1, 0, 1, 0, 1].map(Some), &plan).unwrap();
+    assert_eq!(assigned.waves, [0, 2, 1, 2, 1]);
+}
+
+#[test]
+fn grouping_never_leaves_a_role_without_a_canary() {
+    for members in [[Some(7); 4], [None; 4]] {
+        let assigned = grouped(&members, &[by_site(Size::Count(1))]).unwrap();
+        assert_eq!((assigned.ends, assigned.groups), (vec![1, 4], vec![]));
+    }
+    let both = grouped(&[Some(0), Some(1)], &[by_site(Size::Count(2))]);
+    assert_eq!(both, Err(Error::CanaryIsEverybody { members: 2 }));
+}
+
+#[test]
+fn healthy_groups_that_all_roles_share_go_first() {
+    let member = |number: u8, sound| Candidate {
+        uid: [number; 16],
+        reachable: true,
+        sound,
+        ..Candidate::default()
+    };
+    let roles = [
+        vec![member(1, false), member(2, true), member(3, true)],
+        vec![member(4, true)],
+    ];
+    for seed in ["web/1", "web/2", "web/3"] {
+        let mut groups = Groups::new(BTreeMap::from([
+            ("broken".into(), vec![[1; 16]]),
+            ("partial".into(), vec![[2; 16]]),
+            ("shared".into(), vec![[3; 16], [4; 16]]),
+        ]));
+        groups.order(&roles, seed);
+        assert_eq!(
+            [0, 1, 2].map(|it| groups.name(it)),
+            ["shared", "partial", "broken"]
+        );
+        assert_eq!(groups.of(&[4; 16]), Some(0));
+    }
 }

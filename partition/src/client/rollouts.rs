@@ -1,11 +1,12 @@
 //! Queries about the members of a rollout.
 
 use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
 
 use fleet::digest::Digest;
 use fleet::rollout::{PlanSpec, WaveSpec, default_plan};
+use fleet::waves::Groups;
 use proto::store;
 use proto::uid::Uid;
 use state::partition::stand::verdicts::Pace;
@@ -192,7 +193,43 @@ impl<'a> WaveMatcher<'a> {
     }
 }
 
+/// The agents that have this `groupBy` key, by its value. Churn needs the groups of departed members too.
+#[derive(serde::Serialize, serde::Deserialize)]
+struct WaveGroups(String);
+
+crate::client::register!(WaveGroups, "wave_groups");
+
+impl Query for WaveGroups {
+    type Reply = Vec<(String, Vec<Uid>)>;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        let columns = partition.index().read();
+        let mut groups: BTreeMap<&str, Vec<Uid>> = BTreeMap::new();
+        for row in columns.rows.values() {
+            if let Some(value) = fleet::waves::group_of(&self.0, row) {
+                groups.entry(value).or_default().push(row.uid);
+            }
+        }
+        let owned = groups
+            .into_iter()
+            .map(|(value, uids)| (value.to_owned(), uids));
+        owned.collect()
+    }
+}
+
 impl Partitions {
+    /// Empty for a plan without `groupBy`.
+    pub fn groups(&self, plan: &PlanSpec) -> Groups {
+        let mut by_value: BTreeMap<String, Vec<[u8; 16]>> = BTreeMap::new();
+        if let Some(key) = plan.group_by() {
+            for (value, uids) in self.gather(&WaveGroups(key.to_owned())).flatten() {
+                let uids = uids.iter().map(|uid| *uid.as_bytes());
+                by_value.entry(value).or_default().extend(uids);
+            }
+        }
+        Groups::new(by_value)
+    }
+
     /// Agents that have joined since this rollout's lists were made: see [`Partition::late`].
     pub fn late(&self, rollout: &str) -> u64 {
         self.gather(&CountLate(rollout.to_owned())).sum()

@@ -222,7 +222,14 @@ impl Target<'_> {
     /// An agent without a list entry.
     fn agent(&self, uid: Uid, row: Option<&Row>, role: u32) -> Agent {
         let now_ms = now_ms();
-        let hash = self.deliveries.get(role as usize);
+        let stored = self.revision.roles.get(role as usize);
+        let rendered = stored.and_then(|it| crate::control::variables::rendered(self.revision, it));
+        let hash = match rendered.as_ref().map(|it| &it.rows) {
+            Some(rows) => row
+                .and_then(|row| rows.position(row))
+                .map(|at| &rows.all()[at].1),
+            None => self.deliveries.get(role as usize),
+        };
         let offer = row
             .and_then(|row| row.delivery.as_deref())
             .filter(|offer| Some(&offer.hash) == hash);
@@ -247,6 +254,7 @@ impl Target<'_> {
                 .filter(|row| row.link == Link::Connected && row.link_since_ms > row.first_seen_ms)
                 .map_or(0, |row| past(row.link_since_ms, now_ms)),
             region: 0,
+            group: None,
         }
     }
 }

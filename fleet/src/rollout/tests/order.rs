@@ -204,7 +204,7 @@ fn a_role_that_leaves_a_zone_out_does_not_overtake_the_gateways_of_the_next() {
 
 #[test]
 fn interleaving_is_refused_where_a_wave_would_go_before_gateways_that_it_may_use() {
-    let late = |before: &Role, from: usize, spec: &WaveSpec| {
+    let late = |before: &Role, from: usize, spec: &WaveSpec, _: (&Role, u32)| {
         let zones = ["a", "b", "c"].iter().skip(from);
         let taken = zones.filter(|zone| spec.zone.as_deref().is_none_or(|z| z == **zone));
         before.wave_size(0) * taken.count() as u64
