@@ -1,18 +1,27 @@
-//! Runs leak tests on a real collector, for the server and for `muster test`.
+//! Runs leak tests and sample data on a real collector, for the server and for `muster test`.
 //!
 //! [`Rig`] rewrites a config so that nothing in it reaches outside the process or buffers data. The runner then sends one
 //! request per field. Whatever the exporters receive before the response came from that field, wherever processors have
 //! moved it, so a test needs neither markers in the data nor a wait for late arrivals.
+//!
+//! A [`Case`] sends the user's own [`Input`] through the same rig, and checks what each exporter receives.
 
+mod case;
 mod collector;
 mod loopback;
+mod otlp;
 mod records;
 mod references;
 mod report;
 mod rig;
 mod run;
+mod sample;
+mod session;
 
+pub use case::{Case, Problem, is_case_file, parse_cases};
 pub use collector::Collector;
+pub use otlp::{Input, is_otlp_json};
 pub use report::inconclusive;
 pub use rig::Rig;
 pub use run::{Run, run};
+pub use sample::{Sample, SampleError, run as run_sample};

@@ -23,6 +23,9 @@ use crate::records;
 /// A request is a few KiB, unless a processor inflates it.
 const BODY_BYTES_MAX: usize = 1 << 20;
 
+/// All exports of one sample.
+pub const CAPTURE_BYTES_MAX: usize = 8 << 20;
+
 /// Each pipeline's exporter keeps one connection.
 const CONNECTIONS_MAX: usize = 256;
 
@@ -47,6 +50,17 @@ struct State {
     value: String,
     /// By pipeline.
     arrivals: BTreeMap<u8, Arrivals>,
+    /// Set if exports are kept, instead of being searched for `value`.
+    capture: Option<Capture>,
+}
+
+#[derive(Default)]
+struct Capture {
+    /// Each with its pipeline.
+    exports: Vec<(u8, Bytes)>,
+    bytes: usize,
+    /// An export was not kept.
+    is_full: bool,
 }
 
 /// A connection to one receiver of the collector.
@@ -70,6 +84,23 @@ impl Sink {
 
     pub fn look_for(&self, value: &str) {
         value.clone_into(&mut lock(&self.state).value);
+    }
+
+    /// Keeps every export from now on, up to [`CAPTURE_BYTES_MAX`].
+    pub fn capture(&self) {
+        lock(&self.state).capture = Some(Capture::default());
+    }
+
+    pub fn is_full(&self) -> bool {
+        lock(&self.state)
+            .capture
+            .as_ref()
+            .is_some_and(|it| it.is_full)
+    }
+
+    /// The bodies of the exports, each with its pipeline.
+    pub fn take_captured(&self) -> Vec<(u8, Bytes)> {
+        lock(&self.state).capture.take().unwrap_or_default().exports
     }
 
     /// What has arrived since the last call, for each of the first `pipelines`.
@@ -104,14 +135,30 @@ async fn receive(
 ) -> Result<Response<Empty<Bytes>>, Infallible> {
     let pipeline = request.uri().path().split('/').nth(1);
     let pipeline = pipeline.and_then(|it| it.parse().ok());
-    let body = Limited::new(request.into_body(), BODY_BYTES_MAX)
+    let room = lock(&state)
+        .capture
+        .as_ref()
+        .map(|it| CAPTURE_BYTES_MAX - it.bytes);
+    let body = Limited::new(request.into_body(), room.unwrap_or(BODY_BYTES_MAX))
         .collect()
         .await;
-    let export = body
-        .ok()
-        .and_then(|it| serde_json::from_slice::<Value>(&it.to_bytes()).ok());
-    if let Some(pipeline) = pipeline {
-        let state = &mut *lock(&state);
+    let body = body.ok().map(|it| it.to_bytes());
+    let (Some(pipeline), state) = (pipeline, &mut *lock(&state)) else {
+        return Ok(Response::new(Empty::new()));
+    };
+    if let Some(capture) = &mut state.capture {
+        match body.filter(|it| capture.bytes + it.len() <= CAPTURE_BYTES_MAX) {
+            Some(body) => {
+                capture.bytes += body.len();
+                // A copy, because a small body can hold on to the connection's whole read buffer.
+                capture
+                    .exports
+                    .push((pipeline, Bytes::copy_from_slice(&body)));
+            }
+            None => capture.is_full = true,
+        }
+    } else {
+        let export = body.and_then(|it| serde_json::from_slice::<Value>(&it).ok());
         let arrivals = state.arrivals.entry(pipeline).or_default();
         match export {
             // An export from which every record was removed is `{}`.

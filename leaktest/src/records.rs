@@ -3,16 +3,10 @@
 use fleet::leak_test::{Field, Shape, Signal};
 use serde_json::{Value, json};
 
+use crate::otlp::{self, METRIC_TYPES};
+
 /// The text of every field that is not being tested.
 const HARMLESS: &str = "muster";
-
-const METRIC_TYPES: [&str; 5] = [
-    "gauge",
-    "sum",
-    "histogram",
-    "exponentialHistogram",
-    "summary",
-];
 
 /// Builds requests. Records are recent and report an error, so that the usual filters keep them.
 pub struct Records {
@@ -54,11 +48,7 @@ impl Records {
         texts: &[&str],
         metric_type: &str,
     ) -> Value {
-        let (resources, scopes, records) = match signal {
-            Signal::Logs => ("resourceLogs", "scopeLogs", "logRecords"),
-            Signal::Traces => ("resourceSpans", "scopeSpans", "spans"),
-            Signal::Metrics => ("resourceMetrics", "scopeMetrics", "metrics"),
-        };
+        let [resources, scopes, records] = otlp::keys(signal);
         let resource = |text: &&str| {
             let time = format!("{}000000000", self.now_seconds);
             let it = Record { field, text, time };
@@ -185,21 +175,25 @@ impl Record<'_> {
     }
 }
 
-/// Whether any text of a request contains the value, in any case, or escaped as in a map that became a JSON string.
+/// Whether any text of a request contains the value, as [`finder`] judges it.
 pub fn contains(request: &Value, value: &str) -> bool {
+    any_text(request, &finder(value))
+}
+
+/// Finds the value in any case, or escaped as in a map that became a JSON string.
+pub fn finder(value: &str) -> impl Fn(&str) -> bool + use<> {
     let plain = value.to_lowercase();
     let quoted = Value::from(plain.as_str()).to_string();
-    let escaped = &quoted[1..quoted.len() - 1];
+    let escaped = quoted[1..quoted.len() - 1].to_owned();
     let by_go = escaped
         .replace('<', "\\u003c")
         .replace('>', "\\u003e")
         .replace('&', "\\u0026");
-    any_text(request, &|text| {
+    let forms = [plain, escaped, by_go];
+    move |text| {
         let text = text.to_lowercase();
-        [&plain, escaped, &by_go]
-            .iter()
-            .any(|form| text.contains(form))
-    })
+        forms.iter().any(|form| text.contains(form))
+    }
 }
 
 fn any_text(value: &Value, matches: &impl Fn(&str) -> bool) -> bool {

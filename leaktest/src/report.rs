@@ -91,7 +91,7 @@ impl Observed {
     }
 }
 
-fn first_names(names: &BTreeSet<String>) -> Vec<String> {
+pub(crate) fn first_names(names: &BTreeSet<String>) -> Vec<String> {
     let more = (names.len() > NAMES_MAX).then(|| format!("{} more", names.len() - NAMES_MAX));
     names.iter().take(NAMES_MAX).cloned().chain(more).collect()
 }

@@ -2,6 +2,7 @@
 
 mod allowed;
 mod render;
+mod sample;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,8 +17,8 @@ use crate::references;
 /// Each pipeline adds an export to every request of a test.
 const PIPELINES_MAX: usize = 100;
 
-/// What a leak test runs of a config. Configs with equal rigs have equal results.
-#[derive(Debug, Default)]
+/// What a test runs of a config. Configs with equal rigs have equal results.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Rig {
     pub(crate) pipelines: Vec<Pipeline>,
     /// The settings of the processors that run.
@@ -28,7 +29,7 @@ pub struct Rig {
     pub(crate) unresolved: BTreeSet<String>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Pipeline {
     pub id: String,
     pub signal: Signal,
@@ -38,7 +39,7 @@ pub(crate) struct Pipeline {
 }
 
 /// The receivers or the exporters of a pipeline.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Ends {
     /// Components that are not connectors.
     outside: BTreeSet<String>,

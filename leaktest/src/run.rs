@@ -1,26 +1,20 @@
-//! Starts the collector and sends it each test's records.
+//! Sends a collector each leak test's records.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use fleet::leak_test::{LeakTest, Signal};
 use http::StatusCode;
 use proto::api::LeakTestResult;
 use serde_json::Value;
 
-use crate::collector::{Collector, Process, quote};
-use crate::loopback::{Arrivals, Sender, Sink};
+use crate::collector::{Collector, quote};
+use crate::loopback::Arrivals;
 use crate::records::{self, Records};
 use crate::report::Observed;
 use crate::rig::{Entry, Rig};
-
-/// For all tests of one config. They take a fraction of a second on an idle host.
-const TIME_MAX: Duration = Duration::from_secs(20);
-
-/// Another process can take a port before the collector binds it.
-const STARTS_MAX: usize = 3;
+use crate::session::{EXPORT_FAILED, Session, TIME_MAX};
 
 /// The results of one config's tests, in the order of the tests. The caller sets the family, role, origin and delivery hash.
 #[derive(Clone, Debug)]
@@ -30,12 +24,10 @@ pub struct Run {
     pub is_repeatable: bool,
 }
 
-struct Session<'a> {
+struct Prober<'a> {
     rig: &'a Rig,
     records: Records,
-    sink: Sink,
-    senders: BTreeMap<Entry<'a>, Sender>,
-    _process: Process,
+    session: Session<'a>,
 }
 
 /// Runs the tests in one collector process.
@@ -43,12 +35,21 @@ pub async fn run(collector: &Collector, rig: &Rig, tests: &[LeakTest]) -> Run {
     let mut observed: Vec<Observed> = tests.iter().map(|_| Observed::default()).collect();
     let mut finished = 0;
     let all = async {
-        let mut session = match Session::start(collector, rig).await? {
+        let session = match Session::start(collector, rig).await? {
             Ok(session) => session,
             Err(refusal) => return Ok(Some(refusal)),
         };
+        let now_seconds = SystemTime::UNIX_EPOCH
+            .elapsed()
+            .unwrap_or_default()
+            .as_secs();
+        let mut prober = Prober {
+            rig,
+            records: Records { now_seconds },
+            session,
+        };
         for (test, observed) in tests.iter().zip(&mut observed) {
-            session.test(test, observed).await?;
+            prober.test(test, observed).await?;
             finished += 1;
         }
         io::Result::Ok(None)
@@ -79,40 +80,7 @@ pub async fn run(collector: &Collector, rig: &Rig, tests: &[LeakTest]) -> Run {
     }
 }
 
-impl<'a> Session<'a> {
-    /// The inner error quotes a collector that did not start.
-    async fn start(collector: &Collector, rig: &'a Rig) -> io::Result<Result<Self, String>> {
-        let sink = Sink::start().await?;
-        let mut starts = 0;
-        let (process, addresses) = loop {
-            starts += 1;
-            let addresses = free_addresses(rig.entries())?;
-            match collector
-                .start(&rig.render(&addresses, sink.address))
-                .await?
-            {
-                Ok(process) => break (process, addresses),
-                Err(log) if log.contains("already in use") && starts < STARTS_MAX => {}
-                Err(log) => return Ok(Err(log)),
-            }
-        };
-        let mut senders = BTreeMap::new();
-        for (entry, address) in addresses {
-            senders.insert(entry, Sender::connect(address).await?);
-        }
-        let now_seconds = SystemTime::UNIX_EPOCH
-            .elapsed()
-            .unwrap_or_default()
-            .as_secs();
-        Ok(Ok(Session {
-            rig,
-            records: Records { now_seconds },
-            sink,
-            senders,
-            _process: process,
-        }))
-    }
-
+impl<'a> Prober<'a> {
     async fn test(&mut self, test: &LeakTest, observed: &mut Observed) -> io::Result<()> {
         let (rig, value) = (self.rig, &test.never_exports);
         let in_control = |signal| records::contains(&self.records.control(signal), value);
@@ -122,7 +90,7 @@ impl<'a> Session<'a> {
             );
             return Ok(());
         }
-        self.sink.look_for(value);
+        self.session.sink.look_for(value);
         let mut unreached = rig.entries();
         for entry in &unreached {
             self.send_controls(*entry, observed).await?;
@@ -209,14 +177,10 @@ impl<'a> Session<'a> {
         request: &Value,
         observed: &mut Observed,
     ) -> io::Result<(Vec<Arrivals>, Option<String>)> {
-        let sender = self
-            .senders
-            .get_mut(&entry)
-            .ok_or(io::ErrorKind::NotFound)?;
-        let (status, message) = sender.send(signal, request).await?;
-        let arrivals = self.sink.take(self.rig.pipelines.len());
+        let (status, message) = self.session.send(entry, signal, request).await?;
+        let arrivals = self.session.sink.take(self.rig.pipelines.len());
         // A processor's error drops the record as it would in production. These errors say nothing about the config.
-        let export_failed = message.contains("failed to make an HTTP request");
+        let export_failed = message.contains(EXPORT_FAILED);
         if status.is_client_error() || export_failed || arrivals.iter().any(|it| it.unreadable) {
             observed.doubt.get_or_insert(format!(
                 "A record could not be sent or read back (HTTP {status})"
@@ -224,15 +188,4 @@ impl<'a> Session<'a> {
         }
         Ok((arrivals, (status != StatusCode::OK).then_some(message)))
     }
-}
-
-fn free_addresses(entries: BTreeSet<Entry<'_>>) -> io::Result<BTreeMap<Entry<'_>, SocketAddr>> {
-    // All are held until the last is chosen, so that no port is chosen twice.
-    let (mut held, mut addresses) = (vec![], BTreeMap::new());
-    for entry in entries {
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
-        addresses.insert(entry, listener.local_addr()?);
-        held.push(listener);
-    }
-    Ok(addresses)
 }
