@@ -94,7 +94,8 @@ fn no_gate_passes_by_what_a_leader_knows_whose_voters_have_elected_another_one()
         let voters = who_votes_with_the_controller(&scene).await;
         // What was known before the cut may count for some seconds, and must not be enough for the soak.
         let id = scene.api.start("edge", "slow").await.unwrap().id;
-        scene.converge(&id, 2).await;
+        // The whole second wave, or its remaining offers would look like a third one.
+        scene.converge(&id, 12).await;
         // Three of five go on moving rollouts; what one of them leads, the two others lead now.
         let with_it = FIVE_NODES.into_iter().filter(|id| !voters.contains(id));
         let cut = Between {
@@ -110,9 +111,8 @@ fn no_gate_passes_by_what_a_leader_knows_whose_voters_have_elected_another_one()
             holds(waits.is_some(), (&rollout.state, &rollout.waiting))
         })
         .await;
-        let before = scene.offers(&hash);
         tokio::time::sleep(SOAK).await; // the claim is about this time
-        assert_eq!(scene.offers(&hash), before, "another wave has begun");
+        assert_eq!(scene.offers(&hash), 12, "another wave has begun");
         cut.heal();
         scene.completes(&id).await;
         scene.ends_well(&hash).await;
