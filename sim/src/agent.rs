@@ -9,7 +9,7 @@ use fleet::digest::Digest;
 use fleet::offer::Reported;
 use proto::opamp::{ServerToAgent, ServerToAgentFlags};
 
-use crate::families::FAMILIES;
+use crate::families::{FAMILIES, OVERLAY_FAMILIES};
 use crate::gateway::{Connection, Gateway};
 use crate::invariants::Fact;
 use crate::message::{Facts, Message};
@@ -142,7 +142,10 @@ impl Agent {
         let facts = Facts {
             agent: self.id,
             number: self.number,
-            family: family_of(self.id),
+            family: match self.watch.has_overlay() {
+                true => OVERLAY_FAMILIES[self.id as usize % 3].0,
+                false => family_of(self.id),
+            },
             build: self.build,
             status: self.status.clone(),
             started_ms: self.started_ms,

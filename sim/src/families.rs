@@ -11,15 +11,29 @@ pub const FAMILIES: [(&str, i64, &str); 2] = [
     ("edge", 2, "family in (edge, both)"),
 ];
 
+/// The families of a world with an overlay. Its stages have one and two of them.
+pub const OVERLAY_FAMILIES: [(&str, i64, &str); 3] =
+    [FAMILIES[0], FAMILIES[1], ("core", 3, "family = core")];
+
+pub const OVERLAY: &str = "overlay/mask";
+
+pub const OVERLAY_MANIFEST: &str = "apiVersion: muster/v1
+kind: Overlay
+metadata: {name: mask}
+spec:
+  config: 'processors: {redaction/mask: {allow_all_keys: true}}'
+  insert: [{processor: redaction/mask}]
+";
+
 /// What agents are labelled with, where they are relabelled.
 pub const LABELS: [&str; 4] = ["base", "edge", "both", "none"];
 
 /// The plan of every rollout.
 pub const PLAN: &str = "sim";
 
-/// A revision of one of [`FAMILIES`], and [`PLAN`].
+/// A revision of one of [`OVERLAY_FAMILIES`], and [`PLAN`].
 pub fn manifests(family: &str, revision: u64, policy: OwnerChange, approvals: u32) -> String {
-    let found = FAMILIES.iter().find(|(name, ..)| *name == family);
+    let found = OVERLAY_FAMILIES.iter().find(|(name, ..)| *name == family);
     let (_, precedence, selector) = found.expect("there are no others");
     let (config, baseline) = (config(family, revision), config(family, 0));
     let policy = if policy == OwnerChange::Auto {

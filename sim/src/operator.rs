@@ -1,5 +1,7 @@
 //! An operator who applies, starts, approves, supersedes and stops rollouts through [`control::ops`], as the API does.
 
+pub mod overlay;
+
 use std::sync::Arc;
 
 use control::Context;
@@ -15,7 +17,7 @@ use proto::api;
 use proto::store::{self, RevisionState};
 
 use crate::cluster::Cluster;
-use crate::families::{self, FAMILIES, PLAN, delivery};
+use crate::families::{self, FAMILIES, OVERLAY, PLAN, delivery};
 use crate::invariants::Fact;
 use crate::network::Place;
 use crate::server::Server;
@@ -48,6 +50,11 @@ enum Order {
         revision: u64,
         by: &'static str,
     },
+    /// Returns a family to its first revision.
+    Back(&'static str),
+    ApplyOverlay,
+    StartOverlay,
+    SteerOverlay(Verb),
     /// `target` is the delivery hash of the rollout's revision.
     Steer {
         verb: Verb,
@@ -153,6 +160,7 @@ async fn send(cluster: &Arc<Cluster>, order: &Order, key: u64) -> bool {
             revision,
             by: APPROVER,
         } => cluster.watch.note(Fact::Approving { family, revision }),
+        Order::SteerOverlay(Verb::Resume) => cluster.watch.note(Fact::OverlayResuming),
         _ => {}
     }
     let nodes = cluster.node_ids();
@@ -165,6 +173,7 @@ async fn send(cluster: &Arc<Cluster>, order: &Order, key: u64) -> bool {
         };
         match *order {
             _ if !is_done => {}
+            Order::SteerOverlay(Verb::Halt) => cluster.watch.note(Fact::OverlayHalted),
             Order::Steer { verb, target, .. } if verb != Verb::Resume => {
                 cluster.watch.note(Fact::Stands { verb, hash: target })
             }
@@ -235,15 +244,31 @@ async fn perform(server: &Server, order: Order, key: String) -> ops::Result<()> 
             };
             ops::approval::approve(cx, &request, by).await.map(drop)
         }
-        Order::Steer { verb, rollout, .. } => {
-            let request = api::RolloutVerb {
-                id: rollout,
+        Order::Steer { verb, rollout, .. } => steer(cx, verb, rollout, key).await,
+        Order::Back(family) => {
+            let request = api::StartRolloutRequest {
+                family: family.to_owned(),
+                revision: 1,
+                back: true,
+                plan: PLAN.to_owned(),
                 idempotency_key: key,
                 ..Default::default()
             };
-            ops::steer(cx, verb, &request, &Author).await.map(drop)
+            ops::start(cx, request, &Author).await.map(drop)
         }
+        Order::ApplyOverlay => apply(cx, families::OVERLAY_MANIFEST.to_owned(), None, &key).await,
+        Order::StartOverlay => start(cx, OVERLAY, "", key).await,
+        Order::SteerOverlay(verb) => steer(cx, verb, OVERLAY.to_owned(), key).await,
     }
+}
+
+async fn steer(cx: &Context, verb: Verb, id: String, key: String) -> ops::Result<()> {
+    let request = api::RolloutVerb {
+        id,
+        idempotency_key: key,
+        ..Default::default()
+    };
+    ops::steer(cx, verb, &request, &Author).await.map(drop)
 }
 
 /// The checker derives a revision's config from its number, so the apply must not get another number than expected.

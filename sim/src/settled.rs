@@ -10,7 +10,7 @@ use proto::store::{Link, Member};
 use state::partition::{desired_of, place_of};
 
 use crate::cluster::{Cluster, Group};
-use crate::families::{delivery, number, uid};
+use crate::families::{OVERLAY, delivery, number, uid};
 use crate::gateway::partition_of;
 use crate::ledger::RolloutDoc;
 use crate::server::{OFFER_OPEN_MS, Server};
@@ -125,6 +125,11 @@ fn rollouts(server: &Server, leaders: &Leaders) -> Option<String> {
         .rollouts()
         .filter(|doc| doc.moves.state == State::Running);
     running.find_map(|doc| {
+        if doc.family == OVERLAY {
+            let mut others = control.rollouts().filter(|it| it.id != doc.id);
+            let is_alone = others.all(|it| it.moves.state.is_final());
+            return is_alone.then(|| format!("{} waits for no family", doc.id));
+        }
         let members = members(leaders, doc);
         let goes_on = members.keys().any(|agent| {
             let group = &leaders[&partition_of(*agent)];

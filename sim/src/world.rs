@@ -29,6 +29,8 @@ pub struct Plan {
     pub dedicated: bool,
     /// Agents are relabelled, and a person says whose they are.
     pub owners: bool,
+    /// The operator rolls out an overlay. Use [`Plan::with_overlay`].
+    pub overlay: bool,
     /// Every family requires one approval.
     pub approvals: bool,
     /// Of each zone so many agents may be in work at once; 0: as many as one likes.
@@ -59,6 +61,7 @@ struct Inner {
     told: bool,
     fault: Option<Fault>,
     owners: bool,
+    overlay: bool,
     approvals: bool,
     in_work: u64,
     chance: Arc<Mutex<Chance>>,
@@ -82,11 +85,24 @@ impl Plan {
             theme: Theme::of(seed),
             dedicated: matches!(seed % 5, 1 | 2),
             owners: seed.is_multiple_of(3),
+            overlay: false,
             approvals: matches!(seed % 11, 1 | 5 | 9),
             in_work: if seed % 7 < 3 { 2 } else { 0 },
             trouble_ms: 90_000,
             settle_ms: 45_000,
             rest_within_ms: 180_000,
+        }
+    }
+
+    /// An overlay passes through two stages, which takes longer than one family's rollout.
+    pub fn with_overlay(seed: u64) -> Self {
+        Plan {
+            overlay: true,
+            owners: false,
+            approvals: false,
+            in_work: 0,
+            trouble_ms: 180_000,
+            ..Plan::of(seed)
         }
     }
 }
@@ -100,6 +116,7 @@ impl Watch {
             told: std::env::var_os("MUSTER_SIM_TRACE").is_some(),
             fault: plan.fault,
             owners: plan.owners,
+            overlay: plan.overlay,
             approvals: plan.approvals,
             in_work: plan.in_work,
             chance: Arc::new(Mutex::new(Chance::new(plan.seed))),
@@ -122,6 +139,10 @@ impl Watch {
     /// Do agents change hands?
     pub fn has_owners(&self) -> bool {
         self.0.owners
+    }
+
+    pub fn has_overlay(&self) -> bool {
+        self.0.overlay
     }
 
     /// Agents of one zone that may update at once; 0: no limit.
@@ -251,6 +272,9 @@ async fn live(plan: Plan, cluster: Arc<Cluster>) {
     if plan.approvals {
         watch.note(Fact::ApprovalsRequired);
     }
+    if plan.overlay {
+        watch.note(Fact::OverlayPlanned);
+    }
     cluster.initialize().await;
     let gateways: Vec<Arc<Gateway>> = (0..2).map(|id| Gateway::start(id, &cluster)).collect();
     let agents = watch.chance().between(8, 20);
@@ -259,7 +283,10 @@ async fn live(plan: Plan, cluster: Arc<Cluster>) {
         let agent = Agent::new(id, watch.clone(), gateways.clone());
         let _beside = spawn(agent.live());
     }
-    let _person = spawn(operator::live(Arc::clone(&cluster), plan.trouble_ms));
+    let _operator = match plan.overlay {
+        true => spawn(operator::overlay::live(cluster.clone(), plan.trouble_ms)),
+        false => spawn(operator::live(cluster.clone(), plan.trouble_ms)),
+    };
     if plan.owners {
         let _another = spawn(owners::live(Arc::clone(&cluster), agents, plan.trouble_ms));
     }

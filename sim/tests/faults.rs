@@ -82,6 +82,15 @@ fn a_fence_that_is_forgotten_is_caught() {
 }
 
 #[test]
+fn a_fence_that_is_forgotten_when_an_overlay_halts_is_caught() {
+    let world = |seed| Plan {
+        theme: Theme::Leaders,
+        ..Plan::with_overlay(seed)
+    };
+    search(SEEDS, world, Fault::FenceForgotten, Invariant::Overlay);
+}
+
+#[test]
 fn a_leader_that_answers_without_a_majority_is_caught() {
     is_caught_by(Fault::AloneUnnoticed, Theme::Islands, Invariant::NobodyLost);
 }

@@ -63,6 +63,26 @@ fn invariants_hold_after_each_event_whatever_happens() {
     }
 }
 
+#[test]
+fn invariants_hold_after_each_event_of_an_overlays_rollout() {
+    let mut seen = BTreeMap::new();
+    for seed in seeds(12) {
+        let report = run(Plan::with_overlay(seed));
+        assert!(report.broken.is_none(), "seed {seed}: {:?}", report.broken);
+        println!("{seed}: {:?}", report.seen);
+        seen.extend(report.seen);
+    }
+    for what in [
+        "kills",
+        "overlay completed",
+        "overlay rolled back",
+        "several families halted",
+        "offered after adoption",
+    ] {
+        assert!(seen.contains_key(what), "no {what}: {seen:?}");
+    }
+}
+
 /// Too few rollouts of troubled worlds get that far.
 #[test]
 fn invariants_hold_when_a_rollout_takes_agents_over() {

@@ -7,6 +7,7 @@
 mod budget;
 mod conversations;
 mod offers;
+mod overlays;
 mod owners;
 mod replicas;
 mod rollouts;
@@ -24,6 +25,7 @@ use proto::store::Act;
 use self::budget::Budget;
 use self::conversations::Conversations;
 use self::offers::Offers;
+use self::overlays::Overlays;
 use self::owners::Owners;
 pub use self::owners::Word;
 use self::replicas::Replicas;
@@ -229,6 +231,12 @@ pub enum Fact {
         family: &'static str,
         revision: u64,
     },
+    /// The operator of this world rolls out an overlay.
+    OverlayPlanned,
+    /// The halt of the overlay's rollout was acknowledged.
+    OverlayHalted,
+    /// The operator is about to resume it.
+    OverlayResuming,
     /// Another order was carried out.
     Ordered {
         what: String,
@@ -304,6 +312,8 @@ pub enum Invariant {
     Converges,
     /// A rollout begins only with its approvals, and never beside another one of its family.
     Start,
+    /// An overlay keeps its stages, stops in every family at once, and stays where it was adopted.
+    Overlay,
     /// A node does not go back on its vote.
     Vote,
     /// Replicas that have applied the same are the same.
@@ -341,6 +351,7 @@ pub struct Checker {
     conversations: Conversations,
     rollouts: Rollouts,
     starts: Starts,
+    overlays: Overlays,
     /// How often what happened.
     pub seen: BTreeMap<&'static str, u64>,
 }
@@ -367,7 +378,14 @@ impl Checker {
         }
         self.replicas.check(fact)?;
         self.offers.check(now_ms, fact)?;
-        self.owners.check(now_ms, fact)?;
+        self.overlays.check(fact)?;
+        for what in std::mem::take(&mut self.overlays.seen) {
+            self.seen.insert(what, 1);
+        }
+        // It derives each config from its revision's number, which a composed revision does not allow.
+        if !self.overlays.is_on {
+            self.owners.check(now_ms, fact)?;
+        }
         self.budget.check(fact)?;
         let full = std::mem::take(&mut self.budget.full);
         if full > 0 {
@@ -377,7 +395,10 @@ impl Checker {
             *self.seen.entry(what).or_default() += 1;
         }
         self.conversations.check(now_ms, fact)?;
-        self.rollouts.check(now_ms, fact)?;
+        // An overlay's own rollout has no members, and ends by what its families' rollouts have shown.
+        if !matches!(fact, Fact::Decided { rollout, .. } if *rollout == self.overlays.parent) {
+            self.rollouts.check(now_ms, fact)?;
+        }
         self.starts.check(fact)?;
         match fact {
             Fact::Unsettled { what } => hold(false, Invariant::Converges, || what.clone()),
