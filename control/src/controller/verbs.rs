@@ -1,11 +1,15 @@
 //! Pauses, resumes, halts and rolls back a rollout on an operator's order.
 
+mod overlay;
+
 use fleet::reasons::Cause;
 use fleet::rollout::{Forgiven, Observed, State};
 use partition::control::{Doc, Documents, forgive, rollout_state};
 use partition::ledger::{Fatal, ProposeError, act, entry, once, put, table};
 use proto::store::{self, Entry};
 
+pub(super) use self::overlay::undo_child;
+use self::overlay::{for_child, retry_families, target_of};
 use super::steps::set_state;
 use super::{aside, observe};
 use crate::Context;
@@ -152,59 +156,6 @@ async fn attempt(
     Ok(id)
 }
 
-/// The rollout that an order changes. Halting the child of an overlay's rollout halts the parent, and other orders must
-/// name the parent, which a team's role cannot.
-fn target_of<'d>(
-    documents: &'d Documents,
-    named: &'d Doc<store::Rollout>,
-    verb: Verb,
-) -> Result<&'d Doc<store::Rollout>, VerbError> {
-    let state = rollout_state(named.value.state());
-    let parent = documents.rollouts.get(&named.value.parent);
-    match parent.filter(|it| !state.is_final() && !rollout_state(it.value.state()).is_final()) {
-        None => Ok(named),
-        Some(parent) if verb == Verb::Halt => Ok(parent),
-        Some(parent) => Err(VerbError::State {
-            id: named.value.id.clone(),
-            state: state.name(),
-            verb: verb.past(),
-            advice: format!(
-                "it is part of the rollout of {0}, which only a fleet-wide role can steer; `muster rollout halt {1}` stops it in all families",
-                parent.value.family, named.value.id
-            ),
-        }),
-    }
-}
-
-/// What an order to a parent means for one of its open children.
-fn for_child(
-    documents: &Documents,
-    parent: &store::Rollout,
-    child: &store::Rollout,
-    verb: Verb,
-) -> Option<Verb> {
-    let is_returning = parent.roll_back.is_some();
-    match (verb, rollout_state(child.state())) {
-        (Verb::Resume, State::Halted) if is_halted_in_rollback(child) => Some(verb),
-        (Verb::Resume, State::Halted | State::Paused) => {
-            (!progress::is_unwanted(documents, child)).then_some(verb)
-        }
-        (Verb::Resume, _) => None,
-        // A child that is undoing a failed canary continues.
-        (Verb::Halt, State::RollingBack) => is_returning.then_some(verb),
-        (_, State::RollingBack) => None,
-        // It already delivers the earlier version.
-        (Verb::RollBack, _) if is_returning && !progress::is_unwanted(documents, child) => {
-            (child.state() != store::RolloutState::Running
-                && child.state() != store::RolloutState::Planned)
-                .then_some(Verb::Resume)
-        }
-        _ if !child.prepared => Some(Verb::Halt),
-        (Verb::Pause, State::Halted) => None,
-        _ => Some(verb),
-    }
-}
-
 /// Adds the order's effect on one rollout, if it has any, to `update`.
 async fn stage(
     cx: &Context,
@@ -253,68 +204,6 @@ async fn stage(
         &stored,
     ));
     Ok(())
-}
-
-/// Lets a parent start again the families that have failed.
-fn retry_families(
-    documents: &Documents,
-    parent: &mut store::Rollout,
-    (verb, actor, reason): (Verb, &str, &str),
-) {
-    let has_failed = |id: &String| {
-        let state = documents
-            .rollouts
-            .get(id)
-            .map(|it| rollout_state(it.value.state()));
-        matches!(
-            state,
-            Some(State::RollingBack | State::RolledBack | State::Aborted)
-        )
-    };
-    let mut accepts_failure = false;
-    for family in parent.overlay.iter_mut().flat_map(|it| &mut it.families) {
-        family.error.clear();
-        family.retry = has_failed(&family.child);
-        accepts_failure |= family.retry && family.skipped_by.is_empty();
-    }
-    if accepts_failure && verb == Verb::Resume && parent.roll_back.is_none() {
-        record_override(parent, actor, reason);
-    }
-}
-
-/// Rolls back a child that its parent no longer wants.
-pub(super) async fn undo_child(
-    cx: &Context,
-    version: u64,
-    mut child: store::Rollout,
-) -> Result<(), ProposeError> {
-    const ACTOR: &str = "controller";
-    let reason = format!(
-        "rollout {} was rolled back or replaced, or has skipped this family",
-        child.parent
-    );
-    if !child.prepared {
-        return abort(cx, version, child, ACTOR, &reason, "").await;
-    }
-    change(
-        cx,
-        &mut child,
-        (Verb::RollBack, State::RollingBack),
-        None,
-        ACTOR,
-        &reason,
-    );
-    let write = put(table::ROLLOUT, child.id.as_str(), version, &child);
-    let event = act(
-        ACTOR,
-        Verb::RollBack.action(),
-        format!("rollout/{}", child.id),
-        reason,
-    );
-    cx.control_ledger
-        .propose(entry(vec![write], vec![event]))
-        .await?;
-    cx.fence().await
 }
 
 fn has_not_begun(stored: &store::Rollout) -> bool {
