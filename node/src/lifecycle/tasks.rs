@@ -118,12 +118,18 @@ async fn prune_partitions(node: Arc<Node>) {
     }
 }
 
+/// A change can cost a scan of every agent, so this runs on a blocking thread. The rest after it lets a burst of changes,
+/// such as the steps of an overlay's families, share one scan.
 async fn follow_desired_state(node: Arc<Node>, stop: CancellationToken) {
     let mut changes = node.control.changes();
     while let Some(Ok(())) = stop.run_until_cancelled(changes.changed()).await {
-        for partition in node.hosted().iter() {
-            partition.take_program();
+        let (began, partitions) = (Instant::now(), node.hosted());
+        let follow = move || partitions.iter().for_each(|it| it.take_program());
+        if let Err(error) = tokio::task::spawn_blocking(follow).await {
+            tracing::warn!(%error, "the partitions did not get the new desired state");
         }
+        let rest = tokio::time::sleep((3 * began.elapsed()).min(RENEW));
+        let _cancelled = stop.run_until_cancelled(rest).await;
     }
 }
 

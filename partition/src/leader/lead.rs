@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use fleet::program::Program;
+use fleet::program::{Difference, Program};
 use proto::edge::{Notice, notice};
 use proto::store;
-use state::partition::{is_due, liveness, millis, room};
+use state::partition::{is_affected, is_due, liveness, millis, room};
 
 use super::{GRANT_LIFE, LEASE, LEASE_OVER, Partition, chain};
 use crate::ledger::{ProposeError, entry, now_ms};
@@ -109,27 +109,38 @@ impl Partition {
             }
             let (program, re_offering) = {
                 let documents = self.control.read();
-                let program = Arc::new(crate::control::build_program(&documents));
+                let program = self.control.program(&documents);
                 (program, Arc::new(state::drift::re_offering(&documents)))
             };
             let policy = self.re_offering.swap(re_offering.clone());
             self.program.store(program.clone());
             (before, program, policy == re_offering)
         };
-        let same = before.is_equivalent(&program);
-        if !(same && same_policy) && self.leads() {
-            self.notify_pending(&program);
+        if !self.leads() {
+            return;
+        }
+        let difference = match same_policy {
+            true => Difference::between(&before, &program),
+            false => Difference::everything(),
+        };
+        if !difference.is_empty() {
+            self.notify_affected(&program, &difference);
         }
     }
 
     /// Tells the gateways which agents have something pending, or are to say whether they have received their offer.
     pub fn notify_pending(&self, program: &Program) {
+        self.notify_affected(program, &Difference::everything());
+    }
+
+    fn notify_affected(&self, program: &Program, difference: &Difference) {
         let kind = notice::Kind::Pending.into();
         let re_offering = self.re_offering.load_full();
         let (age_max_ms, timeout_ms) = (self.offer_age_max_ms(), millis(self.config.offer_timeout));
         let notices: Vec<Notice> = {
             let columns = self.index.read();
             let rows = columns.rows.values();
+            let rows = rows.filter(|row| is_affected(&columns, difference, row));
             let due = rows.filter(|row| is_due(&columns, program, &re_offering, row));
             let late = liveness::late(&columns, now_ms(), age_max_ms, u64::MAX, timeout_ms);
             let named = due.map(|row| row.uid).chain(late.asked);

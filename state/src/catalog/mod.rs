@@ -18,7 +18,7 @@ mod texts;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use fleet::program::Program;
+use fleet::program::{Difference, Program};
 use foldhash::HashMap;
 use proto::store::Link;
 use proto::uid::Uid;
@@ -32,6 +32,7 @@ pub use texts::Texts;
 use self::positions::{Position, Positions};
 use crate::Rising;
 use crate::inventory::{Index, Row, Shape};
+use crate::partition::is_affected;
 
 /// Rows that are read under one lock, so that a rebuild does not hold up writes.
 const BATCH: usize = 1024;
@@ -162,16 +163,19 @@ impl Catalog {
         let is_incremental = changed.is_some();
         let mut outdated =
             changed.unwrap_or_else(|| columns.rows.keys().map(|uid| (*uid, true)).collect());
-        let same_basis = before.is_some_and(|before| {
-            before.builds_told == columns.builds_told
-                && (Arc::ptr_eq(&before.program, program) || before.program.is_equivalent(program))
-        });
+        let before = before.filter(|it| is_incremental && it.builds_told == columns.builds_told);
         drop(columns);
         if !is_incremental {
             self.presence_ms = None;
         }
-        if !is_incremental || !same_basis {
-            outdated.extend(self.positions.uids.iter().map(|uid| (*uid, false)));
+        let uids = &self.positions.uids;
+        match before {
+            Some(before) if Arc::ptr_eq(&before.program, program) => {}
+            Some(before) => {
+                let difference = Difference::between(&before.program, program);
+                outdated.extend(affected(index, &difference, uids).map(|uid| (uid, false)));
+            }
+            None => outdated.extend(uids.iter().map(|uid| (*uid, false))),
         }
         while let Some(&(_, uid)) = self.expiries.first().filter(|(at_ms, _)| *at_ms <= now_ms) {
             self.expiries.pop_first();
@@ -321,6 +325,18 @@ impl Catalog {
             .map(|cohort| cohort.map(&mut of).unwrap_or_default())
             .collect()
     }
+}
+
+/// Those of these agents, which are in rising order, that a change of the desired state can affect.
+fn affected(index: &Index, difference: &Difference, uids: &[Uid]) -> impl Iterator<Item = Uid> {
+    let uids = if difference.is_empty() { &[] } else { uids };
+    uids.chunks(BATCH).flat_map(|batch| {
+        let columns = index.read();
+        let mut rows = Rising::of(&columns.rows);
+        let found = batch.iter().filter_map(|uid| rows.find(uid));
+        let affected = found.filter(|row| is_affected(&columns, difference, row));
+        affected.map(|row| row.uid).collect::<Vec<_>>()
+    })
 }
 
 /// The agents whose entry in one sorted list is not in another.
