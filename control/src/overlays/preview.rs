@@ -11,7 +11,7 @@ use fleet::rollout::PlanSpec;
 use fleet::value::Value;
 use fleet::wording::plural;
 use partition::control::{
-    Documents, config_map, digest, plan_to_store, revision_settings, rollout_state,
+    Documents, config_map, digest, plan_to_store, revision_settings, rollout_state, variables,
 };
 use partition::ledger::now_ms;
 use partition::merged_config;
@@ -60,12 +60,13 @@ pub(crate) fn compute(
         .filter_map(|it| Some((it.stored.family.clone(), it.revision.clone()?)));
     let revisions: BTreeMap<_, _> = revisions.collect();
     let reach = survey::preview(cx, documents, &overlay, &revisions);
-    let mut findings = Vec::new();
+    let (mut findings, mut effects) = (Vec::new(), typed::Effects::default());
     for family in &mut families {
         family.shown.waits_for = progress
             .waits_for(&family.stored.family)
             .unwrap_or_default();
         family.count(documents, &reach, request.back);
+        family.add_effects(documents, &mut effects);
         findings.extend(family.check_policies(cx, documents, request.back));
     }
     // The smallest family that changes is the canary.
@@ -93,6 +94,7 @@ pub(crate) fn compute(
         reach_limit: reach_limit(members),
         changed: shown.iter().map(|it| it.changed).sum(),
         findings,
+        effects: effects.finish(),
         overlay: Some(api::OverlayPreview {
             stages: stages::sizes(&progress.for_stages(&stored), is_urgent(&parent)),
             families: shown,
@@ -267,6 +269,18 @@ impl Candidate {
         }
     }
 
+    /// Agents are counted by family, so an effect on one role counts all of the family's changed agents.
+    fn add_effects(&self, documents: &Documents, all: &mut typed::Effects) {
+        let stable = documents.stable_revision(&self.stored.family);
+        let (Some(stable), Some(composed), 1..) = (stable, &self.revision, self.shown.changed)
+        else {
+            return;
+        };
+        let roles = stable.roles.iter().zip(&composed.roles);
+        let found = roles.flat_map(|(old, new)| fleet::diff::effects(&merged(old), &merged(new)));
+        all.add("", &found.collect::<Vec<_>>(), self.shown.changed);
+    }
+
     /// An overlay may fix one violation and leave another, so only violations that it causes block it.
     fn check_policies(
         &mut self,
@@ -279,9 +293,11 @@ impl Candidate {
         else {
             return vec![];
         };
-        let mut found = checks::fleet_policies(cx, documents, &roles(revision));
+        let check =
+            |it| checks::fleet_policies(cx, documents, &roles(it), variables::of(it).as_ref());
+        let mut found = check(revision);
         if !found.is_empty() {
-            let before = checks::fleet_policies(cx, documents, &roles(stable));
+            let before = check(stable);
             found.retain(|it| !before.contains(it));
         }
         let errors = checks::errors(name, &found);
@@ -302,11 +318,14 @@ impl Candidate {
     }
 }
 
+fn merged(role: &store::Role) -> Value {
+    merged_config(&config_map(&role.config)).unwrap_or_default()
+}
+
 /// The changes to each role's pipelines. The components' settings are the same everywhere, and the manifest shows them.
 fn role_changes(stable: &store::Revision, composed: &store::Revision) -> Vec<api::RoleChanges> {
     let service = |role: &store::Role| {
-        let config = merged_config(&config_map(&role.config)).unwrap_or_default();
-        let service = config.at(&["service"]).cloned().unwrap_or_default();
+        let service = merged(role).at(&["service"]).cloned().unwrap_or_default();
         Value::Map([("service".to_owned(), service)].into())
     };
     let changed = stable
