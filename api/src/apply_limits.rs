@@ -37,12 +37,14 @@ const _: () = assert!(control::ops::ENTRY_BYTES_MAX == raft::ENTRY_BYTES_MAX);
 impl Api {
     /// Checks an encoded request. Those of other methods, and those that do not decode, pass.
     pub async fn check_apply_limits(&self, method: &str, message: &[u8]) -> Result<(), Status> {
-        if !matches!(method, "Apply" | "ExplainApply") {
-            return Ok(());
-        }
-        let _permit = heavy::APPLIES.acquire().await;
+        let queue = match method {
+            "Apply" | "ExplainApply" | "RunSample" => &heavy::APPLIES,
+            "DiffManifests" => &heavy::REVIEWS,
+            _ => return Ok(()),
+        };
+        let _permit = queue.acquire().await;
         heavy::run(|| {
-            let request = api::ApplyRequest::decode(message).unwrap_or_default();
+            let request = as_apply(method, message).unwrap_or_default();
             let documents = self.node.control.read().clone();
             let mut totals = Totals::default();
             for sent in &request.manifests {
@@ -66,6 +68,18 @@ impl Api {
             Ok(())
         })
     }
+}
+
+fn as_apply(method: &str, message: &[u8]) -> Result<api::ApplyRequest, prost::DecodeError> {
+    let manifests = match method {
+        "DiffManifests" => api::DiffManifestsRequest::decode(message)?.manifests,
+        "RunSample" => Vec::from_iter(api::RunSampleRequest::decode(message)?.manifest),
+        _ => return api::ApplyRequest::decode(message),
+    };
+    Ok(api::ApplyRequest {
+        manifests,
+        ..api::ApplyRequest::default()
+    })
 }
 
 /// What the handler holds until the end of the request.

@@ -9,6 +9,8 @@ use tokio::sync::Semaphore;
 pub(super) static APPLIES: Semaphore = Semaphore::const_new(2);
 /// Limits concurrent diffs. A call that is cancelled while it waits uses no CPU.
 pub(super) static DIFFS: Semaphore = Semaphore::const_new(1);
+/// Limits concurrent diffs of manifests, each of which previews many rollouts. Any viewer can ask for one.
+pub(super) static REVIEWS: Semaphore = Semaphore::const_new(1);
 
 /// Limits concurrent fleet scans to half of the cores, leaving the rest to serve agents.
 static SCANS: LazyLock<Semaphore> = LazyLock::new(|| {

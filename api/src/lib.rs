@@ -5,6 +5,7 @@ pub mod admin;
 mod agents;
 mod apply_limits;
 mod audit;
+mod authoring;
 mod cluster;
 mod compliance;
 mod coverage;
@@ -37,6 +38,7 @@ use node::Node;
 use partition::ledger::{Fatal, View, entry};
 use proto::api::admin_service_server::AdminServiceServer;
 use proto::api::agent_service_server::AgentServiceServer;
+use proto::api::authoring_service_server::AuthoringServiceServer;
 use proto::api::cluster_service_server::ClusterServiceServer;
 use proto::api::coverage_service_server::CoverageServiceServer;
 use proto::api::family_service_server::FamilyServiceServer;
@@ -59,7 +61,7 @@ pub struct Api {
 }
 
 /// Full names of the services, for health checks.
-pub const SERVICES: [&str; 11] = [
+pub const SERVICES: [&str; 12] = [
     "muster.v1.AgentService",
     "muster.v1.FamilyService",
     "muster.v1.RolloutService",
@@ -71,9 +73,10 @@ pub const SERVICES: [&str; 11] = [
     "muster.v1.ProofService",
     "muster.v1.NotificationService",
     "muster.v1.OverlayService",
+    "muster.v1.AuthoringService",
 ];
 
-/// Applies and host lists carry whole files, so their services accept larger requests.
+/// Applies, diffs and host lists carry whole files, so their services accept larger requests.
 const REQUEST_BYTES_MAX: usize = 32 << 20;
 
 impl Api {
@@ -98,6 +101,10 @@ impl Api {
                     .max_decoding_message_size(REQUEST_BYTES_MAX),
             )
             .add_service(OverlayServiceServer::new(self.clone()))
+            .add_service(
+                AuthoringServiceServer::new(self.clone())
+                    .max_decoding_message_size(REQUEST_BYTES_MAX),
+            )
             .add_service(ProofServiceServer::new(self.clone()))
             .add_service(NotificationServiceServer::new(self.clone()));
         routes.routes()

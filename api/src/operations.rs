@@ -88,6 +88,14 @@ pub(crate) fn status(error: impl Into<Error>) -> Status {
             metadata.push(("latest_revision", latest.to_string()));
             Code::Aborted
         }
+        Error::Conflict(Conflict::Version {
+            object, current, ..
+        }) => {
+            reason = Some("VERSION_CONFLICT");
+            metadata.push(("object", object.clone()));
+            metadata.push(("version", current.to_string()));
+            Code::Aborted
+        }
         Error::Conflict(_) => Code::Aborted,
         Error::TooLarge { .. } | Error::TooManyPins(_) | Error::TooManyFreezes(_) => {
             Code::ResourceExhausted

@@ -12,7 +12,7 @@ use proto::api::overlay_service_server::OverlayService;
 use proto::{api, store};
 use tonic::{Request, Response, Status};
 
-use crate::families::{summary, with_caveats};
+use crate::families::{summaries, with_caveats};
 use crate::operations::status;
 use crate::{Api, heavy, teams};
 
@@ -121,11 +121,10 @@ impl OverlayService for Api {
         let head = lookup::head(documents, &name).map_err(status)?;
         let version = lookup::revision(documents, &name, number).map_err(status)?;
         let families = heavy::run(|| adoptions(documents, head, own.as_ref()));
-        let versions = lookup::revisions(documents, &name).rev();
         Ok(Response::new(api::OverlayDetail {
             overlay: Some(overlay_view(documents, head, &families)),
             manifest: redacted_manifest(documents, &name, version.number),
-            versions: versions.map(|it| summary(&with_caveats(it))).collect(),
+            versions: summaries(documents, &name, with_caveats),
             families,
         }))
     }

@@ -1,5 +1,6 @@
 //! Handlers for rollouts, and rollouts as the API shows them.
 
+mod approvals;
 mod overlay;
 mod waves;
 
@@ -103,7 +104,7 @@ impl Api {
         waiting.extend(self.manual_checks_of_children(stored));
         let waiting = waiting.iter().filter(|_| !domain.state.is_final());
         let waiting_reasons: Vec<_> = waiting.map(typed::waiting).collect();
-        api::Rollout {
+        let mut shown = api::Rollout {
             id: stored.id.clone(),
             family: stored.family.clone(),
             from: stored.from,
@@ -144,7 +145,9 @@ impl Api {
                 .map(|skipped| skipped.region.clone())
                 .collect(),
             ..self.count_members(stored, &domain)
-        }
+        };
+        approvals::add(&self.node.control.read(), stored, &mut shown);
+        shown
     }
 
     fn observed(&self, stored: &store::Rollout) -> Observed {

@@ -45,7 +45,10 @@ pub(super) fn warnings(family: &FamilySpec) -> Vec<api::Finding> {
             checks::warning(&role.name, message)
         })
     };
-    family.roles.iter().filter_map(warn).collect()
+    let in_variables = manifest::variables::secret_warning(family);
+    let in_variables = in_variables.map(|message| checks::warning("", message));
+    let in_configs = family.roles.iter().filter_map(warn);
+    in_configs.chain(in_variables).collect()
 }
 
 /// Runs `hide` on a blocking thread, since configs can be megabytes.
@@ -70,6 +73,7 @@ pub(super) fn hide_in_family(detail: &mut api::FamilyDetail) {
     }
     if let Some(revision) = &mut detail.revision {
         revision.findings.iter_mut().for_each(hide_in_finding);
+        manifest::variables::hide_in_revision(revision);
         let files = revision.roles.iter_mut().flat_map(|role| &mut role.config);
         files.for_each(hide_in_file);
     }
@@ -105,6 +109,7 @@ pub(super) fn hide_in_manifest(manifest: &mut Manifest) -> bool {
     let before = manifest.clone();
     match manifest {
         Manifest::Family(family) => {
+            manifest::variables::hide_in_spec(family);
             let configs = family
                 .roles
                 .iter_mut()

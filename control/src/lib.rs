@@ -9,6 +9,7 @@ pub mod checks;
 pub mod controller;
 pub mod drift;
 pub mod folding;
+pub mod history;
 pub mod leak_tests;
 pub mod ops;
 pub mod overlays;
@@ -58,6 +59,14 @@ impl Context {
 
     pub fn with_tester(self, tester: Option<Arc<dyn leak_tests::LeakTester>>) -> Self {
         Context { tester, ..self }
+    }
+
+    /// For reading as if these documents were stored. Propose nothing that was decided on it.
+    fn assuming(&self, documents: partition::control::Documents) -> Self {
+        Context {
+            partitions: self.partitions.assuming(documents),
+            ..self.clone()
+        }
     }
 
     /// Whether this node leads the control group. Only the leader answers operators and moves rollouts.

@@ -8,6 +8,7 @@ mod groups;
 mod reach;
 pub(crate) mod scope;
 pub(crate) mod verdicts;
+pub mod vocabulary;
 
 pub use compliance::{Report, Request, UnknownRule, Violator, compliance};
 pub use groups::{Group, GroupKey, Groups, gap_cause};

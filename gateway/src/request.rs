@@ -24,10 +24,11 @@ const VALUES_MAX: usize = 50_000;
 /// Size of a string that is not a file. Errors quote such strings, and each encoding of an error makes a larger copy.
 const TEXT_BYTES_MAX: usize = 128 << 10;
 /// The fields that hold files. Their readers have limits of their own.
-const FILES: [&str; 3] = [
+const FILES: [&str; 4] = [
     "muster.v1.Manifest.yaml",
     "muster.v1.Manifest.FilesEntry.value",
     "muster.v1.HostListFile.content",
+    "muster.v1.RunSampleRequest.input",
 ];
 /// Nested messages. Requests have three levels.
 const DEPTH_MAX: usize = 16;
@@ -71,7 +72,7 @@ pub(crate) async fn collect(
     framing: usize,
 ) -> Result<Bytes, Status> {
     let limit = match method.input().name() {
-        "ApplyRequest" | "SetExpectationRequest" => UPLOAD_BYTES_MAX,
+        "ApplyRequest" | "DiffManifestsRequest" | "SetExpectationRequest" => UPLOAD_BYTES_MAX,
         _ => BYTES_MAX,
     };
     let (mut chunks, mut bytes) = (body.into_data_stream(), Vec::new());
@@ -110,7 +111,7 @@ pub(crate) fn check_json(mut rest: &[u8]) -> Result<(), Status> {
             b'"' => {
                 let (text, characters) = json_string(rest);
                 // The parser quotes a string of the wrong type in full, at up to six times its size.
-                let is_file = in_files || matches!(previous, b"yaml" | b"content");
+                let is_file = in_files || matches!(previous, b"yaml" | b"content" | b"input");
                 if characters > TEXT_BYTES_MAX && !is_file {
                     return Err(Status::out_of_range(format!(
                         "the request has a string of {} bytes, but the limit is {} KiB: shorten it",

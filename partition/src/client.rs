@@ -143,6 +143,15 @@ impl Partitions {
         }
     }
 
+    /// A view with other control documents. The partitions themselves still decide by the stored ones.
+    pub fn assuming(&self, documents: crate::control::Documents) -> Self {
+        Partitions {
+            control: Control::fixed(documents),
+            program: Arc::default(),
+            ..self.clone()
+        }
+    }
+
     /// The cluster's regions and partitions.
     pub fn layout(&self) -> Arc<Layout> {
         self.transport.layout()
@@ -260,7 +269,7 @@ impl Partitions {
         let documents = self.control.read();
         let mut program = self.program.load_full();
         if program.epoch != documents.epoch() {
-            program = Arc::new(crate::control::build_program(&documents));
+            program = self.control.program(&documents);
             self.program.store(program.clone());
         }
         program

@@ -1,7 +1,8 @@
 //! The control group's documents in memory, shared: the state machine writes, everybody else reads.
 
-use std::sync::{Arc, RwLock, RwLockReadGuard};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
 
+use fleet::program::Program;
 use state::control;
 use state::ledger::Mirror;
 use tokio::sync::watch;
@@ -12,6 +13,8 @@ pub use state::control::*;
 #[derive(Clone)]
 pub struct Control {
     documents: Arc<RwLock<Documents>>,
+    /// Built from `documents` on first use, and only touched while their lock is held.
+    program: Arc<Mutex<Option<Arc<Program>>>>,
     changed: watch::Sender<u64>,
 }
 
@@ -30,17 +33,43 @@ impl Default for Control {
     fn default() -> Self {
         Control {
             documents: Arc::default(),
+            program: Arc::default(),
             changed: watch::channel(0).0,
         }
     }
 }
 
 impl Control {
+    /// Fixed documents, which no log writes to.
+    pub(crate) fn fixed(documents: Documents) -> Self {
+        Control {
+            documents: Arc::new(RwLock::new(documents)),
+            ..Control::default()
+        }
+    }
+
     /// For reading; short, and never over an await.
     pub fn read(&self) -> RwLockReadGuard<'_, Documents> {
         self.documents
             .read()
             .unwrap_or_else(std::sync::PoisonError::into_inner)
+    }
+
+    /// The desired state for the documents that the caller has locked. A node's partitions share it.
+    pub fn program(&self, documents: &RwLockReadGuard<'_, Documents>) -> Arc<Program> {
+        let build = || Arc::new(build_program(documents));
+        self.built().get_or_insert_with(build).clone()
+    }
+
+    fn built(&self) -> MutexGuard<'_, Option<Arc<Program>>> {
+        self.program.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn change(&self, change: impl FnOnce(&mut Documents)) {
+        let documents = self.documents.write();
+        let mut documents = documents.unwrap_or_else(PoisonError::into_inner);
+        *self.built() = None;
+        change(&mut documents);
     }
 
     /// Wakes on every change.
@@ -62,11 +91,8 @@ impl Mirror for ControlMirror {
 
     fn reset(&mut self) {
         self.staged.clear();
-        *self
-            .control
-            .documents
-            .write()
-            .unwrap_or_else(std::sync::PoisonError::into_inner) = Documents::default();
+        self.control
+            .change(|documents| *documents = Documents::default());
     }
 
     fn put(&mut self, table: u8, key: &[u8], version: u64, value: &[u8]) {
@@ -82,15 +108,11 @@ impl Mirror for ControlMirror {
         if self.staged.is_empty() {
             return;
         }
-        let mut documents = self
-            .control
-            .documents
-            .write()
-            .unwrap_or_else(std::sync::PoisonError::into_inner);
-        for (table, key, document) in self.staged.drain(..) {
-            documents.take(table, &key, document);
-        }
-        drop(documents);
+        self.control.change(|documents| {
+            for (table, key, document) in self.staged.drain(..) {
+                documents.take(table, &key, document);
+            }
+        });
         self.control.changed.send_modify(|n| *n += 1);
     }
 }

@@ -10,18 +10,19 @@ use fleet::family::delivery_hash;
 use fleet::value::{Path, Value};
 use manifest::text_diff::{self, invisible_change, normalized};
 use manifest::{setting_changes, spec_of};
+use partition::control::variables::{self, Merged};
 use partition::control::{Documents, config_map};
 use partition::merged_config;
 use proto::api::diff_revisions_response::RoleDiff;
 use proto::{api, store};
 
 /// How long the search for the smallest diff may take, for all roles together.
-const DIFF_TIME: Duration = Duration::from_millis(500);
+pub(crate) const DIFF_TIME: Duration = Duration::from_millis(500);
 
 /// A role, and a copy that has its baseline as `config`, so that both are redacted and compared alike.
 type Bodies = [store::Role; 2];
 
-pub(super) fn revision_diff(
+pub(crate) fn revision_diff(
     documents: &Documents,
     request: &api::DiffRevisionsRequest,
     hides_secrets: bool,
@@ -59,7 +60,42 @@ pub(super) fn revision_diff(
         roles,
         setting_changes: changes.iter().map(typed::change).collect(),
         findings: findings.unwrap_or_default(),
+        effects: effects(before, after),
     })
+}
+
+/// Compares each role row by row, as rendered for its agents.
+fn effects(before: Option<&store::Revision>, after: &store::Revision) -> Vec<api::Effect> {
+    let (old_table, new_table) = (before.and_then(variables::of), variables::of(after));
+    let [old_table, new_table] = [old_table.as_ref(), new_table.as_ref()];
+    let rows = new_table.or(old_table).into_iter().flat_map(|it| it.all());
+    let mut keys: Vec<&str> = rows.map(|(key, _)| key).collect();
+    if keys.is_empty() {
+        keys.push("");
+    }
+    let mut all = typed::Effects::default();
+    for role in &after.roles {
+        let mut old_roles = before.iter().flat_map(|it| &it.roles);
+        let old_role = old_roles.find(|it| it.name == role.name);
+        let merged = |role: &store::Role| Merged::of(&config_map(&role.config));
+        let (old, Some(new)) = (old_role.and_then(merged), merged(role)) else {
+            continue;
+        };
+        let is_same_text = old_role.is_some_and(|it| it.config == role.config);
+        for key in &keys {
+            let [was, is] = [old_table, new_table].map(|table| table?.values(key));
+            if is_same_text && was == is {
+                continue;
+            }
+            // A new row had no config.
+            let old = old
+                .as_ref()
+                .filter(|_| old_table.is_none() || was.is_some());
+            let old = old.map_or(Value::Null, |it| it.with(was));
+            all.add(&role.name, &fleet::diff::effects(&old, &new.with(is)), 0);
+        }
+    }
+    all.finish()
 }
 
 /// 0 if there is none. It need not be `number - 1`, since numbers continue after a family is deleted.

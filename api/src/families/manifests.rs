@@ -2,8 +2,8 @@
 
 use control::ops::{NotFound, lookup};
 use formats::import;
-use manifest::{Manifest, Mistake, inline, parse, spec_of};
-use partition::control::{Documents, built_in_plan, plan_spec};
+use manifest::{Manifest, inline, spec_of};
+use partition::control::{BUDGET_KEY, Documents, built_in_plan, plan_spec};
 use proto::api;
 use proto::api::get_manifest_request::Object;
 use tonic::Status;
@@ -29,6 +29,7 @@ pub(super) fn export(
             Manifest::Family(Box::new(spec_of(family, revision)))
         }
         Some(Object::Plan(name)) => {
+            response.version = documents.plans.get(&name).map_or(0, |plan| plan.version);
             let stored = documents.plans.get(&name).map(|plan| &plan.value);
             response.source = stored.map(|plan| plan.source.clone()).unwrap_or_default();
             let spec = built_in_plan(&name).or(stored.map(|plan| plan_spec(plan)));
@@ -44,14 +45,21 @@ pub(super) fn export(
         }
         Some(Object::Policy(name)) => {
             let stored = documents.policies.get(name.trim_start_matches("policy/"));
-            let stored = &stored
-                .ok_or_else(|| status(NotFound::Policy(name.clone())))?
-                .value;
-            response.source.clone_from(&stored.source);
-            Manifest::Policy(partition::control::overlays::fleet_policy(stored))
+            let stored = stored.ok_or_else(|| status(NotFound::Policy(name.clone())))?;
+            response.version = stored.version;
+            response.source.clone_from(&stored.value.source);
+            Manifest::Policy(partition::control::overlays::fleet_policy(&stored.value))
         }
-        None => {
-            let message = "no object specified: set `family`, `plan`, `overlay` or `policy`";
+        Some(Object::Budget(true)) => {
+            let stored = documents.budgets.get(BUDGET_KEY).zip(documents.budget());
+            let (stored, budget) = stored.ok_or_else(|| status(NotFound::Budget))?;
+            response.version = stored.version;
+            response.source.clone_from(&stored.value.source);
+            Manifest::Budget(budget)
+        }
+        Some(Object::Budget(false)) | None => {
+            let message =
+                "no object specified: set `family`, `plan`, `overlay`, `policy` or `budget`";
             return Err(Status::invalid_argument(message));
         }
     };
@@ -101,15 +109,7 @@ pub(super) fn import(
 }
 
 /// The mistakes in the structure of these manifests.
-pub(super) fn problems(sent: &[api::Manifest]) -> Vec<api::ManifestProblem> {
-    let mistakes = sent
-        .iter()
-        .filter_map(|sent| parse(&sent.path, &sent.yaml, &sent.files).err());
-    let problem = |mistake: Mistake| api::ManifestProblem {
-        field: mistake.field().to_owned(),
-        document: u32::try_from(mistake.document).unwrap_or(u32::MAX),
-        path: mistake.path,
-        message: mistake.message,
-    };
-    mistakes.flatten().take(PROBLEMS_MAX).map(problem).collect()
+pub(crate) fn problems(sent: &[api::Manifest]) -> Vec<api::ManifestProblem> {
+    let all = sent.iter().flat_map(manifest::locate::problems);
+    all.take(PROBLEMS_MAX).collect()
 }

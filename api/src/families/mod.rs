@@ -2,13 +2,14 @@
 
 mod collectors;
 mod diff;
+mod lint;
 mod manifests;
 mod show;
 
 #[cfg(test)]
 mod tests;
 
-use control::ops::{self, Kind, Outcome, deletion, lookup, sources, validation};
+use control::ops::{self, Caller, Kind, Outcome, deletion, lookup, rehearsal, sources, validation};
 use control::preview;
 use fleet::governance::actor::Act;
 use partition::control::BUDGET_KEY;
@@ -18,9 +19,11 @@ use proto::api::family_service_server::FamilyService;
 use tonic::{Code, Request, Response, Status};
 
 use crate::cursor::Cursor;
-use crate::operations::status;
+use crate::operations::{Operator, status};
 use crate::{Api, heavy, long_errors, secrets, teams};
-pub(super) use show::{on_stop_word, summary, with_caveats};
+pub(super) use diff::{DIFF_TIME, revision_diff};
+pub(super) use manifests::problems;
+pub(super) use show::{approval, on_stop_word, summaries, summary, with_caveats};
 
 type Reply<T> = Result<Response<T>, Status>;
 
@@ -29,18 +32,39 @@ fn reply(results: ops::Result<Vec<Outcome>>) -> Reply<api::ApplyResponse> {
     Ok(Response::new(api::ApplyResponse { results }))
 }
 
+impl Api {
+    fn applier(&self, request: &Request<api::ApplyRequest>) -> Result<Operator, Status> {
+        let operator = self.operator(request, Act::Edit)?;
+        if request.get_ref().activate {
+            self.require(request, Act::MoveRollout)?;
+        }
+        Ok(operator)
+    }
+
+    /// Starts no rollout.
+    async fn store_manifests(
+        &self,
+        request: &api::ApplyRequest,
+        operator: &Operator,
+    ) -> Result<Vec<Outcome>, Status> {
+        let _permit = heavy::APPLIES.acquire().await;
+        let lint = |families| self.check(families, operator.role());
+        let applied = ops::apply(&self.node, request, operator, lint).await;
+        applied.map_err(status)
+    }
+}
+
 #[tonic::async_trait]
 impl FamilyService for Api {
     async fn apply(&self, request: Request<api::ApplyRequest>) -> Reply<api::ApplyResponse> {
-        let operator = self.operator(&request, Act::Edit)?;
-        if request.get_ref().activate {
-            self.require(&request, Act::MoveRollout)?;
-        }
+        let operator = self.applier(&request)?;
         let request = request.get_ref();
-        let permit = heavy::APPLIES.acquire().await;
-        let applied = ops::apply(&self.node, request, &operator, |it| self.lint(it)).await;
-        drop(permit);
-        let mut results = applied.map_err(status)?;
+        if request.dry_run && request.activate {
+            let _permit = heavy::APPLIES.acquire().await;
+            let lint = |families| self.check(families, operator.role());
+            return reply(rehearsal::dry_run(&self.node, request, &operator, lint).await);
+        }
+        let mut results = self.store_manifests(request, &operator).await?;
         if request.activate {
             ops::activate(&self.node, request, &operator, &mut results).await;
         }
@@ -49,12 +73,15 @@ impl FamilyService for Api {
 
     async fn explain_apply(
         &self,
-        mut request: Request<api::ApplyRequest>,
+        request: Request<api::ApplyRequest>,
     ) -> Reply<api::ExplainApplyResponse> {
-        request.get_mut().dry_run = true;
-        request.get_mut().idempotency_key.clear();
-        let sent = request.get_ref().manifests.clone();
-        let Err(error) = self.apply(request).await else {
+        let operator = self.applier(&request)?;
+        let request = api::ApplyRequest {
+            dry_run: true,
+            idempotency_key: String::new(),
+            ..request.into_inner()
+        };
+        let Err(error) = self.store_manifests(&request, &operator).await else {
             return Ok(Response::new(api::ExplainApplyResponse::default()));
         };
         if !matches!(
@@ -64,7 +91,7 @@ impl FamilyService for Api {
             return Err(error);
         }
         Ok(Response::new(heavy::run(|| api::ExplainApplyResponse {
-            problems: manifests::problems(&sent),
+            problems: problems(&request.manifests),
             ..long_errors::in_full(error.message())
         })))
     }
@@ -153,7 +180,7 @@ impl FamilyService for Api {
         // A copy, so that the control group is not locked while the diff runs.
         let documents = self.node.control.read().clone();
         let hides_secrets = Api::hides_secrets(&request);
-        let diff = heavy::run(|| diff::revision_diff(&documents, request.get_ref(), hides_secrets));
+        let diff = heavy::run(|| revision_diff(&documents, request.get_ref(), hides_secrets));
         diff.map(Response::new).map_err(status)
     }
 
@@ -172,7 +199,7 @@ impl FamilyService for Api {
         let shown = preview::shown(&self.node.control.read(), id);
         shown.map(Response::new).ok_or_else(|| {
             Status::not_found(format!(
-                "there is no preview `{id}`: previews are kept for 24 hours; make a new one with `muster preview`"
+                "there is no preview `{id}`: previews are kept for 24 hours, or until their rollout ends; make a new one with `muster preview`"
             ))
         })
     }
@@ -218,11 +245,13 @@ impl FamilyService for Api {
         request: Request<api::ListSourcesRequest>,
     ) -> Reply<api::ListSourcesResponse> {
         self.require(&request, Act::Read)?;
-        let documents = self.node.control.read();
+        let documents = self.node.control.read().clone();
         let sources = documents.sources.values();
-        let sources = sources
-            .map(|doc| show::source(&documents, &doc.value))
-            .collect();
+        let sources = heavy::run(|| {
+            sources
+                .map(|it| show::source(&documents, &it.value))
+                .collect()
+        });
         Ok(Response::new(api::ListSourcesResponse { sources }))
     }
 

@@ -7,7 +7,7 @@ use control::approvals::check_approvals;
 use control::ops::lookup;
 use control::overlays::revisions::refs;
 use control::preview::plan_of;
-use control::{checks, drift, typed};
+use control::{checks, drift, history, typed};
 use fleet::family::delivery_hash;
 use fleet::program::OwnerChange;
 use fleet::reasons::describe_gate;
@@ -66,13 +66,14 @@ impl Api {
             .families
             .get(&revision.family)
             .map(|doc| doc.value.clone());
-        let newest_first = lookup::revisions(documents, &revision.family).rev();
+        let rollouts = history::rollouts(documents, &revision.family);
         api::FamilyDetail {
             family: self.family_views(family.as_slice()).pop(),
-            revision: Some(self.revision_view(&current(documents, revision))),
-            revisions: newest_first
-                .map(|it| summary(&current(documents, it)))
-                .collect(),
+            revision: Some(api::Revision {
+                failure: history::failure(documents, &rollouts, revision),
+                ..self.revision_view(&current(documents, revision))
+            }),
+            revisions: summaries(documents, &revision.family, |it| current(documents, it)),
         }
     }
 
@@ -123,6 +124,8 @@ impl Api {
             telemetry_interval_ms: settings(stored.settings.as_ref())
                 .telemetry
                 .map_or(0, |telemetry| telemetry.interval_ms),
+            variables: stored.variables.as_ref().map(manifest::variables::to_api),
+            failure: None,
         }
     }
 }
@@ -202,10 +205,26 @@ pub(crate) fn summary(stored: &store::Revision) -> api::RevisionSummary {
         findings: checks::found(stored),
         overlays: refs(stored),
         original: stored.composition.as_ref().map_or(0, |it| it.original),
+        failure: None,
     }
 }
 
-fn approval(given: &store::Approval) -> api::Approval {
+/// The revisions of a family or an overlay with their failures, newest first.
+pub(crate) fn summaries(
+    documents: &Documents,
+    name: &str,
+    shown: impl Fn(&store::Revision) -> store::Revision,
+) -> Vec<api::RevisionSummary> {
+    let rollouts = history::rollouts(documents, name);
+    let with_failure = |revision| api::RevisionSummary {
+        failure: history::failure(documents, &rollouts, revision),
+        ..summary(&shown(revision))
+    };
+    let newest_first = lookup::revisions(documents, name).rev();
+    newest_first.map(with_failure).collect()
+}
+
+pub(crate) fn approval(given: &store::Approval) -> api::Approval {
     api::Approval {
         by: given.by.clone(),
         plan: given.plan_name.clone(),
@@ -245,7 +264,10 @@ pub(super) fn source(documents: &Documents, source: &store::Source) -> api::Sour
         .iter()
         .filter(|(_, it)| it.value.source == source.name);
     let budget = documents.budgets.get(BUDGET_KEY);
+    let (sync, not_synced) = history::sync(documents, source);
     api::Source {
+        sync: sync.into(),
+        not_synced,
         name: source.name.clone(),
         plan: source.plan.clone(),
         families: families.map(|(name, _)| name.clone()).collect(),

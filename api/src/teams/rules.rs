@@ -85,14 +85,14 @@ pub(super) fn of(method: &str) -> Option<(Act, Rule)> {
     Some(match method {
         "Enroll" => (Read, Enrolment),
         "GetCaller" | "ListPlans" | "GetSigningKey" => (Read, Shared),
-        "ListFamilies" | "ListRollouts" | "WatchRollouts" | "ListFreezes" | "ListPins" => (Read, InHandler),
+        "ListFamilies" | "ListRollouts" | "WatchRollouts" | "ListFreezes" | "ListPins" | "DiffManifests" => (Read, InHandler),
 
         "GetFamily" => (Read, rule!(Object, GetFamilyRequest, |s, r| s.revision(&r.name, r.revision))),
         "GetManifest" => (Read, rule!(Object, GetManifestRequest, |s, r| match &r.object {
             Some(Manifest::Family(name)) => s.revision(name, r.revision),
             // Refused to team roles, because a plan's webhook URLs can hold fleet-wide secrets.
             Some(Manifest::Plan(_)) | None => Err(s.refuse("a plan's manifest")),
-            Some(Manifest::Overlay(_)) => Err(s.refuse("an overlay's manifest")),
+            Some(Manifest::Overlay(_) | Manifest::Budget(_)) => Err(s.refuse("this manifest")),
             Some(Manifest::Policy(_)) => Ok(()),
         })),
         "DiffRevisions" => (Read, rule!(Object, DiffRevisionsRequest, |s, r| {
@@ -100,7 +100,7 @@ pub(super) fn of(method: &str) -> Option<(Act, Rule)> {
         })),
         "Preview" => (Read, revision!(PreviewRequest)),
         "GetPreview" => (Read, rule!(Object, GetPreviewRequest, |s, r| s.preview(&r.id))),
-        "Apply" | "ExplainApply" => (Edit, InHandler),
+        "Apply" | "ExplainApply" | "RunSample" => (Edit, InHandler),
         "ValidateRevision" => (Edit, revision!(ValidateRevisionRequest)),
         "DeleteFamily" => (Edit, rule!(Object, DeleteFamilyRequest, |s, r| s.removal(&r.name))),
         "DeactivateFamily" => (Edit, rule!(Object, DeactivateFamilyRequest, |s, r| s.removal(&r.name))),
@@ -158,6 +158,7 @@ fn of_agent_method(method: &str) -> Option<(Act, Rule)> {
         "ListAgents" => (Read, rule!(Selection, ListAgentsRequest, |s, r| s.listed_agents(r))),
         "GroupAgents" => (Read, selects!(GroupAgentsRequest)),
         "ListAttributeKeys" => (Read, selects!(ListAttributeKeysRequest)),
+        "ListCompletions" => (Read, selects!(ListCompletionsRequest)),
         "ListErrors" => (Read, selects!(ListErrorsRequest)),
         "ListTopAgents" => (Read, selects!(ListTopAgentsRequest)),
         "ListOutliers" => (Read, selects!(ListOutliersRequest)),

@@ -13,27 +13,20 @@ use super::start::start;
 use super::{Caller, lookup, validation};
 use crate::Context;
 
-/// Completes the outcomes of an apply. A start that is refused undoes nothing: its outcome says why.
+/// Completes the outcomes of an apply. A start that is refused undoes nothing: its outcome says why. For a dry run,
+/// see [`super::rehearsal::dry_run`].
 pub async fn activate(
     cx: &Context,
     request: &ApplyRequest,
     caller: &dyn Caller,
     outcomes: &mut [Outcome],
 ) {
-    // Only the families and overlays that were sent have a revision.
-    for outcome in outcomes.iter_mut().filter(|outcome| outcome.revision != 0) {
+    for outcome in outcomes {
         let plan = plan_to_start(&cx.control.read(), request, outcome);
-        let Some(plan) = plan.filter(|_| !request.dry_run) else {
+        let Some(plan) = plan else {
             continue;
         };
-        let order = StartRolloutRequest {
-            family: name_of(outcome),
-            revision: outcome.revision,
-            plan: plan.clone(),
-            supersede: "restart".to_owned(),
-            idempotency_key: request.idempotency_key.clone(),
-            ..StartRolloutRequest::default()
-        };
+        let order = order(outcome, &plan, &request.idempotency_key);
         match Box::pin(start(cx, order, caller)).await {
             Ok(rollout) => outcome.rollout = rollout.id,
             Err(error) => outcome.not_started = not_started(&error, &name_of(outcome), &plan),
@@ -41,8 +34,19 @@ pub async fn activate(
     }
 }
 
+pub(super) fn order(outcome: &Outcome, plan: &str, idempotency_key: &str) -> StartRolloutRequest {
+    StartRolloutRequest {
+        family: name_of(outcome),
+        revision: outcome.revision,
+        plan: plan.to_owned(),
+        supersede: "restart".to_owned(),
+        idempotency_key: idempotency_key.to_owned(),
+        ..StartRolloutRequest::default()
+    }
+}
+
 /// As a rollout names it.
-fn name_of(outcome: &Outcome) -> String {
+pub(super) fn name_of(outcome: &Outcome) -> String {
     match outcome.kind.as_str() {
         "Overlay" => fleet::overlay::qualified(&outcome.name),
         _ => outcome.name.clone(),
@@ -50,32 +54,41 @@ fn name_of(outcome: &Outcome) -> String {
 }
 
 /// `None` if no rollout is to start. If one is needed but not allowed, `outcome` then says why.
-fn plan_to_start(
+pub(super) fn plan_to_start(
     documents: &Documents,
     request: &ApplyRequest,
     outcome: &mut Outcome,
 ) -> Option<String> {
+    // Only the families and overlays that were sent have a revision.
+    if outcome.revision == 0 {
+        return None;
+    }
     let is_new = matches!(outcome.change.as_str(), "created" | "new revision");
-    let due = match request.dry_run {
-        true => Ok(is_new),
-        false => is_due(documents, &name_of(outcome), is_new),
-    };
-    match due {
-        Ok(true) if request.source.is_empty() => return Some(String::new()),
-        Ok(true) => {
-            let source = documents.sources.get(&request.source);
-            let plan = source.map(|it| &*it.value.plan).filter(|it| !it.is_empty());
-            match check_activation(&Kind::Family.named(&outcome.name), &request.source, plan) {
-                Ok(plan) => return Some(plan),
-                Err(refusal) => outcome.not_started = refusal.to_string(),
-            }
-        }
+    match is_due(documents, &name_of(outcome), is_new) {
+        Ok(true) => match source_plan(documents, request, outcome) {
+            Ok(plan) => return Some(plan),
+            Err(refusal) => outcome.not_started = refusal.to_string(),
+        },
         Ok(false) => {}
         Err(refusal) if is_new => outcome.not_started = refusal.to_string(),
         // Not a failure, or every commit to another family would fail too.
         Err(refusal) => outcome.held = refusal.to_string(),
     }
     None
+}
+
+/// Empty for an apply without a source, which uses the default plan.
+pub(super) fn source_plan(
+    documents: &Documents,
+    request: &ApplyRequest,
+    outcome: &Outcome,
+) -> Result<String, fleet::source::Refused> {
+    if request.source.is_empty() {
+        return Ok(String::new());
+    }
+    let source = documents.sources.get(&request.source);
+    let plan = source.map(|it| &*it.value.plan).filter(|it| !it.is_empty());
+    check_activation(&Kind::Family.named(&outcome.name), &request.source, plan)
 }
 
 /// Whether the family's latest revision needs a rollout. `is_new`: this apply created it. An error means that it needs

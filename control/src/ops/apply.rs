@@ -18,7 +18,7 @@ use super::objects::{self, Outcome, object_of};
 use super::transaction::{Transaction, commit};
 use super::usage::{self, Usage};
 use super::validation::{self, Findings};
-use super::{Caller, deletion, lookup, overlays, sources};
+use super::{Caller, deletion, expected, lookup, overlays, sources};
 use crate::Context;
 use crate::checks::{self, Precedences};
 use crate::overlays::revisions::compose_spec;
@@ -37,9 +37,44 @@ pub async fn apply<F: Future<Output = Findings>>(
     lint: impl FnOnce(Vec<FamilySpec>) -> F,
 ) -> Result<Vec<Outcome>> {
     sources::check_request(request)?;
+    sources::check_applier(&cx.control.read(), &request.source, caller.name())?;
+    let (manifests, findings) = check(cx, request, caller, lint).await?;
+    let key = once("apply", "", &request.idempotency_key);
+    commit(cx, caller.name(), &key, |tx| {
+        let outcomes = decide(cx, tx, request, caller, (&manifests, &findings))?;
+        if request.dry_run {
+            tx.writes.clear();
+        }
+        Ok(outcomes)
+    })
+    .await
+}
+
+/// As [`apply`], but returns the writes, with the documents that they are based on. Anyone may do this for a source.
+pub(super) async fn unstored<F: Future<Output = Findings>>(
+    cx: &Context,
+    request: &ApplyRequest,
+    caller: &dyn Caller,
+    lint: impl FnOnce(Vec<FamilySpec>) -> F,
+) -> Result<(Vec<Outcome>, Documents, Vec<store::Write>)> {
+    sources::check_request(request)?;
+    let (manifests, findings) = check(cx, request, caller, lint).await?;
+    let documents = cx.control.read().clone();
+    let mut tx = Transaction::new(&documents, caller.name());
+    let outcomes = block_in_place(|| decide(cx, &mut tx, request, caller, (&manifests, &findings)));
+    let writes = tx.writes;
+    Ok((outcomes?, documents, writes))
+}
+
+/// Parses the manifests, and runs the checks that are too slow to repeat after a conflict.
+async fn check<F: Future<Output = Findings>>(
+    cx: &Context,
+    request: &ApplyRequest,
+    caller: &dyn Caller,
+    lint: impl FnOnce(Vec<FamilySpec>) -> F,
+) -> Result<(Vec<Manifest>, Findings)> {
     let (manifests, changed, trials) = block_in_place(|| -> Result<_> {
         let documents = cx.control.read().clone();
-        sources::check_applier(&documents, &request.source, caller.name())?;
         let manifests = validation::parse(&documents, &request.manifests)?;
         caller.check_apply(&documents, &request.source, &manifests)?;
         overlays::check_supported(&documents, &manifests)?;
@@ -51,55 +86,24 @@ pub async fn apply<F: Future<Output = Findings>>(
     })?;
     let lint = |families| lint([families, trials].concat());
     let findings = validation::against_fleet(cx, changed, lint).await?;
-    let key = once("apply", "", &request.idempotency_key);
-    commit(cx, caller.name(), &key, |tx| {
-        // Another team may have created one of the families since the first check.
-        caller.check_apply(tx.documents, &request.source, &manifests)?;
-        check_expected(tx.documents, &manifests, &request.expected_revisions)?;
-        let to_prune = families_to_prune(tx.documents, request, &manifests);
-        let usage = usage::count(cx, tx.documents, &to_prune)?;
-        let outcomes = stage(tx, request, &manifests, &findings, &usage)?;
-        check_size(tx)?;
-        if request.dry_run {
-            tx.writes.clear();
-        }
-        Ok(outcomes)
-    })
-    .await
+    Ok((manifests, findings))
 }
 
-/// Refuses to overwrite a revision that the caller has not seen. A manifest that equals the latest revision overwrites
-/// nothing, so the retry of a successful call passes.
-fn check_expected(
-    documents: &Documents,
-    manifests: &[Manifest],
-    expected: &BTreeMap<String, u64>,
-) -> Result<()> {
-    for (name, &expected) in expected {
-        let latest = lookup::head(documents, name).map_or(0, |head| head.latest);
-        let overwrites = manifests.iter().find_map(|manifest| match manifest {
-            Manifest::Family(spec) if spec.name == *name => {
-                Some(validation::is_needed(documents, spec))
-            }
-            Manifest::Overlay { spec, .. } if fleet::overlay::qualified(&spec.name) == *name => {
-                Some(
-                    documents
-                        .overlay(name, latest)
-                        .is_some_and(|it| !it.is_removal() && it != **spec),
-                )
-            }
-            _ => None,
-        });
-        if overwrites.ok_or_else(|| Invalid::ExpectedFamily(name.clone()))? && latest != expected {
-            return Err(Conflict::Revision {
-                family: name.clone(),
-                expected,
-                latest,
-            }
-            .into());
-        }
-    }
-    Ok(())
+fn decide(
+    cx: &Context,
+    tx: &mut Transaction<'_>,
+    request: &ApplyRequest,
+    caller: &dyn Caller,
+    (manifests, findings): (&[Manifest], &Findings),
+) -> Result<Vec<Outcome>> {
+    // Another team may have created one of the families since the first check.
+    caller.check_apply(tx.documents, &request.source, manifests)?;
+    expected::check(tx.documents, request, manifests)?;
+    let to_prune = families_to_prune(tx.documents, request, manifests);
+    let usage = usage::count(cx, tx.documents, &to_prune)?;
+    let outcomes = stage(tx, request, manifests, findings, &usage)?;
+    check_size(tx)?;
+    Ok(outcomes)
 }
 
 fn families_to_prune<'d>(
@@ -151,9 +155,13 @@ pub(super) fn stage(
         match manifest {
             Manifest::Family(spec) => {
                 outcome.findings = findings.remove(&spec.name).unwrap_or_default();
+                outcome.not_checked = validation::take_not_checked(&mut outcome.findings);
                 stage_family(tx, request, spec, change, &mut outcome);
             }
             Manifest::Overlay { owner, spec } => {
+                let trials = slow_findings.get(&fleet::overlay::qualified(&spec.name));
+                let mut trials = trials.cloned().unwrap_or_default();
+                outcome.not_checked = validation::take_not_checked(&mut trials);
                 overlays::stage(tx, request, (owner, spec), &mut outcome)
             }
             _ if change == Change::Keep => {}
@@ -242,6 +250,7 @@ fn validate(
             | Manifest::Policy(_) => {}
             Manifest::Family(family) => {
                 let mut findings = validation::by_itself(documents, &precedences, family);
+                validation::locate_syntax_errors(family, &mut findings);
                 if validation::is_needed(documents, family) {
                     // It was skipped if it still equalled the latest revision when the slow checks began.
                     let slow = slow_findings.get(&family.name);

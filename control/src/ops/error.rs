@@ -122,6 +122,8 @@ pub enum Invalid {
     Commit { name: String, limit: usize },
     #[error("expected_revisions names family `{0}`, which is in none of the manifests: use the manifest's name")]
     ExpectedFamily(String),
+    #[error("expected_versions names `{0}`, which is in none of the manifests: use `plan/NAME`, `policy/NAME` or `budget`")]
+    ExpectedObject(String),
     #[error("no objects specified: list the families and plans to transfer")]
     NothingToAdopt,
     #[error("supersede is `{0}`: use `restart` or `continue`")]
@@ -186,7 +188,8 @@ pub enum Refused {
     BreakGlass(urgent::Refused),
 
     // Overlays.
-    #[error("node {0} runs Muster {1}, which has no overlays, policies or leak tests: finish the upgrade first")]
+    #[error("node {0} runs Muster {1}, which has no overlays, policies, leak tests, variables, groupBy or weekly \
+             freezes: finish the upgrade first")]
     OldNode(String, String),
     #[error("{0}. Fix that, or leave the families out with `--skip {families} --reason …`", families = .1.join(" --skip "))]
     BlockedFamilies(String, Vec<String>),
@@ -298,6 +301,8 @@ pub enum Conflict {
     /// 0 stands for a family that does not exist.
     #[error("family {family} {}", revision_conflict(*expected, *latest))]
     Revision { family: String, expected: u64, latest: u64 },
+    #[error("{object} {}", version_conflict(*expected, *current))]
+    Version { object: String, expected: u64, current: u64 },
     #[error("family {0} was modified concurrently: review it and apply again")]
     Family(String),
     #[error("the revision no longer exists: check the family and retry")]
@@ -309,6 +314,14 @@ fn revision_conflict(expected: u64, latest: u64) -> String {
         (0, _) => format!("already exists: choose another name, or edit its revision {latest}"),
         (_, 0) => format!("was deleted after revision {expected}: create it as a new family"),
         _ => format!("is at revision {latest}, not {expected}: load it again and repeat the edit"),
+    }
+}
+
+fn version_conflict(expected: u64, current: u64) -> &'static str {
+    match (expected, current) {
+        (0, _) => "already exists: load it and edit that",
+        (_, 0) => "was deleted after you loaded it: create it again",
+        _ => "was changed after you loaded it: load it again and repeat the edit",
     }
 }
 

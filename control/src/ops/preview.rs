@@ -16,7 +16,7 @@ use super::{lookup, regions, validation};
 use crate::approvals::{check_approvals, demanded};
 use crate::controller::prepare::led_to;
 use crate::preview::{self, Preview, plan_of};
-use crate::{Context, checks, leak_tests, overlays};
+use crate::{Context, checks, history, leak_tests, overlays};
 
 /// Computes a preview and saves it, so that a start can be bound to it.
 pub async fn preview(cx: &Context, mut request: PreviewRequest) -> Result<PreviewResponse> {
@@ -28,8 +28,20 @@ pub async fn preview(cx: &Context, mut request: PreviewRequest) -> Result<Previe
     }
     let (family, revision) = (&request.family, preview.shown.revision);
     let warnings = cx.asker.preflight(family, revision, &preview.rollout).await;
-    let requirements = requirements(cx, &request, &preview);
-    let needs_reach = check_reach(&reach(&preview, preview.shown.members), None).is_err();
+    let mut shown = described(cx, &request, &preview);
+    let warnings = warnings.into_iter().map(|it| checks::warning("", it));
+    shown.findings.extend(warnings);
+    save(cx, preview.kept, &shown).await?;
+    Ok(shown)
+}
+
+/// The response, with what a start would be refused for or would wait for.
+pub(super) fn described(
+    cx: &Context,
+    request: &PreviewRequest,
+    preview: &Preview,
+) -> PreviewResponse {
+    let requirements = requirements(cx, request, preview);
     let mut shown = PreviewResponse {
         schedule: if preview.overlay.is_some() {
             vec![]
@@ -38,17 +50,21 @@ pub async fn preview(cx: &Context, mut request: PreviewRequest) -> Result<Previe
         },
         needs: requirements.iter().map(|it| it.message.clone()).collect(),
         requirements,
-        needs_reach,
-        ..preview.shown
+        needs_reach: check_reach(&reach(preview, preview.shown.members), None).is_err(),
+        ..preview.shown.clone()
     };
-    let warnings = warnings.into_iter().map(|it| checks::warning("", it));
-    shown.findings.extend(warnings);
-    let saved = store::Preview {
-        shown: preview::shown_bytes(&shown),
-        ..preview.kept
-    };
-    preview::keep(cx, &saved).await?;
-    Ok(shown)
+    let failed = history::warning(&cx.control.read(), &preview.revision);
+    shown.findings.splice(0..0, failed);
+    shown
+}
+
+pub(super) async fn save(
+    cx: &Context,
+    mut kept: store::Preview,
+    shown: &PreviewResponse,
+) -> Result<()> {
+    kept.shown = preview::shown_bytes(shown);
+    Ok(preview::keep(cx, &kept).await?)
 }
 
 /// Scans every agent, and runs the leak tests.

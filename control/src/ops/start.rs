@@ -15,8 +15,8 @@ use state::ledger::unchanged;
 
 use super::error::{Conflict, Denied, Error, Invalid, Refused, Result, RevisionName};
 use super::preview::{
-    check_forward, check_overlays, check_rollback_has_effect, compute, parse_supersede,
-    previous_owners, reach, resolve_rollback,
+    check_forward, check_overlays, check_rollback_has_effect, compute, described, parse_supersede,
+    previous_owners, reach, resolve_rollback, save,
 };
 use super::transaction::Transaction;
 use super::{Caller, lookup, overlays, regions, validation};
@@ -52,9 +52,14 @@ pub async fn start(
     let supersede = parse_supersede(&request.supersede)?;
     let (wanted, plan) = resolve(&cx.control.read(), &request)?;
     request.plan.clone_from(&wanted.plan);
-    let preview = compute(cx, wanted).await?;
+    let preview = compute(cx, wanted.clone()).await?;
     let preview = match request.preview.is_empty() {
-        true => preview::keep(cx, &preview.kept).await.map(|()| preview)?,
+        // Its approvers read it.
+        true => {
+            let shown = described(cx, &wanted, &preview);
+            save(cx, preview.kept.clone(), &shown).await?;
+            preview
+        }
         false => bind(&cx.control.read(), &request, preview)?,
     };
     let skipped_regions = regions::skipped_at_start(cx, &request, &preview.shown, caller)?;
@@ -71,6 +76,33 @@ pub async fn start(
     let (id, entry) = start.entry(&cx.control.read(), key)?;
     cx.control_ledger.propose(entry).await?;
     Ok(lookup::rollout(&cx.control.read(), &id)?.clone())
+}
+
+/// The preview of a start that names none, and everything that would refuse it, in the order of [`start`].
+pub(super) async fn rehearse(
+    cx: &Context,
+    request: &StartRolloutRequest,
+    caller: &dyn Caller,
+) -> Result<(api::PreviewResponse, Vec<Error>)> {
+    caller.check_start(&cx.control.read(), &request.family, request.revision)?;
+    let (wanted, plan) = resolve(&cx.control.read(), request)?;
+    let preview = compute(cx, wanted.clone()).await?;
+    let mut shown = described(cx, &wanted, &preview);
+    shown.id.clear();
+    let skipped = regions::skipped_at_start(cx, request, &preview.shown, caller);
+    let mut refusals = Vec::from_iter(skipped.err());
+    let of_preview = preview_refusals(request, &preview);
+    refusals.extend(of_preview.into_iter().map(Error::from));
+    let start = Start {
+        request,
+        caller,
+        plan,
+        supersede: parse_supersede(&request.supersede)?,
+        preview,
+        skipped_regions: vec![],
+    };
+    refusals.extend(start.refusals(&cx.control.read()));
+    Ok((shown, refusals))
 }
 
 fn started_with(documents: &Documents, family: &str, key: &str) -> Result<store::Rollout> {
@@ -207,43 +239,52 @@ fn preview_command(request: &StartRolloutRequest, revision: u64) -> String {
     command
 }
 
-/// Refuses a start for what its preview found among the agents.
 pub(super) fn check_preview(
     request: &StartRolloutRequest,
     preview: &Preview,
 ) -> Result<(), Refused> {
+    let mut refusals = preview_refusals(request, preview).into_iter();
+    refusals.next().map_or(Ok(()), Err)
+}
+
+/// What the preview found among the agents that refuses a start.
+fn preview_refusals(request: &StartRolloutRequest, preview: &Preview) -> Vec<Refused> {
+    let mut refusals = Vec::new();
     // The count that the operator saw, since a few agents may have joined or left.
     let members = preview.kept.members.len() as u64;
     let confirmed = (request.reach != 0).then_some(request.reach);
     if let Err(error) = check_reach(&reach(preview, members), confirmed) {
         let taken_over = preview.takeovers.iter().map(|(_, agents)| agents).sum();
-        return Err(Refused::Reach {
+        refusals.push(Refused::Reach {
             error,
             members,
             taken_over,
         });
     }
     let (shown, family) = (&preview.shown, request.family.clone());
-    let revision = RevisionName {
-        family: family.clone(),
+    let revision = || RevisionName {
+        family: request.family.clone(),
         number: shown.revision,
     };
     // None of these may block a rollback, whose revision can no longer be edited.
     if !request.back {
         if let Some(components) = &preview.blocked {
-            return Err(Refused::MissingComponents(family, components.clone()));
+            refusals.push(Refused::MissingComponents(
+                family.clone(),
+                components.clone(),
+            ));
         }
         if !preview.against.is_empty() {
-            return Err(Refused::Policy(revision, preview.against.join("; ")));
+            refusals.push(Refused::Policy(revision(), preview.against.join("; ")));
         }
         if !shown.conflicts.is_empty() {
             let agents = shown.conflicts.join("; ");
-            return Err(Refused::RolesOverlap { family, agents });
+            refusals.push(Refused::RolesOverlap { family, agents });
         }
     }
     // An overlay without agents still becomes stable for the families that come later.
     if shown.members > 0 || preview.overlay.is_some() {
-        return Ok(());
+        return refusals;
     }
     let left_out: Vec<String> = shown
         .left_out
@@ -254,7 +295,9 @@ pub(super) fn check_preview(
         true => "no agent matches its selectors".to_owned(),
         false => left_out.join("; "),
     };
-    Err(Refused::NoAgents { revision, why })
+    let revision = revision();
+    refusals.push(Refused::NoAgents { revision, why });
+    refusals
 }
 
 impl Start<'_> {
@@ -285,6 +328,22 @@ impl Start<'_> {
         let mut entry = entry(tx.writes, tx.events);
         entry.idempotency_key = key;
         Ok((rollout.id, entry))
+    }
+
+    /// The refusal of [`Start::entry`], then those that it would reach once that is fixed. They can repeat.
+    fn refusals(&self, documents: &Documents) -> Vec<Error> {
+        let (request, actor) = (self.request, self.caller.name());
+        let mut tx = Transaction::new(documents, actor);
+        let open = self.replace_open(&mut tx, &mut store::Rollout::default());
+        let refusals = [
+            self.entry(documents, String::new()).err(),
+            check_overlays(documents, &self.preview)
+                .err()
+                .map(Error::from),
+            overlays::progress_at_start(documents, request, &self.preview, actor).err(),
+            open.err().map(Error::from),
+        ];
+        refusals.into_iter().flatten().collect()
     }
 
     /// The revision to deliver. It is stored now if the family's overlays have changed since the requested one was.

@@ -10,6 +10,7 @@ use manifest::text_diff::{invisible_change, normalized};
 use manifest::{FamilySpec, Manifest, spec_of};
 use partition::client::{Unreadable, track};
 use partition::control::overlays::leak_tests_to_store;
+use partition::control::variables;
 use partition::control::{Documents, is_draft, policy_to_store, role_to_store, settings_to_store};
 use partition::ledger::once;
 use partition::runtime::unblock;
@@ -17,6 +18,7 @@ use proto::api::{self, Finding};
 use proto::store;
 
 use super::error::{Invalid, Refused, Result};
+use super::near_misses::NearMisses;
 use super::transaction::{Transaction, commit};
 use super::{lookup, objects};
 use crate::checks::{self, Precedences};
@@ -26,6 +28,23 @@ use crate::{Context, leak_tests};
 
 /// By family.
 pub type Findings = BTreeMap<String, Vec<Finding>>;
+
+/// The severity of [`not_checked`]. Such a finding is never stored or shown as one.
+const NOT_CHECKED: &str = "not checked";
+
+/// Among the slow findings, it becomes a line of `Result.not_checked`. It has the form `What: why`.
+pub fn not_checked(message: String) -> Finding {
+    Finding {
+        severity: NOT_CHECKED.to_owned(),
+        message,
+        ..Finding::default()
+    }
+}
+
+pub(super) fn take_not_checked(findings: &mut Vec<Finding>) -> Vec<String> {
+    let taken = findings.extract_if(.., |it| it.severity == NOT_CHECKED);
+    taken.map(|it| it.message).collect()
+}
 
 /// Parses all files, or reports the mistakes in all of them.
 pub(super) fn parse(
@@ -121,6 +140,31 @@ pub(super) fn line_ending_warnings(documents: &Documents, family: &FamilySpec) -
     warnings.collect()
 }
 
+/// Gives the finding about each YAML syntax error its line, and `config` or `baseline` as its path.
+pub(super) fn locate_syntax_errors(family: &FamilySpec, findings: &mut [Finding]) {
+    if !findings.iter().any(checks::is_error) {
+        return;
+    }
+    for role in &family.roles {
+        for (key, config) in [("config", &role.config), ("baseline", &role.baseline)] {
+            let errors = config.values().map(|it| proto::yaml::parse(&it.body));
+            for error in errors.filter_map(Result::err) {
+                let (proto::yaml::Error::At { line, .. }, text) = (&error, error.to_string())
+                else {
+                    continue;
+                };
+                let is_about = |it: &&mut Finding| {
+                    it.role == role.name && it.line == 0 && it.message.contains(&text)
+                };
+                if let Some(finding) = findings.iter_mut().find(is_about) {
+                    finding.line = u32::try_from(*line).unwrap_or(0);
+                    key.clone_into(&mut finding.path);
+                }
+            }
+        }
+    }
+}
+
 /// Warns of configs that parse, but not as they look.
 pub(super) fn paste_warnings(family: &FamilySpec) -> Vec<Finding> {
     let warnings = family.roles.iter().flat_map(|role| {
@@ -148,14 +192,17 @@ pub(super) async fn against_fleet<F: Future<Output = Findings>>(
     let scan = move || {
         // The caller reports a family that cannot be composed.
         let compose = |it: FamilySpec| compose_spec(&documents, &it).unwrap_or((it, None));
-        let composed: Vec<_> = families.into_iter().map(compose).collect();
-        let of_family =
-            |(it, _): &(FamilySpec, _)| (it.name.clone(), against_agents(&shared, &documents, it));
-        (
-            composed.iter().map(of_family).collect(),
-            composed,
-            documents,
-        )
+        let (mut findings, mut composed) = (Findings::new(), Vec::new());
+        let mut near_misses = NearMisses::new(&shared);
+        for family in families {
+            // Before composing, since the author cannot change an overlay's components.
+            let mistyped = near_misses.of(&family);
+            let (family, composition) = compose(family);
+            let found = against_agents(&shared, &documents, &family);
+            findings.insert(family.name.clone(), [found, mistyped].concat());
+            composed.push((family, composition));
+        }
+        (findings, composed, documents)
     };
     let (mut findings, composed, documents): (Findings, _, _) = unblock(scan).await?;
     let mut families = Vec::new();
@@ -194,6 +241,7 @@ pub(super) fn revision_of(
         approvals: composed.approvals,
         settings: Some(settings_to_store(&composed.settings).unwrap_or_default()),
         composition,
+        variables: composed.variables.as_ref().map(variables::to_store),
         ..store::Revision::default()
     }
 }
@@ -217,12 +265,18 @@ pub(super) fn by_itself(
 }
 
 fn against_agents(cx: &Context, documents: &Documents, family: &FamilySpec) -> Vec<Finding> {
+    let variables = family.variables.as_ref();
     let (mut findings, missed) = track(|| {
         let census = checks::census(cx, &family.roles, &family.policies);
         let mut findings = checks::overlaps(&family.name, &census);
-        findings.extend(checks::conditional(&family.roles, &census));
-        findings.extend(checks::incomplete(cx, &family.roles));
-        findings.extend(checks::fleet_policies(cx, documents, &family.roles));
+        findings.extend(checks::conditional(&family.roles, &census, variables));
+        findings.extend(checks::incomplete(cx, &family.roles, variables));
+        findings.extend(checks::fleet_policies(
+            cx,
+            documents,
+            &family.roles,
+            variables,
+        ));
         findings
     });
     if !missed.missing.is_empty() {
@@ -269,6 +323,7 @@ pub async fn revalidate<F: Future<Output = Findings>>(
         let precedences = Precedences::new(tx.documents, &manifests, &[]);
         let mut findings = by_itself(tx.documents, &precedences, &spec);
         findings.extend(slow.values().flatten().cloned());
+        take_not_checked(&mut findings);
         Ok(store_findings(tx, &draft, &findings))
     })
     .await?;

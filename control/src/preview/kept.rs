@@ -31,7 +31,7 @@ const SHOWN_BYTES_MAX: usize = 512 << 10;
 /// Bytes of a member in a stored preview.
 const MEMBER_BYTES: usize = 16;
 
-/// The response as it is stored: without its diffs if it is too large, and not at all if that does not help.
+/// The response as it is stored. If it is too large it loses its diffs, then the ends of its longest lists.
 pub fn shown_bytes(shown: &api::PreviewResponse) -> Vec<u8> {
     let mut shown = shown.clone();
     if shown.encoded_len() > SHOWN_BYTES_MAX {
@@ -39,6 +39,14 @@ pub fn shown_bytes(shown: &api::PreviewResponse) -> Vec<u8> {
         for group in &mut shown.groups {
             group.diff.clear();
             group.changes.clear();
+        }
+    }
+    for keep in [100, 10, 0] {
+        if shown.encoded_len() > SHOWN_BYTES_MAX {
+            shown.groups.truncate(keep);
+            shown.setting_changes.truncate(keep);
+            shown.findings.truncate(keep);
+            shown.tests.truncate(keep);
         }
     }
     Some(shown.encode_to_vec())
@@ -49,10 +57,23 @@ pub fn shown_bytes(shown: &api::PreviewResponse) -> Vec<u8> {
 /// The stored response of a preview; none: it has expired, or none was stored.
 pub fn shown(documents: &Documents, id: &str) -> Option<api::PreviewResponse> {
     let stored = &documents.previews.get(id)?.value;
-    let is_there = !stored.shown.is_empty() && stored.created_ms + KEPT_MS >= now_ms();
-    api::PreviewResponse::decode(stored.shown.as_slice())
-        .ok()
-        .filter(|_| is_there)
+    let shown = api::PreviewResponse::decode(stored.shown.as_slice());
+    shown.ok().filter(|_| is_shown(documents, id))
+}
+
+/// Whether [`shown`] has a response. The preview of an open rollout does not expire.
+pub fn is_shown(documents: &Documents, id: &str) -> bool {
+    documents.previews.get(id).is_some_and(|doc| {
+        let is_recent = doc.value.created_ms + KEPT_MS >= now_ms();
+        !doc.value.shown.is_empty() && (is_recent || bound(documents).any(|it| it == id))
+    })
+}
+
+/// The previews of open rollouts. One that awaits approval is compared with its preview before it begins.
+fn bound(documents: &Documents) -> impl Iterator<Item = &str> {
+    let rollouts = documents.rollouts.values().map(|doc| &doc.value);
+    let open = rollouts.filter(|it| !rollout_state(it.state()).is_final());
+    open.map(|it| it.preview.as_str())
 }
 
 /// What a preview counts towards [`KEPT_MEMBERS`].
@@ -74,10 +95,7 @@ pub async fn keep(cx: &Context, preview: &store::Preview) -> Result<(), Error> {
             members += weight(p);
             *i >= KEPT || members > KEPT_MEMBERS || p.created_ms + KEPT_MS < now_ms()
         });
-        // A rollout that waits for its approvals is held against its preview before it begins.
-        let open = documents.rollouts.values().map(|r| &r.value);
-        let open = open.filter(|r| !rollout_state(r.state()).is_final() && !r.prepared);
-        let bound: BTreeSet<&str> = open.map(|r| r.preview.as_str()).collect();
+        let bound: BTreeSet<&str> = bound(&documents).collect();
         let old = old.map(|(_, p)| p).chain(replaced);
         let old = old.filter(|p| !bound.contains(whole_id(&p.id)));
         old.map(|p| partition::ledger::delete_any(table::PREVIEW, p.id.as_str()))

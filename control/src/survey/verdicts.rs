@@ -149,7 +149,7 @@ impl<'a> Judge<'a> {
 }
 
 /// The config with this `key`, from the record of an agent that had it. Sets `has_changed` if it has another by now.
-fn effective(
+pub(super) fn effective(
     partition: &Partition,
     key: &str,
     example: Uid,

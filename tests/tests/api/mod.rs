@@ -1,5 +1,6 @@
 //! The typed API, called with curl as protobuf JSON.
 
+mod authoring;
 mod json;
 mod listeners;
 mod lists;

@@ -24,13 +24,14 @@ const EXPECTED: [(&str, Reach, &str); 12] = [
         ALL,
         Reach::Own,
         "GetAgent AgentHistory GetAgentUsage BatchGetAgentUsage ImportFamily GetFamily GetManifest DiffRevisions Preview \
-         GetPreview GetRollout WatchRollout GetCertificate ExportCertificate",
+         GetPreview GetRollout WatchRollout GetCertificate ExportCertificate DiffManifests",
     ),
     (
         ALL,
         Reach::Filtered,
         "GetCaller ListAgents GroupAgents ListAttributeKeys ListErrors ListTopAgents ListOutliers ListFamilies ListPlans \
-         ListRollouts WatchRollouts ListFreezes ListPins GetSigningKey ListOverlays GetOverlay ListPolicies GetCompliance",
+         ListRollouts WatchRollouts ListFreezes ListPins GetSigningKey ListOverlays GetOverlay ListPolicies GetCompliance \
+         ListCompletions",
     ),
     (
         ALL,
@@ -42,7 +43,7 @@ const EXPECTED: [(&str, Reach, &str); 12] = [
         "editor admin",
         Reach::Own,
         "Apply ExplainApply ValidateRevision DeleteFamily DeactivateFamily LabelAgents RestartAgents RetryAgents \
-         ResolveOwner ForgetAgent SetPin RemovePin",
+         ResolveOwner ForgetAgent SetPin RemovePin RunSample",
     ),
     ("editor admin", Reach::Filtered, "ForgetAgents"),
     (
@@ -101,6 +102,7 @@ fn request(input: &DescriptorProto, team: &Team, reach: Reach) -> Value {
         "id" if input.name() == "GetPreviewRequest" => Some(team.preview.clone()),
         "id" | "rollout" => Some(team.rollout.clone()),
         "manifests" => Some(json!([{"yaml": team.manifest}])),
+        "manifest" => Some(json!({"yaml": team.manifest})),
         "dry_run" => Some(json!(true)),
         _ => None,
     };

@@ -1,0 +1,222 @@
+//! Writing and reviewing a change: diffs of unapplied manifests, completions, conflicts and past failures.
+
+use proto::opamp::{AgentToServer, ComponentDetails};
+use system_tests::manifest::{config, family, plan, role};
+use system_tests::raw::{components, effective};
+use system_tests::scene::{BROKEN, Scene, rejects};
+
+use super::*;
+
+const APPLY: &str = "FamilyService/Apply";
+const DIFF: &str = "AuthoringService/DiffManifests";
+
+fn edge(config: &str) -> String {
+    family("edge", 10, &[role("agent", "role = agent", config)])
+}
+
+fn sent(yaml: &str, mut request: Value) -> Value {
+    request["manifests"] = json!([{"yaml": yaml}]);
+    request
+}
+
+#[track_caller]
+fn assert_has(shown: &Value, parts: &[&str]) {
+    let text = shown.to_string();
+    assert!(parts.iter().all(|it| text.contains(it)), "{shown:#}");
+}
+
+#[tokio::test]
+async fn a_viewer_diffs_a_source_without_storing_anything_or_reading_a_secret() {
+    let server = Server::start(&["--require-tokens"]);
+    let admin = Client::of(&server);
+    let viewer = admin.with_role("viewer");
+    let hosts = json!({"name": "hosts", "kind": "agent"});
+    let token = admin.ok("AdminService/CreateToken", &hosts);
+    let mut http = Http::connect_with_token(server.opamp, token["secret"].as_str().unwrap()).await;
+    let mut agent = Script::new("host").with("role", "agent");
+    http.ask(&agent.full()).await;
+    let secret = uuid::Uuid::now_v7().simple().to_string();
+    let headers = format!("debug/one: {{headers: {{authorization: Bearer {secret}}}}}");
+    let hook = format!(
+        "size: 100%, gate: {{checks: [{{webhook: 'http://{}/h/{secret}'}}]}}",
+        server.api
+    );
+    let stored = edge(&config("one").replace("debug/one: {}", &headers));
+    let stored = [stored, plan("quick", &[&hook], "")].join("---\n");
+    let repo = || json!({"source": "repo"});
+    admin.ok(APPLY, &sent(&stored, repo()));
+    let source = json!({"name": "repo", "appliers": ["ci"]});
+    admin.ok("FamilyService/SetSource", &source);
+    let audit = || admin.ok("AdminService/ListAudit", &json!({}));
+    let before = audit();
+
+    let lonely = family("lonely", 20, &[role("db", "role = db", &config("db"))]);
+    let quick = plan("quick", &["size: 1", "size: 100%"], "");
+    let changed = [edge(&config("two")), lonely, quick].join("---\n");
+    let diff = viewer.ok(DIFF, &sent(&changed, repo()));
+    let [edge_diff, lonely, quick] = [0, 1, 2].map(|at| &diff["objects"][at]);
+    assert_eq!(edge_diff["preview"]["members"], "1", "{diff:#}");
+    assert_eq!(edge_diff["preview"]["id"], "");
+    assert_has(&edge_diff["preview"]["groups"], &["debug/two"]);
+    assert_has(
+        &edge_diff["revisions"]["roles"],
+        &["debug/one", "debug/two"],
+    );
+    assert_has(&lonely["refusals"], &["may write drafts", "has no agents"]);
+    let unchecked = &lonely["result"]["notChecked"];
+    assert_has(
+        unchecked,
+        &["no collector binary", "no agent matches role db"],
+    );
+    assert_has(&quick["text"], &["@@", "webhook"]);
+    assert!(!diff.to_string().contains(&secret), "{diff:#}");
+
+    // Without the source, apply would refuse with a patch that quotes the stored config.
+    let refused = viewer.ok(DIFF, &sent(&changed, json!({})));
+    assert_has(&refused["errors"], &["owned by source repo"]);
+    assert!(!refused.to_string().contains(&secret), "{refused:#}");
+    assert_eq!(audit(), before);
+    let families = admin.ok("FamilyService/ListFamilies", &json!({}));
+    assert_eq!(column(&families["families"], "latest"), ["1"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_dry_run_is_refused_like_the_real_call_and_a_failure_is_remembered() {
+    let scene = Scene::disliking(2, &[rejects()]).await;
+    let client = Client::of(&scene.server);
+    client.apply(&plan("quick", &["size: 100%"], "roll back all"));
+    let source = json!({"name": "repo", "plan": "quick"});
+    client.ok("FamilyService/SetSource", &source);
+    let source = || client.ok("FamilyService/ListSources", &json!({}))["sources"][0].take();
+    let merge = async |marker: &str, ending: &str| {
+        let request = json!({"source": "repo", "activate": true});
+        let applied = client.ok(APPLY, &sent(&edge(&config(marker)), request));
+        let id = applied["results"][0]["rollout"].as_str().unwrap();
+        scene.state(id, ending).await
+    };
+    merge("one", "completed").await;
+    assert_eq!(source()["sync"], "SYNC_STATE_SYNCED");
+
+    let greedy = family("greedy", 20, &[role("all", "role = agent", &config("all"))]);
+    let [dry, real] = [true, false].map(|dry_run| {
+        let request = sent(&greedy, json!({"activate": true, "dryRun": dry_run}));
+        client.ok(APPLY, &request)["results"][0].take()
+    });
+    assert_has(&dry["notStarted"], &["take over 2 agents"]);
+    assert_eq!(dry, real);
+
+    let failed = merge(BROKEN, "rolled back").await;
+    let error = &failed.errors[0].error;
+    assert_eq!(source()["sync"], "SYNC_STATE_OUT_OF_SYNC");
+    assert_eq!(source()["notSynced"][0]["rollout"], failed.id);
+    let detail = client.ok("FamilyService/GetFamily", &json!({"name": "edge"}));
+    assert_eq!(detail["revision"]["failure"]["error"], *error, "{detail:#}");
+    let failures = column(&detail["revisions"], "failure");
+    assert_eq!(
+        failures,
+        [detail["revision"]["failure"].clone(), Value::Null]
+    );
+    let preview = client.ok("FamilyService/Preview", &json!({"family": "edge"}));
+    let warning = format!("r2 was rolled back in rollout {}: {error}", failed.id);
+    assert_eq!(preview["findings"][0]["message"], warning);
+}
+
+#[tokio::test]
+async fn an_approver_reads_the_preview_of_a_rollout_that_an_apply_started() {
+    let server = Server::start(&[]);
+    let client = Client::of(&server);
+    enrol(&server, Script::new("host").with("role", "agent")).await;
+    let yaml = edge(&config("one")).replace("spec:\n", "spec:\n  approvals: 1\n");
+    let diff = client.ok(DIFF, &sent(&yaml, json!({})));
+    assert_eq!(diff["objects"][0]["refusals"], json!([]));
+    let applied = client.ok(APPLY, &sent(&yaml, json!({"activate": true})));
+    let id = json!({"id": applied["results"][0]["rollout"]});
+    let rollout = client.ok("RolloutService/GetRollout", &id);
+    let detail = client.ok("FamilyService/GetFamily", &json!({"name": "edge"}));
+    assert_eq!(rollout["author"], detail["revision"]["author"]);
+    assert_eq!(rollout["approvalsNeeded"], 1, "{rollout:#}");
+    let preview = json!({"id": rollout["preview"]});
+    let preview = client.ok("FamilyService/GetPreview", &preview);
+    assert_has(&preview["groups"], &["debug/one"]);
+}
+
+#[tokio::test]
+async fn the_fleets_names_are_completed_and_mistakes_are_located() {
+    let server = Server::start(&[]);
+    let client = Client::of(&server);
+    let mut build = components(b"build", true);
+    let types = ["batch", "redaction"].map(|name| (name.to_owned(), ComponentDetails::default()));
+    let processors = ComponentDetails {
+        sub_component_map: types.into(),
+        ..ComponentDetails::default()
+    };
+    build.components.insert("processors".into(), processors);
+    let running = "processors: {redaction/pii: {blocked_values: [card], summary: {level: 1}}}";
+    let report = AgentToServer {
+        available_components: Some(build),
+        effective_config: Some(effective(running)),
+        ..Script::new("host").with("role", "agent").full()
+    };
+    Http::connect(server.opamp).await.ask(&report).await;
+
+    let completions = client.ok("AuthoringService/ListCompletions", &json!({}));
+    let found = &completions["components"];
+    assert_eq!(column(found, "type"), ["otlp", "batch", "redaction"]);
+    let settings = json!(["blocked_values", "summary", "summary.level"]);
+    assert_eq!(
+        (&found[2]["agents"], &found[2]["settings"]),
+        (&json!("1"), &settings)
+    );
+
+    let findings = |config: &str| {
+        let request = sent(&edge(config), json!({"dryRun": true, "draft": true}));
+        client.ok(APPLY, &request)["results"][0]["findings"].take()
+    };
+    let typos = config("one")
+        .replace(
+            "{batch: {}}",
+            "{bacth: {}, redaction: {blocked_valuse: []}}",
+        )
+        .replace("[batch]", "[bacth, redaction]");
+    let typos = findings(&typos);
+    let paths = ["processors.bacth", "processors.redaction.blocked_valuse"];
+    assert_eq!(column(&typos, "path"), paths, "{typos:#}");
+    assert_has(&typos, &["mean `batch`", "mean `blocked_values`"]);
+    assert_eq!(findings(&config("one")), json!([]));
+    let broken = findings("receivers:\n  otlp: {}\nexporters: a: b\n");
+    assert_eq!(
+        (&broken[0]["path"], &broken[0]["line"]),
+        (&json!("config"), &json!(3))
+    );
+}
+
+#[test]
+fn a_stale_save_of_a_plan_or_the_budget_is_refused() {
+    let server = Server::start(&[]);
+    let client = Client::of(&server);
+    let slow: fn(u32) -> String = |n| plan("slow", &[&format!("size: {n}"), "size: 100%"], "");
+    let budget: fn(u32) -> String = |n| {
+        format!(
+            "apiVersion: muster/v1\nkind: Budget\nmetadata: {{name: fleet}}\nspec: {{label: zone, size: {n}}}\n"
+        )
+    };
+    for (key, object, yaml) in [
+        ("plan/slow", json!({"plan": "slow"}), slow),
+        ("budget", json!({"budget": true}), budget),
+    ] {
+        let save = |n, seen: &Value| sent(&yaml(n), json!({"expectedVersions": {key: seen}}));
+        client.ok(APPLY, &save(1, &json!(0)));
+        let seen = client.ok("FamilyService/GetManifest", &object)["version"].take();
+        for _retry in 0..2 {
+            client.ok(APPLY, &save(2, &seen));
+        }
+        for stale in [seen, json!(0)] {
+            let refusal = client.refusal(APPLY, &save(3, &stale));
+            assert_eq!(refusal, (409, "VERSION_CONFLICT".into()), "{key}");
+        }
+    }
+    let unrelated = sent(&slow(4), json!({"expectedVersions": {"plan/other": 1}}));
+    assert_eq!(client.call(APPLY, &unrelated).0, 400);
+    let audit = client.ok("AdminService/ListAudit", &json!({"object": "plan/slow"}));
+    assert_has(&audit, &["size: 1 → 2"]);
+}
