@@ -2,12 +2,13 @@
 
 mod outline;
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use outline::Node;
 use proto::api;
 
-/// Of one file. Locating each takes a pass over the file.
+/// Of one file.
 const PROBLEMS_MAX: usize = 1000;
 
 /// A line in a manifest, or in a file that the manifest references.
@@ -47,13 +48,20 @@ pub fn problems(sent: &api::Manifest) -> Vec<api::ManifestProblem> {
 pub fn documents(sent: &api::Manifest) -> Vec<Document<'_>> {
     let files = &sent.files;
     let roots = outline::documents(&sent.yaml).into_iter();
-    roots.map(|root| Document { root, files }).collect()
+    let document = |root| Document {
+        root,
+        files,
+        outlines: RefCell::default(),
+    };
+    roots.map(document).collect()
 }
 
 /// One document of a manifest file.
 pub struct Document<'a> {
     root: Node,
     files: &'a BTreeMap<String, String>,
+    /// Of configs and values files, by their text. One file can have many mistakes.
+    outlines: RefCell<BTreeMap<String, Node>>,
 }
 
 impl Document<'_> {
@@ -67,26 +75,40 @@ impl Document<'_> {
         Some(in_manifest(self.root.find(file)?.line))
     }
 
-    /// A message begins with its field, and quotes the offending key or value in backticks.
+    /// A message begins with its field, and quotes the offending keys or values in backticks.
     pub fn mistake(&self, message: &str) -> Place {
         let text = message.strip_prefix("an entry of ").unwrap_or(message);
+        if let Some(place) = self.in_config(text) {
+            return place;
+        }
         let (node, rest) = self.root.follow(text);
-        let word = quoted(rest);
-        let config = match text.starts_with("spec.config ") {
-            true => self.configs(self.root.child("spec"), "config").pop(),
-            false => None,
+        match self.files.get(&*node.text) {
+            Some(body) if node.key == "valuesFile" => {
+                let rows = self.outline(body);
+                let line = line_in(rest).unwrap_or(rows.named(quoted(rest).skip(1)).line);
+                let (file, line) = (node.text.to_string(), line.max(1));
+                Place { file, line }
+            }
+            _ => in_manifest(node.named(quoted(rest)).line),
+        }
+    }
+
+    /// `None` unless the message is about the text of a `config` or a `baseline`.
+    fn in_config(&self, message: &str) -> Option<Place> {
+        let (field, rest) = message.split_once([' ', ':'])?;
+        let (parent, key) = field.rsplit_once('.')?;
+        let configs = match key {
+            "config" | "baseline" => self.configs(Some(self.root.follow(parent).0), key),
+            _ => return None,
         };
-        if let Some(config) = config {
-            let outline = config.outline();
-            let line = line_in(rest).or_else(|| Some(outline.find(word?)?.line));
-            return config.place(line.unwrap_or(1));
+        if let Some((_, path)) = rest.split_once(" at `") {
+            return closest(&configs, path.split('`').next()?);
         }
-        if node.key == "valuesFile" && self.files.contains_key(&*node.text) {
-            let (file, line) = (node.text.to_string(), line_in(rest).unwrap_or(1));
-            return Place { file, line };
-        }
-        let named = word.and_then(|word| node.find(word));
-        in_manifest(named.unwrap_or(node).line)
+        let mentions =
+            |config: &&Config<'_>| quoted(rest).take(1).any(|it| config.body.contains(it));
+        let config = configs.iter().rfind(mentions).or(configs.last())?;
+        let line = line_in(rest).unwrap_or(config.outline.named(quoted(rest)).line);
+        Some(config.place(line))
     }
 
     /// The place of a finding in its role's `config` or `baseline`, which is `key`.
@@ -97,21 +119,14 @@ impl Document<'_> {
             return self.mistake(&finding.message);
         };
         let configs = self.configs(Some(role), key);
-        let name = quoted(&finding.message);
-        let named = configs.iter().find(|it| Some(it.name) == name);
+        let name = quoted(&finding.message).next();
         let stated = Some(finding.line as usize).filter(|line| *line > 0);
-        if let Some(config) = named {
-            let line = stated.or_else(|| line_in(&finding.message));
-            return config.place(line.unwrap_or_else(|| config.search(&finding.path).1));
-        }
-        // The Supervisor merges a role's files in the order of their names, and the last one wins.
-        let found = configs
-            .iter()
-            .rev()
-            .map(|it| (it, it.search(&finding.path)));
-        match found.min_by_key(|(_, (missing, _))| *missing) {
-            Some((config, (_, line))) => config.place(line),
-            None => in_manifest(role.line),
+        match configs.iter().find(|it| Some(it.name) == name) {
+            Some(config) => {
+                let line = stated.or_else(|| line_in(&finding.message));
+                config.place(line.unwrap_or_else(|| config.search(&finding.path).1))
+            }
+            None => closest(&configs, &finding.path).unwrap_or(in_manifest(role.line)),
         }
     }
 
@@ -126,16 +141,17 @@ impl Document<'_> {
     /// The files under `key` or `{key}File`, sorted by name.
     fn configs<'s>(&'s self, parent: Option<&'s Node>, key: &str) -> Vec<Config<'s>> {
         let field = |key: &str| parent?.child(key);
+        let config = |name, body, inline| Config {
+            name,
+            body,
+            inline,
+            outline: self.outline(body),
+        };
         let path = field(&format!("{key}File"));
         if let Some((name, body)) = path.and_then(|it| self.files.get_key_value(&*it.text)) {
-            let inline = None;
-            return vec![Config { name, body, inline }];
+            return vec![config(name.as_str(), body.as_str(), None)];
         }
-        let inline = |name, node: &'s Node| Config {
-            name,
-            body: &node.text,
-            inline: Some(node),
-        };
+        let inline = |name, node: &'s Node| config(name, &*node.text, Some(node));
         let mut configs: Vec<Config<'s>> = match field(key) {
             None => vec![],
             Some(node) if node.children.is_empty() => {
@@ -146,6 +162,23 @@ impl Document<'_> {
         configs.sort_by_key(|config| config.name);
         configs
     }
+
+    fn outline(&self, text: &str) -> Node {
+        let mut outlines = self.outlines.borrow_mut();
+        if let Some(known) = outlines.get(text) {
+            return known.clone();
+        }
+        let outline = outline::documents(text).pop().unwrap_or_default();
+        outlines.insert(text.to_owned(), outline.clone());
+        outline
+    }
+}
+
+/// The config that has most of `path`. The Supervisor merges files in the order of their names, so the last wins a tie.
+fn closest(configs: &[Config<'_>], path: &str) -> Option<Place> {
+    let found = configs.iter().rev().map(|it| (it, it.search(path)));
+    let (config, (_, line)) = found.min_by_key(|(_, (missing, _))| *missing)?;
+    Some(config.place(line))
 }
 
 /// One config file, referenced or inline.
@@ -153,18 +186,14 @@ struct Config<'a> {
     name: &'a str,
     body: &'a str,
     inline: Option<&'a Node>,
+    outline: Node,
 }
 
 impl Config<'_> {
-    fn outline(&self) -> Node {
-        outline::documents(self.body).pop().unwrap_or_default()
-    }
-
     /// How many bytes of `path` it lacks, and the line of the part that it has.
     fn search(&self, path: &str) -> (usize, usize) {
-        let outline = self.outline();
-        let (node, rest) = outline.follow(path);
-        (rest.len(), node.line.max(1))
+        let (node, rest) = self.outline.follow(path);
+        (rest.len(), node.line)
     }
 
     /// `line` counts from the start of the config.
@@ -186,9 +215,9 @@ fn in_manifest(line: usize) -> Place {
     Place { file, line }
 }
 
-/// The first text in backticks.
-fn quoted(message: &str) -> Option<&str> {
-    message.split('`').nth(1)
+/// The texts in backticks.
+fn quoted(message: &str) -> impl Iterator<Item = &str> {
+    message.split('`').skip(1).step_by(2)
 }
 
 /// The number in the first `line N` that is not in backticks.

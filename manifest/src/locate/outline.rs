@@ -137,6 +137,14 @@ impl Node {
         }
     }
 
+    /// Descends to each of `words` in turn, until one is not found.
+    pub fn named<'w>(&self, mut words: impl Iterator<Item = &'w str>) -> &Node {
+        match words.next().and_then(|word| self.find(word)) {
+            Some(node) => node.named(words),
+            None => self,
+        }
+    }
+
     /// The first node below this one that has `word` as its key or text.
     pub fn find(&self, word: &str) -> Option<&Node> {
         let mut children = self.children.iter();
