@@ -101,7 +101,7 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
                 Families::list_sources,
                 &api::ListSourcesRequest {},
             );
-            out.show(&call.await?, render::sources)
+            out.list(&call.await?, render::sources)
         }
         Command::Set(SetArgs {
             name,

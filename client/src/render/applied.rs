@@ -1,9 +1,11 @@
 //! The results of commands that change stored objects, such as `muster apply`, and validation findings.
 
+use std::collections::BTreeSet;
+
 use proto::api;
 
 use crate::compat::is_error;
-use crate::render::text::{clean, indent, plural, prefixed};
+use crate::render::text::{clean, cut, indent, plural, prefixed};
 use crate::render::{Style, Tone};
 
 pub fn applied(response: &api::ApplyResponse, style: &Style) -> String {
@@ -20,10 +22,7 @@ pub fn transferred(response: &api::ApplyResponse, outcome: &str, style: &Style) 
     }
     let mut text = String::new();
     for result in &response.results {
-        let mut object = clean(&format!("{}/{}", result.kind.to_lowercase(), result.name));
-        if result.revision != 0 {
-            object += &format!(" r{}", result.revision);
-        }
+        let object = object(result);
         let (tone, change) = match result.change.as_str() {
             ADOPTED => (Tone::Good, outcome),
             change @ "unchanged" => (Tone::Quiet, change),
@@ -49,6 +48,29 @@ pub fn transferred(response: &api::ApplyResponse, outcome: &str, style: &Style) 
         text += &indent(&findings(&result.findings, style), 2);
     }
     text
+}
+
+/// One line with the distinct things that the server could not check. `-o json` has all of them.
+pub fn not_checked<'a>(
+    results: impl IntoIterator<Item = &'a api::apply_response::Result>,
+) -> Option<String> {
+    const SHOWN: usize = 3;
+    const WIDTH: usize = 160;
+    let all = results.into_iter().flat_map(|it| &it.not_checked);
+    let distinct: BTreeSet<String> = all.map(|it| cut(&clean(it), WIDTH)).collect();
+    let more = distinct.len().saturating_sub(SHOWN);
+    let more = (more > 0).then(|| format!("and {more} more"));
+    let parts: Vec<String> = distinct.into_iter().take(SHOWN).chain(more).collect();
+    (!parts.is_empty()).then(|| format!("not checked: {}", parts.join("; ")))
+}
+
+/// For example `family/logs r4`.
+pub fn object(result: &api::apply_response::Result) -> String {
+    let object = clean(&format!("{}/{}", result.kind.to_lowercase(), result.name));
+    match result.revision {
+        0 => object,
+        revision => format!("{object} r{revision}"),
+    }
 }
 
 /// Says what happens to the agents of a family that is deleted or deactivated.
@@ -110,6 +132,17 @@ family/web created
 family/old pruned
 "
         );
+    }
+
+    #[test]
+    fn what_was_not_checked_is_one_line_without_repeats() {
+        let result = |notes: &str| api::apply_response::Result {
+            not_checked: notes.split_whitespace().map(str::to_owned).collect(),
+            ..Default::default()
+        };
+        assert_eq!(not_checked(&[result("")]), None);
+        let line = not_checked(&[result("a b"), result("a c d e")]).unwrap();
+        assert_eq!(line, "not checked: a; b; c; and 2 more");
     }
 
     #[test]

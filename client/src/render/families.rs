@@ -4,6 +4,7 @@ use comfy_table::Cell;
 use proto::api;
 
 use crate::render::applied::findings;
+use crate::render::effects;
 use crate::render::family::drift;
 use crate::render::table::table;
 use crate::render::text::{clean, clean_lines, cut, indent, or_dash, revision, thousands};
@@ -97,6 +98,7 @@ pub fn diff(response: &api::DiffRevisionsResponse, style: &Style) -> String {
         .iter()
         .filter(|role| !role.text.is_empty() || !role.changes.is_empty())
         .collect();
+    text += &effects::list(&response.effects, style);
     text += &findings(&response.findings, style);
     if !response.setting_changes.is_empty() {
         text += &style.sections([("settings", settings(&response.setting_changes, style))]);

@@ -7,9 +7,15 @@ use crate::render::applied::findings;
 use crate::render::governance::{given, tally};
 use crate::render::table::{facts, table};
 use crate::render::text::{
-    agents_match, clean, clean_lines, indent, or_dash, plural, prefixed, revision, short, thousands,
+    agents_match, clean, clean_lines, cut, indent, or_dash, plural, prefixed, revision, short,
+    thousands,
 };
 use crate::render::{Style, Tone};
+
+/// Without `-o wide`, the variables are truncated to this many rows.
+const VARIABLE_ROWS: usize = 10;
+/// An agent's error is truncated to this many characters.
+const ERROR_WIDTH: usize = 200;
 
 pub fn detail(response: &api::FamilyDetail, with_config: bool, style: &Style) -> String {
     let none = api::Family::default();
@@ -24,7 +30,17 @@ pub fn detail(response: &api::FamilyDetail, with_config: bool, style: &Style) ->
         text += &revision_section(revision, with_config, style);
     }
     if !response.revisions.is_empty() {
-        text += &style.sections([("Revisions", revisions(&response.revisions, family, style))]);
+        let failures = response.revisions.iter().filter_map(|it| {
+            Some(format!(
+                "r{}: {}\n",
+                it.number,
+                failure(it.failure.as_ref()?)
+            ))
+        });
+        text += &style.sections([
+            ("Revisions", revisions(&response.revisions, family, style)),
+            ("Past failures", failures.collect()),
+        ]);
     }
     text
 }
@@ -126,6 +142,13 @@ fn revision_section(revision: &api::Revision, with_config: bool, style: &Style) 
             ("Settings", clean(&revision.settings)),
             ("Approvals", approvals(revision, style)),
             (
+                "Failed",
+                style.paint(
+                    Tone::Bad,
+                    &revision.failure.as_ref().map(failure).unwrap_or_default(),
+                ),
+            ),
+            (
                 "Rejected",
                 style.paint(Tone::Bad, &clean(&revision.rejected)),
             ),
@@ -136,7 +159,50 @@ fn revision_section(revision: &api::Revision, with_config: bool, style: &Style) 
     for role in &revision.roles {
         text += &role_section(role, with_config);
     }
+    if let Some(variables) = &revision.variables {
+        text += &variables_section(variables, with_config || style.wide);
+    }
     text
+}
+
+fn failure(failure: &api::RevisionFailure) -> String {
+    let verb = if failure.rolled_back {
+        "rolled back"
+    } else {
+        "stopped"
+    };
+    let mut text = format!("rollout {} was {verb}", clean(&failure.rollout));
+    text += &prefixed(". ", &failure.cause);
+    if !failure.error.is_empty() {
+        let error = cut(&clean(&failure.error), ERROR_WIDTH);
+        text += &format!(
+            ". Most frequent error of {}: {error}",
+            plural(failure.agents, "failed agent")
+        );
+    }
+    text
+}
+
+fn variables_section(variables: &api::Variables, full: bool) -> String {
+    let line = |key: &str, row: &api::VariableRow| {
+        let values = row
+            .values
+            .iter()
+            .map(|(name, value)| format!("{name}={value:?}"));
+        clean(&format!("{key}: {}", values.collect::<Vec<_>>().join(" "))) + "\n"
+    };
+    let rows: String = variables.rows.iter().map(|it| line(&it.key, it)).collect();
+    let default = match &variables.default_row {
+        Some(row) => line("(default)", row),
+        None => "no default: agents without a row are left out\n".to_owned(),
+    };
+    let rows = super::text::head(&rows, if full { usize::MAX } else { VARIABLE_ROWS });
+    format!(
+        "\n  variables by {}: {}\n{}",
+        clean(&variables.by),
+        plural(variables.rows.len() as u64, "row"),
+        indent(&(rows + &default), 4)
+    )
 }
 
 /// For example `r3 with mask-emails r1`. Empty for a revision that is as its team wrote it.
@@ -296,6 +362,45 @@ mod tests {
             "{text}"
         );
         assert!(text.contains("stable    r3 with mask r2"), "{text}");
+    }
+
+    #[test]
+    fn variables_and_past_failures_are_shown() {
+        let rows = (0..12).map(|site| api::VariableRow {
+            key: format!("site-{site}"),
+            values: [("endpoint".into(), "a b".into())].into(),
+        });
+        let response = api::FamilyDetail {
+            revision: Some(api::Revision {
+                variables: Some(api::Variables {
+                    by: "label:site".into(),
+                    rows: rows.collect(),
+                    default_row: None,
+                }),
+                ..Default::default()
+            }),
+            revisions: vec![api::RevisionSummary {
+                number: 4,
+                failure: Some(api::RevisionFailure {
+                    rollout: "ro-1".into(),
+                    rolled_back: true,
+                    cause: "Wave 1 failed".into(),
+                    error: "bad\nkey".into(),
+                    agents: 2,
+                }),
+                ..Default::default()
+            }],
+            ..Default::default()
+        };
+        let text = detail(&response, false, &Style::default());
+        for expected in [
+            "  variables by label:site: 12 rows\n    site-0: endpoint=\"a b\"\n",
+            "    … 2 more lines\n    no default",
+            "r4: rollout ro-1 was rolled back. Wave 1 failed. Most frequent error of 2 failed agents: bad key\n",
+        ] {
+            assert!(text.contains(expected), "{expected} in\n{text}");
+        }
+        assert!(detail(&response, false, &Style::wide()).contains("site-11"));
     }
 
     #[test]

@@ -7,45 +7,48 @@ use proto::api;
 use crate::render::applied::findings;
 use crate::render::families::{settings, unified};
 use crate::render::text::{
-    agents_match, clean, head, indent, lines, plural, prefixed, shell_quote, short, thousands,
+    agents_match, clean, head, indent, lines, or_dash, plural, prefixed, shell_quote, short,
+    thousands,
 };
-use crate::render::{Style, Tone, family, leak_tests, overlays};
+use crate::render::{Style, Tone, effects, family, leak_tests, overlays};
 
 /// Diffs and agent lists are truncated to these numbers of lines, except with `--full`.
 const DIFF_LINES: usize = 40;
 const LIST_LINES: usize = 10;
+const EFFECT_LINES: usize = 20;
 
 /// `rollout start` also prints this before it asks for confirmation.
 pub fn preview(preview: &api::PreviewResponse, full: bool, style: &Style) -> String {
     let limit = |lines: usize| if full { usize::MAX } else { lines };
     let list = |items: &[String]| head(&lines(items), limit(LIST_LINES));
     let compared = format!("Settings, compared with r{}", preview.compared_revision);
-    let roles = (1..).zip(&preview.roles);
-    let roles = roles.map(|(number, it)| role(number, it, style));
     let changes = preview.groups.iter();
     let changes = changes.map(|group| diff_group(group, limit(DIFF_LINES), style));
-    let left_out = preview.left_out.iter().map(|it| {
-        let (agents, examples) = (
-            plural(it.agents, "agent"),
-            style.names.examples(&it.examples),
-        );
-        format!("{agents}: {}{examples}\n", clean(&it.why))
-    });
     let overlay = preview.overlay.iter();
     let overlay = overlay.flat_map(|it| overlays::preview::sections(it, full, style));
     let obstacles = [
+        (
+            "Effects",
+            head(&effects::list(&preview.effects, style), limit(EFFECT_LINES)),
+        ),
         ("Needs", lines(&preview.needs)),
         ("Findings", findings(&preview.findings, style)),
     ];
     let sections = [
         ("Overlays", family::overlay_versions(&preview.overlays)),
-        (compared.as_str(), settings(&preview.setting_changes, style)),
+        (
+            compared.as_str(),
+            head(
+                &settings(&preview.setting_changes, style),
+                limit(DIFF_LINES),
+            ),
+        ),
         ("Agents that match two roles", list(&preview.conflicts)),
         ("Taken from other families", list(&preview.takeovers)),
-        ("Order", roles.collect()),
+        ("Order", order(preview, style)),
         ("Schedule", lines(&preview.schedule)),
         ("Changes", changes.collect()),
-        ("Left out", left_out.collect()),
+        ("Left out", left_out(preview, style)),
         ("Leak tests", leak_tests::results(&preview.tests, style)),
     ];
     let sections = obstacles.into_iter().chain(overlay).chain(sections);
@@ -99,14 +102,25 @@ pub fn start_command(preview: &api::PreviewResponse, start: &api::StartRolloutRe
 
 fn title(preview: &api::PreviewResponse, style: &Style) -> String {
     let what = format!("{} r{}", clean(&preview.family), preview.revision);
+    let versions = match preview.versions.as_str() {
+        "" => String::new(),
+        versions => format!("Collector versions: {}\n", clean(versions)),
+    };
+    format!(
+        "Preview {} of {} ({})\n{}{versions}",
+        clean(&preview.id),
+        style.paint(Tone::Title, &what),
+        short(&preview.revision_hash),
+        reach(preview, style),
+    )
+}
+
+/// One line that compares the number of members with the reach limit.
+pub fn reach(preview: &api::PreviewResponse, style: &Style) -> String {
     let reach = if needs_reach(preview) {
         style.paint(Tone::Bad, &format!("needs --reach {}", preview.members))
     } else {
         "within the limit".to_owned()
-    };
-    let versions = match preview.versions.as_str() {
-        "" => String::new(),
-        versions => format!("Collector versions: {}\n", clean(versions)),
     };
     let scope = match &preview.overlay {
         Some(overlay) => {
@@ -120,14 +134,28 @@ fn title(preview: &api::PreviewResponse, style: &Style) -> String {
         None => format!("the family owns {} now", thousands(preview.owned)),
     };
     format!(
-        "Preview {} of {} ({})\n{}, {} changed; {scope}; reach limit {}: {reach}\n{versions}",
-        clean(&preview.id),
-        style.paint(Tone::Title, &what),
-        short(&preview.revision_hash),
+        "{}, {} changed; {scope}; reach limit {}: {reach}\n",
         plural(preview.members, "member"),
         thousands(preview.changed),
         thousands(preview.reach_limit),
     )
+}
+
+/// The roles in the order of the rollout, each with its waves.
+pub fn order(preview: &api::PreviewResponse, style: &Style) -> String {
+    let roles = (1..).zip(&preview.roles);
+    roles.map(|(number, it)| role(number, it, style)).collect()
+}
+
+pub fn left_out(preview: &api::PreviewResponse, style: &Style) -> String {
+    let line = |it: &api::LeftOut| {
+        let (agents, examples) = (
+            plural(it.agents, "agent"),
+            style.names.examples(&it.examples),
+        );
+        format!("{agents}: {}{examples}\n", clean(&it.why))
+    };
+    preview.left_out.iter().map(line).collect()
 }
 
 fn role(number: usize, role: &api::RolePreview, style: &Style) -> String {
@@ -145,9 +173,10 @@ fn role(number: usize, role: &api::RolePreview, style: &Style) -> String {
             true => String::new(),
             false => format!(" ({size})"),
         };
+        let groups = counted(wave.groups, "group", &wave.group_examples);
         let examples = style.names.examples(&wave.examples);
         text += &format!(
-            "   wave {}: {}{size}{examples}{gate}\n",
+            "   wave {}: {}{groups}{size}{examples}{gate}\n",
             index + 1,
             plural(wave.agents, "agent")
         );
@@ -156,8 +185,18 @@ fn role(number: usize, role: &api::RolePreview, style: &Style) -> String {
 }
 
 fn diff_group(group: &api::DiffGroup, lines: usize, style: &Style) -> String {
+    let diff = match group.unchanged {
+        true => String::new(),
+        false => indent(&unified(&head(&group.diff, lines), style), 4),
+    };
+    group_heading(group, style) + &diff
+}
+
+/// The line above a group's diff.
+pub fn group_heading(group: &api::DiffGroup, style: &Style) -> String {
     let agents = plural(group.agents, "agent");
-    let agents = format!("{agents} of role {}", clean(&group.role));
+    let rows = counted(group.rows, "row", &group.row_examples);
+    let agents = format!("{agents} of role {}{rows}", clean(&group.role));
     let examples = style.names.examples(&group.examples);
     let (be, get) = match group.agents {
         1 => ("is", "gets"),
@@ -167,8 +206,17 @@ fn diff_group(group: &api::DiffGroup, lines: usize, style: &Style) -> String {
         return format!("{agents} {be} unchanged{examples}\n");
     }
     let against = prefixed(" against ", &group.against);
-    let diff = indent(&unified(&head(&group.diff, lines), style), 4);
-    format!("{agents} {get} this diff{against}{examples}\n{diff}")
+    format!("{agents} {get} this diff{against}{examples}\n")
+}
+
+/// For example ` in 40 rows [eu, us, …]`. Empty for a count of 0.
+fn counted(count: u64, noun: &str, examples: &[String]) -> String {
+    if count == 0 {
+        return String::new();
+    }
+    let more = (count > examples.len() as u64).then(|| "…".to_owned());
+    let names: Vec<String> = examples.iter().map(|it| or_dash(it)).chain(more).collect();
+    format!(" in {} [{}]", plural(count, noun), names.join(", "))
 }
 
 #[cfg(test)]
@@ -266,6 +314,28 @@ Left out
         assert!(at("other families\n  12 agents from family web") < at("Order"));
         assert!(at("Needs\n  1 more approval") < at("match two roles"));
         assert!(text.contains("needs --reach 9447"));
+    }
+
+    #[test]
+    fn effects_come_first_and_rows_and_groups_are_named() {
+        let mut sites = example();
+        sites.needs = vec!["1 more approval".into()];
+        sites.effects = vec![api::Effect {
+            message: "3 agents would send logs to a new destination".into(),
+            ..Default::default()
+        }];
+        sites.groups[0].rows = 40;
+        sites.groups[0].row_examples = vec!["eu".into(), "us".into()];
+        let wave = &mut sites.roles[0].waves[0];
+        (wave.agents, wave.groups, wave.group_examples) = (12, 1, vec!["eu".into()]);
+        let text = preview(&sites, false, &Style::default());
+        for expected in [
+            "0.149.0\n\nEffects\n  3 agents would send logs to a new destination\n\nNeeds",
+            "wave 1: 12 agents in 1 group [eu]\n",
+            "9,412 agents of role agent in 40 rows [eu, us, …] get this diff",
+        ] {
+            assert!(text.contains(expected), "{expected} in\n{text}");
+        }
     }
 
     #[test]

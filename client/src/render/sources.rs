@@ -4,10 +4,12 @@ use proto::api;
 
 use crate::render::Style;
 use crate::render::table::table;
-use crate::render::text::{clean, or_dash, short};
+use crate::render::text::{clean, head, or_dash, prefixed, short};
 
 /// Width of the columns that list objects, in characters. `-o wide` does not truncate.
 const NAMES_WIDTH: usize = 50;
+/// For each source. `-o wide` lists all.
+const BEHIND_LINES: usize = 20;
 
 pub fn sources(response: &api::ListSourcesResponse, style: &Style) -> String {
     if response.sources.is_empty() {
@@ -20,7 +22,7 @@ pub fn sources(response: &api::ListSourcesResponse, style: &Style) -> String {
     if with_rules {
         headers.extend(["OVERLAYS", "POLICIES"]);
     }
-    headers.extend(["COMMIT", "APPLIED", "BY"]);
+    headers.extend(["COMMIT", "SYNC", "APPLIED", "BY"]);
     let row = |source: &api::Source| {
         let mut row = vec![
             clean(&source.name),
@@ -33,12 +35,43 @@ pub fn sources(response: &api::ListSourcesResponse, style: &Style) -> String {
         }
         row.extend([
             commit(source, style),
+            sync(source.sync()).to_owned(),
             style.age(source.applied_ms),
             or_dash(&source.applied_by),
         ]);
         row
     };
+    let behind = response.sources.iter().map(|it| behind(it, style));
     table(&headers, response.sources.iter().map(row))
+        + &style.sections([("Not in sync", behind.collect())])
+}
+
+fn sync(state: api::SyncState) -> &'static str {
+    match state {
+        api::SyncState::Unspecified => "-",
+        api::SyncState::Synced => "synced",
+        api::SyncState::Progressing => "progressing",
+        api::SyncState::OutOfSync => "out of sync",
+    }
+}
+
+/// One line for each family or overlay whose latest revision is not stable.
+fn behind(source: &api::Source, style: &Style) -> String {
+    let line = |it: &api::SyncDetail| {
+        let stable = match it.stable {
+            0 => "no stable revision".to_owned(),
+            stable => format!("stable r{stable}"),
+        };
+        format!(
+            "{}: {} has {stable}, latest r{}{}\n",
+            clean(&source.name),
+            clean(&it.family),
+            it.latest,
+            prefixed(". ", &it.detail)
+        )
+    };
+    let lines: String = source.not_synced.iter().map(line).collect();
+    head(&lines, if style.wide { usize::MAX } else { BEHIND_LINES })
 }
 
 /// Confirms `sources set`.
@@ -85,6 +118,14 @@ mod tests {
             commit: "0123456789abcdef".into(),
             applied_ms: 40_000,
             applied_by: "ci".into(),
+            sync: api::SyncState::OutOfSync.into(),
+            not_synced: vec![api::SyncDetail {
+                family: "pii".into(),
+                stable: 3,
+                latest: 4,
+                detail: "Rolled back".into(),
+                ..Default::default()
+            }],
             ..Default::default()
         };
         let drafts = api::Source {
@@ -109,9 +150,12 @@ mod tests {
         assert_eq!(
             text,
             "\
-NAME   ACTIVATES           FAMILIES   PLANS   COMMIT         APPLIED   BY
-git    with plan careful   pii, web   -       0123456789ab   1m        ci
-lab    drafts only         -          -       -              -         -
+NAME   ACTIVATES           FAMILIES   PLANS   COMMIT         SYNC          APPLIED   BY
+git    with plan careful   pii, web   -       0123456789ab   out of sync   1m        ci
+lab    drafts only         -          -       -              -             -         -
+
+Not in sync
+  git: pii has stable r3, latest r4. Rolled back
 "
         );
         let none = sources(&api::ListSourcesResponse::default(), &style);
