@@ -16,35 +16,86 @@ use crate::render::text::{clean, clean_lines};
 /// About a hundred times the size of a typical collector config.
 const FILE_BYTES_MAX: u64 = 4 << 20;
 /// The manifest keys whose values are file paths.
-const REFERENCES: [&str; 2] = ["configFile", "baselineFile"];
+const REFERENCES: [&str; 3] = ["configFile", "baselineFile", VALUES_FILE];
+const VALUES_FILE: &str = "valuesFile";
+/// Inline configs, labels and variables may use any key, so they are not searched for references.
+const FREE_FORM: [&str; 5] = ["config", "baseline", "metadata", "values", "default"];
 
-/// Each path is a file, a directory of manifests, or `-` for stdin.
+/// Each path as written, with the key that names it.
+type References = BTreeMap<String, String>;
+
+/// A manifest file with those of its references that could be read.
+pub struct Loaded {
+    pub manifest: Manifest,
+    /// Each with the reference that it is about; empty if the manifest is not YAML.
+    pub failures: Vec<(String, Failure)>,
+}
+
+/// Each path is a file, a directory of manifests, or `-` for stdin. Files of test cases are left out.
 pub fn read_all(paths: &[PathBuf]) -> Result<Vec<Manifest>, Failure> {
     let mut manifests = Vec::new();
     for path in paths {
-        if path.as_os_str() == "-" {
-            manifests.push(manifest(
-                "<stdin>",
-                read_limited(std::io::stdin().lock(), "<stdin>")?,
-                Path::new("."),
-            )?);
-        } else if path.is_dir() {
-            for file in files_of(path)? {
-                manifests.push(read_one(&file)?);
-            }
-        } else {
-            manifests.push(read_one(path)?);
+        // A directory without manifests must not count as empty, or `--source` would prune its objects.
+        match read_with_cases(std::slice::from_ref(path))?.0 {
+            found if found.is_empty() && path.is_dir() => return Err(no_manifests(path)),
+            found => manifests.extend(found),
         }
+    }
+    if manifests.is_empty() {
+        return Err(Failure::usage(
+            "the files hold only test cases: run them with `muster test`",
+        ));
     }
     Ok(manifests)
 }
 
-fn read_one(path: &Path) -> Result<Manifest, Failure> {
-    let directory = path
-        .parent()
-        .filter(|p| !p.as_os_str().is_empty())
-        .unwrap_or(Path::new("."));
-    manifest(&path.display().to_string(), read_file(path)?, directory)
+/// Also returns the files of test cases.
+pub fn read_with_cases(paths: &[PathBuf]) -> Result<(Vec<Manifest>, Vec<PathBuf>), Failure> {
+    let (loaded, cases) = load(paths)?;
+    let complete = |loaded: Loaded| match loaded.failures.into_iter().next() {
+        Some((_, failure)) => Err(failure),
+        None => Ok(loaded.manifest),
+    };
+    let manifests: Result<_, _> = loaded.into_iter().map(complete).collect();
+    Ok((manifests?, cases))
+}
+
+/// Like [`read_with_cases`], but goes on after broken YAML or an unreadable reference.
+pub fn load(paths: &[PathBuf]) -> Result<(Vec<Loaded>, Vec<PathBuf>), Failure> {
+    let (mut loaded, mut cases) = (Vec::new(), Vec::new());
+    for path in paths {
+        if path.as_os_str() == "-" {
+            let yaml = read_limited(std::io::stdin().lock(), "<stdin>")?;
+            loaded.push(with_references("<stdin>", yaml, Path::new(".")));
+            continue;
+        }
+        let files = match path.is_dir() {
+            true => files_of(path)?,
+            false => vec![path.clone()],
+        };
+        for file in files {
+            let yaml = read_file(&file)?;
+            if leaktest::is_case_file(&yaml) {
+                cases.push(file);
+                continue;
+            }
+            let directory = file.parent().filter(|it| !it.as_os_str().is_empty());
+            let directory = directory.unwrap_or(Path::new("."));
+            loaded.push(with_references(
+                &file.display().to_string(),
+                yaml,
+                directory,
+            ));
+        }
+    }
+    Ok((loaded, cases))
+}
+
+fn no_manifests(directory: &Path) -> Failure {
+    Failure::usage(format!(
+        "{} has no *.yaml, *.yml or *.json manifests",
+        directory.display()
+    ))
 }
 
 fn files_of(directory: &Path) -> Result<Vec<PathBuf>, Failure> {
@@ -66,10 +117,14 @@ fn files_of(directory: &Path) -> Result<Vec<PathBuf>, Failure> {
     }
     files.sort();
     // Collector configs that a manifest references are YAML files too, but must not be sent as manifests.
-    let (mut named, mut skipped) = (BTreeSet::new(), BTreeMap::new());
+    let (mut named, mut samples, mut skipped) = (BTreeSet::new(), BTreeSet::new(), BTreeMap::new());
     for file in &files {
         // An unreadable file is reported when it is read as a manifest or a config.
         let Ok(text) = read_file(file) else { continue };
+        if leaktest::is_otlp_json(&text) {
+            samples.insert(file.clone());
+            continue;
+        }
         match skip_reason(file, &text) {
             Some(reason) => {
                 skipped.insert(file.clone(), reason);
@@ -78,13 +133,14 @@ fn files_of(directory: &Path) -> Result<Vec<PathBuf>, Failure> {
                 let names = references("", &text).unwrap_or_default();
                 named.extend(
                     names
-                        .iter()
+                        .keys()
                         .filter_map(|name| directory.join(name).canonicalize().ok()),
                 );
             }
         }
     }
     files.retain(|file| !file.canonicalize().is_ok_and(|file| named.contains(&file)));
+    files.retain(|file| !samples.contains(file));
     for file in files.extract_if(.., |file| skipped.contains_key(file)) {
         notice(clean(&format!(
             "skipped {}: {}",
@@ -93,10 +149,7 @@ fn files_of(directory: &Path) -> Result<Vec<PathBuf>, Failure> {
         )));
     }
     if files.is_empty() {
-        return Err(Failure::usage(format!(
-            "{} has no *.yaml, *.yml or *.json manifests",
-            directory.display()
-        )));
+        return Err(no_manifests(directory));
     }
     Ok(files)
 }
@@ -133,24 +186,41 @@ fn skip_reason(path: &Path, text: &str) -> Option<&'static str> {
 }
 
 fn parse(text: &str) -> Result<Vec<Value>, String> {
-    serde_saphyr::from_multiple(text).map_err(|error| error.to_string())
+    let options = serde_saphyr::options! {
+        // JSON has no `.nan` or `.inf`, but a manifest may.
+        non_finite_float_policy: serde_saphyr::options::NonFiniteFloatPolicy::PassThrough,
+    };
+    serde_saphyr::from_multiple_with_options(text, options).map_err(|error| error.to_string())
 }
 
-fn manifest(path: &str, yaml: String, directory: &Path) -> Result<Manifest, Failure> {
-    let mut files = BTreeMap::new();
-    for name in references(path, &yaml)? {
-        let file = resolve_inside(path, directory, &name)?;
-        files.insert(name, read_file(&file)?);
+fn with_references(path: &str, yaml: String, directory: &Path) -> Loaded {
+    let (mut files, mut failures) = (BTreeMap::new(), Vec::new());
+    let names = references(path, &yaml).unwrap_or_else(|failure| {
+        failures.push((String::new(), failure));
+        References::new()
+    });
+    for (name, key) in names {
+        let read = if key == VALUES_FILE {
+            read_table
+        } else {
+            read_file
+        };
+        match resolve_inside(path, directory, &name).and_then(|file| read(&file)) {
+            Ok(text) => drop(files.insert(name, text)),
+            Err(failure) => failures.push((name, failure)),
+        }
     }
-    Ok(Manifest {
-        path: path.to_owned(),
-        yaml,
-        files,
-    })
+    let path = path.to_owned();
+    let manifest = Manifest { path, yaml, files };
+    Loaded { manifest, failures }
 }
 
 /// Resolves a referenced file. Refuses a path or symlink that leaves the manifest's directory.
-fn resolve_inside(manifest: &str, directory: &Path, name: &str) -> Result<PathBuf, Failure> {
+pub(super) fn resolve_inside(
+    manifest: &str,
+    directory: &Path,
+    name: &str,
+) -> Result<PathBuf, Failure> {
     let outside = || {
         Failure::usage(format!(
             "{manifest} references `{name}`, which is outside of the manifest's directory"
@@ -175,9 +245,9 @@ fn resolve_inside(manifest: &str, directory: &Path, name: &str) -> Result<PathBu
     }
 }
 
-fn references(path: &str, yaml: &str) -> Result<Vec<String>, Failure> {
+fn references(path: &str, yaml: &str) -> Result<References, Failure> {
     let documents: Vec<Value> = parse(yaml).map_err(|error| not_yaml(path, yaml, &error))?;
-    let mut names = Vec::new();
+    let mut names = References::new();
     // Only documents with a `kind` are manifests. In a collector config, these keys could mean something else.
     for document in documents
         .iter()
@@ -185,8 +255,6 @@ fn references(path: &str, yaml: &str) -> Result<Vec<String>, Failure> {
     {
         collect(document, &mut names);
     }
-    names.sort();
-    names.dedup();
     Ok(names)
 }
 
@@ -220,16 +288,15 @@ fn without_caption(line: &str) -> &str {
     }
 }
 
-fn collect(value: &Value, names: &mut Vec<String>) {
+fn collect(value: &Value, names: &mut References) {
     match value {
         Value::Object(map) => {
             for (key, value) in map {
                 match value {
                     Value::String(name) if REFERENCES.contains(&key.as_str()) => {
-                        names.push(name.clone())
+                        names.insert(name.clone(), key.clone());
                     }
-                    // Inline collector configs and labels may use any key, so they are not searched for references.
-                    _ if key == "config" || key == "baseline" || key == "metadata" => {}
+                    _ if FREE_FORM.contains(&key.as_str()) => {}
                     _ => collect(value, names),
                 }
             }
@@ -239,21 +306,42 @@ fn collect(value: &Value, names: &mut Vec<String>) {
     }
 }
 
-fn read_file(path: &Path) -> Result<String, Failure> {
+pub(super) fn read_file(path: &Path) -> Result<String, Failure> {
+    read_limited(open(path)?, &path.display().to_string())
+}
+
+/// Reads a values file, which a spreadsheet may have saved in a legacy encoding.
+fn read_table(path: &Path) -> Result<String, Failure> {
     let name = path.display().to_string();
-    let file = std::fs::File::open(path)
-        .map_err(|error| Failure::usage(format!("cannot read {name}: {error}")))?;
-    read_limited(file, &name)
+    let decoded = proto::text::decode_table(read_bytes(open(path)?, &name)?);
+    let decoded = decoded.map_err(|error| unreadable(&name, &error))?;
+    if decoded.guessed {
+        notice(clean(&format!(
+            "{name} is not UTF-8 and was read as Windows-1252"
+        )));
+    }
+    Ok(decoded.text)
+}
+
+fn open(path: &Path) -> Result<std::fs::File, Failure> {
+    std::fs::File::open(path).map_err(|error| unreadable(&path.display().to_string(), &error))
 }
 
 fn read_limited(reader: impl Read, name: &str) -> Result<String, Failure> {
-    let failed = |why: String| Failure::usage(format!("cannot read {name}: {why}"));
+    proto::text::decode(read_bytes(reader, name)?).map_err(|error| unreadable(name, &error))
+}
+
+fn read_bytes(reader: impl Read, name: &str) -> Result<Vec<u8>, Failure> {
     let mut bytes = Vec::new();
     let read = reader.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes);
-    if read.map_err(|error| failed(error.to_string()))? as u64 > FILE_BYTES_MAX {
+    if read.map_err(|error| unreadable(name, &error))? as u64 > FILE_BYTES_MAX {
         return Err(too_large(name));
     }
-    proto::text::decode(bytes).map_err(|error| failed(error.to_string()))
+    Ok(bytes)
+}
+
+fn unreadable(name: &str, error: &dyn std::fmt::Display) -> Failure {
+    Failure::usage(format!("cannot read {name}: {error}"))
 }
 
 fn too_large(name: &str) -> Failure {
@@ -369,7 +457,35 @@ mod tests {
     #[test]
     fn an_overlay_references_its_config_file() {
         let yaml = "kind: Overlay\nspec: {configFile: mask.yaml}";
-        assert_eq!(references("f", yaml).unwrap(), ["mask.yaml"]);
+        assert_eq!(
+            Vec::from_iter(references("f", yaml).unwrap().keys()),
+            ["mask.yaml"]
+        );
+    }
+
+    #[test]
+    fn a_values_file_is_a_reference_and_a_variable_is_not() {
+        let yaml = "kind: Family\nspec: {variables: {valuesFile: v.csv, default: {configFile: a}, values: {007: {a: 1}, 1: {a: .nan}}}}";
+        assert_eq!(
+            Vec::from_iter(references("f", yaml).unwrap().keys()),
+            ["v.csv"]
+        );
+    }
+
+    #[test]
+    fn files_of_cases_are_no_manifests() {
+        let case = "apiVersion: muster/v1\nkind: Test\n";
+        let directory = directory(&[
+            ("a.yaml", "kind: Plan"),
+            ("tests/case.yaml", case),
+            ("tests/logs.json", r#"{"resourceLogs": []}"#),
+        ]);
+        let [plan, case, tests] =
+            ["a.yaml", "tests/case.yaml", "tests"].map(|name| directory.path().join(name));
+        assert_eq!(read_all(&[plan.clone(), case.clone()]).unwrap().len(), 1);
+        assert!(read_all(std::slice::from_ref(&case)).is_err());
+        assert!(read_all(&[plan, tests.clone()]).is_err());
+        assert_eq!(read_with_cases(&[tests]).unwrap(), (vec![], vec![case]));
     }
 
     #[test]
