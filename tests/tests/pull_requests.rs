@@ -1,0 +1,288 @@
+//! Plays a repository by running the commands of the CI examples. Stubs of `gh` and `curl` receive the comments.
+
+use std::collections::BTreeMap;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::process::Command;
+
+use fleet::value::Value;
+use system_tests::manifest::{config, plan};
+use system_tests::scene::{BROKEN, Scene, rejects};
+use system_tests::server::binary;
+
+/// Saves the file that the real program would post.
+const POST: &str = r#"#!/bin/sh
+for word; do
+    case $word in *comment.md) cp "${word#body@}" "$POSTED" ;; esac
+done
+"#;
+
+struct Step {
+    script: String,
+    /// Before the CI system expands its values.
+    env: Vec<(String, String)>,
+    /// It also runs after a failure.
+    always: bool,
+}
+
+fn example(name: &str) -> Value {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/ci");
+    proto::yaml::parse(&std::fs::read_to_string(path.join(name)).unwrap()).unwrap()
+}
+
+fn pairs(map: Option<&Value>) -> Vec<(String, String)> {
+    let entries = map.and_then(Value::as_map).into_iter().flatten();
+    let pair = |(key, value): (&String, &Value)| (key.clone(), value.as_str().unwrap().to_owned());
+    entries.map(pair).collect()
+}
+
+fn github(job: &str) -> Vec<Step> {
+    let workflow = example("github-actions.yaml");
+    let steps = workflow.at(&["jobs", job, "steps"]).unwrap();
+    let step = |step: &Value| {
+        Some(Step {
+            script: step.at(&["run"])?.as_str()?.to_owned(),
+            env: [pairs(workflow.at(&["env"])), pairs(step.at(&["env"]))].concat(),
+            always: step.at(&["if"]).and_then(Value::as_str) == Some("${{ !cancelled() }}"),
+        })
+    };
+    steps.as_list().unwrap().iter().filter_map(step).collect()
+}
+
+fn gitlab(job: &str) -> Vec<Step> {
+    let pipeline = example("gitlab-ci.yaml");
+    // GitLab gives every job the project's variables.
+    let server = ("MUSTER_SERVER".to_owned(), "$MUSTER_SERVER".to_owned());
+    let env = [vec![server], pairs(pipeline.at(&[job, "variables"]))].concat();
+    let mut steps = Vec::new();
+    for (key, always) in [("script", false), ("after_script", true)] {
+        let lines = pipeline.at(&[job, key]).and_then(Value::as_list);
+        steps.extend(lines.unwrap_or_default().iter().map(|line| Step {
+            script: line.as_str().unwrap().to_owned(),
+            env: env.clone(),
+            always,
+        }));
+    }
+    steps
+}
+
+#[derive(Debug)]
+struct Job {
+    /// Of the first step that failed.
+    code: i32,
+    log: String,
+    comment: String,
+}
+
+struct Repository {
+    checkout: tempfile::TempDir,
+    steps: fn(&str) -> Vec<Step>,
+    /// The project's variables and secrets.
+    settings: BTreeMap<&'static str, String>,
+}
+
+impl Repository {
+    fn write(&self, name: &str, text: &str) {
+        std::fs::write(self.checkout.path().join("fleet").join(name), text).unwrap();
+    }
+
+    /// Resolves `$NAME` and `${{ context.NAME }}`.
+    fn expand(&self, value: &str) -> &str {
+        let name = value.rsplit(['.', '$']).next().unwrap();
+        &self.settings[name.trim_end_matches([' ', '}'])]
+    }
+
+    fn run(&self, job: &str, commit: &str) -> Job {
+        let (checkout, temp) = (self.checkout.path(), tempfile::tempdir().unwrap());
+        let _ = std::fs::remove_file(checkout.join("comment.md"));
+        let posted = temp.path().join("posted");
+        let (mut code, mut log) = (0, String::new());
+        for step in (self.steps)(job) {
+            if code != 0 && !step.always {
+                continue;
+            }
+            let output = Command::new("/bin/sh")
+                .args(["-ec", &step.script])
+                .current_dir(checkout)
+                .env_clear()
+                .env("PATH", format!("{}/bin:/usr/bin:/bin", checkout.display()))
+                .envs([
+                    ("HOME", temp.path()),
+                    ("RUNNER_TEMP", temp.path()),
+                    ("POSTED", &posted),
+                ])
+                .envs([("GITHUB_SHA", commit), ("CI_COMMIT_SHA", commit)])
+                .envs(
+                    step.env
+                        .iter()
+                        .map(|(key, value)| (key, self.expand(value))),
+                )
+                .output()
+                .unwrap();
+            log += &String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+            if code == 0 {
+                code = output.status.code().unwrap();
+            }
+        }
+        let comment = std::fs::read_to_string(posted).unwrap_or_default();
+        Job { code, log, comment }
+    }
+
+    /// Runs a job, and checks its exit code and that its log or comment has each of `texts`.
+    #[track_caller]
+    fn expect(&self, job: &str, commit: &str, code: i32, texts: &[&str]) -> Job {
+        let job = self.run(job, commit);
+        assert_eq!(job.code, code, "{}\n{}", job.log, job.comment);
+        for text in texts {
+            let found = job.log.contains(text) || job.comment.contains(text);
+            assert!(found, "no `{text}` in {}\n{}", job.log, job.comment);
+        }
+        job
+    }
+}
+
+fn family(name: &str, precedence: u32) -> String {
+    format!(
+        "apiVersion: muster/v1\nkind: Family\nmetadata: {{name: {name}}}\nspec:\n  precedence: {precedence}\n  \
+         roles: [{{name: agent, selector: role = agent, configFile: agent.yaml}}]\n"
+    )
+}
+
+/// A repository whose first commit is rolled out.
+fn repository(scene: &Scene, steps: fn(&str) -> Vec<Step>) -> Repository {
+    let token = |name: &str, role: &str| {
+        let create = [
+            "tokens", "create", name, "--kind", "operator", "--role", role,
+        ];
+        scene.cli.json(&create)["secret"]
+            .as_str()
+            .unwrap()
+            .to_owned()
+    };
+    let repository = Repository {
+        checkout: tempfile::tempdir().unwrap(),
+        steps,
+        settings: BTreeMap::from([
+            ("MUSTER_SERVER", scene.server.api_url()),
+            ("MUSTER_VIEWER_TOKEN", token("review", "viewer")),
+            ("MUSTER_DEPLOY_TOKEN", token("deploy", "editor")),
+            ("token", String::new()),
+            ("number", "7".to_owned()),
+        ]),
+    };
+    let bin = repository.checkout.path().join("bin");
+    std::fs::create_dir(&bin).unwrap();
+    std::fs::create_dir(bin.with_file_name("fleet")).unwrap();
+    std::os::unix::fs::symlink(binary().canonicalize().unwrap(), bin.join("muster")).unwrap();
+    for stub in ["gh", "curl"].map(|name| bin.join(name)) {
+        std::fs::write(&stub, POST).unwrap();
+        std::fs::set_permissions(&stub, PermissionsExt::from_mode(0o755)).unwrap();
+    }
+    scene.apply(&plan("quick", &["size: 1", "size: 100%"], "roll back all"));
+    for option in [["--plan", "quick"], ["--by", "deploy"]] {
+        scene
+            .cli
+            .ok(&[&["sources", "set", "platform-git"], &option[..]].concat());
+    }
+    repository.write("logs.yaml", &family("logs", 10));
+    repository.write("agent.yaml", &config("one"));
+    repository.expect("deploy", "c1", 0, &["family/logs r1 created"]);
+    repository
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn github_actions_review_a_change_and_fail_with_its_rollout() {
+    play(github, "::error file=fleet/agent.yaml,line=4,").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn gitlab_ci_reviews_a_change_and_fails_with_its_rollout() {
+    play(
+        gitlab,
+        "fleet/agent.yaml:4: error: family/logs, role agent:",
+    )
+    .await;
+}
+
+async fn play(steps: fn(&str) -> Vec<Step>, lint_error: &str) {
+    let scene = Scene::disliking(4, &[rejects()]).await;
+    let repository = repository(&scene, steps);
+    assert!(scene.cli.ok(&["sources", "list"]).contains("synced"));
+
+    repository.write("agent.yaml", &config("one").replace("[batch]", "[bacth]"));
+    assert_eq!(
+        repository.expect("review", "", 1, &[lint_error]).comment,
+        ""
+    );
+
+    let exporting = config("one")
+        .replace("debug/one: {}", "otlp: {endpoint: 'logs.example.com:4317'}")
+        .replace("debug/one", "otlp");
+    repository.write("agent.yaml", &exporting);
+    let comment = repository.expect("review", "", 0, &[]).comment;
+    let order = [
+        "4 agents would send logs to a new destination",
+        "4 agents of role agent get this diff",
+        "4 members, 4 changed",
+        "wave 2: 3 agents",
+    ];
+    let places = order.map(|text| {
+        comment
+            .find(text)
+            .unwrap_or_else(|| panic!("no `{text}` in {comment}"))
+    });
+    assert!(places.is_sorted(), "{comment}");
+    let viewer = scene
+        .cli
+        .with_token(&repository.settings["MUSTER_VIEWER_TOKEN"]);
+    assert_eq!(viewer.run(&["rollout", "start", "logs", "--yes"]).code, 6);
+
+    repository.write("agent.yaml", &config("one"));
+    repository.write("other.yaml", &family("other", 20));
+    let takeover = repository.expect("review", "", 4, &["4 agents from family logs"]);
+    assert!(takeover.comment.contains("**Refusals**"), "{takeover:#?}");
+    std::fs::remove_file(repository.checkout.path().join("fleet/other.yaml")).unwrap();
+    let families = scene.cli.json(&["families", "list"]);
+    assert_eq!(families["families"].as_array().unwrap().len(), 1);
+    assert_eq!(families["families"][0]["latest"], 1);
+
+    repository.write("agent.yaml", &config(BROKEN));
+    repository.expect("deploy", "c2", 7, &["r2 new revision", "rolled back"]);
+    repository.expect("deploy", "c2", 7, &["r2 unchanged", "rolled back"]);
+    let sources = scene.cli.ok(&["sources", "list"]);
+    for text in ["out of sync", "logs has stable r1, latest r2"] {
+        assert!(sources.contains(text), "{sources}");
+    }
+
+    repository.write("agent.yaml", &config("one"));
+    repository.expect("deploy", "c3", 0, &["r3 new revision"]);
+    repository.expect("deploy", "c3", 0, &["r3 unchanged"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rerun_waits_for_the_rollout_that_an_earlier_run_started() {
+    let scene = Scene::of(2).await;
+    scene.apply(&plan("canary", &["size: 1, soak: 1h", "size: 100%"], ""));
+    scene.server.write("agent.yaml", &config("one"));
+    let owned = family("logs", 10).replace("name: logs", "name: logs, owner: web");
+    let file = scene.server.write("logs.yaml", &owned);
+    scene.cli.ok(&["sources", "set", "git", "--plan", "canary"]);
+    let create = "tokens create web --kind operator --role editor --team web";
+    let team = scene.cli.json(&create.split(' ').collect::<Vec<_>>());
+    let team = scene.cli.with_token(team["secret"].as_str().unwrap());
+    let apply = "apply --source git --activate --wait --timeout 300ms -f";
+    let apply: Vec<&str> = apply.split(' ').chain(file.to_str()).collect();
+    for (cli, change) in [
+        (&scene.cli, "created"),
+        (&scene.cli, "unchanged"),
+        (&team, "unchanged"),
+    ] {
+        let output = cli.run(&apply);
+        assert_eq!(output.code, 7, "{output:#?}");
+        assert!(output.stdout.contains(change), "{output:#?}");
+        assert!(
+            output.stderr.contains("did not end before the timeout"),
+            "{output:#?}"
+        );
+    }
+}
