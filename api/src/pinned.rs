@@ -79,7 +79,7 @@ impl Query for Pinned {
         let family = program.family(&stored.family);
         let is_current = |d: &Delivery| {
             let role = family.and_then(|f| f.role(RevisionNumber(stored.revision), &d.role));
-            d.revision == stored.revision || role.is_some_and(|r| r.delivery == d.hash)
+            d.revision == stored.revision || role.is_some_and(|r| r.delivers(d.hash))
         };
         let columns = partition.index().read();
         let deliveries = columns

@@ -4,57 +4,28 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::census::Census;
-use fleet::family::{ConfigMap, Role, check_precedence};
-use fleet::program::OwnerChange;
+use fleet::family::{Role, check_precedence};
 use fleet::source::{Kind, Object};
-use fleet::validate::{self, Policy, Severity, check_policies};
-use fleet::value::Value;
+use fleet::validate::Policy;
+use fleet::variables::Variables;
 use proto::api::Finding;
 use proto::store::{self, RevisionState};
-use state::bridge::resource_keys;
 
 use crate::Context;
 use manifest::{FamilySpec, Manifest};
+use partition::Partition;
 use partition::client::Query;
 use partition::control::{Documents, is_draft};
-use partition::{Partition, merged_config};
 
 mod hosts;
-mod policies;
 
 pub use hosts::incomplete;
-pub use policies::fleet_policies;
+pub use manifest::checks::{
+    blind_spots, conditional, configs, error, is_error, paste_warnings, warning,
+};
 
 /// Errors that a message repeats; all of them stand with the revision.
 const ERRORS_TOLD: usize = 5;
-
-const ERROR: &str = "error";
-const WARNING: &str = "warning";
-
-/// An error, of a role or of the whole family.
-pub fn error(role: &str, message: String) -> Finding {
-    finding(role, ERROR, message)
-}
-
-/// Something that is worth a look.
-pub fn warning(role: &str, message: String) -> Finding {
-    finding(role, WARNING, message)
-}
-
-fn finding(role: &str, severity: &str, message: String) -> Finding {
-    Finding {
-        severity: severity.to_owned(),
-        level: crate::typed::severity(severity).into(),
-        message,
-        role: role.to_owned(),
-        ..Finding::default()
-    }
-}
-
-/// Does it stand in the way of the revision?
-pub fn is_error(finding: &Finding) -> bool {
-    finding.severity == ERROR
-}
 
 /// No policy or test blocks a return to an earlier revision, so their errors become warnings.
 pub fn for_start(findings: Vec<Finding>, back: bool) -> Vec<Finding> {
@@ -115,6 +86,7 @@ pub fn found(revision: &store::Revision) -> Vec<Finding> {
         path,
         message,
         role,
+        line: 0,
     };
     found.map(told).collect()
 }
@@ -147,28 +119,21 @@ pub fn by_itself(precedences: &Precedences, family: &FamilySpec) -> Vec<Finding>
         .map(|message| error("", message))
         .into_iter()
         .collect();
-    if family.approvals > 0 && family.settings.owner_change == OwnerChange::Auto {
-        let message = "ownerChange `auto` counts as `ask` in a family that asks for approvals";
-        findings.push(warning("", message.to_owned()));
-    }
-    // What a config lacks depends on the hosts: see `incomplete`.
-    findings.extend(configs_where(family, |found| !found.incomplete));
-    findings.extend(blind_spots(family));
+    findings.extend(manifest::checks::by_itself(family));
     findings
 }
 
-/// Warns of settings in the configs of a family with `telemetry` that keep own metrics from the flow check.
-pub fn blind_spots(family: &FamilySpec) -> Vec<Finding> {
-    if family.settings.telemetry.is_none() {
-        return vec![];
-    }
-    let of_role = |role: &Role| {
-        let files = role.config.values();
-        let bodies = files.filter_map(|file| proto::yaml::parse(&file.body).ok());
-        let found = bodies.flat_map(|body| fleet::telemetry::blind_spots(&body));
-        told(role, found.collect())
-    };
-    family.roles.iter().flat_map(of_role).collect()
+/// What the composed roles violate. It scans the agents only if a role breaks a rule that has a condition.
+pub fn fleet_policies(
+    cx: &Context,
+    documents: &Documents,
+    roles: &[Role],
+    variables: Option<&Variables>,
+) -> Vec<Finding> {
+    let policies = documents.fleet_policies();
+    manifest::checks::fleet_policies(&policies, roles, variables, |roles, rules| {
+        census(cx, roles, rules)
+    })
 }
 
 /// Warns of the safeguards of revision `number`, which is `before`, that `after` removes or loosens.
@@ -177,64 +142,6 @@ pub fn weakened(number: u64, before: &FamilySpec, after: &FamilySpec) -> Vec<Fin
     found
         .map(|what| warning("", format!("compared with r{number}, {what}")))
         .collect()
-}
-
-/// What is to be said of its configs by themselves.
-pub fn configs(family: &FamilySpec) -> Vec<Finding> {
-    configs_where(family, |_| true)
-}
-
-fn configs_where(family: &FamilySpec, keep: fn(&validate::Finding) -> bool) -> Vec<Finding> {
-    let always: Vec<Policy> = family.policies.iter().filter(is_always).cloned().collect();
-    let of_role = |role: &Role| {
-        let path = |key| family.paths.of(&role.name, key);
-        let mut found = config("config", path("config"), &role.config, &always);
-        if !role.baseline.is_empty() {
-            found.extend(config("baseline", path("baseline"), &role.baseline, &[]));
-        }
-        found.extend(bridge_role(role));
-        found.retain(keep);
-        told(role, found)
-    };
-    family.roles.iter().flat_map(of_role).collect()
-}
-
-fn bridge_role(role: &Role) -> Vec<validate::Finding> {
-    let is_for_bridge = resource_keys(&role.config).is_some();
-    if !role.baseline.is_empty() && resource_keys(&role.baseline).is_some() != is_for_bridge {
-        let message =
-            "its config and its baseline must both be OpenTelemetryCollector resources, or neither";
-        return vec![validate::Finding::error(
-            fleet::value::Path::root(),
-            message,
-        )];
-    }
-    match is_for_bridge {
-        true => validate::check_bridge_role(role),
-        false => vec![],
-    }
-}
-
-/// Rules apply to each collector of a bridge.
-fn policy_findings(merged: &Value, policies: &[Policy]) -> Vec<validate::Finding> {
-    let check = |(path, config)| validate::within(&path, check_policies(config, policies));
-    let configs = fleet::bridge::configs(merged).into_iter();
-    configs.flat_map(check).collect()
-}
-
-fn is_always(policy: &&Policy) -> bool {
-    policy.only.is_none()
-}
-
-fn told(role: &Role, found: Vec<validate::Finding>) -> Vec<Finding> {
-    let told = |found: validate::Finding| Finding {
-        path: found.path.to_string(),
-        ..match found.severity {
-            Severity::Error => error(&role.name, found.message),
-            Severity::Warning => warning(&role.name, found.message),
-        }
-    };
-    found.into_iter().map(told).collect()
 }
 
 /// The families that use each precedence once an apply is stored. Drafts use none.
@@ -282,76 +189,12 @@ impl Precedences {
     }
 }
 
-/// `path` is the file that the manifest names, which messages use instead of the name in the config map.
-fn config(
-    what: &str,
-    path: Option<&str>,
-    config: &ConfigMap,
-    policies: &[Policy],
-) -> Vec<validate::Finding> {
-    let error = |message: String| {
-        vec![validate::Finding::error(
-            fleet::value::Path::root(),
-            message,
-        )]
-    };
-    let (mut findings, mut bodies) = (Vec::new(), BTreeMap::new());
-    for (name, file) in config {
-        let shown = path.unwrap_or(name);
-        if file.body.trim().is_empty() {
-            return error(format!(
-                "{what} `{shown}` is empty, which would stop the collector: give it a body"
-            ));
-        }
-        match proto::yaml::parse(&file.body) {
-            Ok(body) => {
-                findings.extend(validate::check_file(&body));
-                bodies.insert(name.clone(), body);
-            }
-            Err(found) => return error(format!("{what} `{shown}` is no YAML: {found}")),
-        }
-    }
-    findings.extend(validate::check_nested_keys(&bodies));
-    let Some(config) = merged_config(config) else {
-        return error(format!(
-            "its {what} cannot be merged: each file has to be a map"
-        ));
-    };
-    findings.extend(match bodies.values().any(fleet::bridge::is_resource) {
-        true => validate::check_resources(&bodies),
-        false => validate::validate(&config),
-    });
-    findings.extend(policy_findings(&config, policies));
-    findings
-}
-
 /// Agents that match two roles of the family.
 pub fn overlaps(family: &str, census: &Census<'_>) -> Vec<Finding> {
     let overlaps = census.overlaps(family).into_iter();
     overlaps
         .map(|overlap| error("", overlap.to_string()))
         .collect()
-}
-
-/// What is against rules with a condition that counts for a role, by the agents that it has now.
-pub fn conditional(roles: &[Role], census: &Census<'_>) -> Vec<Finding> {
-    let mut findings = Vec::new();
-    for (i, role) in roles.iter().enumerate() {
-        let Some(config) = merged_config(&role.config) else {
-            continue; // told already
-        };
-        for counting in census.conditional(i) {
-            let mut found = policy_findings(&config, std::slice::from_ref(counting.policy));
-            for found in &mut found {
-                found.message.push_str(&match counting.agent {
-                    Some(agent) => format!("; {agent} is such an agent"),
-                    None => format!("; {} selects such agents only", role.selector),
-                });
-            }
-            findings.extend(told(role, found));
-        }
-    }
-    findings
 }
 
 /// The fleet as it is now. Scans every agent, if there is anything to ask of them.

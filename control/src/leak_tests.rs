@@ -6,17 +6,23 @@ use fleet::family::{ConfigMap, delivery_hash};
 use fleet::leak_test::LeakTest;
 use fleet::overlay::qualified;
 use fleet::selector::Selector;
+use fleet::variables::{Variables, row_name};
 use futures::future::{BoxFuture, join_all};
 use partition::Partition;
 use partition::client::Query;
 use proto::api::{self, LeakTestResult, TestOutcome};
 use proto::store;
-use state::control::{Documents, config_map, overlays};
+use state::control::{Documents, config_map, overlays, variables};
 
 use crate::{Context, checks};
 
 /// How many of the leaking fields a finding names.
 const FIELDS_NAMED_MAX: usize = 3;
+
+/// Configs of one role that are tested. Each takes a collector a few seconds.
+const ROWS_TESTED_MAX: usize = 50;
+/// Begins the detail of a result that a row of the variables caused.
+const IN_ROW: &str = "With ";
 
 /// Runs leak tests on collector binaries.
 pub trait LeakTester: Send + Sync {
@@ -59,7 +65,7 @@ impl Query for Distributions {
 }
 
 /// Runs the revision's own tests, its overlays' and every policy's on the config of each role. The revision need not be
-/// stored.
+/// stored. With variables, a result has the delivery hash of the config as written, and covers all rows.
 pub async fn run(
     cx: &Context,
     documents: &Documents,
@@ -69,7 +75,7 @@ pub async fn run(
     for role in &revision.roles {
         let tests = tests_of(documents, revision, &role.name);
         if !tests.is_empty() {
-            runs.push(run_role(cx, &revision.family, role, tests));
+            runs.push(run_role(cx, revision, role, tests));
         }
     }
     join_all(runs).await.concat()
@@ -106,7 +112,7 @@ fn tests_of(
 
 async fn run_role(
     cx: &Context,
-    family: &str,
+    revision: &store::Revision,
     role: &store::Role,
     tests: Vec<(String, LeakTest)>,
 ) -> Vec<LeakTestResult> {
@@ -118,7 +124,14 @@ async fn run_role(
         let selector = Selector::parse(&role.selector).ok();
         let selector = selector.filter(|_| tester.needs_distributions());
         let distributions = selector.map(|it| distributions(cx, it)).unwrap_or_default();
-        runs = tester.run(&distributions, &config, &tests).await;
+        let variables = variables::of(revision);
+        runs = run_rows(
+            &**tester,
+            &distributions,
+            (&config, variables.as_ref()),
+            &tests,
+        )
+        .await;
         missing = "The server has no binary of the distribution that this role's agents run";
     }
     if runs.is_empty() {
@@ -132,7 +145,7 @@ async fn run_role(
     }
     let hash = delivery_hash(&config).to_hex();
     let label = |(result, origin): (LeakTestResult, &String)| LeakTestResult {
-        family: family.to_owned(),
+        family: revision.family.clone(),
         role: role.name.clone(),
         origin: origin.clone(),
         delivery_hash: hash.clone(),
@@ -142,6 +155,57 @@ async fn run_role(
         .into_iter()
         .flat_map(|run| run.into_iter().zip(&origins));
     results.map(label).collect()
+}
+
+/// Tests each config whose processors or pipelines differ, and keeps the worst result of each test and binary.
+async fn run_rows(
+    tester: &dyn LeakTester,
+    distributions: &BTreeSet<String>,
+    (config, variables): (&ConfigMap, Option<&Variables>),
+    tests: &[LeakTest],
+) -> Vec<Vec<LeakTestResult>> {
+    let renderings = variables::pipeline_renderings(config, variables);
+    let mut renderings: Vec<_> = renderings.take(ROWS_TESTED_MAX + 1).collect();
+    let is_partial = renderings.len() > ROWS_TESTED_MAX;
+    renderings.truncate(ROWS_TESTED_MAX);
+    let runs = renderings
+        .iter()
+        .map(|it| tester.run(distributions, &it.config, tests));
+    let rank = |result: &LeakTestResult| match result.outcome() {
+        TestOutcome::Passed => 0,
+        TestOutcome::Failed => 2,
+        _ => 1,
+    };
+    let mut worst: Vec<Vec<LeakTestResult>> = vec![];
+    for (rendering, mut run) in renderings.iter().zip(join_all(runs).await) {
+        for result in run.iter_mut().flatten().filter(|it| rank(it) > 0) {
+            if let Some(key) = &rendering.row {
+                result.detail = format!("{IN_ROW}{}. {}", row_name(key), result.detail)
+                    .trim_end()
+                    .to_owned();
+            }
+        }
+        if worst.is_empty() {
+            worst = run;
+            continue;
+        }
+        for (kept, result) in worst.iter_mut().flatten().zip(run.into_iter().flatten()) {
+            if rank(&result) > rank(kept) {
+                *kept = result;
+            }
+        }
+    }
+    for result in worst
+        .iter_mut()
+        .flatten()
+        .filter(|it| is_partial && rank(it) == 0)
+    {
+        result.set_outcome(TestOutcome::Inconclusive);
+        result.detail = format!(
+            "It passed for the first {ROWS_TESTED_MAX} rows whose processors differ: run `muster test` for the others"
+        );
+    }
+    worst
 }
 
 fn distributions(cx: &Context, selector: Selector) -> BTreeSet<String> {
@@ -198,6 +262,9 @@ fn failure(result: &LeakTestResult) -> String {
         if !others.is_empty() {
             message += &format!(" and {} more", others.len());
         }
+    }
+    if result.detail.starts_with(IN_ROW) {
+        message += &format!(". {}", result.detail);
     }
     message
 }

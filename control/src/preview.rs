@@ -4,6 +4,7 @@
 
 mod assignment;
 mod baseline;
+mod changes;
 mod findings;
 mod groups;
 mod kept;
@@ -30,7 +31,7 @@ use proto::{api, store};
 use crate::{Context, overlays, regions};
 pub use assignment::{Assignment, Unassignable, assign, put_ahead};
 use groups::Comparer;
-pub use kept::{KEPT_MS, differences, keep, kept, shown, shown_bytes};
+pub use kept::{KEPT_MS, differences, is_shown, keep, kept, shown, shown_bytes};
 pub use matrix::{candidates, lacking};
 
 /// How many agents are named for each group.
@@ -151,7 +152,7 @@ fn compute(cx: &Context, request: &api::PreviewRequest, plan: PlanSpec) -> Resul
     };
     let assignment = assign(cx, candidates, revision, &plan, request.back)?;
     inputs.summarise(&plan, &assignment, &mut shown);
-    shown.groups = Comparer::new(cx).groups(&inputs.roles, candidates)?;
+    (shown.groups, shown.effects) = Comparer::new(cx).groups(revision, candidates)?;
 
     let takeovers = inputs.takeovers();
     inputs.describe_takeovers(&takeovers, &mut shown);

@@ -94,6 +94,11 @@ CASES: list[tuple[str, list[object], list[object]]] = [
     ("Family.spec.policies.0.forbid", [], [{"kind": "exporter", "component": "debug"}]),
     ("Family.spec.policies.0.require.pipeline", ["logs/audit"], ["events", ABSENT]),
     ("Family.spec.policies.1.forbid.kind", ["connector", "exporters"], ["pipeline"]),
+    (
+        "Family.spec.variables",
+        [{"by": "label:site", "values": {"eu": {"port": 1, "tls": True, "host": "a"}}}, {"by": "a", "default": {}}],
+        [{"by": "a"}, {"default": {}}, {"by": "a = b", "default": {}}, {"by": "a", "values": {"eu": {"host": ["a"]}}}],
+    ),
     ("Family.spec.tests", [[{"neverExports": "jane@example.com"}]], [[{}]]),
     ("Overlay.spec.families", [["pay-*", "w?b"]], [[], ["Pay"], "web"]),
     ("Overlay.spec.exclude", [["web"]], [["w*"]]),

@@ -27,6 +27,7 @@ pub mod search;
 mod spelling;
 pub mod validate;
 pub mod value;
+pub mod variables;
 
 pub mod baseline;
 pub mod offer;

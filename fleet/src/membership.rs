@@ -26,6 +26,8 @@ pub enum Exclusion {
     ManyCollectors,
     /// Its build lacks a component that the config needs.
     LacksComponents,
+    /// The variables have no row for it, or its key has changed.
+    OtherRow,
     /// Its uid was replaced by another.
     Reassigned,
     /// A restore left it with a config that the database does not know: a person has to resume it.
@@ -53,6 +55,8 @@ pub struct Circumstances {
     pub many_collectors: bool,
     /// Its build lacks a component.
     pub lacks_components: bool,
+    /// The variables have no row for it, or its key has changed.
+    pub other_row: bool,
     /// After a restore it reports a delivery hash that the database lacks, or has not given it last.
     pub conflict: bool,
 }
@@ -85,6 +89,7 @@ pub fn exclusion(c: &Circumstances) -> Option<Exclusion> {
     }
     match c.roles {
         0 => Some(Exclusion::Relabelled),
+        1 if c.other_row => Some(Exclusion::OtherRow),
         1 if c.lacks_components => Some(Exclusion::LacksComponents),
         1 => None,
         _ => Some(Exclusion::AmbiguousRole),
@@ -213,6 +218,9 @@ impl Exclusion {
             }
             Exclusion::LacksComponents => {
                 "its build lacks a component that the config needs: upgrade the collector"
+            }
+            Exclusion::OtherRow => {
+                "its key has changed or has no row: restore the key, add a row, or accept the change"
             }
             Exclusion::Reassigned => "it speaks with a new uid now",
             Exclusion::Conflict => {

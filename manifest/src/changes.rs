@@ -11,7 +11,7 @@ use fleet::redact::redact_changes;
 use fleet::value::{Map, Path, Segment, Value};
 
 use super::write::document;
-use super::{FamilySpec, Manifest, drift_word, missing_word, owner_change_word};
+use super::{FamilySpec, Manifest, drift_word, missing_word, owner_change_word, variables};
 
 /// Hex digits shown of a config's hash.
 const HASH_DIGITS: usize = 12;
@@ -25,8 +25,10 @@ pub fn changes(before: Option<&Manifest>, after: &Manifest) -> Vec<Change> {
     match (before, after) {
         (Some(Manifest::Family(before)), Manifest::Family(after)) => {
             changes.extend(role_order(before, after));
+            changes.extend(variable_changes(Some(before), after));
             changes
         }
+        (_, Manifest::Family(after)) => [changes, variable_changes(None, after)].concat(),
         // A webhook's URL can hold a token.
         (_, Manifest::Plan { .. }) => redact_changes(&changes, &old, &new),
         _ => changes,
@@ -61,6 +63,7 @@ fn settings(manifest: &Manifest) -> Value {
     if let Manifest::Family(family) = manifest {
         let roles = roles_by_name(family, spec.get("roles"));
         spec.insert("roles".to_owned(), Value::Map(roles));
+        spec.remove("variables");
         // An export omits defaults, but `approvals: 2 → 0` is clearer than a removed key.
         let settings = &family.settings;
         for (key, default) in [
@@ -79,6 +82,37 @@ fn settings(manifest: &Manifest) -> Value {
         }
     }
     Value::Map(spec)
+}
+
+/// One change for each value, or for each row that comes or goes. A changed secret is listed, redacted.
+fn variable_changes(before: Option<&FamilySpec>, after: &FamilySpec) -> Vec<Change> {
+    let side = |family: Option<&FamilySpec>, other: Option<&FamilySpec>| {
+        let mut written = family?.variables.clone()?;
+        // Redaction is slow, and most rows do not change.
+        if let Some(other) = other.and_then(|it| it.variables.as_ref()) {
+            written
+                .rows
+                .retain(|key, values| other.rows.get(key) != Some(values));
+        }
+        let shown = variables::redacted(&written, &family?.roles);
+        Some([written, shown].map(|it| variables::write(&it)))
+    };
+    let sides = [side(before, Some(after)), side(Some(after), before)];
+    if sides == [None, None] {
+        return vec![];
+    }
+    let none = || Value::Map(Map::from([("values".to_owned(), Value::Map(Map::new()))]));
+    let [[old, old_shown], [new, new_shown]] =
+        sides.map(|it| it.unwrap_or_else(|| [none(), none()]));
+    let mut changes = Vec::new();
+    compare(Some(&old), Some(&new), Path::root(), &mut changes);
+    let shown = |change: Change| Change {
+        before: old_shown.get(&change.path).cloned(),
+        after: new_shown.get(&change.path).cloned(),
+        path: Path::of(["variables"]).join(&change.path),
+        kind: change.kind,
+    };
+    changes.into_iter().map(shown).collect()
 }
 
 fn roles_by_name(family: &FamilySpec, exported: Option<&Value>) -> Map {

@@ -12,7 +12,7 @@ use fleet::{components, drift, versions};
 
 use super::reader::{Reader, join};
 use super::scalar::{integer, selector};
-use super::{ConfigPaths, FamilySpec, telemetry};
+use super::{ConfigPaths, FamilySpec, telemetry, variables};
 use state::control::Settings;
 
 /// Most approvals that a family may ask for: more people than that do not look.
@@ -44,6 +44,7 @@ pub(super) fn family(
         "identity",
         "telemetry",
         "tests",
+        "variables",
     ];
     reader.known(spec, "spec", &keys);
     let name = reader.text(metadata, "metadata", "name")?;
@@ -65,6 +66,7 @@ pub(super) fn family(
         .enumerate()
         .filter_map(|(i, value)| policy(value, &format!("spec.policies[{i}]"), reader))
         .collect();
+    let variables = variables::read(spec, files, reader);
     // Only whole roles can be judged together; a role with a mistake has told it already.
     let mut roles: Vec<Role> = roles.into_iter().collect::<Option<_>>()?;
     for error in family::check(&name, &roles) {
@@ -73,12 +75,17 @@ pub(super) fn family(
     if let Some(settings) = &settings.telemetry {
         telemetry::inject(settings, &mut roles, reader);
     }
+    // A mistake in the variables would be reported again for every reference.
+    if variables.is_some() || !spec.contains_key("variables") {
+        variables::check(&roles, variables.as_ref(), reader);
+    }
     Some(FamilySpec {
         name,
         owner,
         precedence: precedence?,
         paths: config_paths(spec, &roles),
         roles,
+        variables,
         policies,
         tests: super::leak_tests::read(spec, reader),
         approvals,

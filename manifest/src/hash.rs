@@ -11,6 +11,7 @@ use fleet::leak_test::LeakTest;
 use fleet::program::OwnerChange;
 use fleet::telemetry::Telemetry;
 use fleet::validate::{Policy, Rule};
+use fleet::variables::{Values, Variables};
 use fleet::{drift, versions};
 use state::control::Settings;
 
@@ -34,8 +35,21 @@ impl FamilySpec {
             )
         };
         parts.extend(self.tests.iter().map(test));
+        parts.extend(self.variables.iter().map(variables));
         fleet::family::revision_hash(self.precedence, &self.roles, &parts)
     }
+}
+
+fn variables(variables: &Variables) -> String {
+    let row = |(key, values): (&str, &Values)| {
+        let cells = values
+            .iter()
+            .flat_map(|(name, value)| [name.as_bytes(), value.as_bytes()]);
+        let parts: Vec<&[u8]> = [key.as_bytes()].into_iter().chain(cells).collect();
+        Digest::of("muster.row.v1", &parts).to_hex()
+    };
+    let rows: Vec<String> = variables.all().map(row).collect();
+    format!("variables by {} {}", variables.by, rows.join(" "))
 }
 
 fn policy(Policy { rule, only }: &Policy) -> String {

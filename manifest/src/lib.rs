@@ -2,10 +2,12 @@
 
 mod budget;
 mod changes;
+pub mod checks;
 mod family;
 mod hash;
 mod inline;
 mod leak_tests;
+pub mod locate;
 mod overlay;
 mod plan;
 mod policy;
@@ -15,6 +17,7 @@ mod scalar;
 mod settings;
 mod telemetry;
 pub mod text_diff;
+pub mod variables;
 mod write;
 
 use std::collections::BTreeMap;
@@ -27,6 +30,7 @@ use fleet::overlay::Overlay;
 use fleet::policy::FleetPolicy;
 use fleet::rollout::PlanSpec;
 use fleet::validate::Policy;
+use fleet::variables::Variables;
 
 pub use changes::{change_text, changes, setting_changes};
 pub use family::policy_text;
@@ -78,6 +82,8 @@ pub struct FamilySpec {
     pub precedence: i64,
     /// At least one. Their configs include the file that `spec.telemetry` generates.
     pub roles: Vec<Role>,
+    /// The values for `${var:NAME}` in the configs of its roles.
+    pub variables: Option<Variables>,
     /// Rules its configs keep.
     pub policies: Vec<Policy>,
     /// Leak tests of its configs.
@@ -126,6 +132,7 @@ pub fn spec_of(family: &store::Family, revision: &store::Revision) -> FamilySpec
             .filter_map(role)
             .map(authored)
             .collect(),
+        variables: state::control::variables::of(revision),
         tests: state::control::overlays::leak_tests(&revision.tests),
         policies: revision
             .policies
@@ -162,7 +169,7 @@ impl Mistake {
     }
 }
 
-/// Reads all documents of a file. `files` are the contents that `configFile` keys name.
+/// Reads all documents of a file. `files` are the contents that `configFile`, `baselineFile` and `valuesFile` name.
 pub fn parse(
     path: &str,
     yaml: &str,
@@ -174,7 +181,7 @@ pub fn parse(
         message,
     };
     let documents =
-        proto::yaml::parse_all(yaml).map_err(|error| vec![mistake(1, error.to_string())])?;
+        proto::yaml::parse_manifests(yaml).map_err(|error| vec![mistake(1, error.to_string())])?;
     let mut manifests = Vec::new();
     let mut mistakes = Vec::new();
     for (i, document) in documents.iter().enumerate().filter(|(_, d)| !d.is_null()) {
@@ -227,6 +234,12 @@ fn one(
         "Budget" => budget::budget(map, reader).map(Manifest::Budget),
         "Overlay" => overlay::read(map, files, reader),
         "Policy" => policy::read(map, reader).map(Manifest::Policy),
+        "Test" => {
+            reader.mistake(
+                "kind `Test` is read only by `muster test`: put test cases in a file of their own",
+            );
+            None
+        }
         kind => {
             reader.mistake(format!(
                 "kind is `{kind}`: use `Family`, `Plan`, `Budget`, `Overlay` or `Policy`"

@@ -7,6 +7,7 @@ use fleet::family::{ConfigFile, ConfigMap, Role, check_name};
 use fleet::overlay::{self, FILE, Insertion, Overlay};
 use fleet::search::SIGNALS;
 use fleet::value::{Map, Value};
+use fleet::variables::references;
 use state::control::Documents;
 use state::partition::merged_config;
 
@@ -221,6 +222,9 @@ pub(super) fn read(
         name,
     };
     check_names(&overlay, reader);
+    if components(&overlay.config).is_ok_and(|it| references(&it) != Ok(vec![])) {
+        reader.mistake("spec.config uses a variable: only a family's own configs can");
+    }
     check_components(&overlay, reader);
     Some(Manifest::Overlay {
         owner,

@@ -96,6 +96,7 @@ fn family(spec: &FamilySpec, mut files: Beside<'_>) -> Map {
         paths: _,
         precedence,
         roles,
+        variables,
         policies,
         tests,
         approvals,
@@ -115,6 +116,9 @@ fn family(spec: &FamilySpec, mut files: Beside<'_>) -> Map {
         ("precedence", Value::Int(*precedence)),
         ("roles", Value::List(roles)),
     ]);
+    if let Some(variables) = variables {
+        fields.insert("variables".to_owned(), super::variables::write(variables));
+    }
     if !policies.is_empty() {
         let policies = policies.iter().map(policy).collect();
         fields.insert("policies".to_owned(), Value::List(policies));
@@ -275,6 +279,7 @@ fn wave(wave: &WaveSpec) -> Value {
         unreachable_ms,
         deadline_ms,
         gate,
+        group_by,
     } = wave;
     let duration = |ms: u64| (ms > 0).then(|| text(&duration_text(ms)));
     let selector = selector
@@ -284,6 +289,7 @@ fn wave(wave: &WaveSpec) -> Value {
     let gate = (*gate != Gate::default()).then(|| gate_fields(gate));
     let fields = [
         ("size", Some(size_value(*size))),
+        ("groupBy", group_by.as_deref().map(text)),
         ("selector", selector),
         ("zone", zone.as_deref().map(text)),
         ("soak", duration(*soak_ms)),

@@ -9,12 +9,16 @@
 //! once per map; no message quotes a value, which may be a secret; `parse(to_yaml(v)) == v` for every value
 //! whose floats are finite.
 
+mod rows;
+
 use fleet::value::{Float, Map, Value};
 use serde::Deserialize;
 use serde::de::{Deserializer, Error as _, MapAccess, SeqAccess, Visitor};
 use serde_saphyr::Options;
 use serde_saphyr::options::{DuplicateKeyPolicy, NonFiniteFloatPolicy};
 use std::fmt;
+
+pub use rows::{parse_manifests, parse_rows};
 
 /// Longest text, in bytes: no collector config that people maintain is longer, and stored bodies end here too.
 pub const TEXT_BYTES_MAX: usize = 1024 * 1024;
@@ -271,6 +275,7 @@ impl<'de> Visitor<'de> for NodeVisitor {
 }
 
 /// A map key as its text; a null key is `null`.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Key(String);
 
 impl<'de> Deserialize<'de> for Key {

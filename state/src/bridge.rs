@@ -161,12 +161,13 @@ pub fn unfit(row: &Row, program: &Program, family: &str, role: &ProgramRole) -> 
     if !row.many_collectors() {
         return row.is_sdk().then_some(Obstacle::Sdk);
     }
+    let delivery = role.delivery_for(row)?;
     let obstacle =
         |hash, sender| Managed::obstacle(row.managed(), program.resources.get(hash), sender);
     match row.owner() {
-        Some((owner, _)) if owner == family => obstacle(&role.delivery, Sender::Owner),
-        Some(_) => obstacle(&role.delivery, Sender::OtherFamily),
-        None => obstacle(&role.delivery, Sender::OtherFamily)
+        Some((owner, _)) if owner == family => obstacle(&delivery, Sender::Owner),
+        Some(_) => obstacle(&delivery, Sender::OtherFamily),
+        None => obstacle(&delivery, Sender::OtherFamily)
             .or_else(|| obstacle(&role.baseline, Sender::Rollback)),
     }
 }

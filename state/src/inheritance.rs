@@ -111,8 +111,11 @@ impl Predecessors {
                 let pinned = pin
                     .zip(program.family(family))
                     .map(|(pin, family)| family.roles(pin.revision));
-                pinned.is_some_and(|roles| roles.iter().all(|role| Some(role.delivery) != offer))
-                    || offer.is_some_and(|hash| old.row.refused.contains(&hash))
+                pinned.is_some_and(|roles| {
+                    !roles
+                        .iter()
+                        .any(|role| offer.is_some_and(|hash| role.delivers(hash)))
+                }) || offer.is_some_and(|hash| old.row.refused.contains(&hash))
                     || program.claims(&old.row)
                         != program.claims(&Labelled(&BTreeMap::new(), new.facts))
             })

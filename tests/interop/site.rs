@@ -40,6 +40,10 @@ impl Site {
         site
     }
 
+    pub fn http_url(&self) -> String {
+        self.server.http_url()
+    }
+
     /// Writes a file and returns its path.
     pub fn file(&self, name: &str, text: &str) -> String {
         let path = self.home.path().join(name);

@@ -84,11 +84,15 @@ impl Api {
 
     fn delivered_config(&self, agent: &store::Agent) -> Option<Vec<api::ConfigFile>> {
         let delivery = agent.delivery.as_ref().filter(|d| d.revision != 0)?;
-        let documents = self.node.control.read();
-        let revision = documents.revision(&delivery.family, delivery.revision)?;
-        let mut roles = revision.value.roles.iter();
-        let role = roles.find(|role| role.name == delivery.role)?;
-        let files = role.config.iter().map(|(name, file)| api::ConfigFile {
+        let config = partition::delivered_config(
+            &self.node.control.read(),
+            &delivery.family,
+            &delivery.role,
+            delivery.revision,
+            &delivery.rollout,
+            partition::control::digest(&delivery.hash),
+        )?;
+        let files = config.iter().map(|(name, file)| api::ConfigFile {
             name: name.clone(),
             body: file.body.clone(),
             content_type: file.content_type.clone(),

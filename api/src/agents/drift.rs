@@ -6,13 +6,15 @@ use std::sync::Arc;
 use control::drift::{Norms, Seen};
 use fleet::digest::Digest;
 use fleet::drift::{Content, Difference, Drift, Layer, Subject, content, drift};
-use fleet::family::delivery_hash;
+use fleet::family::{ConfigMap, delivery_hash};
 use fleet::offer::State;
 use fleet::program::{Desired, RevisionNumber};
 use fleet::reasons::AgentCondition;
 use fleet::redact::redact;
 use fleet::value::Value;
+use fleet::waves::group_of;
 use partition::control::config_map;
+use partition::control::variables::Template;
 use partition::{delivered_config, merged_config, unstable_keys};
 use proto::{api, store};
 use state::inventory::{Delivery, Row};
@@ -93,6 +95,7 @@ impl Api {
             &delivery.role,
             delivery.revision,
             &delivery.rollout,
+            delivery.hash,
         );
         let files = delivered.filter(|config| delivery_hash(config) == delivery.hash)?;
         let delivered = redact(&merged_config(&files)?);
@@ -103,13 +106,13 @@ impl Api {
         let found = compare(&[]);
         // Loading other revisions is expensive, so look for a difference's origin only if there is one.
         Some(match found.is_drift() {
-            true => compare(&self.other_revisions(delivery)),
+            true => compare(&self.other_revisions(row, delivery)),
             false => found,
         })
     }
 
     /// The redacted configs of the same role in other recent revisions, oldest first.
-    fn other_revisions(&self, delivery: &Delivery) -> Vec<Layer> {
+    fn other_revisions(&self, row: &Row, delivery: &Delivery) -> Vec<Layer> {
         let other_revisions = self
             .newest_revisions(&delivery.family, ORIGIN_REVISIONS_MAX + 1)
             .into_iter();
@@ -119,7 +122,7 @@ impl Api {
             let role = revision.roles.iter().find(|r| r.name == *delivery.role)?;
             Some(Layer {
                 name: format!("revision {}", revision.number),
-                document: redact(&merged_config(&config_map(&role.config))?),
+                document: redact(&merged_config(&config_for(row, &revision, role))?),
             })
         };
         let mut layers: Vec<Layer> = other_revisions
@@ -144,15 +147,29 @@ impl Api {
         let (hash, _) = row.reported?;
         let (family, role) = row.owner()?;
         let revisions = self.newest_revisions(family, HASH_REVISIONS_MAX);
-        let has_hash = |revision: &&Arc<store::Revision>| delivers(revision, role, hash);
+        let has_hash = |revision: &&Arc<store::Revision>| delivers(row, revision, role, hash);
         let found = revisions.iter().find(has_hash);
         found.map(|revision| RevisionNumber(revision.number))
     }
 }
 
-fn delivers(revision: &store::Revision, role: &str, hash: Digest) -> bool {
+fn delivers(row: &Row, revision: &store::Revision, role: &str, hash: Digest) -> bool {
     let role = revision.roles.iter().find(|known| known.name == role);
-    role.is_some_and(|role| delivery_hash(&config_map(&role.config)) == hash)
+    role.is_some_and(|role| delivery_hash(&config_for(row, revision, role)) == hash)
+}
+
+/// Renders only the agent's own row of the variables, because most of these revisions are old and not cached.
+fn config_for(row: &Row, revision: &store::Revision, role: &store::Role) -> ConfigMap {
+    let written = config_map(&role.config);
+    let rendered = revision.variables.as_ref().and_then(|variables| {
+        let key = group_of(&variables.by, row);
+        let own = variables
+            .rows
+            .iter()
+            .find(|it| Some(it.key.as_str()) == key);
+        Some(Template::of(&written)?.render(&own.or(variables.default_row.as_ref())?.values))
+    });
+    rendered.unwrap_or(written)
 }
 
 /// Merges an agent's reported config files into one document. `None` if any was not stored or is not valid YAML.

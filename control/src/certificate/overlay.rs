@@ -83,6 +83,7 @@ fn families(
     let role = |role: &store::Role| Role {
         delivery_hash: delivery_hash(&config_map(&role.config)).to_hex(),
         name: role.name.clone(),
+        rows: BTreeMap::new(),
         selector: role.selector.clone(),
     };
     let family = |head: &store::Family| {
@@ -325,6 +326,7 @@ mod tests {
     fn family(name: &str, status: &str) -> Family {
         let role = Role {
             delivery_hash: "now".into(),
+            rows: BTreeMap::new(),
             name: "agent".into(),
             selector: String::new(),
         };

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use fleet::bucket::Bucket;
 use fleet::offer::Reported;
-use fleet::program::{Condition, ProgramRole, RevisionNumber};
+use fleet::program::{Condition, Deliveries, ProgramRole, RevisionNumber};
 use formats::certificate::document::{
     Approval, Group, Kind, Line, Role, Statement, StatusCount, TREE,
 };
@@ -304,22 +304,32 @@ impl Query for Evidence {
             lines.push(line(row.uid, Some(row), Some(role), kind, status));
         }
         drop(columns);
-        let roles = roles.iter().map(|role| Role {
-            delivery_hash: role.delivery.to_hex(),
-            name: role.name.clone(),
-            selector: role.selector.to_string(),
-        });
         Ok(Observed {
             lines,
             // After the rows, so that the position covers everything that the lines say.
             group: position(&*partition.ledger)?,
-            roles: roles.collect(),
+            roles: roles.iter().map(certified_role).collect(),
         })
     }
 }
 
+fn certified_role(role: &ProgramRole) -> Role {
+    let rows = role.rows().into_iter().flat_map(|rows| rows.all());
+    Role {
+        delivery_hash: match &role.delivery {
+            Deliveries::One(hash) => hash.to_hex(),
+            Deliveries::ByRow(_) => String::new(),
+        },
+        name: role.name.clone(),
+        rows: rows
+            .map(|(key, hash)| (key.clone(), hash.to_hex()))
+            .collect(),
+        selector: role.selector.to_string(),
+    }
+}
+
 fn has_applied(row: &Row, role: &ProgramRole) -> bool {
-    row.reported == Some((role.delivery, Reported::Applied))
+    matches!(row.reported, Some((hash, Reported::Applied)) if role.delivers(hash))
 }
 
 pub(super) fn line(
@@ -341,7 +351,7 @@ pub(super) fn line(
     };
     let delivery = row.delivery.as_deref();
     let delivery =
-        delivery.filter(|delivery| role.is_some_and(|role| role.delivery == delivery.hash));
+        delivery.filter(|delivery| role.is_some_and(|role| role.delivers(delivery.hash)));
     let mut name = row.name();
     name.truncate(name.floor_char_boundary(NAME_BYTES_MAX));
     let connection = match row.link {

@@ -6,8 +6,10 @@ use fleet::digest::Digest;
 use fleet::family::Role;
 use fleet::host::Local;
 use fleet::selector::Selector;
-use fleet::validate::{Severity, validate};
+use fleet::validate::{self, Severity, validate};
 use fleet::value::Value;
+use fleet::variables::Variables;
+use manifest::checks::{by_row, told};
 use proto::api::Finding;
 use proto::store::Link;
 use proto::uid::Uid;
@@ -16,41 +18,62 @@ use crate::Context;
 use partition::client::Query;
 use partition::client::agents::{GetRecord, merged_effective};
 use partition::{Partition, delivered_config, merged_config};
+use state::control::variables::Merged;
 use state::inventory::Row;
 
 /// Distinct effective configs that are read for one role. Hosts beyond that are left to the rollout's gates.
 const CONFIGS_MAX: usize = 256;
 
+/// Different ways of being incomplete that are looked up for one role, each with a scan. Further rows are errors.
+const GAPS_MAX: usize = 8;
+
 /// What the configs of these roles lack: errors, or warnings if the connected agents have it locally.
-pub fn incomplete(cx: &Context, roles: &[Role]) -> Vec<Finding> {
+pub fn incomplete(cx: &Context, roles: &[Role], variables: Option<&Variables>) -> Vec<Finding> {
     let mut findings = Vec::new();
     for role in roles {
         let configs = [&role.config, &role.baseline]
             .into_iter()
             .filter(|files| !files.is_empty() && state::bridge::resource_keys(files).is_none());
-        for config in configs.filter_map(merged_config) {
-            let mut found = validate(&config);
-            found.retain(|finding| finding.incomplete);
-            if found.is_empty() {
-                continue;
-            }
-            match on_hosts(cx, role, &config) {
-                Local::Complete => {
-                    for finding in &mut found {
-                        finding.severity = Severity::Warning;
-                        finding.message = format!(
-                            "{} relies on the hosts' local config files: the connected agents have what it needs, but new hosts must too",
-                            finding.path
-                        );
-                    }
+        for (files, merged) in configs.filter_map(|it| Some((it, Merged::of(it)?))) {
+            // The hosts are asked once for all rows that lack the same.
+            let mut judged: BTreeMap<Vec<String>, Vec<validate::Finding>> = BTreeMap::new();
+            let found = by_row(files, variables, |values| {
+                let config = merged.with(values);
+                let mut found = validate(&config);
+                found.retain(|finding| finding.incomplete);
+                if found.is_empty() {
+                    return found;
                 }
-                Local::Hidden(hidden) => found = hidden,
-                Local::Incomplete => {}
-            }
-            findings.extend(super::told(role, found));
+                let gaps: Vec<String> = found.iter().map(|it| it.message.clone()).collect();
+                if judged.len() == GAPS_MAX && !judged.contains_key(&gaps) {
+                    return found;
+                }
+                let known = judged.entry(gaps);
+                known
+                    .or_insert_with(|| judge(found, on_hosts(cx, role, &config)))
+                    .clone()
+            });
+            findings.extend(told(role, found));
         }
     }
     findings
+}
+
+fn judge(mut found: Vec<validate::Finding>, local: Local) -> Vec<validate::Finding> {
+    match local {
+        Local::Complete => {
+            for finding in &mut found {
+                finding.severity = Severity::Warning;
+                finding.message = format!(
+                    "{} relies on the hosts' local config files: the connected agents have what it needs, but new hosts must too",
+                    finding.path
+                );
+            }
+            found
+        }
+        Local::Hidden(hidden) => hidden,
+        Local::Incomplete => found,
+    }
 }
 
 fn on_hosts(cx: &Context, role: &Role, config: &Value) -> Local {
@@ -130,6 +153,7 @@ fn on_host(cx: &Context, row: &Row, config: &Value, effective: Option<Value>) ->
                 &d.role,
                 d.revision,
                 &d.rollout,
+                d.hash,
             )?;
             merged_config(&files)?
         }

@@ -157,6 +157,7 @@ fn decide(
         lost_after_ms: cx.gather(&Info).next()?.lost_after_ms,
     };
     let matcher = WaveMatcher::new(cx);
+    let groups = cx.groups(&rollout.plan);
     let takes = |agent: &Agent, spec: &WaveSpec| {
         Uid::from_wire(&agent.uid).is_ok_and(|uid| matcher.takes(uid, spec))
     };
@@ -169,6 +170,7 @@ fn decide(
         let (mut agents, rest): (Vec<_>, Vec<_>) = found
             .map(|(partition, found)| (found.agent, (partition, found.role, found.taken_from)))
             .unzip();
+        agents.iter_mut().for_each(|agent| groups.mark(agent));
         let outcome = reconcile(
             rollout,
             role,

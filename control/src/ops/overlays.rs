@@ -22,7 +22,7 @@ use crate::overlays::revisions::with_version;
 use crate::preview::Preview;
 use crate::{Context, checks};
 
-/// The first release that knows overlays, policies and leak tests.
+/// The first release that knows overlays, policies, leak tests, variables, waves by group and weekly freezes.
 const FIRST_RELEASE: &str = "0.2.0";
 
 /// An older leader would ignore them, and drop them from the documents that it rewrites.
@@ -32,13 +32,22 @@ pub(super) fn check_supported(
 ) -> Result<(), Refused> {
     let is_new = |manifest: &Manifest| match manifest {
         Manifest::Overlay { .. } | Manifest::Policy(_) => true,
-        Manifest::Family(family) => !family.tests.is_empty(),
-        Manifest::Budget(_) | Manifest::Plan { .. } => false,
+        Manifest::Family(family) => !family.tests.is_empty() || family.variables.is_some(),
+        Manifest::Plan { spec, .. } => spec.group_by().is_some(),
+        Manifest::Budget(_) => false,
     };
+    match manifests.iter().any(is_new) {
+        true => check_upgraded(documents),
+        false => Ok(()),
+    }
+}
+
+/// Refuses while a node runs a release before [`FIRST_RELEASE`].
+pub(super) fn check_upgraded(documents: &Documents) -> Result<(), Refused> {
     let mut nodes = documents.nodes.values().map(|doc| &doc.value);
     let old =
         nodes.find(|it| !it.removed && Version::parse(&it.version) < Version::parse(FIRST_RELEASE));
-    match old.filter(|_| manifests.iter().any(is_new)) {
+    match old {
         Some(node) => Err(Refused::OldNode(node.address.clone(), node.version.clone())),
         None => Ok(()),
     }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use fleet::digest::Digest;
 use fleet::program::overrides::{self, Override, OverrideError};
 use fleet::program::{Condition, Program, Reason};
+use fleet::variables::row_name;
 use partition::client::agents::GetRecord;
 use partition::client::{Located, Query, register};
 use partition::control::Documents;
@@ -132,7 +133,21 @@ pub fn resolve(
     let before = row(uid, agent);
     let places = places_of(columns, program, uid);
     let claims = program.claims(&before);
-    let decision = overrides::decide(keep, before.whose(), &claims, &places, program)?;
+    let decision = overrides::decide(keep, before.whose(), &claims, &places, program);
+    // A change of owner is decided first, and brings its own row.
+    if decision.is_err()
+        && let Some(row) = pending_row(&before, program, columns)
+    {
+        let accepted = Said {
+            accepts_key: true,
+            ..Said::default()
+        };
+        return match keep {
+            true => Err(OverrideError::KeyChanged),
+            false => Ok((accepted, format!("goes to {row}"))),
+        };
+    }
+    let decision = decision?;
     let decided = Said::of(&decision, &claims, &places, program);
     let Override::Goes { to: (family, role) } = decision else {
         return Ok((decided, decision.to_string()));
@@ -153,6 +168,18 @@ pub fn resolve(
         true => Ok((decided, format!("{decision} once it is started"))),
         false => Ok((decided, decision.to_string())),
     }
+}
+
+/// The row that the agent's changed key chooses, as `family/role, row`.
+fn pending_row(row: &Row, program: &Program, columns: &Columns) -> Option<String> {
+    let place = place_of(columns, program, row.uid, row.whose());
+    let mut conditions = desired_of(row, place, program).conditions.into_iter();
+    conditions.find_map(|condition| match condition {
+        Condition::KeyChanged { family, role, key } => {
+            Some(format!("{family}/{role}, {}", row_name(&key)))
+        }
+        _ => None,
+    })
 }
 
 /// What would keep the agent from following its override, with the fix.
@@ -179,6 +206,9 @@ fn obstacle(row: &Row, program: &Program, columns: &Columns) -> Option<String> {
         .find_map(|condition| match condition {
             Condition::LacksComponents { components, .. } => Some(format!(
                 "its collector lacks {components}; upgrade it first"
+            )),
+            Condition::NoRow { by, .. } => Some(format!(
+                "that family has no row for its {by}; add one first"
             )),
             _ => None,
         })

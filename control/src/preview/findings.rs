@@ -9,7 +9,7 @@ use fleet::validate::Policy;
 use fleet::wording::plural;
 use manifest::settings_change;
 use partition::client::Query;
-use partition::control::{Settings, is_draft, policy};
+use partition::control::{Settings, is_draft, policy, variables};
 use partition::{Candidate, Partition};
 use proto::api::{Finding, PreviewResponse};
 use proto::uid::Uid;
@@ -50,10 +50,12 @@ impl Inputs<'_> {
         }
         let policies = self.revision.policies.iter().filter_map(policy);
         let conditional: Vec<Policy> = policies.filter(|p| p.only.is_some()).collect();
-        let mut findings = checks::fleet_policies(self.cx, &self.documents, &self.roles);
+        let variables = variables::of(&self.revision);
+        let variables = variables.as_ref();
+        let mut findings = checks::fleet_policies(self.cx, &self.documents, &self.roles, variables);
         if !conditional.is_empty() {
             let census = checks::census(self.cx, &self.roles, &conditional);
-            findings.extend(checks::conditional(&self.roles, &census));
+            findings.extend(checks::conditional(&self.roles, &census, variables));
         }
         let errors = checks::errors(&self.request.family, &findings);
         shown

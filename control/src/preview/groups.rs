@@ -1,30 +1,34 @@
-//! What changes for whom: each member's new config against what it runs now, identical changes grouped.
+//! Finds out what each member runs now, so that its new config can be compared with that.
 
 use std::cell::OnceCell;
-use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use fleet::consistency::{Consistency, compare};
-use fleet::diff::{Change, Kind, diff};
 use fleet::digest::Digest;
-use fleet::drift::{Difference, Sort, content};
-use fleet::family::{ConfigMap, Role, delivery_hash};
-use fleet::redact::redact_changes;
+use fleet::family::delivery_hash;
 use fleet::value::Value;
 use proto::api;
 use proto::store;
 use proto::uid::Uid;
 
+use super::changes::{Before, Cohort, RoleChanges, Written};
 use super::{EXAMPLES, Error, located};
 use crate::Context;
+use crate::typed::Effects;
 use partition::client::agents::{GetBody, GetRecord};
 use partition::client::{Located, Query, StoreError};
-use partition::control::{self, config_map, role};
-use partition::{Candidate, Partition, body, merged_config};
+use partition::control::{Documents, config_map, role, variables};
+use partition::{Candidate, Partition, body};
+
+/// Parsed effective configs that are kept. Every agent may report a different one.
+const PARSED_MAX: usize = 256;
 
 /// Family, role, revision and rollout of a delivery. A rollout is needed for a baseline only, whose revision is 0.
-type Delivered = (String, String, u64, String);
+type Origin = (String, String, u64, String);
+
+/// A delivery's hash, which tells the row of the variables, and its origin. An agent that is about to join has no hash.
+type Delivered = (Option<Digest>, Origin);
 
 /// Against what a delivery is compared.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -42,57 +46,31 @@ enum Base {
 /// A partition, and the addresses there of what an agent reports to run: see [`Candidate::effective`].
 type Reported = (usize, Arc<str>);
 
-#[derive(Clone)]
-struct Compared {
-    digest: Digest,
-    text: String,
-    changes: Arc<[Change]>,
-    same: bool,
-    against: String,
-}
-
-fn nothing() -> Value {
-    Value::Map(fleet::value::Map::new())
-}
-
-/// What changes for an agent that runs this now. Keys that its supervisor or its components add by themselves are not
-/// named: they stay, or are a component's defaults.
-fn from_running(running: &Value, to: &Value) -> Vec<Change> {
-    let content = content(to, running, &[]);
-    let change = |d: &Difference| Change {
-        path: d.path.clone(),
-        kind: match (d.sort, &d.effective) {
-            // Also what a component may have and not print.
-            (Sort::Missing, _) | (Sort::NotComparable, None) => Kind::Added,
-            (Sort::Extra, _) => Kind::Removed,
-            (Sort::Changed, _) => Kind::Changed,
-            (Sort::NotComparable, Some(_)) => Kind::NotComparable,
-        },
-        before: d.effective.clone(),
-        after: d.delivered.clone(),
-    };
-    let named = |d: &&Difference| d.is_drift() || d.sort == Sort::NotComparable;
-    content.all().iter().filter(named).map(change).collect()
-}
-
-/// What makes two changes one group: whatever they are compared with, they are seen as one change of one role.
-fn group_digest(role: &str, diff: &str) -> Digest {
-    Digest::of(
-        "muster.preview.group.v2",
-        &[role.as_bytes(), diff.as_bytes()],
-    )
-}
-
-/// Each delivery that there is a revision of; the newest where several are the same.
-fn delivered(
-    revisions: &BTreeMap<(String, u64), control::Doc<store::Revision>>,
-) -> BTreeMap<Digest, Delivered> {
+/// Each delivery that there is a revision of; the newest where several are the same. Rendering is slow, so rows are
+/// known only for the revisions that a family's agents normally run.
+fn delivered(documents: &Documents) -> BTreeMap<Digest, Delivered> {
     let mut all = BTreeMap::new();
-    for ((family, number), revision) in revisions {
+    for ((family, number), revision) in &documents.revisions {
+        let is_recent = || {
+            let head = documents.families.get(family).map(|head| &head.value);
+            head.is_some_and(|head| [head.stable, head.target].contains(number))
+                || documents
+                    .superseded(family)
+                    .is_some_and(|it| it.0 == *number)
+        };
+        let has_rows = revision.value.variables.is_some() && is_recent();
         for role in &revision.value.roles {
-            let delivery = delivery_hash(&config_map(&role.config));
-            let name = (family.clone(), role.name.clone(), *number, String::new());
-            all.insert(delivery, name);
+            let rendered = has_rows
+                .then(|| variables::rendered(&revision.value, role))
+                .flatten();
+            let rows = rendered
+                .iter()
+                .flat_map(|it| it.rows.all())
+                .map(|(_, hash)| *hash);
+            for hash in rows.chain([delivery_hash(&config_map(&role.config))]) {
+                let origin = (family.clone(), role.name.clone(), *number, String::new());
+                all.insert(hash, (Some(hash), origin));
+            }
         }
     }
     all
@@ -109,6 +87,8 @@ pub(super) struct Comparer<'a> {
     earlier: BTreeMap<Located, Digest>,
     /// Bodies from other nodes, by partition and address.
     fetched: BTreeMap<(usize, Vec<u8>), Option<Vec<u8>>>,
+    written: BTreeMap<Origin, Option<Arc<Written>>>,
+    parsed: BTreeMap<Reported, Option<Arc<Value>>>,
 }
 
 /// The hash that an agent had applied before its last offer.
@@ -152,6 +132,8 @@ impl<'a> Comparer<'a> {
             deliveries: OnceCell::new(),
             earlier: BTreeMap::new(),
             fetched: BTreeMap::new(),
+            written: BTreeMap::new(),
+            parsed: BTreeMap::new(),
         }
     }
 
@@ -191,67 +173,76 @@ impl<'a> Comparer<'a> {
     /// Identical diffs count as one.
     pub(super) fn groups(
         &mut self,
-        roles: &[Role],
+        revision: &store::Revision,
         candidates: &[Vec<Candidate>],
-    ) -> Result<Vec<api::DiffGroup>, Error> {
+    ) -> Result<(Vec<api::DiffGroup>, Vec<api::Effect>), Error> {
         self.prefetch(candidates)?;
-        let mut known: BTreeMap<(usize, Base), Compared> = BTreeMap::new();
-        let mut groups: BTreeMap<(usize, Digest), api::DiffGroup> = BTreeMap::new();
-        for (i, role) in roles.iter().enumerate() {
-            let to = merged_config(&role.config).unwrap_or_else(nothing);
-            // Whom a pin holds gets nothing.
-            for (partition, candidate) in
-                located(candidates, i).filter(|(_, c)| c.unchanged || !c.pinned)
-            {
-                let base = self.base(partition, candidate)?;
-                let Compared {
-                    digest,
-                    text,
-                    changes,
-                    same,
-                    against,
-                } = match known.entry((i, base)) {
-                    Entry::Occupied(known) => known.get().clone(),
-                    Entry::Vacant(new) => {
-                        let compared = self.compare(&role.name, &new.key().1, &to)?;
-                        new.insert(compared).clone()
-                    }
-                };
-                let group = groups.entry((i, digest)).or_insert_with(|| api::DiffGroup {
-                    role: role.name.clone(),
-                    digest: digest.to_hex(),
-                    diff: text,
-                    changes: changes.iter().map(crate::typed::change).collect(),
-                    unchanged: same || candidate.unchanged,
-                    against,
-                    ..api::DiffGroup::default()
-                });
-                group.agents += 1;
-                if group.examples.len() < EXAMPLES {
-                    group.examples.push(candidate.uid.to_string());
-                }
+        let (mut groups, mut effects) = (Vec::new(), Effects::default());
+        for (index, stored) in revision.roles.iter().enumerate() {
+            let rendered = variables::rendered(revision, stored);
+            let to = Written::new(String::new(), &config_map(&stored.config), rendered);
+            let mut changes = RoleChanges::new(&stored.name, to);
+            for (base, cohort) in self.cohorts(index, candidates)? {
+                let (before, against) = self.before(&base)?;
+                changes.add(cohort, &before, against, &mut effects);
+            }
+            groups.extend(changes.finish());
+        }
+        groups.sort_by_key(|group| std::cmp::Reverse(group.agents));
+        Ok((groups, effects.finish()))
+    }
+
+    /// In the order of their first members.
+    fn cohorts(
+        &mut self,
+        role: usize,
+        candidates: &[Vec<Candidate>],
+    ) -> Result<Vec<(Base, Cohort)>, Error> {
+        let mut cohorts: BTreeMap<(Option<u32>, Base), Cohort> = BTreeMap::new();
+        // A pinned agent gets nothing.
+        let members = located(candidates, role).filter(|(_, c)| c.unchanged || !c.pinned);
+        for (position, (partition, member)) in members.enumerate() {
+            let key = (member.row, self.base(partition, member)?);
+            let cohort = cohorts.entry(key).or_insert_with(|| Cohort {
+                row: member.row,
+                unchanged: member.unchanged,
+                ..Cohort::default()
+            });
+            cohort.agents += 1;
+            cohort.changed += u64::from(!member.unchanged);
+            if cohort.examples.len() < EXAMPLES {
+                cohort.examples.push((position, member.uid));
             }
         }
-        let mut groups: Vec<_> = groups.into_values().collect();
-        groups.sort_by_key(|group| std::cmp::Reverse(group.agents));
-        Ok(groups)
+        let mut cohorts: Vec<_> = cohorts
+            .into_iter()
+            .map(|((_, base), it)| (base, it))
+            .collect();
+        cohorts.sort_by_key(|(_, cohort)| cohort.examples.first().copied());
+        Ok(cohorts)
     }
 
     /// What an agent runs now: what it said it applied, unless it has drifted from that, else what it reports to run.
     fn base(&mut self, partition: usize, candidate: &Candidate) -> Result<Base, Error> {
+        let hash = candidate
+            .delivery
+            .as_ref()
+            .and_then(|it| Digest::from_slice(&it.hash));
         if let Some((family, role, revision)) = candidate.joining.clone() {
-            return Ok(Base::Delivered((family, role, revision, String::new())));
+            return Ok(Base::Delivered((
+                hash,
+                (family, role, revision, String::new()),
+            )));
         }
         let bodies = (partition, candidate.effective.clone());
         let Some(delivery) = &candidate.delivery else {
             return Ok(Base::Reported { bodies, why: None });
         };
         let (family, role, revision) = (&delivery.family, &delivery.role, delivery.revision);
+        let rollout = if revision == 0 { &delivery.rollout } else { "" };
         let last = (
-            family.clone(),
-            role.clone(),
-            revision,
-            delivery.rollout.clone(),
+            hash,
+            (family.clone(), role.clone(), revision, rollout.to_owned()),
         );
         // Who is sent nothing is no change that somebody has to see.
         let drifted = candidate.drifted && !candidate.unchanged;
@@ -260,7 +251,7 @@ impl<'a> Comparer<'a> {
             (true, true) => None,
             (false, _) => self.runs_unapplied(candidate.uid, &bodies, last)?,
         };
-        let why = match candidate.applied {
+        let why = || match candidate.applied {
             true => format!("it has drifted from {family}/{role} r{revision}"),
             false => format!("{family}/{role} r{revision} was offered and is not applied"),
         };
@@ -268,7 +259,7 @@ impl<'a> Comparer<'a> {
             Some(delivered) => Base::Delivered(delivered),
             None => Base::Reported {
                 bodies,
-                why: Some(why),
+                why: Some(why()),
             },
         })
     }
@@ -293,7 +284,8 @@ impl<'a> Comparer<'a> {
             None => asked.1[0].clone(),
             Some(running) => {
                 let [before, last] = asked.1.each_ref().map(|delivered| {
-                    let config = self.config(delivered.as_ref()?)?;
+                    let (hash, origin) = delivered.as_ref()?;
+                    let config = self.written(origin)?.document(*hash);
                     let runs = compare(&config, &running) != Consistency::Contradicts;
                     runs.then_some((delivered, config))
                 });
@@ -318,65 +310,56 @@ impl<'a> Comparer<'a> {
         let before = self.earlier.get(&agent)?;
         // Everybody waits for who holds the documents: they are hashed without.
         let all = || {
-            let revisions = self.cx.control.read().revisions.clone();
-            delivered(&revisions)
+            let documents = self.cx.control.read().clone();
+            delivered(&documents)
         };
         self.deliveries.get_or_init(all).get(before).cloned()
     }
 
-    fn compare(&mut self, role: &str, base: &Base, to: &Value) -> Result<Compared, Error> {
-        let (against, changes, before) = match base {
-            Base::Delivered(key) => {
-                let (family, role, revision, _) = key;
-                let before = self.config(key);
-                let against = match (&before, revision) {
-                    (None, _) => "an empty config (the old one is unknown)".to_owned(),
-                    (Some(_), 0) => format!("{family}/{role} baseline"),
-                    (Some(_), revision) => format!("{family}/{role} r{revision}"),
-                };
-                let before = before.unwrap_or_else(nothing);
-                (against, diff(&before, to).changes().to_vec(), before)
-            }
+    /// The config that a base stands for, and how the preview names it.
+    fn before(&mut self, base: &Base) -> Result<(Before, String), Error> {
+        Ok(match base {
+            Base::Delivered((hash, origin)) => match self.written(origin) {
+                Some(written) => (
+                    Before::Written(written.clone(), *hash),
+                    written.name.clone(),
+                ),
+                None => {
+                    let against = "an empty config (the old one is unknown)";
+                    (Before::Unknown { reported: false }, against.to_owned())
+                }
+            },
             Base::Reported { bodies, why } => {
-                let running = self.running(bodies)?;
-                let what = match &running {
-                    Some(_) => "what it runs now",
-                    None => "an empty config (none is reported)",
+                let (before, what) = match self.running(bodies)? {
+                    Some(running) => (Before::Reported(running), "what it runs now"),
+                    None => (
+                        Before::Unknown { reported: true },
+                        "an empty config (none is reported)",
+                    ),
                 };
-                let against = match why {
-                    Some(why) => format!("{what}; {why}"),
-                    None => what.to_owned(),
-                };
-                let changes = match &running {
-                    Some(running) => from_running(running, to),
-                    None => diff(&nothing(), to).changes().to_vec(),
-                };
-                (against, changes, running.unwrap_or_else(nothing))
+                (
+                    before,
+                    why.as_ref()
+                        .map_or_else(|| what.to_owned(), |why| format!("{what}; {why}")),
+                )
             }
-        };
-        let mut text: String = changes.iter().map(|change| format!("{change}\n")).collect();
-        // Not everything can be seen in what an agent reports.
-        let reported = matches!(base, Base::Reported { .. });
-        if reported && changes.is_empty() {
-            text = "? nothing differs that it reports\n".to_owned();
-        }
-        // Taken before redaction, so that changes of different secrets stay different groups.
-        let digest = group_digest(role, &text);
-        let changes = redact_changes(&changes, &before, to);
-        if !changes.is_empty() {
-            text = changes.iter().map(|change| format!("{change}\n")).collect();
-        }
-        Ok(Compared {
-            digest,
-            same: changes.is_empty() && !reported,
-            text,
-            changes: changes.into(),
-            against,
         })
     }
 
+    fn running(&mut self, bodies: &Reported) -> Result<Option<Arc<Value>>, Error> {
+        if let Some(parsed) = self.parsed.get(bodies) {
+            return Ok(parsed.clone());
+        }
+        if self.parsed.len() == PARSED_MAX {
+            self.parsed.clear();
+        }
+        let parsed = self.parse(bodies)?.map(Arc::new);
+        self.parsed.insert(bodies.clone(), parsed.clone());
+        Ok(parsed)
+    }
+
     /// The merged effective config of agents that report these bodies; none: it is not kept, or no YAML.
-    fn running(&self, (partition, effective): &Reported) -> Result<Option<Value>, Error> {
+    fn parse(&self, (partition, effective): &Reported) -> Result<Option<Value>, Error> {
         let mut files = BTreeMap::new();
         for (i, address) in addresses(effective).enumerate() {
             let bytes = match self.fetched.get(&(*partition, address.clone())) {
@@ -397,28 +380,36 @@ impl<'a> Comparer<'a> {
         Ok(fleet::merge::merge(&files).ok())
     }
 
-    /// The merged config of a delivery; none: it is not known any more.
-    fn config(&self, key: &Delivered) -> Option<Value> {
-        let (family, role_name, revision, rollout) = key;
-        let documents = self.cx.control.read();
-        let (number, baseline) = if *revision == 0 {
-            (documents.rollouts.get(rollout)?.value.to, true)
-        } else {
-            (*revision, false)
+    /// `None` if the revision is no longer stored.
+    fn written(&mut self, origin: &Origin) -> Option<Arc<Written>> {
+        let (family, name, number, rollout) = origin;
+        let load = || {
+            let revision = {
+                let documents = self.cx.control.read();
+                let number = match number {
+                    0 => documents.rollouts.get(rollout)?.value.to,
+                    number => *number,
+                };
+                documents.revision(family, number)?.value.clone()
+            };
+            let stored = revision.roles.iter().find(|it| it.name == *name)?;
+            match number {
+                0 => Written::new(
+                    format!("{family}/{name} baseline"),
+                    &role(stored)?.baseline(),
+                    None,
+                ),
+                _ => Written::new(
+                    format!("{family}/{name} r{number}"),
+                    &config_map(&stored.config),
+                    variables::rendered(&revision, stored),
+                ),
+            }
         };
-        let stored = documents
-            .revision(family, number)?
-            .value
-            .roles
-            .iter()
-            .find(|r| r.name == *role_name)?
-            .clone();
-        let map: ConfigMap = if baseline {
-            role(&stored)?.baseline()
-        } else {
-            config_map(&stored.config)
-        };
-        merged_config(&map)
+        self.written
+            .entry(origin.clone())
+            .or_insert_with(|| load().map(Arc::new))
+            .clone()
     }
 }
 
@@ -426,7 +417,9 @@ impl<'a> Comparer<'a> {
 mod tests {
     use prost::Message;
 
+    use super::super::changes::group_digest;
     use super::*;
+    use partition::control;
     use partition::ledger::table;
 
     #[test]
@@ -456,9 +449,9 @@ mod tests {
             partition::ledger::Mirror::put(&mut mirror, table::REVISION, &key, number, &value);
         }
         partition::ledger::Mirror::publish(&mut mirror);
-        let known = delivered(&control.read().revisions);
+        let known = delivered(&control.read());
         let newest = ("edge".into(), "agent".into(), 2, String::new());
-        assert_eq!(known[&delivery], newest);
+        assert_eq!(known[&delivery], (Some(delivery), newest));
         assert_eq!(group_digest("agent", "+ a"), group_digest("agent", "+ a"));
         assert_ne!(group_digest("agent", "+ a"), group_digest("gateway", "+ a"));
         assert_ne!(group_digest("agent", "+ a"), group_digest("agent", "+ b"));

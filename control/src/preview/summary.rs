@@ -58,6 +58,7 @@ impl Inputs<'_> {
             });
             start = *end;
         }
+        assignment.describe_groups(index, &mut waves);
         api::RolePreview {
             role: role.name.clone(),
             selector: role.selector.to_string(),

@@ -16,7 +16,7 @@ use proto::api;
 use proto::store::{self, Link, Match};
 use serde::{Deserialize, Serialize};
 use state::control::overlays::uses;
-use state::control::{config_map, needs};
+use state::control::{config_map, needs, variables};
 use state::inventory::Row;
 
 use super::Groups;
@@ -85,6 +85,9 @@ pub fn preview(
 struct Target {
     role: String,
     delivery: Digest,
+    /// The delivery of each row, if the role uses variables.
+    #[serde(default)]
+    rows: BTreeSet<Digest>,
     needs: Used,
     has_overlay: bool,
     /// The gaps of the stable config, which composition closes. Any other gap comes from a local file.
@@ -103,7 +106,10 @@ impl Target {
         let before = stable.and_then(|it| it.roles.iter().find(|it| it.name == role.name));
         let gaps = before.and_then(|it| overlay.gaps(&merged_config(&config_map(&it.config))?));
         let mut uses = uses(composed).iter();
+        let rendered = variables::rendered(composed, role);
+        let rows = rendered.iter().flat_map(|it| it.rows.all());
         Target {
+            rows: rows.map(|(_, hash)| *hash).collect(),
             role: role.name.clone(),
             needs: Used::clone(&needs(delivery, &config)),
             has_overlay: uses
@@ -194,7 +200,8 @@ fn count(
             format!("its family no longer has the role {}", owner.role),
         ));
     };
-    if delivery.hash != target.delivery && !row.stopped {
+    let has_target = delivery.hash == target.delivery || target.rows.contains(&delivery.hash);
+    if !has_target && !row.stopped {
         if let Some(pin) = pin::of(&program.pins, &owner.family, row.uid.as_bytes(), row) {
             return Some((
                 Cause::Pinned,

@@ -1,6 +1,7 @@
 //! The rules of a survey, what each family sends its agents, and what follows for one agent.
 
 use std::borrow::Cow;
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::components::unmet;
@@ -11,13 +12,15 @@ use fleet::governance::pin;
 use fleet::offer::Reported;
 use fleet::overlay::Overlay;
 use fleet::program::{Condition, Program};
+use fleet::variables::Values;
 use partition::control::Documents;
-use partition::{desired_of, merged_config};
+use partition::desired_of;
 use proto::opamp::AgentCapabilities;
 use proto::store::{self, Match, RolloutState};
 use serde::{Deserialize, Serialize};
 use state::control::config_map;
 use state::control::overlays::uses;
+use state::control::variables::{self, Merged};
 use state::inventory::Row;
 
 use super::verdicts::Judge;
@@ -53,6 +56,9 @@ pub(crate) struct RoleConfig {
     pub stage: Stage,
     role: String,
     delivery: Digest,
+    /// With variables, the deliveries of all rows that fail the same checks.
+    #[serde(default)]
+    rows: BTreeSet<Digest>,
     /// The version of each overlay that applies to it, by name.
     pub overlays: BTreeMap<String, u64>,
     /// The checks that it fails.
@@ -79,8 +85,9 @@ impl Scope {
             let mut configs = Vec::new();
             for (stage, revision) in revisions(documents, &head.value) {
                 let roles = revision.roles.iter();
-                configs
-                    .extend(roles.map(|role| role_config(stage, revision, role, &checks, &judge)));
+                configs.extend(
+                    roles.flat_map(|role| role_configs(stage, revision, role, &checks, &judge)),
+                );
             }
             let selects = |check: &Check| check.overlays().all(|it| it.selects(name));
             let family = Family {
@@ -104,7 +111,12 @@ impl Scope {
         let owner = Owner::of(row, program);
         let family = self.families.get(&*owner.family);
         let configs = || family.iter().flat_map(|it| &it.configs);
-        let runs = configs().find(|it| row.reported == Some((it.delivery, Reported::Applied)));
+        let applied = row
+            .reported
+            .filter(|(_, status)| *status == Reported::Applied);
+        let runs = applied.and_then(|(hash, _)| {
+            configs().find(|it| it.delivery == hash || it.rows.contains(&hash))
+        });
         let is_current = |it: &&RoleConfig| it.stage != Stage::Pinned;
         let by_role = || {
             configs()
@@ -164,13 +176,14 @@ fn revisions<'d>(
         .collect()
 }
 
-fn role_config(
+/// One for each set of checks that rows of the role fail, beginning with the rows that fail none.
+fn role_configs(
     stage: Stage,
     revision: &store::Revision,
     role: &store::Role,
     checks: &[Check],
     judge: &Judge<'_>,
-) -> RoleConfig {
+) -> Vec<RoleConfig> {
     let config = config_map(&role.config);
     let delivery = delivery_hash(&config);
     let applying = uses(revision)
@@ -178,28 +191,41 @@ fn role_config(
         .filter(|it| !it.exempt_roles.contains(&role.name));
     let overlays: BTreeMap<String, u64> =
         applying.map(|it| (it.name.clone(), it.version)).collect();
-    let mut verdicts = None;
-    let fails = |at: &usize| match &checks[*at].demand {
-        Demand::Overlay(versions) => !versions
-            .iter()
-            .any(|it| overlays.get(&it.overlay.name) == Some(&it.number)),
-        Demand::Rule(_) | Demand::Destinations(_) => {
-            let judge = || {
-                judge.config(&format!("delivery {}", delivery.to_hex()).into(), || {
-                    merged_config(&config)
-                })
-            };
-            let verdicts = verdicts.get_or_insert_with(judge).as_ref();
-            verdicts.is_some_and(|all| matches!(all[*at], Verdict::Broken(_)))
-        }
+    let merged = LazyCell::new(|| Merged::of(&config));
+    let failed = |hash: Digest, values: Option<&Values>| -> Vec<usize> {
+        let verdicts = LazyCell::new(|| {
+            judge.config(&format!("delivery {}", hash.to_hex()).into(), || {
+                merged.as_ref().map(|it| it.with(values))
+            })
+        });
+        let fails = |at: &usize| match &checks[*at].demand {
+            Demand::Overlay(versions) => !versions
+                .iter()
+                .any(|it| overlays.get(&it.overlay.name) == Some(&it.number)),
+            Demand::Rule(_) | Demand::Destinations(_) => verdicts
+                .as_ref()
+                .is_some_and(|all| matches!(all[*at], Verdict::Broken(_))),
+        };
+        (0..checks.len()).filter(fails).collect()
     };
-    RoleConfig {
-        fails: (0..checks.len()).filter(fails).collect(),
+    let mut by_failures: BTreeMap<Vec<usize>, BTreeSet<Digest>> = BTreeMap::new();
+    if let Some(rendered) = variables::rendered(revision, role) {
+        for (key, hash) in rendered.rows.all() {
+            let fails = failed(*hash, rendered.variables.values(key));
+            by_failures.entry(fails).or_default().insert(*hash);
+        }
+    } else {
+        by_failures.insert(failed(delivery, None), BTreeSet::new());
+    }
+    let of_rows = |(fails, rows)| RoleConfig {
         role: role.name.clone(),
+        overlays: overlays.clone(),
+        fails,
+        rows,
         stage,
         delivery,
-        overlays,
-    }
+    };
+    by_failures.into_iter().map(of_rows).collect()
 }
 
 fn awaiting_overlays(documents: &Documents) -> BTreeSet<&str> {

@@ -58,6 +58,10 @@ pub enum LeftOut {
     OwnedByHigher(String),
     /// Its owner has no stable revision, so that a rollback could not give it back.
     NotToGiveBack(String),
+    /// The variables have no row for its value of this attribute or label, and no default.
+    NoRow(String),
+    /// Its value of this attribute or label has changed, and no operator has accepted that.
+    KeyChanged(String),
 }
 
 /// Is this agent a member of a rollout of this family? `precedence` is the one that the target revision gives it.
@@ -138,6 +142,13 @@ impl fmt::Display for LeftOut {
             LeftOut::Ambiguous(roles) => {
                 write!(f, "it matches {} roles: {}", roles.len(), roles.join(", "))
             }
+            LeftOut::NoRow(by) => {
+                write!(f, "the variables have no row for its {by}, and no default")
+            }
+            LeftOut::KeyChanged(by) => write!(
+                f,
+                "its {by} has changed: restore it, or accept the change of owner"
+            ),
             LeftOut::Duplicate => f.write_str("another agent uses the same uid"),
             LeftOut::ManyCollectors => {
                 f.write_str("it is an opamp-bridge that cannot be sent this config")

@@ -28,6 +28,8 @@ pub struct Subject<'a, F> {
     /// The families that competed for it when an override kept it with its owner. A claim by any other family needs a new
     /// decision. Empty if the override predates this field, and then it covers every family.
     pub kept_from: &'a [String],
+    /// An operator has allowed it to follow its changed key to another row of the variables.
+    pub key_accepted: bool,
     /// An operator has ordered its collector to stop.
     pub stopped: bool,
     /// The components in its collector build, if it reports them.
@@ -60,7 +62,12 @@ impl<'a, F: Facts> Subject<'a, F> {
     }
 
     pub(super) fn runs(&self, role: &ProgramRole) -> bool {
-        self.delivery == Some(role.delivery)
+        self.delivery.is_some() && self.delivery == role.delivery_for(self.facts)
+    }
+
+    /// Whether two roles would give it different configs.
+    pub(super) fn differs_between(&self, one: &ProgramRole, other: &ProgramRole) -> bool {
+        one.delivery_for(self.facts) != other.delivery_for(self.facts)
     }
 
     /// Whether its last offer was the empty config. Past the `stopped` rule, this means that it is being started again.

@@ -61,6 +61,18 @@ pub enum Condition {
     },
     /// Its role's config is withheld, because its collector build lacks these components.
     LacksComponents { family: String, components: String },
+    /// Its key now chooses another row of the variables. It is shown and resolved like an owner change.
+    KeyChanged {
+        family: String,
+        role: String,
+        key: String,
+    },
+    /// The family's variables have no row for its value of `by`, and no default.
+    NoRow {
+        family: String,
+        by: String,
+        key: Option<String>,
+    },
 }
 
 impl Desired<&str> {
@@ -90,7 +102,7 @@ impl Desired<&str> {
 
 impl Condition {
     /// Every value of [`Condition::name`]. Filters and JSON output use them, so they must not change.
-    pub const NAMES: [&'static str; 7] = [
+    pub const NAMES: [&'static str; 8] = [
         "shadowed",
         "owner changing",
         "ambiguous role",
@@ -98,19 +110,26 @@ impl Condition {
         "relabelled",
         "left behind",
         "lacks components",
+        "config withheld",
     ];
 
     pub fn name(&self) -> &'static str {
         let index = match self {
             Condition::Shadowed { .. } => 0,
-            Condition::OwnerChanging { .. } => 1,
+            Condition::OwnerChanging { .. } | Condition::KeyChanged { .. } => 1,
             Condition::AmbiguousRole { .. } => 2,
             Condition::Late { .. } => 3,
             Condition::Relabelled { .. } => 4,
             Condition::LeftBehind { .. } => 5,
             Condition::LacksComponents { .. } => 6,
+            Condition::NoRow { .. } => 7,
         };
         Self::NAMES[index]
+    }
+
+    /// Whether it keeps an agent from getting a row of the variables.
+    pub fn is_about_row(&self) -> bool {
+        matches!(self, Condition::KeyChanged { .. } | Condition::NoRow { .. })
     }
 
     pub(super) fn ambiguous_role(family: &str, roles: &[&str]) -> Self {

@@ -68,6 +68,8 @@ fn member_rules<'a, F: Facts>(
         member.rollback(),
         // A member that no longer matches exactly its role when its wave opens keeps its config.
         member.role_mismatch(fit),
+        // A member that has no row in the target's variables, or whose key has changed, keeps its config.
+        member.other_row(),
         // A member whose build lacks a component of the target keeps its config.
         member.missing_components(),
         // A member gets the target when its wave opens, and keeps it while the rollout is paused.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::{Approvals, Condition, Epoch, Owner, ProgramRollout, RevisionNumber};
+use super::{Approvals, Condition, Deliveries, Epoch, Owner, ProgramRollout, RevisionNumber, Rows};
 use crate::components::Used;
 use crate::digest::Digest;
 use crate::selector::{Facts, Selector};
@@ -34,8 +34,8 @@ pub struct ProgramFamily {
 pub struct ProgramRole {
     pub name: String,
     pub selector: Selector,
-    /// Hash of the config map that the role's agents get.
-    pub delivery: Digest,
+    /// Read it with [`Self::delivery_for`].
+    pub delivery: Deliveries,
     /// Hash of the config map that a rollback delivers to an agent that has no earlier config.
     pub baseline: Digest,
     /// The collector components that the config uses.
@@ -82,6 +82,32 @@ pub enum RoleMatch {
 pub fn matching<'r>(roles: &'r [ProgramRole], facts: &impl Facts) -> Vec<&'r str> {
     let roles = roles.iter().filter(|role| role.selector.matches(facts));
     roles.map(|role| role.name.as_str()).collect()
+}
+
+impl ProgramRole {
+    /// Hash of the config map that an agent gets. `None` if the variables have neither a row for it nor a default.
+    pub fn delivery_for(&self, facts: &(impl Facts + ?Sized)) -> Option<Digest> {
+        match &self.delivery {
+            Deliveries::One(hash) => Some(*hash),
+            Deliveries::ByRow(rows) => rows.position(facts).map(|at| rows.all()[at].1),
+        }
+    }
+
+    /// Whether this is the role's config for any row.
+    pub fn delivers(&self, hash: Digest) -> bool {
+        match &self.delivery {
+            Deliveries::One(own) => *own == hash,
+            Deliveries::ByRow(rows) => rows.delivers(hash),
+        }
+    }
+
+    /// `None` if the role uses no variable.
+    pub fn rows(&self) -> Option<&Rows> {
+        match &self.delivery {
+            Deliveries::One(_) => None,
+            Deliveries::ByRow(rows) => Some(rows),
+        }
+    }
 }
 
 impl ProgramFamily {

@@ -10,6 +10,8 @@ mod rules;
 mod agent;
 mod approvals;
 mod decision;
+mod deliveries;
+mod difference;
 mod families;
 mod family;
 pub mod overrides;
@@ -19,7 +21,9 @@ mod snapshot;
 pub use agent::{Ownership, Subject};
 pub use approvals::Approvals;
 pub use decision::{Condition, Desired, Reason};
+pub use deliveries::{Deliveries, Rows};
 pub use desired::{desired, desired_borrowed, desired_for_member};
+pub use difference::Difference;
 pub use families::Families;
 pub use family::{
     Claim, OwnerChange, ProgramFamily, ProgramRole, RoleMatch, RolledBackRollout, matching,

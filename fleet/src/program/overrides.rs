@@ -54,6 +54,10 @@ pub enum OverrideError {
         "agent matches roles {roles} of family {family}: make their selectors mutually exclusive"
     )]
     Ambiguous { family: String, roles: String },
+    #[error(
+        "its key has changed, and it keeps its config until that is accepted: restore the key, or pin the agent"
+    )]
+    KeyChanged,
     /// The override would have no effect. `why` gives the cause and the fix.
     #[error("agent cannot move to {to}: {why}")]
     Blocked { to: String, why: String },

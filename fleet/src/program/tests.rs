@@ -13,6 +13,7 @@ use crate::selector::Selector;
 
 mod moves;
 mod overrides;
+mod variables;
 
 type Labels = BTreeMap<String, String>;
 
@@ -24,7 +25,7 @@ fn role(name: &str, selector: &str, delivery: &str) -> ProgramRole {
     ProgramRole {
         name: name.into(),
         selector: Selector::parse(selector).unwrap(),
-        delivery: hash(delivery),
+        delivery: hash(delivery).into(),
         baseline: hash("baseline"),
         needs: Arc::default(),
     }
@@ -99,6 +100,7 @@ fn subject<'a>(facts: &'a Labels, owner: Option<&'a str>) -> Subject<'a, Labels>
         granted: None,
         resolved: None,
         kept_from: &[],
+        key_accepted: false,
         stopped: false,
         components: None,
         place: None,

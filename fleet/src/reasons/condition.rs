@@ -71,6 +71,18 @@ impl From<Condition> for AgentCondition {
                 family,
                 detail: components,
             },
+            Condition::KeyChanged { family, role, key } => Self::OwnerChanging {
+                family: format!("{family}/{role}, {}", crate::variables::row_name(&key)),
+            },
+            Condition::NoRow { family, by, key } => {
+                let detail = match key {
+                    Some(key) => {
+                        format!("family {family} has no row for {by} `{key}`, and no default")
+                    }
+                    None => format!("it has no {by}, and family {family} has no default row"),
+                };
+                Self::ConfigWithheld { detail }
+            }
         }
     }
 }

@@ -99,8 +99,12 @@ pub struct Group {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Role {
+    /// Empty if there are `rows`. An overlay's certificate has no rows, and gives the hash of the config as written.
     pub delivery_hash: String,
     pub name: String,
+    /// The delivery hash for each key of the family's variables. The default row has the empty key.
+    #[serde(default, skip_serializing_if = "std::collections::BTreeMap::is_empty")]
+    pub rows: std::collections::BTreeMap<String, String>,
     pub selector: String,
 }
 

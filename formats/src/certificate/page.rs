@@ -281,13 +281,25 @@ fn roles(out: &mut String, statement: &Statement) -> fmt::Result {
         "<h2>Roles</h2>\n<table>\n<tr><th>Role<th>Selector<th>Config hash"
     )?;
     for role in &statement.roles {
-        writeln!(
-            out,
-            "<tr><td>{}<td><code>{}</code><td><code>{}</code>",
-            Text(&role.name),
-            Text(&role.selector),
-            Text(&role.delivery_hash)
-        )?;
+        let whole = role
+            .rows
+            .is_empty()
+            .then(|| (role.name.clone(), &role.delivery_hash));
+        let row = |(key, hash): (&String, _)| {
+            (
+                format!("{}, {}", role.name, fleet::variables::row_name(key)),
+                hash,
+            )
+        };
+        for (name, hash) in whole.into_iter().chain(role.rows.iter().map(row)) {
+            writeln!(
+                out,
+                "<tr><td>{}<td><code>{}</code><td><code>{}</code>",
+                Text(&name),
+                Text(&role.selector),
+                Text(hash)
+            )?;
+        }
     }
     writeln!(out, "</table>")
 }

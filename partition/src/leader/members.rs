@@ -5,11 +5,13 @@ use std::sync::Arc;
 
 use fleet::bucket::{Bucket, Counts};
 use fleet::churn::Turnover;
-use fleet::family::delivery_hash;
+use fleet::digest::Digest;
 use fleet::governance::pin;
 use fleet::membership::enlist::{Applicant, LeftOut, enlist};
 use fleet::offer::{Failure, State};
-use fleet::program::{Condition, Epoch, Program, ProgramRole, RevisionNumber, matching};
+use fleet::program::{
+    Condition, Deliveries, Epoch, Program, ProgramRole, RevisionNumber, matching,
+};
 use fleet::rollout::Signs;
 use fleet::waves;
 use proto::opamp::AgentCapabilities;
@@ -17,12 +19,13 @@ use proto::store::{self, Link, Member, MemberChunk};
 use proto::uid::Uid;
 use state::Rising;
 use state::bridge;
+use state::partition::keeps_row_in_rollout;
 use state::partition::place::came_from;
 use state::partition::stand::Stand;
 use state::partition::stand::verdicts::{Pace, Verdicts, converged_ms};
 
 use super::{Partition, desired_of};
-use crate::control::{failures_since, needs, role, rollout_state};
+use crate::control::{bridge_resources, failures_since, program_roles, rollout_state};
 use crate::ledger::{ProposeError, delete_any, entry, now_ms, put_any, table};
 use state::inventory::{Build, Columns, List, Row, chunk};
 
@@ -36,6 +39,9 @@ pub struct Candidate {
     pub uid: Uid,
     /// Index of its role in the revision; none: left out.
     pub role: Option<u32>,
+    /// Position of its row in [`fleet::program::Rows::all`], if its role uses variables.
+    #[serde(default)]
+    pub row: Option<u32>,
     /// Why it is left out.
     pub left_out: Option<String>,
     /// The role that it would have if it were not left or lost.
@@ -116,24 +122,11 @@ impl Partition {
         among: impl Fn(&Columns, &Row) -> bool,
     ) -> Vec<Candidate> {
         let mut program = self.program();
-        let roles: Vec<_> = revision.roles.iter().filter_map(role).collect();
         // The program does not have this revision yet.
-        for config in roles.iter().flat_map(|role| [&role.config, &role.baseline]) {
-            if let Some(keys) = bridge::resource_keys(config) {
-                let resources = &mut std::sync::Arc::make_mut(&mut program).resources;
-                resources.insert(delivery_hash(config), keys);
-            }
+        for (hash, keys) in bridge_resources(revision) {
+            Arc::make_mut(&mut program).resources.insert(hash, keys);
         }
-        let program_roles: Vec<_> = roles
-            .iter()
-            .map(|r| ProgramRole {
-                name: r.name.clone(),
-                selector: r.selector.clone(),
-                delivery: delivery_hash(&r.config),
-                baseline: delivery_hash(&r.baseline()),
-                needs: needs(delivery_hash(&r.config), &r.config),
-            })
-            .collect();
+        let program_roles = program_roles(revision);
         let broken_since = {
             let documents = self.control.read();
             let stored = documents.families.get(family);
@@ -439,6 +432,7 @@ fn candidate(
     let mut candidate = Candidate {
         uid: row.uid,
         role: None,
+        row: None,
         left_out: None,
         absent_from: None,
         joining: joining(row, program),
@@ -489,12 +483,21 @@ fn candidate(
         }
         Ok(listed) => {
             let at = roles.iter().position(|role| role.name == listed.role)?;
+            let target = match delivery_in(row, program, family, &roles[at]) {
+                Ok((target, position)) => {
+                    candidate.row = position;
+                    target
+                }
+                Err(why) => {
+                    candidate.left_out = Some(why.to_string());
+                    return Some(candidate);
+                }
+            };
             candidate.role = u32::try_from(at).ok();
-            candidate.refuses = row.refusal(roles[at].delivery).is_some();
+            candidate.refuses = row.refusal(target).is_some();
             candidate.sound &= !candidate.refuses;
             let taken_from = came_from(row, last).or(listed.taken_from);
-            let runs =
-                delivery.is_some_and(|d| d.hash == roles[at].delivery && d.state == State::Applied);
+            let runs = delivery.is_some_and(|d| d.hash == target && d.state == State::Applied);
             // Nobody gets over those that it has made sick by bringing the same once more: they are judged there, too.
             let is_broken = |d: &state::inventory::Delivery| {
                 let ours = broken_since.is_some_and(|since| d.unanswered >= since);
@@ -519,13 +522,32 @@ fn candidate(
             let leads_there = held.is_some_and(|pin| {
                 let family = program.family(owner);
                 let there = family.and_then(|f| f.role(pin.revision, &roles[at].name));
-                there.is_some_and(|role| role.delivery == roles[at].delivery)
+                there.is_some_and(|role| role.delivery_for(row) == Some(target))
             });
             candidate.pinned =
                 row.owner().is_some() && held.is_some() && !leads_there && !candidate.unchanged;
         }
     }
     Some(candidate)
+}
+
+/// What a rollout to this role would deliver to the agent, with [`Candidate::row`].
+fn delivery_in(
+    row: &Row,
+    program: &Program,
+    family: &str,
+    role: &ProgramRole,
+) -> Result<(Digest, Option<u32>), LeftOut> {
+    let rows = match &role.delivery {
+        Deliveries::One(hash) => return Ok((*hash, None)),
+        Deliveries::ByRow(rows) => rows,
+    };
+    let by = || rows.by().to_owned();
+    let at = rows.position(row).ok_or_else(|| LeftOut::NoRow(by()))?;
+    match program.family(family) {
+        Some(family) if keeps_row_in_rollout(row, family, role) => Err(LeftOut::KeyChanged(by())),
+        _ => Ok((rows.all()[at].1, u32::try_from(at).ok())),
+    }
 }
 
 /// See [`Candidate::joining`]. Under churn some pod is always between its registration and its first config. Comparing
@@ -565,7 +587,6 @@ impl Candidate {
 
 #[cfg(test)]
 mod tests {
-    use fleet::digest::Digest;
     use fleet::program::{OwnerChange, ProgramFamily, RevisionNumber};
     use fleet::selector::Selector;
 
@@ -580,7 +601,7 @@ mod tests {
         ProgramRole {
             name: name.into(),
             selector: Selector::parse("*").unwrap(),
-            delivery: Digest::of("test", &[b"target"]),
+            delivery: Digest::of("test", &[b"target"]).into(),
             baseline: Digest::of("test", &[b"baseline"]),
             needs: Arc::default(),
         }
@@ -605,7 +626,7 @@ mod tests {
         let agent = store::Agent {
             capabilities: AgentCapabilities::AcceptsRemoteConfig as u64,
             delivery: Some(store::Delivery {
-                hash: role_named("agent").delivery.as_bytes().to_vec(),
+                hash: Digest::of("test", &[b"target"]).as_bytes().to_vec(),
                 state: store::DeliveryState::Applied.into(),
                 family: owner.0.into(),
                 role: owner.1.into(),

@@ -252,6 +252,7 @@ impl Partition {
                     &delivery.role,
                     delivery.revision,
                     reason_rollout,
+                    crate::control::digest(&delivery.hash),
                 )
             };
             let desired_config = |desired: &Desired| desired_config(&self.control.read(), desired);

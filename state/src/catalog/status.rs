@@ -56,7 +56,7 @@ pub struct Owner {
 }
 
 impl Status {
-    pub(super) fn of(row: &Row, columns: &Columns, program: &Program, now_ms: u64) -> Self {
+    pub(crate) fn of(row: &Row, columns: &Columns, program: &Program, now_ms: u64) -> Self {
         let place = place_of(columns, program, row.uid, row.whose());
         let desired = desired_of(row, place, program);
         let beside = Beside::of(columns, program, row.uid, place.as_ref(), false, now_ms);

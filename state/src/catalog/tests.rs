@@ -54,7 +54,7 @@ fn program(selector: &str, delivery: &str) -> Arc<Program> {
     let role = ProgramRole {
         name: "agent".into(),
         selector: Selector::parse(selector).unwrap(),
-        delivery: config(delivery),
+        delivery: config(delivery).into(),
         baseline: config("baseline"),
         needs: Arc::default(),
     };

@@ -4,7 +4,6 @@ use fleet::budget::Budget;
 use fleet::digest::Digest;
 use fleet::family::{ConfigFile, ConfigMap, Role};
 use fleet::governance::approval::Approval;
-use fleet::governance::freeze::Freeze;
 use fleet::governance::pin::Pin;
 use fleet::program::{OwnerChange, PinTarget, ProgramPin, RevisionNumber, RollBack, Scope};
 use fleet::roles::{Outline, order_back};
@@ -416,6 +415,7 @@ fn wave(stored: &store::Wave) -> WaveSpec {
         max_unreachable,
         unreachable_ms,
         deadline_ms,
+        group_by,
     } = stored;
     let gate = gate.as_ref().map_or_else(Gate::default, |g| Gate {
         success: g.success_percent_milli,
@@ -430,6 +430,7 @@ fn wave(stored: &store::Wave) -> WaveSpec {
         size: size(stored_size.as_ref()).unwrap_or(Size::Percent(WHOLE)),
         selector: (!selector.is_empty()).then(|| Selector::from_stored(selector)),
         zone: Some(zone.clone()).filter(|zone| !zone.is_empty()),
+        group_by: Some(group_by.clone()).filter(|key| !key.is_empty()),
         soak_ms: *soak_ms,
         max_in_flight: *max_in_flight,
         max_unreachable: size(max_unreachable.as_ref()),
@@ -458,6 +459,7 @@ pub fn plan_to_store(name: &str, plan: &PlanSpec) -> store::Plan {
             unreachable_ms,
             deadline_ms,
             gate,
+            group_by,
         } = w;
         let Gate {
             success,
@@ -472,6 +474,7 @@ pub fn plan_to_store(name: &str, plan: &PlanSpec) -> store::Plan {
                 .map(Selector::to_string)
                 .unwrap_or_default(),
             zone: zone.clone().unwrap_or_default(),
+            group_by: group_by.clone().unwrap_or_default(),
             soak_ms: *soak_ms,
             max_in_flight: *max_in_flight,
             max_unreachable: max_unreachable.map(size_to_store),
@@ -668,26 +671,6 @@ pub fn pin(stored: &store::Pin) -> Option<Pin> {
         owner: owner.clone(),
         until_ms: *until_ms,
     })
-}
-
-/// A stored freeze.
-pub fn freeze(stored: &store::Freeze) -> Freeze {
-    let store::Freeze {
-        name,
-        reason,
-        from_ms,
-        until_ms,
-        families,
-        created_by: _,
-        created_ms: _,
-    } = stored;
-    Freeze {
-        name: name.clone(),
-        reason: reason.clone(),
-        from_ms: *from_ms,
-        until_ms: *until_ms,
-        families: families.clone(),
-    }
 }
 
 /// A stored approval.

@@ -6,6 +6,7 @@ pub mod operators;
 pub mod overlays;
 mod program;
 pub mod tokens;
+pub mod variables;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,11 +19,11 @@ use proto::store::{self, RevisionState};
 
 pub use convert::{
     BUDGET_KEY, BUILT_IN_PLANS, Settings, approval, budget_to_store, built_in_plan, config_map,
-    digest, forgive, freeze, order, outlines, pin, plan_spec, plan_to_store, policy,
-    policy_to_store, revision_settings, role, role_to_store, rollout, rollout_state, settings,
-    settings_in_force, settings_to_store, stored_rollout_state,
+    digest, forgive, order, outlines, pin, plan_spec, plan_to_store, policy, policy_to_store,
+    revision_settings, role, role_to_store, rollout, rollout_state, settings, settings_in_force,
+    settings_to_store, stored_rollout_state,
 };
-pub use program::{failures_since, first_epoch, needs};
+pub use program::{bridge_resources, failures_since, first_epoch, needs, program_roles};
 
 use crate::ledger::table;
 
@@ -321,7 +322,8 @@ impl Documents {
     /// The freezes that have not ended.
     pub fn live_freezes(&self, now_ms: u64) -> Vec<fleet::governance::freeze::Freeze> {
         let live = self.freezes.values().filter(|f| f.value.until_ms > now_ms);
-        live.map(|f| freeze(&f.value)).collect()
+        live.map(|f| crate::freezes::freeze(&f.value, now_ms))
+            .collect()
     }
 
     /// The pins that have not ended.

@@ -5,15 +5,15 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use fleet::components::Used;
 use fleet::digest::Digest;
-use fleet::family::{ConfigMap, Role, delivery_hash};
+use fleet::family::{ConfigMap, delivery_hash};
 use fleet::program::{
-    Approvals, Epoch, ExpiredPin, OwnerChange, Program, ProgramFamily, ProgramRole, ProgramRollout,
-    RevisionNumber, RolledBackRollout,
+    Approvals, Deliveries, Epoch, ExpiredPin, OwnerChange, Program, ProgramFamily, ProgramRole,
+    ProgramRollout, RevisionNumber, RolledBackRollout,
 };
 use fleet::rollout::{self, Rollout};
 use proto::store::{self, RolloutState};
 
-use super::{Documents, convert};
+use super::{Documents, convert, variables};
 use crate::bridge::resource_keys;
 use crate::partition::merged_config;
 
@@ -68,12 +68,29 @@ fn resources(
         numbers.filter_map(|number| documents.revision(&family.name, number.0))
     });
     revisions
-        .flat_map(|revision| &revision.value.roles)
-        .filter(|role| role.config.keys().any(|key| fleet::bridge::is_key(key)))
-        .filter_map(convert::role)
-        .flat_map(|role| [role.config, role.baseline])
-        .filter_map(|config| Some((delivery_hash(&config), resource_keys(&config)?)))
+        .flat_map(|revision| bridge_resources(&revision.value))
         .collect()
+}
+
+/// A revision's entries for [`Program::resources`].
+pub fn bridge_resources(revision: &store::Revision) -> Vec<(Digest, BTreeSet<String>)> {
+    let mut found = Vec::new();
+    let roles = revision.roles.iter();
+    for stored in roles.filter(|role| role.config.keys().any(|key| fleet::bridge::is_key(key))) {
+        let Some(role) = convert::role(stored) else {
+            continue;
+        };
+        for config in [&role.config, &role.baseline] {
+            found.extend(resource_keys(config).map(|keys| (delivery_hash(config), keys)));
+        }
+        if let Some(rendered) = variables::rendered(revision, stored)
+            && let Some(keys) = resource_keys(&role.config)
+        {
+            let rows = rendered.rows.all().iter();
+            found.extend(rows.map(|(_, hash)| (*hash, keys.clone())));
+        }
+    }
+    found
 }
 
 fn family(documents: &Documents, stored: &store::Family) -> ProgramFamily {
@@ -109,7 +126,12 @@ fn family(documents: &Documents, stored: &store::Family) -> ProgramFamily {
         .flatten()
         .chain(undone.iter().map(|undone| undone.to))
         .chain(kept)
-        .filter_map(|n| Some((n, roles(&documents.revision(&stored.name, n.0)?.value))))
+        .filter_map(|n| {
+            Some((
+                n,
+                program_roles(&documents.revision(&stored.name, n.0)?.value),
+            ))
+        })
         .collect();
     ProgramFamily {
         name: stored.name.clone(),
@@ -206,23 +228,24 @@ pub fn first_epoch(stored: &store::Rollout) -> Epoch {
     })
 }
 
-fn roles(revision: &store::Revision) -> Vec<ProgramRole> {
-    let role = |role: Role| {
-        let delivery = delivery_hash(&role.config);
-        ProgramRole {
-            delivery,
+/// A revision's roles as the snapshot has them.
+pub fn program_roles(revision: &store::Revision) -> Vec<ProgramRole> {
+    let role = |stored: &store::Role| {
+        let role = convert::role(stored)?;
+        let written = delivery_hash(&role.config);
+        Some(ProgramRole {
+            delivery: match variables::rendered(revision, stored) {
+                Some(rendered) => Deliveries::ByRow(rendered.rows.clone()),
+                None => written.into(),
+            },
             baseline: delivery_hash(&role.baseline()),
-            needs: needs(delivery, &role.config),
+            // Variables cannot be used in keys, so all rows define the same components.
+            needs: needs(written, &role.config),
             name: role.name,
             selector: role.selector,
-        }
+        })
     };
-    revision
-        .roles
-        .iter()
-        .filter_map(convert::role)
-        .map(role)
-        .collect()
+    revision.roles.iter().filter_map(role).collect()
 }
 
 /// The components that the config of this delivery hash uses; one that cannot be read uses none.

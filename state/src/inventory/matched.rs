@@ -124,7 +124,7 @@ mod tests {
         let role = |selector: &&str| ProgramRole {
             name: (*selector).into(),
             selector: Selector::parse(selector).unwrap(),
-            delivery: hash,
+            delivery: hash.into(),
             baseline: hash,
             needs: std::sync::Arc::default(),
         };

@@ -21,6 +21,9 @@ pub struct Said {
     pub epoch: u64,
     /// Families that wanted it and do not get it.
     pub kept_from: Vec<String>,
+    /// It may follow its changed key to another row of the variables. Its owner and any override stay as they are.
+    #[serde(default)]
+    pub accepts_key: bool,
 }
 
 /// Health as it counts: agents that do not report it are not called sick.
@@ -138,15 +141,20 @@ impl Said {
             }),
             epoch: program.epoch.0,
             kept_from: kept_from.collect(),
+            accepts_key: false,
         }
     }
 
     /// Writes it down. Said once more it counts for lists that were made since it was said before. False: it stands there.
     pub fn write(self, agent: &mut store::Agent) -> bool {
+        if let Some(delivery) = agent.delivery.as_mut().filter(|_| self.accepts_key) {
+            return !std::mem::replace(&mut delivery.key_accepted, true);
+        }
         let before = Said {
             granted: agent.granted.take(),
             epoch: agent.resolved_epoch,
             kept_from: std::mem::take(&mut agent.kept_from),
+            accepts_key: false,
         };
         let is_new = self != before;
         (agent.granted, agent.resolved_epoch) = (self.granted, self.epoch);

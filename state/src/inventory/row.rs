@@ -122,6 +122,9 @@ pub struct Delivery {
     pub converged_ms: u64,
     /// It was offered once more, since the agent had drifted from it.
     pub reoffered: bool,
+    /// An operator has allowed the agent to follow its changed key to another row of the variables.
+    #[serde(default)]
+    pub key_accepted: bool,
     /// Why it failed.
     #[serde(with = "crate::wire")]
     pub error: Arc<str>,
@@ -564,6 +567,7 @@ fn delivery(d: &store::Delivery, interner: &mut Interner) -> Option<Delivery> {
         effective: d.effective(),
         converged_ms: d.converged_ms,
         reoffered: d.reoffered,
+        key_accepted: d.key_accepted,
         error: interner.get(short(&d.error)),
     })
 }

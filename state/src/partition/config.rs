@@ -2,19 +2,22 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use fleet::digest::Digest;
 use fleet::family::ConfigMap;
 use fleet::program::{Desired, Reason};
 use fleet::value::{Path, Value};
 
-use crate::control::{Documents, config_map, role as to_role};
+use crate::control::{Documents, config_map, role as to_role, variables};
 
-/// The config map of a role at a revision; revision 0: the baseline of the rollout's target.
+/// The config map of a role at a revision; revision 0: the baseline of the rollout's target. If the role uses variables,
+/// `hash` chooses the row.
 pub fn delivered_config(
     documents: &Documents,
     family: &str,
     role: &str,
     revision: u64,
     rollout: &str,
+    hash: Digest,
 ) -> Option<ConfigMap> {
     let (number, baseline) = match revision {
         0 => (documents.rollouts.get(rollout)?.value.to, true),
@@ -22,12 +25,13 @@ pub fn delivered_config(
     };
     let revision = documents.revision(family, number)?;
     let role = revision.value.roles.iter().find(|r| r.name == role)?;
-    let map = if baseline {
-        to_role(role)?.baseline()
-    } else {
-        config_map(&role.config)
-    };
-    Some(map)
+    if baseline {
+        return Some(to_role(role)?.baseline());
+    }
+    match variables::rendered(&revision.value, role) {
+        Some(rendered) => rendered.config(hash),
+        None => Some(config_map(&role.config)),
+    }
 }
 
 /// The config map of what is desired.
@@ -46,6 +50,7 @@ pub fn desired_config(documents: &Documents, desired: &Desired) -> Option<Config
         role,
         desired.revision.map_or(0, |r| r.0),
         rollout,
+        desired.delivery?,
     )
 }
 

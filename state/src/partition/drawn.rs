@@ -58,7 +58,7 @@ pub(super) fn family(draw: &mut Draw, name: &str, precedence: i64) -> ProgramFam
         let role = |role: &&str| ProgramRole {
             name: (*role).into(),
             selector: selector(draw.of(&selectors)),
-            delivery: hash(name, role, revision),
+            delivery: hash(name, role, revision).into(),
             baseline: hash(name, role, 0),
             needs: std::sync::Arc::default(),
         };

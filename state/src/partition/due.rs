@@ -6,8 +6,8 @@ use fleet::bucket::UNHEALTHY_AFTER_MS;
 use fleet::family::stop_delivery;
 use fleet::offer::{Decision, Reported, Situation, State, Why, decide};
 use fleet::program::{
-    Condition, Desired, Epoch, Place, Program, Reason, RevisionNumber, Subject, desired,
-    desired_borrowed,
+    Condition, Desired, Epoch, Place, Program, ProgramFamily, ProgramRole, Reason, RevisionNumber,
+    Subject, desired, desired_borrowed,
 };
 use fleet::restored::Doubt;
 use proto::opamp::AgentCapabilities;
@@ -113,9 +113,14 @@ fn missed_revision(row: &Row, program: &Program) -> Option<RevisionNumber> {
     let mut current = family.stable.into_iter().chain(open.map(|it| it.to));
     let is_current = current.any(|revision| {
         let mut roles = family.roles(revision).iter();
-        roles.any(|role| role.delivery == delivery.hash)
+        roles.any(|role| role.delivers(delivery.hash))
     });
     family.stable.filter(|_| !is_current)
+}
+
+/// Whether a rollout to `target` leaves the agent out because its key has changed.
+pub fn keeps_row_in_rollout(row: &Row, family: &ProgramFamily, target: &ProgramRole) -> bool {
+    subject_of(row, None).keeps_row_in_rollout(family, target)
 }
 
 /// Who claims it beside its owner: see [`fleet::program::other_claims`].
@@ -132,6 +137,7 @@ pub(super) fn subject_of<'a>(row: &'a Row, place: Option<Place<'a>>) -> Subject<
         granted: whose.granted,
         resolved: whose.resolved,
         kept_from: row.kept_from(),
+        key_accepted: row.delivery.as_ref().is_some_and(|d| d.key_accepted),
         stopped: row.stopped,
         components: row.build.as_ref().and_then(|build| build.available()),
         facts: row,

@@ -3,6 +3,7 @@
 //! [`evaluate`](evaluate::evaluate) says what one report means, [`presence`] who was heard when, [`due`] whom something
 //! waits for, [`room`] and [`occupancy`] how many more offers may be made, [`stand`] where a rollout's members are.
 
+mod affected;
 pub mod body;
 pub mod config;
 pub mod conversation;
@@ -27,8 +28,11 @@ pub mod withdraw;
 
 use std::time::Duration;
 
+pub use affected::is_affected;
 pub use config::{delivered_config, desired_config, merged_config, unstable_keys};
-pub use due::{Beside, desired_of, is_due, is_failing, next_for, other_claims, state_of};
+pub use due::{
+    Beside, desired_of, is_due, is_failing, keeps_row_in_rollout, next_for, other_claims, state_of,
+};
 pub use evaluate::{SERVER_CAPABILITIES, history_key};
 pub use liveness::is_quiet;
 pub use place::{place_of, places_of};

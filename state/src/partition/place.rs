@@ -116,7 +116,7 @@ mod tests {
         let role = ProgramRole {
             name: "agent".into(),
             selector: Selector::parse("*").unwrap(),
-            delivery: Digest::of("test", &[name.as_bytes()]),
+            delivery: Digest::of("test", &[name.as_bytes()]).into(),
             baseline: Digest::of("test", &[b"baseline"]),
             needs: std::sync::Arc::default(),
         };

@@ -9,8 +9,8 @@ use fleet::bucket::{Bucket, Presence, Sighting, bucket};
 use fleet::digest::Digest;
 use fleet::membership::{Circumstances, Exclusion, exclusion};
 use fleet::program::{
-    Condition, Desired, Epoch, Place, Program, Reason, ResolvedAssignment, RevisionNumber,
-    desired_borrowed, matching,
+    Condition, Desired, Epoch, Place, Program, ProgramRole, Reason, ResolvedAssignment,
+    RevisionNumber, desired_borrowed, matching,
 };
 use fleet::reasons::AgentCondition;
 use fleet::restored::Doubt;
@@ -103,7 +103,7 @@ impl<'a> Stand<'a> {
         // Who was brought to it has it: it is the family's stable revision, until the next rollout. Also who came later.
         let brought = delivery.filter(|d| completed && *d.family == *rollout.family);
         let brought = brought.filter(|d| d.revision == rollout.to);
-        let target = placed.map(|placed| placed.target.delivery);
+        let target = placed.and_then(|placed| target_of(row, placed.target, &desired));
         let target = target.or(brought.map(|d| d.hash));
         // A pin that only holds takes nothing from who has the target.
         let is_pinned = desired.reason == Reason::Pinned;
@@ -195,6 +195,18 @@ impl<'a> Stand<'a> {
     }
 }
 
+/// A member's delivery in the target. One whose key changed after its update keeps the target of its old row.
+fn target_of<S>(row: &Row, role: &ProgramRole, desired: &Desired<S>) -> Option<Digest> {
+    match desired.reason {
+        Reason::Wave { .. } => desired.delivery,
+        _ => {
+            let offered = row.delivery.as_ref().map(|delivery| delivery.hash);
+            let kept = offered.filter(|hash| role.delivers(*hash));
+            kept.or_else(|| role.delivery_for(row))
+        }
+    }
+}
+
 /// Whether it is a bridge or an SDK that has yet to get its config, and cannot. Until its wave, `target` is what counts.
 fn is_unfit(
     row: &Row,
@@ -206,7 +218,7 @@ fn is_unfit(
     (row.many_collectors() || row.is_sdk())
         && match target {
             Some(placed) => {
-                is_new(placed.target.delivery)
+                placed.target.delivery_for(row).is_some_and(is_new)
                     && bridge::unfit(row, program, &placed.family.name, placed.target).is_some()
             }
             None => {
@@ -242,6 +254,8 @@ enum Held {
     Lacking,
     /// It would, but the agent is a bridge that cannot be sent the config.
     Unfit,
+    /// It would, but the agent has no row in the variables, or its key has changed.
+    OtherRow,
     /// Somebody or something else.
     Elsewhere,
 }
@@ -251,6 +265,9 @@ impl Held {
         let lacks = |c: &Condition| matches!(c, Condition::LacksComponents { .. });
         match reason {
             Reason::Wave { .. } | Reason::Waiting { .. } => Held::ByList,
+            Reason::Kept | Reason::Unassigned if conditions.iter().any(Condition::is_about_row) => {
+                Held::OtherRow
+            }
             _ if conditions.iter().any(lacks) => Held::Lacking,
             _ => Held::Elsewhere,
         }
@@ -285,6 +302,7 @@ fn excluded(
         accepts: row.can(AgentCapabilities::AcceptsRemoteConfig),
         many_collectors: held == Held::Unfit,
         lacks_components: held == Held::Lacking,
+        other_row: held == Held::OtherRow,
         conflict: matches!(doubt, Doubt::Conflict(_)),
     });
     // It runs the target by its own word: no longer matching its role takes nothing back.
@@ -313,7 +331,7 @@ pub fn excluded_condition(
     let (family, rollout) = program.rollout(place.rollout)?;
     let target = family
         .role(rollout.to, place.role)
-        .map(|role| role.delivery);
+        .and_then(|role| target_of(row, role, desired));
     let held = Held::of(&desired.reason, &desired.conditions);
     let touched = row.delivery.as_deref();
     let touched = touched.is_some_and(|d| *d.rollout == *place.rollout);

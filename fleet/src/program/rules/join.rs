@@ -45,6 +45,20 @@ impl<'a, F: Facts> Case<'_, 'a, F> {
             conditions.insert(0, condition);
             return self.unchanged(Reason::Kept, conditions);
         }
+        let delivery = choice.role.delivery_for(agent.facts);
+        // An agent that changes its role has no row to keep.
+        let keeps_row = || {
+            agent.owner == Some(owner)
+                && delivery != agent.delivery
+                && agent.awaits_key_decision(joiner.family)
+        };
+        if (delivery.is_none() || keeps_row())
+            && let Some(condition) = agent.row_condition(owner.0, choice.role)
+        {
+            conditions.insert(0, condition);
+            let reason = agent.owner.map_or(Reason::Unassigned, |_| Reason::Kept);
+            return self.unchanged(reason, conditions);
+        }
         let rollout = joiner.rollout_without_agent();
         if let Some(rollout) = rollout.filter(|r| !r.returning && joiner.is_late(r)) {
             let rollout = rollout.id.clone();
@@ -53,7 +67,7 @@ impl<'a, F: Facts> Case<'_, 'a, F> {
         Desired {
             owner: Some((owner.0, &choice.role.name)),
             revision: Some(choice.revision),
-            delivery: Some(choice.role.delivery),
+            delivery,
             offerable: choice.offerable,
             reason: Reason::Stable,
             conditions,

@@ -1,6 +1,7 @@
 //! Rules for an agent on a rollout's member list. Those that roll it back are in `rollback.rs`.
 
 use super::{Case, Outcome};
+use crate::digest::Digest;
 use crate::program::{
     Condition, Desired, Owner, ProgramFamily, ProgramRole, ProgramRollout, Reason,
     ResolvedAssignment, RoleMatch, Subject, matching,
@@ -75,15 +76,19 @@ impl<'c, 'a, F: Facts> Member<'c, 'a, F> {
     }
 
     pub fn wave(&self) -> Outcome<'a> {
+        (self.is_wave_offering() || self.keeps_target()).then(|| self.updated())
+    }
+
+    pub(super) fn updated(&self) -> Desired<&'a str> {
         let rollout = self.rollout.id.as_str();
-        (self.is_wave_offering() || self.keeps_target()).then(|| Desired {
+        Desired {
             owner: Some(self.listed_as()),
             revision: Some(self.rollout.to),
-            delivery: Some(self.wave.target.delivery),
+            delivery: self.wave.target.delivery_for(self.agent.facts),
             offerable: self.rollout.running && self.wave.open,
             reason: Reason::Wave { rollout },
             conditions: vec![],
-        })
+        }
     }
 
     /// The member must not join another family, because this rollout did not list it as a takeover.
@@ -102,7 +107,8 @@ impl<'c, 'a, F: Facts> Member<'c, 'a, F> {
         if let Some(revision) = self.rollout.stable_replacement(name)
             && let Some(role) = self.family.role(revision, name)
         {
-            (decision.revision, decision.delivery) = (Some(revision), Some(role.delivery));
+            decision.revision = Some(revision);
+            decision.delivery = role.delivery_for(self.agent.facts);
         }
         Some(self.offer_if_changed(decision))
     }
@@ -111,6 +117,7 @@ impl<'c, 'a, F: Facts> Member<'c, 'a, F> {
         let is_due = !self.is_skipped()
             && !self.joined_superseded_rollout()
             && self.missed_stable()
+            && !self.agent.awaits_key_decision(self.family)
             && self.case.expired_pin().is_none();
         is_due.then(|| self.offer_if_changed(self.waiting()))
     }
@@ -121,7 +128,7 @@ impl<'c, 'a, F: Facts> Member<'c, 'a, F> {
         Desired {
             owner: self.agent.owner,
             revision: self.rollout.from,
-            delivery: self.previous_role().map(|role| role.delivery),
+            delivery: self.previous_delivery(),
             offerable: false,
             reason: Reason::Waiting { rollout },
             conditions: left_behind.into_iter().collect(),
@@ -166,7 +173,7 @@ impl<'a, F: Facts> Member<'_, 'a, F> {
     /// A skipped member that runs the target got it from a superseded rollout, so it counts as left behind instead.
     fn keeps_target(&self) -> bool {
         let target = self.wave.target;
-        let differs = |previous: &ProgramRole| previous.delivery != target.delivery;
+        let differs = |previous: &ProgramRole| self.agent.differs_between(previous, target);
         self.agent.runs(target) && !(self.is_skipped() && self.previous_role().is_some_and(differs))
     }
 
@@ -185,6 +192,10 @@ impl<'a, F: Facts> Member<'_, 'a, F> {
             && !self.agent.runs(previous)
             && self.joined_by_new_selector();
         (!never_had_it).then_some(previous)
+    }
+
+    pub(super) fn previous_delivery(&self) -> Option<Digest> {
+        self.agent.kept_delivery(self.family, self.previous_role()?)
     }
 
     /// Whether the member is in the family only because the target revision changed its role's selector.

@@ -1,6 +1,7 @@
 //! The rules that `desired.rs` lists. They run for every agent on every scan, so they borrow names instead of copying them.
 
 mod join;
+mod keys;
 mod member;
 mod ownership;
 mod pins;

@@ -69,7 +69,7 @@ impl<'a, F: Facts> Case<'_, 'a, F> {
         Some(Desired {
             owner: Some((family, role.map_or(name, |role| &role.name))),
             revision: Some(pin.revision),
-            delivery: role.map(|role| role.delivery),
+            delivery: role.and_then(|role| self.agent.kept_delivery(revisions, role)),
             // A selector pin sends nothing, except to an agent that would otherwise stay stopped.
             offerable: matches!(pin.target, PinTarget::Agent(_)) || self.agent.was_stopped(),
             reason: Reason::Pinned,

@@ -36,7 +36,7 @@ impl<'a, F: Facts> Member<'_, 'a, F> {
         self.is_skipped()
             && !self.joined_superseded_rollout()
             && (self.agent.offered_by.is_empty()
-                || self.agent.delivery == self.previous_role().map(|role| role.delivery)
+                || self.agent.delivery == self.previous_delivery()
                 || self.missed_stable())
     }
 
@@ -93,37 +93,40 @@ impl<'a, F: Facts> Member<'_, 'a, F> {
         let role = (family.role(revision, old_role).filter(|_| had_old_role))
             .or_else(|| family.role(revision, agent.owner.filter(has_moved)?.1))
             .or_else(|| family.only_role(revision, agent.facts))?;
-        Some(Destination::config(family, revision, role))
+        Destination::config(agent, family, revision, role)
     }
 }
 
 impl<'a, F: Facts> Claims<'_, 'a, F> {
-    /// A late joiner that its role still claims needs no rule: it gets the stable revision like any other agent.
+    /// A late joiner that its role still claims needs no rule: it gets the stable revision like any other agent, if that
+    /// has a row for it.
     pub fn late_rollback(&self) -> Outcome<'a> {
-        let agent = self.agent;
-        let (_, name) = agent.owner.filter(|owner| self.winner != Some(*owner))?;
+        let (agent, (_, name)) = (self.agent, self.agent.owner?);
         let family = self.owning_family()?;
         let rollout = family.rollout.as_ref().filter(|r| r.returning)?;
+        let previous = rollout.from.and_then(|from| family.role(from, name));
+        let has_row = previous.is_none_or(|role| agent.kept_delivery(family, role).is_some());
+        if has_row && self.winner == agent.owner {
+            return None;
+        }
         let is_due = rollout.roll_back.as_ref()?.scope == Scope::All
             && (rollout.ended || rollout.is_rolling_back(name));
         if !is_due || agent.resolved.is_some() || !agent.joined_since(rollout.since) {
             return None;
         }
         let target = family.role(rollout.to, name)?;
-        let previous = rollout.from.and_then(|from| family.role(from, name));
         // If the selector did not change, the agent would have joined this role without the rollout too.
         let would_join = |r: &&ProgramRole| r.selector == target.selector || agent.matches(r);
-        let destination = match rollout.from.zip(previous.filter(would_join)) {
-            Some((from, role)) => Destination::config(family, from, role),
-            None => Destination::baseline(family, target),
-        };
+        let destination = (rollout.from.zip(previous.filter(would_join)))
+            .and_then(|(from, role)| Destination::config(agent, family, from, role))
+            .unwrap_or_else(|| Destination::baseline(family, target));
         let needs_rollback = agent.offered_by.is_empty()
             && agent.runs(target)
-            && previous.is_none_or(|previous| previous.delivery != target.delivery);
+            && previous.is_none_or(|previous| agent.differs_between(previous, target));
         // The decision must outlast its own offer, which may not have reached the agent yet.
         let was_rolled_back = agent.offered_by == rollout.id && destination.is_reached(agent);
         let joined_by_new_selector = destination.revision.is_none() && agent.matches(target);
-        match self.winner {
+        match self.winner.filter(|_| has_row) {
             Some(winner) if needs_rollback && joined_by_new_selector => Some(self.join(winner)),
             Some(_) => needs_rollback.then(|| destination.decision(&rollout.id)),
             None => (needs_rollback || was_rolled_back).then(|| destination.decision(&rollout.id)),
@@ -153,7 +156,7 @@ impl<'a, F: Facts> Case<'_, 'a, F> {
             let revision = self.return_revision(family, name)?;
             let role = family.role(revision, name);
             let role = role.or_else(|| family.only_role(revision, agent.facts))?;
-            Some(Destination::config(family, revision, role))
+            Destination::config(agent, family, revision, role)
         });
         let role = family.role(undone.to, owner.1);
         let destination = config.or(role.map(|role| Destination::baseline(family, role)))?;
@@ -173,7 +176,7 @@ impl<'a, F: Facts> Case<'_, 'a, F> {
         let current = current.map(|role| (revision, role));
         let newest = || family.history(name).next();
         let (revision, role) = current.or(last_match).or_else(newest)?;
-        Some(Destination::config(family, revision, role))
+        Destination::config(self.agent, family, revision, role)
     }
 
     /// The revision for an agent that returns to a role. It is the stable one, unless the family's rollout calls for another.
@@ -197,12 +200,18 @@ impl<'a, F: Facts> Case<'_, 'a, F> {
 }
 
 impl<'a> Destination<'a> {
-    fn config(family: &'a ProgramFamily, revision: RevisionNumber, role: &'a ProgramRole) -> Self {
-        Destination {
+    /// `None` if the revision's variables have no row for the agent.
+    fn config<F: Facts>(
+        agent: &Subject<'_, F>,
+        family: &'a ProgramFamily,
+        revision: RevisionNumber,
+        role: &'a ProgramRole,
+    ) -> Option<Self> {
+        Some(Destination {
             owner: (&family.name, &role.name),
             revision: Some(revision),
-            delivery: role.delivery,
-        }
+            delivery: agent.kept_delivery(family, role)?,
+        })
     }
 
     fn baseline(family: &'a ProgramFamily, role: &'a ProgramRole) -> Self {

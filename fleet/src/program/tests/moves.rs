@@ -331,7 +331,7 @@ fn an_agent_that_joins_after_a_rollback_keeps_a_config_that_the_rollout_did_not_
     let mut program = widened(Some(1));
     let web = &mut program.families[0];
     let roles = web.revisions.get_mut(&RevisionNumber(1)).unwrap();
-    roles[0].delivery = hash("web 2");
+    roles[0].delivery = hash("web 2").into();
     // It joined at stable revision 1, and was then relabelled.
     let facts = labels("app=web");
     let joined = Subject {

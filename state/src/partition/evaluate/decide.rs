@@ -32,6 +32,7 @@ impl Turn<'_> {
             granted: whose.granted,
             resolved: whose.resolved,
             kept_from: &self.agent.kept_from,
+            key_accepted: delivery.is_some_and(|d| d.key_accepted),
             stopped: self.agent.stopped,
             components: told.as_ref().or(kept),
             facts: &facts,

@@ -281,6 +281,7 @@ impl Turn<'_> {
             repeated_elsewhere: false,
             restarts: 0,
             restarted_ms: vec![],
+            key_accepted: false,
             reoffered: self.again || same.is_some_and(|b| b.reoffered),
         });
     }

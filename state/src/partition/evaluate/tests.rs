@@ -34,7 +34,7 @@ fn program(incarnation: u16, needs: &Arc<Used>) -> Program {
     let role = ProgramRole {
         name: "agent".into(),
         selector: Selector::parse("service.name = web").unwrap(),
-        delivery: delivery_hash(&config()),
+        delivery: delivery_hash(&config()).into(),
         baseline: Digest::of("test", &[b"baseline"]),
         needs: Arc::clone(needs),
     };

@@ -54,7 +54,9 @@ fn plainly(
     let brought = ours.filter(|d| d.revision == rollout.to);
     let brought_to = program.family(&rollout.family);
     let brought_to = brought_to.map_or(&[][..], |f| f.roles(RevisionNumber(rollout.to)));
-    let target = role.map(|role| role.delivery).or(brought.map(|d| d.hash));
+    let target = role
+        .and_then(|role| role.delivery_for(row))
+        .or(brought.map(|d| d.hash));
     let went_back = covered && touched && delivery.is_some_and(|d| Some(d.hash) != target);
     let is_pinned = desired.reason == Reason::Pinned;
     let keeps_target = is_pinned && !desired.offerable && brought.is_some();
@@ -201,7 +203,7 @@ fn who_has_gone_to_another_role_of_its_family_is_excluded_and_not_waited_for() {
     let role = |name: &str| ProgramRole {
         name: name.into(),
         selector: selector(&format!("role = {name}")),
-        delivery: hash("web", name, 2),
+        delivery: hash("web", name, 2).into(),
         baseline: hash("web", name, 0),
         needs: Arc::default(),
     };
@@ -305,7 +307,7 @@ fn families(names: &[&str], owner_change: OwnerChange) -> Program {
             vec![ProgramRole {
                 name: "agent".into(),
                 selector: selector("role = agent"),
-                delivery: hash(name, "agent", 2),
+                delivery: hash(name, "agent", 2).into(),
                 baseline: hash(name, "agent", 0),
                 needs: Arc::default(),
             }],
@@ -640,7 +642,7 @@ fn a_member_whose_build_lacks_what_its_role_needs_is_excluded_as_soon_as_its_lis
     let role = fleet::program::ProgramRole {
         name: "agent".into(),
         selector: fleet::selector::Selector::parse("*").unwrap(),
-        delivery: Digest::of("test", &[b"redacts"]),
+        delivery: Digest::of("test", &[b"redacts"]).into(),
         baseline: Digest::of("test", &[b"baseline"]),
         needs: Arc::new(needs),
     };

@@ -1,0 +1,293 @@
+//! Groups the config changes of one role's members.
+//!
+//! With variables, changes are grouped by the configs as written, so that 1,000 rows do not make 1,000 groups. A group
+//! shows real values only if they are the same for all its agents.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use fleet::diff::{Change, Kind, diff, effects};
+use fleet::digest::Digest;
+use fleet::drift::{Difference, Sort, content};
+use fleet::family::ConfigMap;
+use fleet::redact::redact_changes;
+use fleet::value::{Map, Value};
+use fleet::variables::Values;
+use partition::control::variables::{Merged, Rendered};
+use proto::api;
+use proto::uid::Uid;
+
+use super::EXAMPLES;
+use crate::typed::{self, Effects};
+
+/// A role's config or baseline as its revision has it.
+pub(super) struct Written {
+    /// Such as `web/agent r3`.
+    pub name: String,
+    merged: Merged,
+    rendered: Option<Arc<Rendered>>,
+}
+
+/// What some members run now.
+pub(super) enum Before {
+    /// With the delivery hash. Without one, they have the row of the same key as in the new revision.
+    Written(Arc<Written>, Option<Digest>),
+    /// Their effective config.
+    Reported(Arc<Value>),
+    /// It is not known. `reported`: the agents are known not to run the last delivery.
+    Unknown { reported: bool },
+}
+
+/// Members that run the same config and get the same row.
+#[derive(Default)]
+pub(super) struct Cohort {
+    /// See [`partition::Candidate::row`].
+    pub row: Option<u32>,
+    pub agents: u64,
+    /// Those that would be sent a config.
+    pub changed: u64,
+    /// Whether the first of them is sent nothing.
+    pub unchanged: bool,
+    /// Each with its position among the role's members.
+    pub examples: Vec<(usize, Uid)>,
+}
+
+pub(super) struct RoleChanges<'a> {
+    role: &'a str,
+    to: Option<Written>,
+    /// `to` with its references in place.
+    template: Value,
+    /// By the name of the old config and the variables whose values change.
+    compared: BTreeMap<(String, Vec<String>), Digest>,
+    groups: BTreeMap<Digest, Group>,
+}
+
+struct Group {
+    against: String,
+    reported: bool,
+    unchanged: bool,
+    /// The changes to the config as written, and the document that they apply to.
+    written: (Vec<Change>, Value),
+    /// The old and the new document, while all its agents have the same.
+    exact: Option<(Value, Value)>,
+    agents: u64,
+    examples: Vec<(usize, Uid)>,
+    rows: BTreeSet<String>,
+}
+
+impl Written {
+    /// `None` if the config cannot be read.
+    pub fn new(name: String, config: &ConfigMap, rendered: Option<Arc<Rendered>>) -> Option<Self> {
+        let merged = Merged::of(config)?;
+        Some(Written {
+            name,
+            merged,
+            rendered,
+        })
+    }
+
+    fn values(&self, hash: Option<Digest>, key: Option<&str>) -> Option<&Values> {
+        let rendered = self.rendered.as_ref()?;
+        match hash {
+            Some(hash) => rendered.values(hash),
+            None => rendered.variables.values(key?),
+        }
+    }
+
+    /// The merged config with this delivery hash.
+    pub fn document(&self, hash: Option<Digest>) -> Value {
+        self.merged.with(self.values(hash, None))
+    }
+}
+
+impl<'a> RoleChanges<'a> {
+    pub fn new(role: &'a str, to: Option<Written>) -> Self {
+        RoleChanges {
+            role,
+            template: to.as_ref().map_or_else(nothing, |it| it.document(None)),
+            to,
+            compared: BTreeMap::new(),
+            groups: BTreeMap::new(),
+        }
+    }
+
+    /// `against` describes `before` for display.
+    pub fn add(&mut self, cohort: Cohort, before: &Before, against: String, all: &mut Effects) {
+        let rendered = self.to.as_ref().and_then(|it| it.rendered.clone());
+        let key =
+            (rendered.as_ref().zip(cohort.row)).and_then(|(it, at)| it.rows.all().get(at as usize));
+        let key = key.map(|(key, _)| key.as_str());
+        let values = rendered
+            .as_ref()
+            .zip(key)
+            .and_then(|(it, key)| it.variables.values(key));
+        let new = self
+            .to
+            .as_ref()
+            .map_or_else(nothing, |it| it.merged.with(values));
+        let old = match before {
+            Before::Written(written, hash) => written.merged.with(written.values(*hash, key)),
+            Before::Reported(running) => Value::clone(running),
+            Before::Unknown { .. } => nothing(),
+        };
+        if cohort.changed > 0 {
+            all.add(self.role, &effects(&old, &new), cohort.changed);
+        }
+        let reported = matches!(
+            before,
+            Before::Reported(_) | Before::Unknown { reported: true }
+        );
+        let shape = match before {
+            Before::Written(written, hash) => Some((
+                written.name.clone(),
+                changed(written, written.values(*hash, key), values),
+            )),
+            Before::Reported(_) => None,
+            Before::Unknown { .. } => Some((against.clone(), vec![])),
+        };
+        let known = shape.as_ref().and_then(|it| self.compared.get(it)).copied();
+        let digest = known.unwrap_or_else(|| {
+            let names = shape.as_ref().map_or(&[][..], |(_, names)| names);
+            let written = self.as_written(before, names, &new);
+            // Taken before redaction, so that changes of different secrets stay different groups.
+            let digest = group_digest(self.role, &text(&written.0, reported));
+            self.compared.extend(shape.map(|shape| (shape, digest)));
+            self.groups.entry(digest).or_insert_with(|| Group {
+                unchanged: cohort.unchanged,
+                exact: Some((old.clone(), new.clone())),
+                against,
+                reported,
+                written,
+                agents: 0,
+                examples: vec![],
+                rows: BTreeSet::new(),
+            });
+            digest
+        });
+        if let Some(group) = self.groups.get_mut(&digest) {
+            group.exact.take_if(|exact| *exact != (old, new));
+            group.unchanged &= cohort.unchanged || key.is_none();
+            group.agents += cohort.agents;
+            group.examples.extend(cohort.examples);
+            group.rows.extend(key.map(str::to_owned));
+        }
+    }
+
+    /// `changed` are the variables of the old config that get another value.
+    fn as_written(&self, before: &Before, changed: &[String], new: &Value) -> (Vec<Change>, Value) {
+        let old = match before {
+            Before::Written(written, _) => {
+                let revision = written.name.rsplit(' ').next().unwrap_or_default();
+                let marked =
+                    |name: &String| (name.clone(), format!("${{var:{name}}} of {revision}"));
+                written
+                    .merged
+                    .with(Some(&changed.iter().map(marked).collect()))
+            }
+            Before::Unknown { .. } => nothing(),
+            Before::Reported(running) => {
+                let mut changes = from_running(running, new);
+                let has_rows = self.to.as_ref().is_some_and(|it| it.rendered.is_some());
+                for change in changes
+                    .iter_mut()
+                    .filter(|it| has_rows && it.after.is_some())
+                {
+                    change.after = self
+                        .template
+                        .get(&change.path)
+                        .cloned()
+                        .or(change.after.take());
+                }
+                return (changes, Value::clone(running));
+            }
+        };
+        (diff(&old, &self.template).changes().to_vec(), old)
+    }
+
+    pub fn finish(self) -> impl Iterator<Item = api::DiffGroup> {
+        let RoleChanges {
+            role,
+            template,
+            groups,
+            ..
+        } = self;
+        groups.into_iter().map(move |(digest, mut group)| {
+            let changes = match &group.exact {
+                Some((old, new)) if group.reported && *old != nothing() => {
+                    redact_changes(&from_running(old, new), old, new)
+                }
+                Some((old, new)) => redact_changes(diff(old, new).changes(), old, new),
+                None => redact_changes(&group.written.0, &group.written.1, &template),
+            };
+            group.examples.sort_unstable();
+            let examples = group.examples.iter().take(EXAMPLES);
+            api::DiffGroup {
+                role: role.to_owned(),
+                digest: digest.to_hex(),
+                diff: text(&changes, group.reported),
+                unchanged: group.unchanged || changes.is_empty() && !group.reported,
+                changes: changes.iter().map(typed::change).collect(),
+                against: group.against,
+                agents: group.agents,
+                examples: examples.map(|(_, uid)| uid.to_string()).collect(),
+                rows: group.rows.len() as u64,
+                row_examples: group.rows.into_iter().take(EXAMPLES).collect(),
+            }
+        })
+    }
+}
+
+/// The variables that the old config uses and whose values change.
+fn changed(written: &Written, old: Option<&Values>, new: Option<&Values>) -> Vec<String> {
+    let references = written
+        .rendered
+        .iter()
+        .flat_map(|it| it.template.references());
+    let differs =
+        |name: &&String| old.and_then(|it| it.get(*name)) != new.and_then(|it| it.get(*name));
+    references
+        .map(|it| &it.name)
+        .filter(differs)
+        .cloned()
+        .collect()
+}
+
+fn nothing() -> Value {
+    Value::Map(Map::new())
+}
+
+fn text(changes: &[Change], reported: bool) -> String {
+    // Not everything can be seen in what an agent reports.
+    match reported && changes.is_empty() {
+        true => "? nothing differs that it reports\n".to_owned(),
+        false => changes.iter().map(|change| format!("{change}\n")).collect(),
+    }
+}
+
+/// The changes for an agent with this effective config. Keys that its Supervisor or its components add are left out,
+/// because they stay or are defaults.
+fn from_running(running: &Value, to: &Value) -> Vec<Change> {
+    let content = content(to, running, &[]);
+    let change = |d: &Difference| Change {
+        path: d.path.clone(),
+        kind: match (d.sort, &d.effective) {
+            // Also what a component may have and not print.
+            (Sort::Missing, _) | (Sort::NotComparable, None) => Kind::Added,
+            (Sort::Extra, _) => Kind::Removed,
+            (Sort::Changed, _) => Kind::Changed,
+            (Sort::NotComparable, Some(_)) => Kind::NotComparable,
+        },
+        before: d.effective.clone(),
+        after: d.delivered.clone(),
+    };
+    let named = |d: &&Difference| d.is_drift() || d.sort == Sort::NotComparable;
+    content.all().iter().filter(named).map(change).collect()
+}
+
+/// The same change to the same role is one group, whatever it was compared with.
+pub(super) fn group_digest(role: &str, diff: &str) -> Digest {
+    Digest::of(
+        "muster.preview.group.v2",
+        &[role.as_bytes(), diff.as_bytes()],
+    )
+}

@@ -1,0 +1,161 @@
+//! A family with variables by `site`. Revision 2 changes the row `a`, keeps `b` and adds `c`.
+
+use super::*;
+use crate::program::{Deliveries, Rows};
+
+fn sites(rollout: Option<ProgramRollout>) -> Program {
+    let revision = |number, rows: &[(&str, &str)]| {
+        let hashes = rows
+            .iter()
+            .map(|(key, text)| ((*key).to_owned(), hash(text)));
+        let role = ProgramRole {
+            delivery: Deliveries::ByRow(Arc::new(Rows::new("site", hashes.collect()))),
+            ..role("agent", "*", "")
+        };
+        (RevisionNumber(number), vec![role])
+    };
+    let revisions = [
+        revision(1, &[("a", "a1"), ("b", "b1")]),
+        revision(2, &[("a", "a2"), ("b", "b1"), ("c", "c2")]),
+    ];
+    program(vec![ProgramFamily {
+        revisions: revisions.into(),
+        rollout,
+        ..family("web", 1, "*")
+    }])
+}
+
+fn rolling_back() -> Program {
+    let roll_back = RollBack {
+        scope: Scope::All,
+        open_roles: vec!["agent".into()],
+        halted: false,
+    };
+    sites(Some(ProgramRollout {
+        running: false,
+        returning: true,
+        roll_back: Some(roll_back),
+        ..rollout()
+    }))
+}
+
+fn running<'a>(facts: &'a Labels, config: &str) -> Subject<'a, Labels> {
+    Subject {
+        delivery: Some(hash(config)),
+        ..subject(facts, Some("web"))
+    }
+}
+
+fn member<'a>(facts: &'a Labels, config: &str) -> Subject<'a, Labels> {
+    Subject {
+        place: place(0),
+        ..running(facts, config)
+    }
+}
+
+fn updated<'a>(facts: &'a Labels, config: &str) -> Subject<'a, Labels> {
+    Subject {
+        offered_by: "ro-1",
+        revision: Some(RevisionNumber(2)),
+        ..member(facts, config)
+    }
+}
+
+/// What it would be sent, and its conditions.
+fn sent(agent: &Subject<'_, Labels>, program: &Program) -> (Option<Digest>, Vec<&'static str>) {
+    let found = desired(agent, program);
+    let delivery = found
+        .delivery
+        .filter(|it| found.offerable && Some(*it) != agent.delivery);
+    (
+        delivery,
+        found.conditions.iter().map(Condition::name).collect(),
+    )
+}
+
+#[test]
+fn an_agent_gets_its_row_or_nothing() {
+    let program = sites(None);
+    assert_eq!(
+        sent(&subject(&labels("site=b"), None), &program),
+        (Some(hash("b1")), vec![])
+    );
+    for facts in [labels("site=c"), labels("")] {
+        for agent in [subject(&facts, None), running(&facts, "a1")] {
+            assert_eq!(sent(&agent, &program), (None, vec!["config withheld"]));
+        }
+    }
+}
+
+#[test]
+fn a_changed_key_sends_nothing_until_it_is_accepted() {
+    let (b, mut program) = (labels("site=b"), sites(None));
+    let moved = running(&b, "a1");
+    assert_eq!(sent(&moved, &program), (None, vec!["owner changing"]));
+    let since_long = Subject {
+        revision: Some(RevisionNumber(9)),
+        ..moved.clone()
+    };
+    assert_eq!(sent(&since_long, &program).0, None);
+
+    let accepted = Subject {
+        key_accepted: true,
+        ..moved.clone()
+    };
+    assert_eq!(sent(&accepted, &program), (Some(hash("b1")), vec![]));
+    program.families[0].owner_change = OwnerChange::Auto;
+    assert_eq!(sent(&moved, &program), (Some(hash("b1")), vec![]));
+}
+
+#[test]
+fn a_wave_updates_only_changed_rows_and_follows_no_changed_key() {
+    let (a, b, program) = (labels("site=a"), labels("site=b"), sites(Some(rollout())));
+    assert_eq!(
+        sent(&member(&a, "a1"), &program),
+        (Some(hash("a2")), vec![])
+    );
+    assert_eq!(sent(&member(&b, "b1"), &program), (None, vec![]));
+    for moved in [member(&b, "a1"), member(&a, "b1"), updated(&b, "a2")] {
+        assert_eq!(sent(&moved, &program), (None, vec!["owner changing"]));
+    }
+}
+
+#[test]
+fn a_rollback_restores_the_row_that_the_agent_had() {
+    let program = rolling_back();
+    for facts in ["site=a", "site=b", "site=unknown"].map(labels) {
+        assert_eq!(sent(&updated(&facts, "a2"), &program).0, Some(hash("a1")));
+        let back = Subject {
+            revision: Some(RevisionNumber(1)),
+            ..updated(&facts, "a1")
+        };
+        assert_eq!(sent(&back, &program).0, None);
+    }
+}
+
+#[test]
+fn a_rollback_gives_the_baseline_to_the_agents_of_a_new_row() {
+    let (c, program) = (labels("site=c"), rolling_back());
+    let late = Subject {
+        place: None,
+        offered_by: "",
+        owned_since: Some(Epoch(11)),
+        ..updated(&c, "c2")
+    };
+    for agent in [updated(&c, "c2"), late] {
+        assert_eq!(sent(&agent, &program).0, Some(hash("baseline")));
+    }
+}
+
+#[test]
+fn a_pin_holds_the_row_of_its_revision() {
+    let mut program = sites(None);
+    program.pins.push(ProgramPin {
+        family: "web".into(),
+        target: PinTarget::Agent([1; 16]),
+        revision: RevisionNumber(2),
+    });
+    for facts in ["site=a", "site=b"].map(labels) {
+        assert_eq!(sent(&running(&facts, "a1"), &program).0, Some(hash("a2")));
+    }
+}

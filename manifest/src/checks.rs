@@ -1,0 +1,382 @@
+//! The checks of a family that need no agents. The server and `muster lint` share them.
+
+use std::collections::BTreeMap;
+
+use fleet::census::Census;
+use fleet::family::{ConfigMap, Role};
+use fleet::policy::{FleetPolicy, check_destinations};
+use fleet::program::OwnerChange;
+use fleet::search::Allowlist;
+use fleet::validate::{self, Policy, Severity, check_policies};
+use fleet::value::Value;
+use fleet::variables::{Values, Variables, row_names, substitute};
+use proto::api::{self, Finding};
+use state::bridge::resource_keys;
+use state::control::variables::{Merged, Template};
+
+use crate::FamilySpec;
+
+/// Distinct findings for the rows of one role. A mistake in a column can have another message in every row.
+const ROW_FINDINGS_MAX: usize = 50;
+
+const ERROR: &str = "error";
+const WARNING: &str = "warning";
+
+/// An error, of a role or of the whole family.
+pub fn error(role: &str, message: String) -> Finding {
+    finding(role, ERROR, message)
+}
+
+/// Something that is worth a look.
+pub fn warning(role: &str, message: String) -> Finding {
+    finding(role, WARNING, message)
+}
+
+fn finding(role: &str, severity: &str, message: String) -> Finding {
+    Finding {
+        severity: severity.to_owned(),
+        level: match severity {
+            ERROR => api::Severity::Error.into(),
+            _ => api::Severity::Warning.into(),
+        },
+        message,
+        role: role.to_owned(),
+        ..Finding::default()
+    }
+}
+
+/// Does it stand in the way of the revision?
+pub fn is_error(finding: &Finding) -> bool {
+    finding.severity == ERROR
+}
+
+/// Checks the settings, the configs, and the rules that apply to every role.
+pub fn by_itself(family: &FamilySpec) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    if family.approvals > 0 && family.settings.owner_change == OwnerChange::Auto {
+        let message = "ownerChange `auto` counts as `ask` in a family that asks for approvals";
+        findings.push(warning("", message.to_owned()));
+    }
+    let has_references = |role: &Role| Template::of(&role.config).is_some();
+    if family.variables.is_some() && !family.roles.iter().any(has_references) {
+        let message = "spec.variables has no effect: no config uses ${var:NAME}";
+        findings.push(warning("", message.to_owned()));
+    }
+    // A host's local files may supply what a config lacks.
+    findings.extend(configs_where(family, |found| !found.incomplete));
+    findings.extend(blind_spots(family));
+    findings
+}
+
+/// Warns of settings in the configs of a family with `telemetry` that keep own metrics from the flow check.
+pub fn blind_spots(family: &FamilySpec) -> Vec<Finding> {
+    if family.settings.telemetry.is_none() {
+        return vec![];
+    }
+    let of_role = |role: &Role| {
+        let files = role.config.values();
+        let bodies = files.filter_map(|file| proto::yaml::parse(&file.body).ok());
+        let found = bodies.flat_map(|body| fleet::telemetry::blind_spots(&body));
+        told(role, found.collect())
+    };
+    family.roles.iter().flat_map(of_role).collect()
+}
+
+/// Warns of configs that parse, but not as they look.
+pub fn paste_warnings(family: &FamilySpec) -> Vec<Finding> {
+    let warnings = family.roles.iter().flat_map(|role| {
+        let configs = [("config", &role.config), ("baseline", &role.baseline)].into_iter();
+        let files = configs.flat_map(|(key, config)| config.iter().map(move |file| (key, file)));
+        files.filter_map(|(key, (name, file))| {
+            let mistake = proto::yaml::paste_mistake(&file.body)?;
+            let name = family.paths.of(&role.name, key).unwrap_or(name);
+            Some(warning(&role.name, format!("{key} `{name}`: {mistake}")))
+        })
+    });
+    warnings.collect()
+}
+
+/// What is to be said of its configs by themselves.
+pub fn configs(family: &FamilySpec) -> Vec<Finding> {
+    configs_where(family, |_| true)
+}
+
+/// Like [`configs`], with only the findings that `keep` accepts.
+pub fn configs_where(family: &FamilySpec, keep: fn(&validate::Finding) -> bool) -> Vec<Finding> {
+    let always: Vec<Policy> = family.policies.iter().filter(is_always).cloned().collect();
+    let of_role = |role: &Role| {
+        let mut findings = Vec::new();
+        for (key, files, policies) in [
+            ("config", &role.config, &always[..]),
+            ("baseline", &role.baseline, &[]),
+        ] {
+            let bodies = match parsed(&role.name, key, family.paths.of(&role.name, key), files) {
+                Ok(bodies) if bodies.is_empty() => continue,
+                Ok(bodies) => bodies,
+                Err(unreadable) => {
+                    let kept = keep(&validate::Finding::error(fleet::value::Path::root(), ""));
+                    findings.extend(kept.then_some(*unreadable));
+                    continue;
+                }
+            };
+            let found = by_row(files, family.variables.as_ref(), |values| {
+                config(key, &bodies, values, policies)
+                    .into_iter()
+                    .filter(keep)
+                    .collect()
+            });
+            findings.extend(told(role, found));
+        }
+        findings.extend(told(
+            role,
+            bridge_role(role).into_iter().filter(keep).collect(),
+        ));
+        findings
+    };
+    family.roles.iter().flat_map(of_role).collect()
+}
+
+/// Runs `check` with the values of each row, or once without any if the config uses no variable. A finding that only
+/// some rows have names them.
+pub fn by_row(
+    config: &ConfigMap,
+    variables: Option<&Variables>,
+    mut check: impl FnMut(Option<&Values>) -> Vec<validate::Finding>,
+) -> Vec<validate::Finding> {
+    let Some(variables) = variables.filter(|_| Template::of(config).is_some()) else {
+        return check(None);
+    };
+    let mut distinct = BTreeMap::new();
+    for (key, values) in variables.all() {
+        for found in check(Some(values)) {
+            let order = (
+                found.severity != Severity::Error,
+                found.path.clone(),
+                found.message.clone(),
+            );
+            distinct
+                .entry(order)
+                .or_insert((found, Vec::new()))
+                .1
+                .push(key);
+        }
+    }
+    let rows = variables.all().count();
+    let named = |(mut found, keys): (validate::Finding, Vec<&str>)| {
+        if keys.len() < rows {
+            found.message += &format!(" (in {})", row_names(&keys));
+        }
+        found
+    };
+    distinct
+        .into_values()
+        .take(ROW_FINDINGS_MAX)
+        .map(named)
+        .collect()
+}
+
+fn bridge_role(role: &Role) -> Vec<validate::Finding> {
+    let is_for_bridge = resource_keys(&role.config).is_some();
+    if !role.baseline.is_empty() && resource_keys(&role.baseline).is_some() != is_for_bridge {
+        let message =
+            "its config and its baseline must both be OpenTelemetryCollector resources, or neither";
+        return vec![validate::Finding::error(
+            fleet::value::Path::root(),
+            message,
+        )];
+    }
+    match is_for_bridge {
+        true => validate::check_bridge_role(role),
+        false => vec![],
+    }
+}
+
+/// Rules apply to each collector of a bridge.
+fn policy_findings(merged: &Value, policies: &[Policy]) -> Vec<validate::Finding> {
+    let check = |(path, config)| validate::within(&path, check_policies(config, policies));
+    let configs = fleet::bridge::configs(merged).into_iter();
+    configs.flat_map(check).collect()
+}
+
+fn is_always(policy: &&Policy) -> bool {
+    policy.only.is_none()
+}
+
+/// Converts the findings in a role's config for the API.
+pub fn told(role: &Role, found: Vec<validate::Finding>) -> Vec<Finding> {
+    let told = |found: validate::Finding| Finding {
+        path: found.path.to_string(),
+        ..match found.severity {
+            Severity::Error => error(&role.name, found.message),
+            Severity::Warning => warning(&role.name, found.message),
+        }
+    };
+    found.into_iter().map(told).collect()
+}
+
+/// `path` is the file that the manifest names, which messages use instead of the name in the config map.
+fn parsed(
+    role: &str,
+    key: &str,
+    path: Option<&str>,
+    config: &ConfigMap,
+) -> Result<BTreeMap<String, Value>, Box<Finding>> {
+    let mut bodies = BTreeMap::new();
+    for (name, file) in config {
+        let shown = path.unwrap_or(name);
+        if file.body.trim().is_empty() {
+            let message =
+                format!("{key} `{shown}` is empty, which would stop the collector: give it a body");
+            return Err(error(role, message).into());
+        }
+        let body = proto::yaml::parse(&file.body).map_err(|found| {
+            let mut finding = error(role, format!("{key} `{shown}` is no YAML: {found}"));
+            if let proto::yaml::Error::At { line, .. } = found {
+                (finding.path, finding.line) = (key.to_owned(), u32::try_from(line).unwrap_or(0));
+            }
+            finding
+        })?;
+        bodies.insert(name.clone(), body);
+    }
+    Ok(bodies)
+}
+
+fn config(
+    key: &str,
+    written: &BTreeMap<String, Value>,
+    values: Option<&Values>,
+    policies: &[Policy],
+) -> Vec<validate::Finding> {
+    let rendered = |(name, body): (&String, &Value)| {
+        (
+            name.clone(),
+            values.map_or_else(|| body.clone(), |values| substitute(body, values)),
+        )
+    };
+    let bodies: BTreeMap<String, Value> = written.iter().map(rendered).collect();
+    let Ok(config) = fleet::merge::merge(&bodies) else {
+        let message = format!("its {key} cannot be merged: each file has to be a map");
+        return vec![validate::Finding::error(
+            fleet::value::Path::root(),
+            message,
+        )];
+    };
+    let mut findings: Vec<_> = bodies.values().flat_map(validate::check_file).collect();
+    findings.extend(validate::check_nested_keys(&bodies));
+    findings.extend(match bodies.values().any(fleet::bridge::is_resource) {
+        true => validate::check_resources(&bodies),
+        false => validate::validate(&config),
+    });
+    findings.extend(policy_findings(&config, policies));
+    findings
+}
+
+/// Runs `check` on each merged config of a role. An unreadable config has a finding already.
+fn of_rows(
+    role: &Role,
+    variables: Option<&Variables>,
+    check: impl Fn(&Value) -> Vec<validate::Finding>,
+) -> Vec<validate::Finding> {
+    let of_merged = |merged: Merged| {
+        by_row(&role.config, variables, |values| {
+            check(&merged.with(values))
+        })
+    };
+    Merged::of(&role.config).map(of_merged).unwrap_or_default()
+}
+
+/// What is against rules with a condition that counts for a role, by the agents that it has now.
+pub fn conditional(
+    roles: &[Role],
+    census: &Census<'_>,
+    variables: Option<&Variables>,
+) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for (i, role) in roles.iter().enumerate() {
+        for counting in census.conditional(i) {
+            let rule = std::slice::from_ref(counting.policy);
+            let mut found = of_rows(role, variables, |config| policy_findings(config, rule));
+            for found in &mut found {
+                found.message.push_str(&match counting.agent {
+                    Some(agent) => format!("; {agent} is such an agent"),
+                    None => format!("; {} selects such agents only", role.selector),
+                });
+            }
+            findings.extend(told(role, found));
+        }
+    }
+    findings
+}
+
+/// What the composed roles violate: errors for enforced policies, and warnings for the others. It takes a `census` only
+/// if a role breaks a rule that has a condition.
+pub fn fleet_policies(
+    policies: &[FleetPolicy],
+    roles: &[Role],
+    variables: Option<&Variables>,
+    census: impl for<'a> FnOnce(&'a [Role], &'a [Policy]) -> Census<'a>,
+) -> Vec<Finding> {
+    if policies.is_empty() {
+        return vec![];
+    }
+    let breaks = |rule: &&Policy| {
+        let check = |config: &Value| policy_findings(config, std::slice::from_ref(rule));
+        roles
+            .iter()
+            .any(|role| !of_rows(role, variables, check).is_empty())
+    };
+    let rules = policies.iter().flat_map(|policy| &policy.rules);
+    let conditional: Vec<Policy> = rules
+        .filter(|it| it.only.is_some())
+        .filter(breaks)
+        .cloned()
+        .collect();
+    let census = (!conditional.is_empty()).then(|| census(roles, &conditional));
+    let mut findings = Vec::new();
+    for policy in policies {
+        let allowed =
+            (!policy.destinations.is_empty()).then(|| Allowlist::new(&policy.destinations));
+        for (index, role) in roles.iter().enumerate() {
+            let counts = |rule: &&Policy| {
+                let mut counting = census.iter().flat_map(|it| it.conditional(index));
+                rule.only.is_none() || counting.any(|it| it.policy == *rule)
+            };
+            let rules: Vec<Policy> = policy.rules.iter().filter(counts).cloned().collect();
+            let found = of_rows(role, variables, |config| {
+                let forbidden = allowed
+                    .iter()
+                    .flat_map(|allowed| destinations(config, allowed));
+                policy_findings(config, &rules)
+                    .into_iter()
+                    .chain(forbidden)
+                    .collect()
+            });
+            findings.extend(told(
+                role,
+                found.into_iter().map(|it| attributed(policy, it)).collect(),
+            ));
+        }
+    }
+    findings
+}
+
+fn destinations(merged: &Value, allowed: &Allowlist) -> Vec<validate::Finding> {
+    let check = |(path, config)| validate::within(&path, check_destinations(config, allowed));
+    let collectors = fleet::bridge::configs(merged).into_iter();
+    collectors.flat_map(check).collect()
+}
+
+fn attributed(policy: &FleetPolicy, finding: validate::Finding) -> validate::Finding {
+    let owner = match policy.owner.as_str() {
+        "" => String::new(),
+        owner => format!(", owned by {owner}"),
+    };
+    validate::Finding {
+        severity: match policy.enforced {
+            true => finding.severity,
+            false => Severity::Warning,
+        },
+        message: format!("{} ({}{owner})", finding.message, policy.rule()),
+        ..finding
+    }
+}

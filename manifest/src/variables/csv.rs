@@ -1,0 +1,222 @@
+//! Reads a values file as spreadsheets save it. The first row names the variables, and the first column has the keys.
+//!
+//! Where a file could mean two things, it is refused. That is why this does not use the `csv` crate, which accepts a
+//! stray quote and then joins the rows behind it.
+
+use std::collections::BTreeSet;
+
+use fleet::variables::{Values, row_name};
+
+use super::{Rows, check_key, check_name, check_value};
+
+const DELIMITERS: [char; 4] = [',', ';', '\t', '|'];
+const FORMULA_ERRORS: [&str; 9] = [
+    "#N/A", "#REF!", "#NAME?", "#VALUE!", "#DIV/0!", "#NUM!", "#NULL!", "#SPILL!", "#ERROR!",
+];
+
+/// A line number, and the cause with its fix.
+type Error = (usize, String);
+
+struct Records<'t> {
+    rest: &'t str,
+    /// Of the start of `rest`.
+    line: usize,
+    delimiter: char,
+}
+
+pub(super) fn read(text: &str) -> Result<Rows, Error> {
+    let text = text
+        .trim_start_matches('\u{feff}')
+        .replace("\r\n", "\n")
+        .replace('\r', "\n");
+    let mut records = Records::of(&text);
+    let Some((line, header)) = records.next()? else {
+        return Ok(Rows::new());
+    };
+    check_header(&header).map_err(|why| (line, why))?;
+    let mut rows = Rows::new();
+    while let Some((line, cells)) = records.next()? {
+        let values = values(&header, &cells).map_err(|why| (line, why))?;
+        if rows.insert(cells[0].clone(), values).is_some() {
+            return Err((
+                line,
+                format!("{} is there twice: remove one", row_name(&cells[0])),
+            ));
+        }
+        // The caller reports the limit.
+        if rows.len() > 100 * fleet::variables::ROWS_MAX {
+            break;
+        }
+    }
+    Ok(rows)
+}
+
+fn check_header(header: &[String]) -> Result<(), String> {
+    const FIX: &str =
+        "the first row must name the key column and then the variables, as in `cluster,endpoint`";
+    if header[1..].iter().all(String::is_empty) {
+        return Err(format!("there is only one column: {FIX}"));
+    }
+    let mut seen = BTreeSet::new();
+    for (column, name) in (2..).zip(&header[1..]).filter(|(_, name)| !name.is_empty()) {
+        check_name(name)
+            .map_err(|why| format!("column {column} has an invalid header: {why}; {FIX}"))?;
+        if !seen.insert(name) {
+            return Err(format!("the column `{name}` is there twice: remove one"));
+        }
+    }
+    Ok(())
+}
+
+/// An empty cell defines nothing.
+fn values(header: &[String], cells: &[String]) -> Result<Values, String> {
+    if cells == header {
+        return Err("the header is repeated: remove this line".to_owned());
+    }
+    for (column, cell) in (1..).zip(cells) {
+        check_cell(cell).map_err(|why| format!("column {column} {why}"))?;
+    }
+    check_key(&cells[0])?;
+    let row = row_name(&cells[0]);
+    let mut values = Values::new();
+    for (at, cell) in cells
+        .iter()
+        .enumerate()
+        .skip(1)
+        .filter(|(_, cell)| !cell.is_empty())
+    {
+        let Some(name) = header.get(at).filter(|name| !name.is_empty()) else {
+            return Err(format!(
+                "{row} has a value in column {}, which has no header: quote values that contain the delimiter",
+                at + 1
+            ));
+        };
+        check_value(name, cell).map_err(|why| format!("{row}: {why}"))?;
+        values.insert(name.clone(), cell.clone());
+    }
+    // A missing delimiter would move values into the wrong columns.
+    let named = header
+        .iter()
+        .rposition(|name| !name.is_empty())
+        .unwrap_or(0)
+        + 1;
+    match cells.len() < named {
+        true => Err(format!(
+            "the header has {named} columns, and this line has {}",
+            cells.len()
+        )),
+        false => Ok(values),
+    }
+}
+
+/// Finds what a spreadsheet has written in place of the value that was typed.
+fn check_cell(cell: &str) -> Result<(), String> {
+    let is_digits = |text: &str| {
+        !text.is_empty() && text.chars().all(|c| c.is_ascii_digit() || ".,".contains(c))
+    };
+    if FORMULA_ERRORS.contains(&cell) {
+        Err(format!(
+            "has the formula error {cell}: fix it in the spreadsheet"
+        ))
+    } else if cell
+        .split_once("E+")
+        .is_some_and(|(digits, power)| is_digits(digits) && is_digits(power))
+    {
+        Err("has a number that the spreadsheet has rounded: format the column as text, and enter it again".to_owned())
+    } else if cell.starts_with('“') && cell.ends_with('”') {
+        Err("has curly quotes: remove them".to_owned())
+    } else {
+        Ok(())
+    }
+}
+
+/// Whether a line starts with `#`, other than in a formula error.
+fn is_comment(line: &str) -> bool {
+    line.starts_with('#') && !FORMULA_ERRORS.iter().any(|error| line.starts_with(error))
+}
+
+impl<'t> Records<'t> {
+    /// The delimiter is the one that Excel's `sep=` line names, or else the last one in the header, whose variable names
+    /// cannot contain any.
+    fn of(text: &'t str) -> Self {
+        let (first, rest) = text.split_once('\n').unwrap_or((text, ""));
+        let declared = first.trim_start_matches('"').strip_prefix("sep=");
+        if let Some(delimiter) = declared.and_then(|it| it.chars().next()) {
+            return Records {
+                rest,
+                line: 2,
+                delimiter,
+            };
+        }
+        let header = text
+            .lines()
+            .find(|it| !it.trim().is_empty() && !is_comment(it));
+        let mut header = header.unwrap_or_default().trim_end().chars().rev();
+        Records {
+            rest: text,
+            line: 1,
+            delimiter: header.find(|c| DELIMITERS.contains(c)).unwrap_or(','),
+        }
+    }
+
+    /// The next row that is neither blank nor a comment, with its line.
+    fn next(&mut self) -> Result<Option<(usize, Vec<String>)>, Error> {
+        while !self.rest.is_empty() {
+            let (line, mut cells) = (self.line, Vec::new());
+            if is_comment(self.rest) {
+                self.rest = &self.rest[self.rest.find('\n').unwrap_or(self.rest.len())..];
+            }
+            loop {
+                cells.push(self.cell().map_err(|why| (line, why.to_owned()))?);
+                match self.rest.strip_prefix(self.delimiter) {
+                    Some(rest) => self.rest = rest,
+                    None => break,
+                }
+            }
+            self.rest = self.rest.strip_prefix('\n').unwrap_or(self.rest);
+            self.line += 1;
+            if cells.iter().any(|cell| !cell.is_empty()) {
+                return Ok(Some((line, cells)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Reads up to the next delimiter or line end. Spaces around an unquoted value are dropped.
+    fn cell(&mut self) -> Result<String, &'static str> {
+        let ends = [self.delimiter, '\n'];
+        let is_space = |c: char| c.is_whitespace() && !ends.contains(&c);
+        let start = self.rest.trim_start_matches(is_space);
+        // Exports write `="007"` to keep a spreadsheet from reading a number.
+        let Some(mut rest) = start
+            .strip_prefix('"')
+            .or_else(|| start.strip_prefix("=\""))
+        else {
+            let (cell, rest) = start.split_at(start.find(ends).unwrap_or(start.len()));
+            self.rest = rest;
+            return Ok(cell.trim_end().to_owned());
+        };
+        let mut cell = String::new();
+        loop {
+            let (part, behind) = rest
+                .split_once('"')
+                .ok_or("a quote is never closed: close or remove it")?;
+            cell.push_str(part);
+            rest = behind;
+            match rest.strip_prefix('"') {
+                Some(behind) => rest = behind,
+                None => break,
+            }
+            cell.push('"');
+        }
+        self.rest = rest.trim_start_matches(is_space);
+        self.line += cell.matches('\n').count();
+        if !self.rest.is_empty() && !self.rest.starts_with(ends) {
+            return Err(
+                "text follows a closing quote: close every quote, and double a quote inside a quoted value",
+            );
+        }
+        let formula = cell.strip_prefix("=\"").and_then(|it| it.strip_suffix('"'));
+        Ok(formula.map_or_else(|| cell.clone(), str::to_owned))
+    }
+}

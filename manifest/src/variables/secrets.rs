@@ -1,0 +1,75 @@
+//! Redacts secret values in a family's rows.
+
+use std::collections::BTreeSet;
+
+use fleet::family::Role;
+use fleet::value::Value;
+use fleet::variables::{Secrets, Values, Variables, may_refer};
+use proto::api;
+
+use crate::FamilySpec;
+
+fn secrets<'b>(bodies: impl Iterator<Item = &'b String>) -> Secrets {
+    let bodies = bodies.filter(|body| may_refer(body));
+    let parsed: Vec<Value> = bodies
+        .filter_map(|body| proto::yaml::parse(body).ok())
+        .collect();
+    Secrets::of(&parsed)
+}
+
+/// The variables without the values that are secret in these roles.
+pub(crate) fn redacted(variables: &Variables, roles: &[Role]) -> Variables {
+    let secrets = secrets(
+        roles
+            .iter()
+            .flat_map(|role| role.config.values())
+            .map(|file| &file.body),
+    );
+    let row = |(key, values): (&String, &Values)| (key.clone(), secrets.redact(values));
+    Variables {
+        by: variables.by.clone(),
+        rows: variables.rows.iter().map(row).collect(),
+        default: variables.default.as_ref().map(|it| secrets.redact(it)),
+    }
+}
+
+/// Call it before the configs are redacted, because they show which values are secret.
+pub fn hide_in_spec(family: &mut FamilySpec) {
+    family.variables = family
+        .variables
+        .as_ref()
+        .map(|it| redacted(it, &family.roles));
+}
+
+/// As [`hide_in_spec`].
+pub fn hide_in_revision(revision: &mut api::Revision) {
+    let Some(variables) = &mut revision.variables else {
+        return;
+    };
+    let secrets = secrets(
+        revision
+            .roles
+            .iter()
+            .flat_map(|role| &role.config)
+            .map(|file| &file.body),
+    );
+    for row in variables.rows.iter_mut().chain(&mut variables.default_row) {
+        row.values = secrets.redact(&row.values);
+    }
+}
+
+/// Names the variables that have literal secrets, never their values.
+pub fn secret_warning(family: &FamilySpec) -> Option<String> {
+    let written = family.variables.as_ref()?;
+    let shown = redacted(written, &family.roles);
+    let rows = written.all().zip(shown.all());
+    let cells = rows.flat_map(|((_, written), (_, shown))| written.iter().zip(shown.values()));
+    let hidden = cells.filter(|((_, written), shown)| written != shown);
+    let names: BTreeSet<String> = hidden.map(|((name, _), _)| format!("`{name}`")).collect();
+    (!names.is_empty()).then(|| {
+        format!(
+            "literal secret in the variable {} is stored unencrypted: use ${{env:NAME}} or ${{file:PATH}} as its value",
+            Vec::from_iter(names).join(", ")
+        )
+    })
+}

@@ -1,0 +1,214 @@
+use fleet::policy::FleetPolicy;
+use serde_json::json;
+
+use super::*;
+use crate::{FamilySpec, Manifest, change_text, checks, inline, parse, setting_changes};
+
+const CONFIG: &str = "receivers: {otlp: {}}\nexporters: {otlp: {endpoint: '${var:host}'}}\n\
+                      service: {pipelines: {logs: {receivers: [otlp], exporters: [otlp]}}}";
+
+fn read(variables: &str, config: &str, file: (&str, &str)) -> Result<FamilySpec, String> {
+    let role = json!({"name": "agent", "selector": "*", "config": config});
+    let yaml = format!(
+        "---\n---\n{{apiVersion: muster/v1, kind: Plan, metadata: {{name: p}}, spec: {{waves: [{{size: 100%}}]}}}}\n---\n\
+         apiVersion: muster/v1\nkind: Family\nmetadata: {{name: f}}\nspec:\n  precedence: 1\n  roles: [{role}]\n  {variables}\n"
+    );
+    match parse("", &yaml, &[(file.0.to_owned(), file.1.to_owned())].into()).as_deref() {
+        Ok([_, Manifest::Family(family)]) => Ok(FamilySpec::clone(family)),
+        other => Err(format!("{other:?}")),
+    }
+}
+
+fn with_values(values: &str, config: &str) -> Result<FamilySpec, String> {
+    read(
+        &format!("variables: {{by: site, values: {values}}}"),
+        config,
+        ("", ""),
+    )
+}
+
+fn with_file(name: &str, text: &str) -> Result<FamilySpec, String> {
+    read(
+        &format!("variables: {{by: site, valuesFile: {name}}}"),
+        CONFIG,
+        (name, text),
+    )
+}
+
+#[test]
+fn every_form_of_a_table_gives_the_same_revision() {
+    let expected = with_values(
+        r#"{"007": {host: "1.10", x: "a,\"b\""}, "no": {host: "007"}}"#,
+        CONFIG,
+    )
+    .unwrap();
+    let yaml = r#"{007: {host: 1.10, x: 'a,"b"'}, no: {host: 007, x: }}"#;
+    let forms = [
+        with_values(yaml, CONFIG),
+        with_file("v.yaml", &format!("\u{feff}{yaml}\r\n")),
+        with_file("v.csv", "site,host,x\n007,1.10,\"a,\"\"b\"\"\"\nno,007,"),
+        with_file(
+            "v.CSV",
+            "\u{feff}sep=;\r\n\r\nSite name;x;host;\r\n;;;\r\nno;;=\"007\";\r\n007;a,\"b\";1.10;\r\n;;;\r\n",
+        ),
+        with_file(
+            "v.tsv",
+            "# sites\r\"site\"\t\"host\"\t\"x\"\r 007 \t1.10\u{a0}\ta,\"b\"\r#old\tx\t\rno\t007\t\r",
+        ),
+    ];
+    for (at, form) in forms.into_iter().enumerate() {
+        assert_eq!(form.as_ref(), Ok(&expected), "form {at}");
+    }
+    let exported = inline(&Manifest::Family(Box::new(expected.clone())));
+    assert_eq!(
+        parse("", &exported, &[].into()),
+        Ok(vec![Manifest::Family(Box::new(expected))])
+    );
+}
+
+#[test]
+fn a_table_that_could_be_misread_is_refused_with_its_line() {
+    for (rows, expected) in [
+        ("a,1\nb,2\na,3", "line 4: row `a` is there twice"),
+        ("a,\"1\nb,2", "line 2: a quote is never closed"),
+        ("a,\"1\nb,\"2", "line 2: text follows a closing quote"),
+        (
+            "a,\"1\n1\"\nb,1,5",
+            "line 4: row `b` has a value in column 3",
+        ),
+        (
+            "a;1",
+            "line 2: the header has 2 columns, and this line has 1",
+        ),
+        (",1", "line 2: the key is empty"),
+        ("#N/A,1", "line 2: column 1 has the formula error"),
+        ("a,1.23457E+11", "has rounded"),
+        ("a\u{200b},1", "invisible character"),
+        ("a,1\nsite,host", "line 3: the header is repeated"),
+        ("a,1\nb,", "which has no value in row `b`"),
+        ("", "has no rows"),
+    ] {
+        let error = with_file("v.csv", &format!("site,host\n{rows}")).unwrap_err();
+        assert!(error.contains(expected), "{rows:?}: {error}");
+    }
+    let headless = with_file("v.csv", "a,https://example.com").unwrap_err();
+    assert!(
+        headless.contains("line 1: column 2 has an invalid header"),
+        "{headless}"
+    );
+}
+
+#[test]
+fn mistakes_name_the_variable_and_the_row() {
+    let rows: Vec<String> = (0..=ROWS_MAX)
+        .map(|n| format!("r{n}: {{host: a}}"))
+        .collect();
+    for (found, expected) in [
+        (
+            read("", CONFIG, ("", "")),
+            "`${var:host}` at `exporters.otlp.endpoint`, but the family has no",
+        ),
+        (
+            with_values("{a: {hots: x}}", CONFIG),
+            "which no row defines: the variables are hots",
+        ),
+        (
+            with_values("{a: {host: x}}, default: {}", CONFIG),
+            "no value in the default row",
+        ),
+        (
+            with_values("{a: {host: x}, a: {host: y}}", CONFIG),
+            "duplicate key `a`",
+        ),
+        (
+            with_values("{a: {host: [x]}}", CONFIG),
+            "row `a`: `host` is a list",
+        ),
+        (
+            with_values("{a: {host: '${var:x}'}}", CONFIG),
+            "refers to a variable",
+        ),
+        (
+            with_values(&format!("{{{}}}", rows.join(", ")), CONFIG),
+            "has 1,001 rows",
+        ),
+        (with_file("v.xlsx", ""), "unknown type"),
+    ] {
+        let error = found.unwrap_err();
+        assert!(error.contains(expected), "{error}");
+    }
+}
+
+#[test]
+fn validation_and_policies_see_each_row() {
+    let config = CONFIG.replace("exporters: [otlp]", "exporters: ['${var:to}']");
+    let values = "{a: {host: a.example.com, to: otlp}, b: {host: b.example.org, to: otlp}, c: {host: c, to: kafka}}";
+    let family = with_values(values, &config).unwrap();
+    let errors = |findings: Vec<api::Finding>| -> Vec<String> {
+        findings
+            .into_iter()
+            .filter(checks::is_error)
+            .map(|it| it.message)
+            .collect()
+    };
+    let invalid = errors(checks::configs(&family));
+    assert!(
+        matches!(&invalid[..], [it] if it.contains("kafka") && it.ends_with("(in row `c`)")),
+        "{invalid:?}"
+    );
+
+    let policy = FleetPolicy {
+        name: "p".into(),
+        owner: String::new(),
+        enforced: true,
+        rules: vec![],
+        destinations: vec!["*.example.com".into()],
+        tests: vec![],
+    };
+    let family = with_values(
+        "{a: {host: a.example.com}, b: {host: b.example.org}}",
+        CONFIG,
+    )
+    .unwrap();
+
+    let forbidden = errors(checks::fleet_policies(
+        &[policy],
+        &family.roles,
+        family.variables.as_ref(),
+        |roles, rules| fleet::census::Census::of(roles, rules),
+    ));
+    assert!(
+        matches!(&forbidden[..], [it] if it.contains("(in row `b`)")),
+        "{forbidden:?}"
+    );
+}
+
+#[test]
+fn a_diff_lists_changed_values_without_secrets() {
+    let before = with_values("{a: {host: x, token: one}, b: {host: z}}", CONFIG).unwrap();
+    let after = with_values(
+        "{a: {host: w, token: two}, b: {host: z}, c: {host: z, token: three}}",
+        CONFIG,
+    )
+    .unwrap();
+    let changes = setting_changes(Some(&before), &after);
+    assert_eq!(
+        Vec::from_iter(changes.iter().map(change_text)),
+        [
+            "variables.values.a.host: x → w",
+            r#"variables.values.a.token: "[REDACTED]" → "[REDACTED]""#,
+            r#"variables.values.c added: {host: z, token: "[REDACTED]"}"#,
+        ]
+    );
+    assert!(
+        secret_warning(&after)
+            .unwrap()
+            .contains("the variable `token` is")
+    );
+}
+
+#[test]
+fn the_revision_hash_of_variables_is_frozen() {
+    let family = with_values("{a: {host: x}}, default: {host: y}", CONFIG).unwrap();
+    assert_eq!(family.revision_hash().to_string(), "FROZEN");
+}

@@ -1,0 +1,216 @@
+//! One family for several sites, through the CLI.
+
+use serde_json::{Value, json};
+use system_tests::scene::{Scene, plans};
+use system_tests::wait::{SOON, eventually, holds};
+
+const CONFIG: &str = "
+receivers: {otlp: {protocols: {http: {endpoint: '127.0.0.1:4318'}}}}
+exporters: {otlp: {endpoint: '${var:host}:4317'}}
+service: {pipelines: {logs: {receivers: [otlp], exporters: [otlp]}}}
+";
+
+/// Agents 0 and 1 are in site a, 2 is in b, and 3 is in a site without a row.
+async fn scene() -> Scene {
+    let sites = [("a", 2), ("b", 1), ("c", 1)];
+    let scene = Scene::with(
+        sites.map(|(site, agents)| (site.to_owned(), agents)).into(),
+        &[],
+    )
+    .await;
+    scene.apply(&plans().join("---\n"));
+    store(&scene, "a1", "b1");
+    scene.complete("edge").await;
+    scene
+}
+
+/// The values file is as Excel saves it in Germany.
+fn store(scene: &Scene, a: &str, b: &str) {
+    let rows =
+        format!("Standort;host;Stadt\r\na;{a}.example.com;K?ln\r\nb;{b}.example.com;\r\n;;\r\n");
+    let bytes: Vec<u8> = rows
+        .bytes()
+        .map(|it| if it == b'?' { 0xf6 } else { it })
+        .collect();
+    std::fs::write(scene.server.write("sites.csv", ""), bytes).unwrap();
+    let spec = json!({
+        "precedence": 1,
+        "variables": {"by": "role", "valuesFile": "sites.csv"},
+        "roles": [{"name": "agent", "selector": "role", "config": CONFIG}],
+    });
+    let family = json!({"apiVersion": "muster/v1", "kind": "Family", "metadata": {"name": "edge"}, "spec": spec});
+    scene.apply(&family.to_string());
+}
+
+fn in_site(scene: &Scene, site: &str) -> Vec<usize> {
+    let agents = scene
+        .fleet
+        .agents()
+        .into_iter()
+        .filter(|it| it.role() == site);
+    agents.map(|it| it.index()).collect()
+}
+
+async fn until_runs(scene: &Scene, agents: &[usize], text: &str) {
+    eventually(SOON, text, async || {
+        let configs = Vec::from_iter(
+            agents
+                .iter()
+                .map(|it| scene.fleet.agent(*it).effective_config()),
+        );
+        holds(configs.iter().all(|it| it.contains(text)), configs)
+    })
+    .await;
+}
+
+fn changed_groups(preview: &Value) -> Vec<&Value> {
+    let groups = preview["groups"].as_array().unwrap().iter();
+    groups.filter(|it| it["unchanged"] == false).collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_changed_row_reaches_only_its_agents_and_a_rollback_restores_them() {
+    let scene = scene().await;
+    let [a, b, c] = ["a", "b", "c"].map(|site| in_site(&scene, site));
+    until_runs(&scene, &a, "a1.example.com:4317").await;
+    until_runs(&scene, &b, "b1.example.com:4317").await;
+
+    store(&scene, "a2", "b1");
+    let preview = scene.cli.json(&["preview", "edge"]);
+    let [group] = changed_groups(&preview)[..] else {
+        panic!("{preview}")
+    };
+    assert_eq!(
+        (&group["agents"], &group["row_examples"]),
+        (&json!(2), &json!(["a"]))
+    );
+    let diff = group["diff"].as_str().unwrap();
+    assert!(
+        diff.contains("a1.example.com") && diff.contains("a2.example.com"),
+        "{diff}"
+    );
+    assert_eq!(preview["effects"][0]["agents"], 2, "{preview}");
+    let left_out = &preview["left_out"][0];
+    assert_eq!(
+        left_out["why"],
+        "the variables have no row for its role, and no default"
+    );
+    assert_eq!(
+        left_out["examples"][0],
+        scene.fleet.agent(c[0]).uid().to_string()
+    );
+
+    let id = scene.start("canary").await;
+    scene
+        .until(&id, "the canary", |it| {
+            it.total.as_ref().is_some_and(|it| it.converged == 1)
+        })
+        .await;
+    scene
+        .cli
+        .ok(&["rollout", "rollback", &id, "--reason", "test", "--yes"]);
+    scene.state(&id, "rolled back").await;
+    until_runs(&scene, &a, "a1.example.com").await;
+    let offers = |agent: usize| scene.fleet.agent(agent).offers().len();
+    assert_eq!(
+        [offers(a[0]) + offers(a[1]), offers(b[0]), offers(c[0])],
+        [4, 1, 0]
+    );
+
+    store(&scene, "a3", "b3");
+    let preview = scene.cli.json(&["preview", "edge"]);
+    let [group] = changed_groups(&preview)[..] else {
+        panic!("{preview}")
+    };
+    assert_eq!((&group["agents"], &group["rows"]), (&json!(3), &json!(2)));
+    assert!(
+        group["diff"].as_str().unwrap().contains("${var:host}"),
+        "{group}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_changed_key_waits_for_an_operator() {
+    let scene = scene().await;
+    let moved = in_site(&scene, "a")[0];
+    let uid = scene.fleet.agent(moved).uid().to_string();
+    scene.cli.ok(&["agents", "label", &uid, "role=b"]);
+    scene.nobody_is_offered_anything().await;
+    let detail = scene.api.agent(&uid).await;
+    assert!(
+        detail.delivered[0].body.contains("a1.example.com"),
+        "{detail:?}"
+    );
+    let conditions = detail.agent.unwrap().conditions;
+    assert_eq!(
+        conditions,
+        ["owner changing: claimed by edge/agent, row `b`"]
+    );
+    let preview = scene.cli.ok(&["preview", "edge"]);
+    assert!(preview.contains("its role has changed"), "{preview}");
+
+    scene.cli.ok(&["agents", "owner", &uid, "--accept"]);
+    until_runs(&scene, &[moved], "b1.example.com").await;
+    scene.cli.ok(&["agents", "label", &uid, "role-"]);
+    scene.nobody_is_offered_anything().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn overlays_compliance_and_certificates_cover_every_row() {
+    let scene = scene().await;
+    let certificate = scene.server.write("proof.json", "");
+    scene.cli.ok(&[
+        "rollout",
+        "certificate",
+        "edge",
+        "--json",
+        certificate.to_str().unwrap(),
+    ]);
+    let certificate = std::fs::read_to_string(certificate).unwrap();
+    let offer = scene
+        .fleet
+        .agent(in_site(&scene, "b")[0])
+        .offers()
+        .remove(0);
+    let hash = String::from_iter(offer.hash.iter().map(|byte| format!("{byte:02x}")));
+    assert_eq!(
+        certificate.matches(&hash).count(),
+        2,
+        "in the role's rows and the agent's line"
+    );
+
+    scene.apply(
+        "{apiVersion: muster/v1, kind: Overlay, metadata: {name: all}, \
+         spec: {config: 'processors: {batch/all: {}}', insert: [{processor: batch/all}]}}",
+    );
+    scene.cli.ok(&[
+        "rollout",
+        "start",
+        "overlay/all",
+        "--plan",
+        "quick",
+        "--yes",
+        "--wait",
+    ]);
+    for site in ["a", "b"] {
+        until_runs(&scene, &in_site(&scene, site), "batch/all").await;
+        until_runs(
+            &scene,
+            &in_site(&scene, site),
+            &format!("{site}1.example.com"),
+        )
+        .await;
+    }
+
+    scene.apply(
+        "{apiVersion: muster/v1, kind: Policy, metadata: {name: only-a}, \
+         spec: {mode: enforce, destinations: [a1.example.com]}}",
+    );
+    let compliance = scene.cli.run(&["compliance"]);
+    assert!(
+        compliance.code == 9 && compliance.stdout.contains("b1.example.com"),
+        "{compliance:#?}"
+    );
+    let preview = scene.cli.run(&["preview", "edge", "-o", "json"]);
+    assert!(preview.stdout.contains("(in row `b`)"), "{preview:#?}");
+}
