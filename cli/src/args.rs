@@ -12,7 +12,7 @@ Roll out a config change:
   muster rollout start pii-redaction       preview, confirm and start
   muster rollout watch pii-redaction       follow progress
   muster rollout halt pii-redaction        stop offering the revision
-  muster rollout back pii-redaction 3      go back to an earlier revision
+  muster rollout back pii-redaction        go back to the previous stable revision
 
 Make one change in every family:
   muster apply -f mask-emails.yaml         store an overlay
@@ -41,6 +41,8 @@ pub enum Command {
     Server(ServerCommand),
     #[command(flatten)]
     Operator(Box<Operator>),
+    /// Show the versions of this client and of the server
+    Version(client::operator::version::VersionArgs),
     /// Print a completion script for a shell
     #[command(
         after_help = "Examples:\n  muster completion bash > /etc/bash_completion.d/muster\n  muster completion zsh > ~/.zfunc/_muster"
@@ -92,14 +94,14 @@ mod tests {
     #[test]
     fn server_option_is_global_and_defaults_to_loopback() {
         assert_eq!(
-            parse("muster agents list").unwrap().connection.server,
+            parse("muster agents list").unwrap().connection.server(),
             "http://127.0.0.1:4321"
         );
         for line in [
             "muster --server http://a:1 agents list",
             "muster agents list --server http://a:1",
         ] {
-            assert_eq!(parse(line).unwrap().connection.server, "http://a:1");
+            assert_eq!(parse(line).unwrap().connection.server(), "http://a:1");
         }
     }
 
@@ -219,7 +221,11 @@ mod tests {
             "muster rollout start f --supersede later",
             "muster rollout start f --break-glass",
             "muster rollout start f --break-glass=",
-            "muster rollout back f",
+            "muster rollout back",
+            "muster edit",
+            "muster edit agent/web-1",
+            "muster export plan/",
+            "muster context set -prod",
             "muster rollout back f old",
             "muster rollout review f",
             "muster approve",

@@ -11,7 +11,7 @@ mod server;
 
 use std::process::ExitCode;
 
-use clap::{CommandFactory, FromArgMatches};
+use clap::{ArgMatches, CommandFactory, FromArgMatches};
 use client::exit::{Code, Failure};
 use client::operator::backup::ReadDataDir;
 use tokio::runtime::Builder;
@@ -28,29 +28,37 @@ const READ_DATA_DIR: Option<ReadDataDir> = cfg_select! {
     _ => None,
 };
 
+const VERSION: &str = env!("MUSTER_BUILD_VERSION");
+
 fn main() -> ExitCode {
-    let Cli {
-        connection,
-        command,
-    } = Cli::from_arg_matches(
-        &ignore_empty_env(Cli::command().version(env!("MUSTER_BUILD_VERSION"))).get_matches(),
-    )
-    .unwrap_or_else(|error| error.exit());
+    let matches = ignore_empty_env(Cli::command().version(VERSION)).get_matches();
+    let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     // reqwest needs a process-wide TLS crypto provider. An error only means that one is already installed.
     let _installed = rustls::crypto::ring::default_provider().install_default();
-    let result = match command {
+    match run(cli, &matches) {
+        Ok(()) => Code::Ok.into(),
+        Err(failure) => failure.report().into(),
+    }
+}
+
+fn run(cli: Cli, matches: &ArgMatches) -> Result<(), Failure> {
+    let connection = cli.connection.with_sources(matches);
+    let subcommands = std::iter::successors(matches.subcommand(), |(_, it)| it.subcommand());
+    let names: Vec<&str> = subcommands.map(|(name, _)| name).collect();
+    connection.output.check(&names)?;
+    match cli.command {
         #[cfg(feature = "server")]
         Command::Server(command) => block_on(Builder::new_multi_thread(), run_server(command)),
         Command::Operator(command) => block_on(
             Builder::new_current_thread(),
             client::operator::run(*command, &connection, READ_DATA_DIR),
         ),
+        Command::Version(args) => block_on(
+            Builder::new_current_thread(),
+            client::operator::version::run(args, VERSION, &connection),
+        ),
         Command::Completion { shell } => manual::completion(shell, Cli::command()),
         Command::Manual(args) => manual::run(&args, Cli::command()),
-    };
-    match result {
-        Ok(()) => Code::Ok.into(),
-        Err(failure) => failure.report().into(),
     }
 }
 

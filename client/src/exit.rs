@@ -19,10 +19,10 @@ Exit codes:
   4    conflict or failed precondition: stale preview, reach limit, wrong state
   5    server unreachable
   6    authentication failed or permission denied
-  7    rollout did not complete (rollout watch, rollout start --wait)
+  7    rollout did not complete (rollout watch, rollout start --wait, apply --wait)
   8    audit log or certificate verification failed
-  9    coverage has gaps, a leak test failed, or an agent violates a policy or an overlay
-  10   partial result: unreadable partitions, agents that cannot be judged, or an inconclusive leak test
+  9    coverage has gaps, a test failed, or an agent violates a policy or an overlay
+  10   partial result: unreadable partitions, agents that cannot be judged, an inconclusive test, or an incomplete export
   130  interrupted";
 
 /// Scripts rely on these numbers, so a released one never changes its meaning. [`HELP`] describes them.

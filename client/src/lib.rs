@@ -4,7 +4,9 @@
 
 mod compat;
 pub mod connection;
+mod contexts;
 pub mod exit;
+mod format;
 pub mod operator;
 pub mod output;
 pub mod render;
@@ -20,8 +22,12 @@ struct Cli {
     command: operator::Operator,
 }
 
+/// Ignores the developer's environment variables.
 #[cfg(test)]
 fn test_connection(options: &str) -> connection::Connection {
     let line = format!("muster {options} agents list");
-    <Cli as clap::Parser>::parse_from(line.split_whitespace()).connection
+    let matches =
+        <Cli as clap::CommandFactory>::command().get_matches_from(line.split_whitespace());
+    let cli = <Cli as clap::FromArgMatches>::from_arg_matches(&matches).unwrap();
+    cli.connection.with_sources(&matches).options_only()
 }

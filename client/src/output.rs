@@ -3,27 +3,16 @@
 use std::fmt::Display;
 use std::io::{self, IsTerminal, Write};
 
-use clap::ValueEnum;
 use indicatif::ProgressBar;
 use proto::api::UnreadablePartition;
 use serde::Serialize;
 
 use crate::exit::{Code, Failure};
+pub use crate::format::Format;
+use crate::render::listed::Listed;
 use crate::render::names::Names;
-use crate::render::text::escape_controls;
+use crate::render::text::{clean, escape_controls};
 use crate::render::{Style, unreadable};
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Format {
-    /// Human-readable table
-    Table,
-    /// Table with more columns
-    Wide,
-    /// API response as JSON
-    Json,
-    /// API response as YAML
-    Yaml,
-}
 
 // The options of commands that delete or deactivate an object.
 #[derive(clap::Args)]
@@ -51,9 +40,9 @@ impl Output {
         self.format
     }
 
-    /// Whether the format is JSON or YAML.
+    /// Whether the format is JSON, YAML or names.
     pub fn is_machine_readable(self) -> bool {
-        matches!(self.format, Format::Json | Format::Yaml)
+        matches!(self.format, Format::Json | Format::Yaml | Format::Name)
     }
 
     /// The rendering options for stdout.
@@ -83,7 +72,7 @@ impl Output {
         text: impl FnOnce(&T, &Style) -> String,
     ) -> Result<(), Failure> {
         match self.format {
-            Format::Table | Format::Wide => {
+            Format::Table | Format::Wide | Format::Markdown | Format::Github => {
                 let style = Style {
                     names,
                     ..self.style()
@@ -92,7 +81,31 @@ impl Output {
             }
             Format::Json => self.text(&json(data)?),
             Format::Yaml => self.text(&yaml(data)?),
+            Format::Name => Err(Failure::usage("this command does not support -o name")),
         }
+    }
+
+    /// Like [`Output::show`], and supports `-o name`.
+    pub fn list<T: Serialize + Listed>(
+        self,
+        data: &T,
+        text: impl FnOnce(&T, &Style) -> String,
+    ) -> Result<(), Failure> {
+        self.list_named(data, Names::default(), text)
+    }
+
+    /// Like [`Output::show_named`], and supports `-o name`.
+    pub fn list_named<T: Serialize + Listed>(
+        self,
+        data: &T,
+        names: Names,
+        text: impl FnOnce(&T, &Style) -> String,
+    ) -> Result<(), Failure> {
+        if self.format != Format::Name {
+            return self.show_named(data, names, text);
+        }
+        let lines = data.names().into_iter().map(|name| clean(&name) + "\n");
+        self.text(&lines.collect::<String>())
     }
 
     /// Prints `data` as one item of a stream: a line of JSON, or a YAML document.
@@ -161,14 +174,18 @@ pub fn spinner(message: &str) -> ProgressBar {
 
 /// Warns that a response lacks the agents of these partitions, or has stale data about them.
 pub fn warn_unreadable<'a>(partitions: impl IntoIterator<Item = &'a UnreadablePartition>) {
+    unreadable_warnings(partitions).into_iter().for_each(notice);
+}
+
+pub fn unreadable_warnings<'a>(
+    partitions: impl IntoIterator<Item = &'a UnreadablePartition>,
+) -> Vec<String> {
     let partitions: Vec<_> = partitions.into_iter().cloned().collect();
     unreadable::warnings(&partitions)
-        .into_iter()
-        .for_each(notice);
 }
 
 /// Asks a yes/no question whose default is no. Returns `None` without a terminal.
-fn ask(question: &str) -> Option<bool> {
+pub fn ask(question: &str) -> Option<bool> {
     if !can_ask() {
         return None;
     }

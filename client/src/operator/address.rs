@@ -20,42 +20,41 @@ const SYSTEM_ROOTS: [&str; 4] = [
 ];
 
 pub fn endpoint(connection: &Connection) -> Result<Endpoint, Failure> {
-    let bad = |why: String| {
-        Failure::usage(format!(
-            "`{}` is not a valid server address: {why}",
-            connection.server
-        ))
-        .hint("give --server http://HOST:PORT or https://HOST:PORT")
-    };
-    let endpoint =
-        Endpoint::from_shared(connection.server.clone()).map_err(|error| bad(error.to_string()))?;
-    let endpoint = endpoint
+    let server = connection.server();
+    let endpoint = check(server)?
         .connect_timeout(CONNECT_TIMEOUT)
         .http2_keep_alive_interval(KEEP_ALIVE)
         .keep_alive_while_idle(true)
         .user_agent(concat!("muster/", env!("CARGO_PKG_VERSION")))
-        .map_err(|error| bad(error.to_string()))?;
-    match endpoint.uri().scheme_str() {
-        Some("http") => Ok(endpoint),
-        Some("https") => {
-            let tls = ClientTlsConfig::new()
-                .ca_certificate(Certificate::from_pem(roots(connection.ca_file.as_deref())?));
-            endpoint
-                .tls_config(tls)
-                .map_err(|error| bad(causes(&error)))
-        }
-        _ => Err(bad("it must start with http:// or https://".to_owned())),
+        .map_err(|error| invalid(server, &error.to_string()))?;
+    if endpoint.uri().scheme_str() == Some("http") {
+        return Ok(endpoint);
     }
+    let roots = Certificate::from_pem(roots(connection.ca_file.as_deref())?);
+    endpoint
+        .tls_config(ClientTlsConfig::new().ca_certificate(roots))
+        .map_err(|error| invalid(server, &causes(&error)))
+}
+
+/// Accepts an http or https URL.
+pub fn check(server: &str) -> Result<Endpoint, Failure> {
+    let endpoint = Endpoint::from_shared(server.to_owned())
+        .map_err(|error| invalid(server, &error.to_string()))?;
+    match endpoint.uri().scheme_str() {
+        Some("http" | "https") => Ok(endpoint),
+        _ => Err(invalid(server, "it must start with http:// or https://")),
+    }
+}
+
+fn invalid(server: &str, why: &str) -> Failure {
+    Failure::usage(format!("`{server}` is not a valid server address: {why}"))
+        .hint("give --server http://HOST:PORT or https://HOST:PORT")
 }
 
 /// The PEM certificates that verify an https server.
 pub fn roots(ca_file: Option<&Path>) -> Result<String, Failure> {
-    let from_environment = std::env::var_os("MUSTER_CA_FILE").filter(|path| !path.is_empty());
-    if let Some(path) = ca_file
-        .map(Path::to_owned)
-        .or(from_environment.map(PathBuf::from))
-    {
-        let pem = read(&path, "CA file")?;
+    if let Some(path) = ca_file {
+        let pem = read(path, "CA file")?;
         return match pem.contains("-----BEGIN CERTIFICATE-----") {
             true => Ok(pem),
             false => Err(Failure::usage(format!(

@@ -119,7 +119,7 @@ async fn list(args: ListArgs, client: &Client, out: Output) -> Result<(), Failur
         .await?;
     let agents = response.entries.iter().filter_map(render::agent_of);
     let names = names::lookup(agents, client, out).await;
-    out.show_named(&response, names, |response, style| {
+    out.list_named(&response, names, |response, style| {
         match response.entries.is_empty() {
             true => render::no_entries(filtered).to_owned(),
             false => render::audit(response, style),

@@ -5,6 +5,8 @@ use proto::api;
 
 use crate::exit::Failure;
 use crate::operator::client::{Client, Families, idempotency_key};
+use crate::operator::export;
+use crate::operator::object::Object;
 use crate::output::{DeleteOptions, Output, confirm};
 use crate::render::{applied, budget as render};
 
@@ -13,6 +15,9 @@ pub enum Command {
     /// Show the fleet's budget and its current usage
     #[command(after_help = "Examples:\n  muster budget get")]
     Get,
+    /// Print the budget as a manifest that `muster apply` accepts
+    #[command(after_help = "Example:\n  muster budget export > budget.yaml")]
+    Export,
     /// Delete the budget, removing the fleet-wide limit on concurrent agent updates
     #[command(
         after_help = "Examples:\n  muster budget delete --reason 'the network is quick again'"
@@ -33,6 +38,7 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
             );
             out.show(&call.await?, |response, _| render::budget(response))
         }
+        Command::Export => export::one(Object::budget(), 0, client, out).await,
         Command::Delete {
             options: DeleteOptions { yes, reason },
         } => {

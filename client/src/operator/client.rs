@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use proto::api::admin_service_client::AdminServiceClient;
 use proto::api::agent_service_client::AgentServiceClient;
+use proto::api::authoring_service_client::AuthoringServiceClient;
 use proto::api::cluster_service_client::ClusterServiceClient;
 use proto::api::coverage_service_client::CoverageServiceClient;
 use proto::api::family_service_client::FamilyServiceClient;
@@ -29,6 +30,7 @@ use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
 use crate::connection::Connection;
+use crate::contexts;
 use crate::exit::{Code, Failure};
 use crate::operator::address::{endpoint, is_loopback};
 use crate::operator::diagnose::{oversized, refused, unreachable};
@@ -72,6 +74,7 @@ macro_rules! services {
 services! {
     Admin = AdminServiceClient,
     Agents = AgentServiceClient,
+    Authoring = AuthoringServiceClient,
     Cluster = ClusterServiceClient,
     Coverage = CoverageServiceClient,
     Families = FamilyServiceClient,
@@ -99,6 +102,7 @@ pub struct Credentials {
 
 impl Client {
     pub async fn connect(connection: &Connection) -> Result<Self, Failure> {
+        let connection = &contexts::resolve(connection)?;
         let endpoint = endpoint(connection)?;
         let (source, credentials) = (Source::of(connection), Credentials::new());
         if let Source::SignIn(saved) = &source {
@@ -119,9 +123,9 @@ impl Client {
         let channel = endpoint
             .connect()
             .await
-            .map_err(|error| unreachable(&connection.server, &error))?;
+            .map_err(|error| unreachable(connection.server(), &error))?;
         Ok(Client {
-            server: connection.server.clone(),
+            server: connection.server().to_owned(),
             channel,
             credentials,
             source,

@@ -134,7 +134,7 @@ pub async fn run(args: CoverageArgs, client: &Client, out: Output) -> Result<(),
                 Coverage::list_expectations,
                 &api::ListExpectationsRequest {},
             );
-            out.show(&list.await?, render::expectations)
+            out.list(&list.await?, render::expectations)
         }
         Command::Delete { name } => {
             let request = api::DeleteExpectationRequest {

@@ -1,12 +1,15 @@
 //! `muster families`: inspects, validates and deletes families. A family is a set of configs with numbered revisions.
 
 use clap::Subcommand;
-use proto::api::{self, get_manifest_request::Object};
+use proto::api;
 
 use crate::exit::Failure;
 use crate::operator::client::{Client, Families, idempotency_key};
+use crate::operator::export;
+use crate::operator::list_watch::{self, WatchOption};
 use crate::operator::moment::revision;
-use crate::output::{DeleteOptions, Output, confirm, notice, warn_unreadable};
+use crate::operator::object::Kind;
+use crate::output::{DeleteOptions, Output, confirm, notice, unreadable_warnings, warn_unreadable};
 use crate::render::text::clean;
 use crate::render::{applied, families as render, family};
 
@@ -47,7 +50,7 @@ pub enum Command {
         visible_alias = "ls",
         after_help = "Examples:\n  muster families list\n  muster families list -o json | jq -r '.families[] | select(.failed > 0).name'"
     )]
-    List,
+    List(WatchOption),
     /// Print a family manifest for the config that an agent runs
     Import(import::ImportArgs),
     /// Print a revision as a manifest that `muster apply` accepts
@@ -120,10 +123,9 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
     match command {
         Command::Import(args) => import::run(args, client, out).await,
         Command::Export { family, revision } => {
-            let action = format!("export family {family}");
-            export(&action, Object::Family(family), revision, client, out).await
+            export::one(Kind::Family.named(family), revision, client, out).await
         }
-        Command::List => list(client, out).await,
+        Command::List(watch) => list(watch, client, out).await,
         Command::Get {
             family,
             revision,
@@ -148,34 +150,22 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
     }
 }
 
-async fn list(client: &Client, out: Output) -> Result<(), Failure> {
+async fn list(watch: WatchOption, client: &Client, out: Output) -> Result<(), Failure> {
     let request = api::ListFamiliesRequest::default();
-    let response = client
-        .call("list families", Families::list_families, &request)
-        .await?;
-    warn_unreadable(response.families.iter().flat_map(|it| &it.unreadable));
-    out.show(&response, render::list)
-}
-
-/// Prints a stored object as a manifest.
-pub async fn export(
-    action: &str,
-    object: Object,
-    revision: u64,
-    client: &Client,
-    out: Output,
-) -> Result<(), Failure> {
-    let object = Some(object);
-    let request = api::GetManifestRequest { object, revision };
-    let response = client
-        .call(action, Families::get_manifest, &request)
-        .await?;
-    if response.redacted {
-        notice(
-            "warning: your role may not read secrets, so they are redacted and the manifest cannot be applied",
-        );
+    let read = async || {
+        client
+            .call("list families", Families::list_families, &request)
+            .await
+    };
+    let warnings = |list: &api::ListFamiliesResponse| {
+        unreadable_warnings(list.families.iter().flat_map(|it| &it.unreadable))
+    };
+    if watch.watch {
+        return list_watch::run(read, warnings, out).await;
     }
-    out.show(&response, |response, _| response.yaml.clone())
+    let response = read().await?;
+    warnings(&response).into_iter().for_each(notice);
+    out.list(&response, render::list)
 }
 
 async fn validate(

@@ -10,6 +10,7 @@ use sso::device::Session;
 use tower::ServiceExt;
 
 use crate::connection::Connection;
+use crate::contexts;
 use crate::exit::{Code, Failure};
 use crate::operator::address;
 use crate::operator::client::{Admin, Client};
@@ -22,7 +23,7 @@ const SETTINGS_TIMEOUT: Duration = Duration::from_secs(10);
 const SETTINGS_BYTES_MAX: usize = 1 << 20;
 
 fn saved(connection: &Connection) -> Result<Saved, Failure> {
-    Saved::of(&connection.server).ok_or_else(|| {
+    Saved::of(connection.server()).ok_or_else(|| {
         Failure::usage("there is no directory for the sign-in").hint("set HOME or XDG_CONFIG_HOME")
     })
 }
@@ -37,7 +38,7 @@ fn failed(error: &sso::Error) -> Failure {
 
 /// Fetches the server's sign-in settings over the same kind of connection as an RPC, so that the same proxies work.
 async fn settings(connection: &Connection) -> Result<SignIn, Failure> {
-    let server = connection.server.trim_end_matches('/');
+    let server = connection.server().trim_end_matches('/');
     let endpoint = address::endpoint(connection)?;
     if endpoint.uri().scheme_str() == Some("http") && !address::is_loopback(&endpoint) {
         return Err(Failure::usage(format!(
@@ -75,13 +76,14 @@ async fn settings(connection: &Connection) -> Result<SignIn, Failure> {
 }
 
 /// Saves the session only once the server has accepted it.
-pub async fn login(connection: &Connection, out: Output) -> Result<(), Failure> {
+pub async fn login(given: &Connection, out: Output) -> Result<(), Failure> {
+    let connection = &contexts::resolve(given)?;
     let saved = saved(connection)?;
     let settings = settings(connection).await?;
     let session = Session::sign_in(&settings, |prompt| {
         notice(format_args!(
             "To sign in to {}, open\n  {}\nand confirm the code {}",
-            connection.server,
+            connection.server(),
             clean(prompt.url),
             clean(prompt.code)
         ));
@@ -100,9 +102,13 @@ pub async fn login(connection: &Connection, out: Output) -> Result<(), Failure> 
             "warning: the provider gave no refresh token, so the sign-in ends when its ID token expires",
         );
     }
-    if connection.has_token() {
+    if given.has_token() {
         notice(
             "warning: MUSTER_TOKEN, MUSTER_TOKEN_FILE and MUSTER_TOKEN_COMMAND take precedence over the sign-in; unset them",
+        );
+    } else if connection.has_token() {
+        notice(
+            "warning: the context's token takes precedence over the sign-in; run `muster context set` without one",
         );
     }
     out.show(&caller, |caller, _| {
@@ -110,10 +116,11 @@ pub async fn login(connection: &Connection, out: Output) -> Result<(), Failure> 
     })
 }
 
-pub async fn logout(connection: &Connection) -> Result<(), Failure> {
+pub async fn logout(given: &Connection) -> Result<(), Failure> {
+    let connection = &contexts::resolve(given)?;
     let saved = saved(connection)?;
     if !saved.exists() {
-        notice(format_args!("not signed in to {}", connection.server));
+        notice(format_args!("not signed in to {}", connection.server()));
         return Ok(());
     }
     let session = saved.read();
@@ -126,7 +133,7 @@ pub async fn logout(connection: &Connection) -> Result<(), Failure> {
             "warning: the refresh token was deleted but not revoked: {error}"
         ));
     }
-    notice(format_args!("signed out of {}", connection.server));
+    notice(format_args!("signed out of {}", connection.server()));
     Ok(())
 }
 

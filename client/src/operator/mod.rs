@@ -15,22 +15,30 @@ pub mod certs;
 pub mod client;
 pub mod cluster;
 pub mod compliance;
+pub mod context;
 pub mod coverage;
 pub mod diagnose;
+pub mod diff;
+pub mod edit;
 pub mod enroll;
+pub mod export;
 pub mod families;
 pub mod files;
 pub mod freeze;
+pub mod lint;
+pub mod list_watch;
 pub mod login;
 pub mod manifests;
 pub mod moment;
 pub mod names;
 pub mod notifications;
+pub mod object;
 pub mod overlays;
 pub mod pin;
 pub mod plans;
 pub mod policies;
 pub mod preview;
+pub mod previous;
 pub mod rollout;
 pub mod rollouts;
 pub mod session;
@@ -39,6 +47,7 @@ pub mod start;
 pub mod supervisor;
 pub mod test;
 pub mod tokens;
+pub mod version;
 pub mod watch;
 
 use clap::Subcommand;
@@ -59,6 +68,14 @@ pub enum Operator {
     Agents(agents::Command),
     /// Store families, overlays, policies, plans and the budget; configs are delivered by a separate rollout
     Apply(apply::ApplyArgs),
+    /// Check manifests and report mistakes with file and line (offline)
+    Lint(lint::LintArgs),
+    /// Show what applying and activating manifests would change; needs only a read-only token
+    Diff(diff::DiffArgs),
+    /// Change a stored family, overlay, plan, policy or the budget in your editor
+    Edit(edit::EditArgs),
+    /// Print stored objects, or all of them, as manifests that `muster apply` accepts
+    Export(export::ExportArgs),
     /// Inspect, validate, deactivate and delete families
     #[command(
         subcommand,
@@ -74,7 +91,7 @@ pub enum Operator {
     Policies(policies::Command),
     /// List the agents that violate a policy or lack an overlay, with the cause
     Compliance(compliance::ComplianceArgs),
-    /// Inspect and delete rollout plans
+    /// Inspect, export and delete rollout plans
     #[command(
         subcommand,
         visible_alias = "plan",
@@ -96,7 +113,7 @@ pub enum Operator {
     Sources(sources::Command),
     /// Transfer ownership of families, overlays, policies, plans or the budget to or from a source
     Adopt(sources::AdoptArgs),
-    /// Run the leak tests of manifests on a collector binary (offline)
+    /// Run leak tests and test cases on a collector, without a server
     Test(test::TestArgs),
     /// Show which agents a rollout would change, and how
     Preview(preview::PreviewArgs),
@@ -135,6 +152,9 @@ pub enum Operator {
         after_help = "Examples:\n  muster notifications add chat --url-file slack-url --format slack\n  muster notifications deliveries"
     )]
     Notifications(notifications::Command),
+    /// Manage named servers and their credentials (offline)
+    #[command(subcommand, visible_alias = "contexts", after_help = context::EXAMPLES)]
+    Context(context::Command),
     /// Sign in to the server with its identity provider
     #[command(after_help = "Example:\n  muster login --server https://muster.example:4321")]
     Login,
@@ -175,6 +195,13 @@ pub enum Operator {
     SupervisorConfig(Box<supervisor::SupervisorArgs>),
 }
 
+fn supervisor_config(args: &supervisor::SupervisorArgs, out: Output) -> Result<(), Failure> {
+    if let Some(warning) = supervisor::warning(args) {
+        output::notice(format_args!("warning: {warning}"));
+    }
+    out.text(&supervisor::config(args))
+}
+
 /// `read_data_dir` is `None` in a client-only build.
 pub async fn run(
     command: Operator,
@@ -185,12 +212,8 @@ pub async fn run(
     let out = Output::new(connection.output);
     let connect = || Client::connect(connection);
     match command {
-        SupervisorConfig(args) => {
-            if let Some(warning) = supervisor::warning(&args) {
-                output::notice(format_args!("warning: {warning}"));
-            }
-            out.text(&supervisor::config(&args))
-        }
+        SupervisorConfig(args) => supervisor_config(&args, out),
+        Context(command) => context::run(command, connection, out),
         Login => login::login(connection, out).await,
         Logout => login::logout(connection).await,
         Whoami => login::whoami(&connect().await?, out).await,
@@ -204,6 +227,13 @@ pub async fn run(
             let manifests = manifests::read_all(&args.file)?;
             apply::run(args, manifests, &connect().await?, out).await
         }
+        Lint(args) => lint::run(&args, out),
+        Diff(args) => {
+            let manifests = manifests::read_all(&args.file)?;
+            diff::run(args, manifests, &connect().await?, out).await
+        }
+        Edit(args) => edit::run(args, &connect().await?, out).await,
+        Export(args) => export::run(args, &connect().await?, out).await,
         Families(command) => families::run(command, &connect().await?, out).await,
         Overlays(command) => overlays::run(command, &connect().await?, out).await,
         Policies(command) => policies::run(command, &connect().await?, out).await,

@@ -105,7 +105,7 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
                 Notifications::list_webhooks,
                 &api::ListWebhooksRequest {},
             );
-            out.show(&list.await?, render::webhooks)
+            out.list(&list.await?, render::webhooks)
         }
         Command::Remove { name } => {
             let request = api::RemoveWebhookRequest {
@@ -124,7 +124,7 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
                 page_token: String::new(),
             };
             let list = client.call("list deliveries", Notifications::list_deliveries, &request);
-            out.show(&list.await?, render::deliveries)
+            out.list(&list.await?, render::deliveries)
         }
     }
 }

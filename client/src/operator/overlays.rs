@@ -1,12 +1,14 @@
 //! `muster overlays`: inspects and deletes overlays, which add components to many families.
 
 use clap::Subcommand;
-use proto::api::{self, get_manifest_request::Object};
+use proto::api;
 
 use crate::exit::Failure;
 use crate::operator::client::{Client, Overlays, idempotency_key};
-use crate::operator::families::export;
+use crate::operator::export;
+use crate::operator::list_watch::{self, WatchOption};
 use crate::operator::moment::revision;
+use crate::operator::object::Kind;
 use crate::output::{DeleteOptions, Output, confirm, notice};
 use crate::render::overlays::{self as render, PREFIX};
 use crate::render::text::clean;
@@ -31,7 +33,7 @@ Examples:
 pub enum Command {
     /// List overlays and how many families have them
     #[command(visible_alias = "ls", after_help = "Example:\n  muster overlays list")]
-    List,
+    List(WatchOption),
     /// Show one overlay: its versions and the families that have it
     #[command(
         after_help = "Examples:\n  muster overlays get mask-emails\n  muster overlays get mask-emails -o wide"
@@ -66,15 +68,21 @@ pub enum Command {
 
 pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), Failure> {
     match command {
-        Command::List => {
+        Command::List(WatchOption { watch }) => {
             let request = api::ListOverlaysRequest {};
-            let call = client.call("list overlays", Overlays::list_overlays, &request);
-            out.show(&call.await?, render::list)
+            let read = async || {
+                client
+                    .call("list overlays", Overlays::list_overlays, &request)
+                    .await
+            };
+            match watch {
+                true => list_watch::run(read, |_| Vec::new(), out).await,
+                false => out.list(&read().await?, render::list),
+            }
         }
         Command::Get { overlay } => out.show(&read(&overlay, 0, client).await?, render::detail),
         Command::Export { overlay, revision } => {
-            let action = format!("export overlay {overlay}");
-            export(&action, Object::Overlay(overlay), revision, client, out).await
+            export::one(Kind::Overlay.named(overlay), revision, client, out).await
         }
         Command::Delete { overlay, options } => delete(overlay, options, client, out).await,
     }

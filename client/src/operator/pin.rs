@@ -101,7 +101,7 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
                 .await?;
             warn_unreadable(response.pins.iter().flat_map(|pin| &pin.unreadable));
             let names = agent_names(&response.pins, client, out).await;
-            out.show_named(&response, names, render::pins)
+            out.list_named(&response, names, render::pins)
         }
     }
 }

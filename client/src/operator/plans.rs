@@ -1,10 +1,12 @@
-//! `muster plans`: lists and deletes rollout plans, which define a rollout's waves and gates.
+//! `muster plans`: lists, exports and deletes rollout plans, which define a rollout's waves and gates.
 
 use clap::Subcommand;
 use proto::api;
 
 use crate::exit::{Code, Failure};
 use crate::operator::client::{Client, Families, idempotency_key};
+use crate::operator::export;
+use crate::operator::object::Kind;
 use crate::output::{DeleteOptions, Output, confirm};
 use crate::render::text::clean;
 use crate::render::{applied, plans as render};
@@ -23,6 +25,12 @@ pub enum Command {
         /// Name of the plan
         plan: String,
     },
+    /// Print a plan as a manifest that `muster apply` accepts
+    #[command(after_help = "Example:\n  muster plans export careful > plan.yaml")]
+    Export {
+        /// Name of the plan
+        plan: String,
+    },
     /// Delete a plan; rollouts that have already started are unaffected
     #[command(after_help = "Examples:\n  muster plans delete careful")]
     Delete {
@@ -35,7 +43,8 @@ pub enum Command {
 
 pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), Failure> {
     match command {
-        Command::List => out.show(&list(client).await?, render::plans),
+        Command::Export { plan } => export::one(Kind::Plan.named(plan), 0, client, out).await,
+        Command::List => out.list(&list(client).await?, render::plans),
         Command::Get { plan: name } => {
             let all = list(client).await?;
             let found = all.plans.iter().find(|plan| plan.name == name);

@@ -1,11 +1,12 @@
 //! `muster policies`: lists, exports and deletes the rules that apply to every family.
 
 use clap::Subcommand;
-use proto::api::{self, get_manifest_request::Object};
+use proto::api;
 
 use crate::exit::Failure;
 use crate::operator::client::{Client, Overlays, idempotency_key};
-use crate::operator::families::export;
+use crate::operator::export;
+use crate::operator::object::Kind;
 use crate::output::{DeleteOptions, Output, confirm};
 use crate::render::text::clean;
 use crate::render::{applied, policies as render};
@@ -50,12 +51,9 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
         Command::List => {
             let request = api::ListPoliciesRequest {};
             let call = client.call("list policies", Overlays::list_policies, &request);
-            out.show(&call.await?, render::list)
+            out.list(&call.await?, render::list)
         }
-        Command::Export { policy } => {
-            let action = format!("export policy {policy}");
-            export(&action, Object::Policy(policy), 0, client, out).await
-        }
+        Command::Export { policy } => export::one(Kind::Policy.named(policy), 0, client, out).await,
         Command::Delete { policy, options } => {
             confirm(options.yes, &format!("Delete policy {}?", clean(&policy)))?;
             let action = format!("delete policy {policy}");

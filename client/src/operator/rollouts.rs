@@ -5,9 +5,10 @@ use proto::api;
 
 use crate::exit::Failure;
 use crate::operator::client::{Client, Overlays, Rollouts, idempotency_key};
+use crate::operator::list_watch::{self, WatchOption};
 use crate::operator::rollout::{Until, read, show};
 use crate::operator::{certificate, start, watch};
-use crate::output::{Output, warn_unreadable};
+use crate::output::{Output, notice, unreadable_warnings};
 use crate::render::rollout as render;
 
 const WATCH_EXAMPLES: &str = "\
@@ -30,7 +31,7 @@ pub enum Command {
     /// List rollouts, newest first
     #[command(
         visible_alias = "ls",
-        after_help = "Examples:\n  muster rollout list\n  muster rollout list --family pii-redaction --open\n  muster rollout list --unreviewed"
+        after_help = "Examples:\n  muster rollout list\n  muster rollout list --family pii-redaction --open --watch\n  muster rollout list --unreviewed"
     )]
     List {
         /// Only rollouts of this family or overlay/NAME
@@ -42,6 +43,8 @@ pub enum Command {
         /// Only break-glass rollouts with a pending review
         #[arg(long)]
         unreviewed: bool,
+        #[command(flatten)]
+        watch: WatchOption,
     },
     /// Show one rollout: waves, counts, errors
     #[command(
@@ -75,7 +78,7 @@ pub enum Command {
     Halt(VerbArgs),
     /// Roll back an open rollout; its agents get the config they would have without it
     #[command(
-        after_help = "After a rollout has completed, `muster rollout back FAMILY REVISION` takes the family back to an\nearlier revision instead.\n\nExamples:\n  muster rollout rollback pii-redaction --reason INC-4711\n  muster rollout watch pii-redaction             # follow the rollback"
+        after_help = "After a rollout has completed, `muster rollout back FAMILY` takes the family back to its previous\nrevision instead.\n\nExamples:\n  muster rollout rollback pii-redaction --reason INC-4711\n  muster rollout watch pii-redaction             # follow the rollback"
     )]
     Rollback(ProceedArgs),
     /// Leave families out of an overlay's open rollout, as named exceptions
@@ -200,6 +203,7 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
             family,
             open,
             unreviewed,
+            watch,
         } => {
             let request = api::ListRolloutsRequest {
                 family,
@@ -207,19 +211,7 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
                 unreviewed,
                 ..Default::default()
             };
-            let response = client
-                .call("list rollouts", Rollouts::list_rollouts, &request)
-                .await?;
-            warn_unreadable(response.rollouts.iter().flat_map(|it| &it.unreadable));
-            out.show(&response, |response, style| {
-                match response.rollouts.is_empty() {
-                    true if unreviewed => "no rollouts have a pending review\n".to_owned(),
-                    true if open => {
-                        "no open rollouts; `muster rollout list` shows all\n".to_owned()
-                    }
-                    _ => render::list(response, style),
-                }
-            })
+            list(&request, watch, client, out).await
         }
         Command::Get { rollout } => show(&read(client, &rollout).await?, client, out).await,
         Command::Watch { rollout, until } => {
@@ -237,6 +229,36 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
         Command::SigningKey(args) => certificate::signing_key(args, client, out).await,
         Command::Review(args) => review(args, client, out).await,
     }
+}
+
+async fn list(
+    request: &api::ListRolloutsRequest,
+    watch: WatchOption,
+    client: &Client,
+    out: Output,
+) -> Result<(), Failure> {
+    let read = async || {
+        client
+            .call("list rollouts", Rollouts::list_rollouts, request)
+            .await
+    };
+    let warnings = |list: &api::ListRolloutsResponse| {
+        unreadable_warnings(list.rollouts.iter().flat_map(|it| &it.unreadable))
+    };
+    if watch.watch {
+        return list_watch::run(read, warnings, out).await;
+    }
+    let response = read().await?;
+    warnings(&response).into_iter().for_each(notice);
+    out.list(&response, |response, style| {
+        match response.rollouts.is_empty() {
+            true if request.unreviewed => "no rollouts have a pending review\n".to_owned(),
+            true if request.open_only => {
+                "no open rollouts; `muster rollout list` shows all\n".to_owned()
+            }
+            _ => render::list(response, style),
+        }
+    })
 }
 
 async fn verb(verb: Verb, args: ProceedArgs, client: &Client, out: Output) -> Result<(), Failure> {

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use sso::device::Session;
 
+use crate::contexts::file::config_directory;
 use crate::exit::{Code, Failure};
 use crate::operator::files::Replacement;
 use crate::output::now_ms;
@@ -32,16 +33,9 @@ pub fn until_refresh(session: &Session) -> Duration {
 impl Saved {
     /// The file name is a hash of the URL, so a token is sent only to its own server. `None` without a home directory.
     pub fn of(server: &str) -> Option<Self> {
-        let variable = |name| {
-            let value = std::env::var_os(name).filter(|value| !value.is_empty());
-            value.map(PathBuf::from)
-        };
-        let home = || variable("HOME").map(|home| home.join(".config"));
-        let directory = variable("XDG_CONFIG_HOME").or_else(home)?;
+        let directory = config_directory()?;
         let name = hex::encode(&proto::token::secret_hash(server.trim_end_matches('/'))[..16]);
-        Some(Saved(
-            directory.join(format!("muster/sessions/{name}.json")),
-        ))
+        Some(Saved(directory.join(format!("sessions/{name}.json"))))
     }
 
     pub fn exists(&self) -> bool {

@@ -15,7 +15,7 @@ use crate::operator::client::{Client, Rollouts, idempotency_key};
 use crate::operator::moment::revision;
 use crate::operator::preview::Supersede;
 use crate::operator::rollout::{self, Until};
-use crate::operator::{names, preview, watch};
+use crate::operator::{names, preview, previous, watch};
 use crate::output::{Output, can_ask, confirm, notice};
 use crate::render::text::{clean, plural};
 use crate::render::{frame, overlays, preview as render_preview};
@@ -48,6 +48,7 @@ Returns the whole family to a previously active revision, in waves like any othe
 rollout that is still open, use `muster rollout rollback ROLLOUT` instead.
 
 Examples:
+  muster rollout back pii-redaction                                    # to the previous stable revision
   muster rollout back pii-redaction 3
   muster rollout back pii-redaction r3 --supersede restart --wait
   muster rollout back pii-redaction 3 --preview 01JD... --reach 9447   # from `muster preview --back`";
@@ -74,9 +75,9 @@ pub struct StartArgs {
 pub struct BackArgs {
     /// Name of the family, or overlay/NAME
     family: String,
-    /// Revision to return to; must have been active before
+    /// Revision to return to; must have been active before [default: the preview's, or the previous stable one]
     #[arg(value_parser = revision)]
-    revision: u64,
+    revision: Option<u64>,
     /// Rollout plan [default: the preview's, or one canary, then all other agents]
     #[arg(long, default_value = "", hide_default_value = true)]
     plan: String,
@@ -143,9 +144,15 @@ pub async fn run(args: StartArgs, client: &Client, out: Output) -> Result<(), Fa
 }
 
 pub async fn back(args: BackArgs, client: &Client, out: Output) -> Result<(), Failure> {
+    let revision = match args.revision {
+        Some(revision) => revision,
+        // The server takes it from the preview.
+        None if args.options.preview.is_some() => 0,
+        None => previous::stable(&args.family, client).await?,
+    };
     let request = api::StartRolloutRequest {
         family: args.family,
-        revision: args.revision,
+        revision,
         plan: args.plan,
         back: true,
         ..Default::default()

@@ -106,7 +106,7 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
         Command::List => {
             let request = api::ListTokensRequest::default();
             let call = client.call("list tokens", Admin::list_tokens, &request);
-            out.show(&call.await?, render::tokens)
+            out.list(&call.await?, render::tokens)
         }
         Command::Rotate {
             name,

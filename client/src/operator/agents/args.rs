@@ -4,6 +4,7 @@ use clap::{Args, Subcommand};
 
 use super::search::SearchArgs;
 use super::usage::{Scope, TopArgs};
+use crate::operator::list_watch::WatchOption;
 use crate::operator::moment::Moment;
 
 const LIST_EXAMPLES: &str = "\
@@ -12,7 +13,9 @@ Examples:
   muster agents list --state failed -o wide
   muster agents list --lacks processor:redaction --pipeline logs
   muster agents list --rollout pii-redaction --bucket rejected
-  muster agents list --limit 0 -o json | jq -r '.agents[].uid'
+  muster agents list --state unhealthy --watch
+  muster agents list --state unhealthy -o name | xargs muster agents restart
+  muster agents list -o json | jq -r '.agents[].version'
 
 States: connected, lost, left, absent, healthy, unhealthy, unassigned, unowned, pending pickup,
 applying, soaking, converged, failed, rolled back, refused, no answer, drifted,
@@ -213,9 +216,11 @@ pub struct ListArgs {
         hide_default_value = true
     )]
     pub bucket: String,
-    /// Maximum number of agents to print, or 0 for all [default: 500 for tables, all for json and yaml]
+    /// Maximum number of agents to print, or 0 for all [default: 500 for tables, otherwise all; at most 10,000 with --watch]
     #[arg(long)]
     pub limit: Option<u64>,
+    #[command(flatten)]
+    pub watch: WatchOption,
     #[command(flatten)]
     pub search: SearchArgs,
 }

@@ -12,10 +12,10 @@ use proto::api;
 
 use crate::exit::Failure;
 use crate::operator::client::{Agents, Client};
-use crate::operator::names;
-use crate::output::{Output, notice, now_ms, warn_unreadable};
+use crate::operator::{list_watch, names};
+use crate::output::{Output, notice, now_ms, unreadable_warnings, warn_unreadable};
 use crate::render::agent::{Part, detail, full, history, why};
-use crate::render::text::clean;
+use crate::render::text::{clean, thousands};
 use crate::render::{agents as render, at as render_at, groups};
 pub use args::Command;
 use args::{AtArgs, CountArgs, GetArgs, ListArgs};
@@ -24,6 +24,8 @@ use args::{AtArgs, CountArgs, GetArgs, ListArgs};
 const PAGE: u32 = 1000;
 /// Default `--limit` for tables. JSON and YAML output has no default limit.
 const DEFAULT_LIMIT: u64 = 500;
+/// A watch reads its whole list each time.
+const WATCHED_MAX: u64 = 10_000;
 
 pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), Failure> {
     match command {
@@ -135,8 +137,12 @@ async fn list(args: ListArgs, client: &Client, out: Output) -> Result<(), Failur
         page_size: u32::try_from(limit.min(PAGE.into())).unwrap_or(PAGE),
         ..Default::default()
     };
+    if args.watch.watch {
+        hints::unknown_keys(&args.selector, client).await;
+        return watch(&request, limit.min(WATCHED_MAX), client, out).await;
+    }
     let all = read_pages(request, limit, client).await?;
-    out.show(&all, |all, style| render::list(all, filtered, style))?;
+    out.list(&all, |all, style| render::list(all, filtered, style))?;
     search::warn_unknown(config.as_ref(), all.config);
     hints::unknown_keys(&args.selector, client).await;
     if all.agents.is_empty() {
@@ -146,6 +152,27 @@ async fn list(args: ListArgs, client: &Client, out: Output) -> Result<(), Failur
         notice(note);
     }
     Ok(())
+}
+
+async fn watch(
+    request: &api::ListAgentsRequest,
+    limit: u64,
+    client: &Client,
+    out: Output,
+) -> Result<(), Failure> {
+    let read = async || read_pages(request.clone(), limit, client).await;
+    let warnings = |list: &api::ListAgentsResponse| {
+        let mut warnings = unreadable_warnings(&list.unreadable);
+        if list.total > limit {
+            warnings.push(format!(
+                "warning: only the first {} agents are watched; narrow the list, or raise --limit up to {}",
+                thousands(limit),
+                thousands(WATCHED_MAX)
+            ));
+        }
+        warnings
+    };
+    list_watch::run(read, warnings, out).await
 }
 
 /// Merges pages into one response with at most `limit` agents.

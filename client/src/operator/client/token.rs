@@ -8,6 +8,7 @@ use tokio::io::AsyncReadExt;
 use tonic::metadata::{Ascii, MetadataValue};
 
 use crate::connection::Connection;
+use crate::contexts::IN_TOKEN_COMMAND;
 use crate::exit::{Code, Failure};
 use crate::operator::address::read;
 use crate::operator::session::Saved;
@@ -31,7 +32,7 @@ impl Source {
     /// An option wins even if its token is empty, so that a script never falls back to a saved `muster login`.
     pub fn of(connection: &Connection) -> Self {
         let command = connection.token_command.clone().map(Source::Command);
-        let saved = || Saved::of(&connection.server).filter(Saved::exists);
+        let saved = || Saved::of(connection.server()).filter(Saved::exists);
         command
             .or_else(|| connection.token_file.clone().map(Source::File))
             .or_else(|| connection.token.clone().map(Source::Given))
@@ -84,7 +85,7 @@ async fn run(command: &str) -> Result<String, Failure> {
     let late = |_| format!("it did not end within {} s", COMMAND_TIMEOUT.as_secs());
     output.map_err(late).and_then(|it| it).map_err(|why| {
         Failure::new(Code::Permission, format!("the token command failed: {why}"))
-            .hint("--token-command or MUSTER_TOKEN_COMMAND must print one token and exit with 0")
+            .hint("the command of --token-command, MUSTER_TOKEN_COMMAND or the context must print one token and exit with 0")
     })
 }
 
@@ -94,6 +95,7 @@ async fn output(command: &str) -> Result<String, String> {
         .args(["-c", command])
         // Prevents endless recursion when the token command itself calls `muster`.
         .env_remove("MUSTER_TOKEN_COMMAND")
+        .env(IN_TOKEN_COMMAND, "1")
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .kill_on_drop(true)

@@ -1,0 +1,123 @@
+//! A stored object that has a manifest, as `muster edit` and `muster export` name it.
+
+use std::fmt;
+use std::str::FromStr;
+
+use proto::api::{self, get_manifest_request};
+use state::control::BUDGET_KEY;
+
+use crate::exit::Failure;
+use crate::operator::client::{Client, Families};
+use crate::render::text::clean;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Kind {
+    Budget,
+    Plan,
+    Policy,
+    Overlay,
+    Family,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Object {
+    pub kind: Kind,
+    pub name: String,
+}
+
+impl Kind {
+    pub fn name(self) -> &'static str {
+        match self {
+            Kind::Budget => "budget",
+            Kind::Plan => "plan",
+            Kind::Policy => "policy",
+            Kind::Overlay => "overlay",
+            Kind::Family => "family",
+        }
+    }
+
+    pub fn has_revisions(self) -> bool {
+        matches!(self, Kind::Family | Kind::Overlay)
+    }
+
+    pub fn named(self, name: impl Into<String>) -> Object {
+        let name = name.into();
+        Object { kind: self, name }
+    }
+}
+
+impl Object {
+    pub fn budget() -> Self {
+        Kind::Budget.named(BUDGET_KEY)
+    }
+
+    /// How `ApplyRequest`, `muster rollout` and `muster preview` name it.
+    pub fn key(&self) -> String {
+        match self.kind {
+            Kind::Family => self.name.clone(),
+            Kind::Budget => Kind::Budget.name().to_owned(),
+            kind => format!("{}/{}", kind.name(), self.name),
+        }
+    }
+
+    /// Never a path, whatever the name contains.
+    pub fn file_name(&self) -> String {
+        let name = self.name.replace('%', "%25").replace('/', "%2F");
+        format!("{}-{name}.yaml", self.kind.name())
+    }
+
+    /// `revision` 0 is the latest. `verb` completes the error message "cannot …".
+    pub async fn read(
+        &self,
+        verb: &str,
+        revision: u64,
+        client: &Client,
+    ) -> Result<api::GetManifestResponse, Failure> {
+        use get_manifest_request::Object::*;
+        let name = self.name.clone();
+        let object = Some(match self.kind {
+            Kind::Budget => Budget(true),
+            Kind::Plan => Plan(name),
+            Kind::Policy => Policy(name),
+            Kind::Overlay => Overlay(name),
+            Kind::Family => Family(name),
+        });
+        let action = match self.kind {
+            Kind::Budget => format!("{verb} the budget"),
+            kind => format!("{verb} {} {}", kind.name(), clean(&self.name)),
+        };
+        let request = api::GetManifestRequest { object, revision };
+        client.call(&action, Families::get_manifest, &request).await
+    }
+}
+
+impl fmt::Display for Object {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.kind.name(), clean(&self.name))
+    }
+}
+
+impl FromStr for Object {
+    type Err = String;
+
+    /// A name without a kind is a family's, as in other commands.
+    fn from_str(text: &str) -> Result<Self, String> {
+        let (kind, name) = match text.split_once('/') {
+            Some(parts) => parts,
+            None if text == "budget" => return Ok(Object::budget()),
+            None => ("family", text),
+        };
+        let kind = match kind.to_ascii_lowercase().as_str() {
+            "budget" if name == BUDGET_KEY => Some(Kind::Budget),
+            "plan" | "plans" => Some(Kind::Plan),
+            "policy" | "policies" => Some(Kind::Policy),
+            "overlay" | "overlays" => Some(Kind::Overlay),
+            "family" | "families" => Some(Kind::Family),
+            _ => None,
+        };
+        let kind = kind.filter(|_| !name.is_empty() && !name.contains('/'));
+        kind.map(|kind| kind.named(name)).ok_or_else(|| {
+            "use family/NAME, overlay/NAME, plan/NAME, policy/NAME or budget".to_owned()
+        })
+    }
+}
