@@ -150,6 +150,7 @@ fn command(server: SocketAddr, line: &str) -> Command {
     command.args(line.split_whitespace()).stdin(Stdio::null());
     command
         .env("MUSTER_SERVER", format!("http://{server}"))
+        .env_remove("MUSTER_CONTEXT")
         .env_remove("MUSTER_TOKEN")
         .env_remove("MUSTER_TOKEN_FILE");
     command

@@ -1,9 +1,10 @@
 //! The `muster` command as a script uses it.
 
+use std::ffi::OsString;
 use std::fs::File;
 use std::io::{Read, Seek, Write};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
@@ -23,6 +24,7 @@ pub struct Cli {
     user: Option<String>,
     authority: Option<PathBuf>,
     patience: Duration,
+    environment: Vec<(String, OsString)>,
 }
 
 /// How a command ended.
@@ -31,6 +33,25 @@ pub struct Output {
     pub code: i32,
     pub stdout: String,
     pub stderr: String,
+}
+
+/// A command that runs until this is dropped.
+pub struct Running {
+    child: Child,
+    stdout: tempfile::NamedTempFile,
+}
+
+impl Running {
+    /// What it has printed so far.
+    pub fn stdout(&self) -> String {
+        std::fs::read_to_string(&self.stdout).unwrap()
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        let _ended = self.child.kill().and_then(|()| self.child.wait());
+    }
 }
 
 // === impl Cli ===
@@ -43,6 +64,7 @@ impl Cli {
             user: None,
             authority: None,
             patience: COMMAND,
+            environment: Vec::new(),
         }
     }
 
@@ -76,6 +98,24 @@ impl Cli {
             patience,
             ..self.clone()
         }
+    }
+
+    /// The same with this environment variable, which overrides the others.
+    pub fn with_env(&self, name: &str, value: impl Into<OsString>) -> Self {
+        let mut cli = self.clone();
+        cli.environment.push((name.to_owned(), value.into()));
+        cli
+    }
+
+    /// Starts it in the background.
+    pub fn spawn(&self, args: &[&str]) -> Running {
+        let stdout = tempfile::NamedTempFile::new().unwrap();
+        let mut command = self.command(args);
+        command
+            .stdin(Stdio::null())
+            .stdout(stdout.reopen().unwrap());
+        let child = command.spawn().unwrap();
+        Running { child, stdout }
     }
 
     /// Runs it to its end.
@@ -129,6 +169,8 @@ impl Cli {
         command
             .args(args)
             .env("MUSTER_SERVER", &self.server)
+            .env("MUSTER_CONTEXTS_FILE", "/dev/null")
+            .env_remove("MUSTER_CONTEXT")
             .env_remove("MUSTER_TOKEN")
             .env_remove("MUSTER_TOKEN_FILE");
         if let Some(user) = &self.user {
@@ -140,6 +182,7 @@ impl Cli {
         if let Some(file) = &self.authority {
             command.env("MUSTER_CA_FILE", file);
         }
+        command.envs(self.environment.iter().cloned());
         command
     }
 
