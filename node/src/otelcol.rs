@@ -6,23 +6,26 @@
 //! counts only if it does not depend on what stands in for them.
 
 mod leak_tests;
+mod samples;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::str::FromStr;
-use std::time::Duration;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
 
 use fleet::family::ConfigMap;
 use fleet::merge;
 use fleet::redact::redact_text;
 use fleet::value::Value;
+use leaktest::Collector;
 use tempfile::TempDir;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::process::Command;
-use tokio::sync::Semaphore;
+use tokio::sync::{Mutex, Semaphore};
 
 pub use leak_tests::Tester;
 
@@ -78,10 +81,16 @@ pub enum Verdict {
     NotValidated(String),
 }
 
+/// A file's size and time of modification, which show when a binary was replaced.
+type Stamp = (u64, SystemTime);
+
 /// The collectors of this server.
 pub struct Otelcol {
     binaries: Vec<Binary>,
     turns: Semaphore,
+    samples: Arc<Semaphore>,
+    /// The versions and checksums that have been read.
+    collectors: Mutex<BTreeMap<PathBuf, (Stamp, Collector)>>,
 }
 
 /// A config as files that only the server's user reads; they go with it.
@@ -101,6 +110,8 @@ impl Otelcol {
         Otelcol {
             binaries,
             turns: Semaphore::new(RUNS_MAX),
+            samples: Arc::new(Semaphore::new(samples::SAMPLES_MAX)),
+            collectors: Mutex::default(),
         }
     }
 
@@ -132,6 +143,18 @@ impl Otelcol {
     fn named<'a>(&'a self, name: Option<&'a str>) -> impl Iterator<Item = &'a Binary> {
         let all = self.binaries.iter();
         all.filter(move |binary| binary.distribution.as_deref() == name)
+    }
+
+    async fn collector(&self, path: &Path) -> std::io::Result<Collector> {
+        let metadata = std::fs::metadata(path)?;
+        let stamp = (metadata.len(), metadata.modified()?);
+        let mut known = self.collectors.lock().await;
+        if let Some((_, collector)) = known.get(path).filter(|(at, _)| *at == stamp) {
+            return Ok(collector.clone());
+        }
+        let collector = Collector::open(path).await?;
+        known.insert(path.to_owned(), (stamp, collector.clone()));
+        Ok(collector)
     }
 
     /// Asks one of them about a config.

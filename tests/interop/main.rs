@@ -27,6 +27,8 @@ mod recovery;
 mod redaction;
 mod restarts;
 mod s3;
+mod samples;
 mod secure;
 mod stopped;
 mod trouble;
+mod variables;

@@ -1,19 +1,28 @@
 //! Validates new configs with the real collector binaries that this node was given.
 
-use std::collections::BTreeMap;
+mod sample;
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use control::checks;
 use control::leak_tests::Distributions;
 use control::ops::validation::Findings;
 use fleet::digest::Digest;
 use fleet::family::{ConfigMap, Role, delivery_hash};
+use fleet::variables::row_name;
 use manifest::FamilySpec;
 use node::otelcol::{Binary, Verdict};
+use partition::control::Documents;
+use state::control::config_map;
+use state::control::variables::{self, Rendering, renderings};
 
 use crate::{Api, heavy, secrets};
 
 /// Refusals that quote the collector's output, which can be long.
 const QUOTED_MAX: usize = 5;
+
+/// Rows of variables that are validated for one role. Each starts a process.
+const ROWS_MAX: usize = 64;
 
 /// One config to be validated by one binary.
 struct Trial<'a> {
@@ -21,14 +30,16 @@ struct Trial<'a> {
     role: &'a str,
     /// `config` or `baseline`.
     field: &'static str,
-    config: &'a ConfigMap,
+    /// The row of variables that rendered the config.
+    row: Option<String>,
+    config: ConfigMap,
     binary: Binary,
 }
 
 impl Trial<'_> {
     /// Trials with the same key are run once.
     fn key(&self) -> (Binary, Digest) {
-        (self.binary.clone(), delivery_hash(self.config))
+        (self.binary.clone(), delivery_hash(&self.config))
     }
 }
 
@@ -38,13 +49,14 @@ impl Api {
         let secrets = families
             .iter()
             .map(|it| (it.name.clone(), secrets::warnings(it)));
-        let (mut findings, trials) = heavy::run(|| (secrets.collect(), self.trials(&families)));
+        let mut findings = heavy::run(|| secrets.collect());
+        let trials = heavy::run(|| self.trials(&families, &mut findings));
         let distinct: BTreeMap<_, _> = trials.iter().map(|trial| (trial.key(), trial)).collect();
         let runs = distinct.into_iter().map(async |(key, trial)| {
             let verdict = self
                 .node
                 .otelcol
-                .validate(&trial.binary, trial.config)
+                .validate(&trial.binary, &trial.config)
                 .await;
             (key, verdict)
         });
@@ -53,8 +65,8 @@ impl Api {
         findings
     }
 
-    /// Pairs each config with the binaries of the distributions that its agents run.
-    fn trials<'a>(&'a self, families: &'a [FamilySpec]) -> Vec<Trial<'a>> {
+    /// Pairs each config with the binaries of the distributions that its agents run, and warns of rows beyond the limit.
+    fn trials<'a>(&self, families: &'a [FamilySpec], findings: &mut Findings) -> Vec<Trial<'a>> {
         if self.node.otelcol.is_empty() {
             return vec![];
         }
@@ -74,16 +86,40 @@ impl Api {
             .node
             .gather(&Distributions(selectors.collect()))
             .collect();
+        let documents = self.node.control.read().clone();
         let mut trials = Vec::new();
         for (at, (family, role)) in roles.into_iter().enumerate() {
             let names = replies.iter().filter_map(|reply| reply.get(at)).flatten();
-            let baseline = (!role.baseline.is_empty()).then_some(("baseline", &role.baseline));
-            for binary in self.node.otelcol.of(&names.cloned().collect()) {
-                let configs = [("config", &role.config)].into_iter().chain(baseline);
-                trials.extend(configs.map(|(field, config)| Trial {
+            let names = names.cloned().collect();
+            let binaries = self.node.otelcol.of(&names);
+            if binaries.is_empty() {
+                continue;
+            }
+            let mut new = new_renderings(&documents, family, role);
+            let mut configs: Vec<_> = new
+                .by_ref()
+                .take(ROWS_MAX)
+                .map(|it| ("config", it.row, it.config))
+                .collect();
+            if let left @ 1.. = new.count() {
+                let message = format!(
+                    "a collector validated {ROWS_MAX} of its {} changed rows of variables",
+                    ROWS_MAX + left
+                );
+                findings
+                    .entry(family.name.clone())
+                    .or_default()
+                    .push(checks::warning(&role.name, message));
+            }
+            configs.extend(
+                (!role.baseline.is_empty()).then(|| ("baseline", None, role.baseline.clone())),
+            );
+            for binary in binaries {
+                trials.extend(configs.iter().cloned().map(|(field, row, config)| Trial {
                     family: &family.name,
                     role: &role.name,
                     field,
+                    row,
                     config,
                     binary: binary.clone(),
                 }));
@@ -93,6 +129,27 @@ impl Api {
     }
 }
 
+/// The role's config, or with variables its distinct configs that the stable revision does not deliver already.
+fn new_renderings<'a>(
+    documents: &Documents,
+    family: &'a FamilySpec,
+    role: &'a Role,
+) -> impl Iterator<Item = Rendering> + use<'a> {
+    let mut known = BTreeSet::new();
+    if let Some(revision) = documents.stable_revision(&family.name)
+        && let Some(variables) = variables::of(revision)
+        && let Some(stable) = revision.roles.iter().find(|it| it.name == role.name)
+    {
+        // Configs are validated as they are written, without overlays.
+        let mut config = config_map(&stable.config);
+        config.remove(fleet::overlay::FILE);
+        known.extend(renderings(&config, Some(&variables)).map(|it| delivery_hash(&it.config)));
+    }
+    let is_new =
+        move |it: &Rendering| it.row.is_none() || !known.contains(&delivery_hash(&it.config));
+    renderings(&role.config, family.variables.as_ref()).filter(is_new)
+}
+
 fn add_verdicts(
     findings: &mut Findings,
     trials: &[Trial<'_>],
@@ -100,7 +157,11 @@ fn add_verdicts(
 ) {
     let mut refusals = 0;
     for trial in trials {
-        let (role, field, binary) = (trial.role, trial.field, &trial.binary);
+        let (role, binary) = (trial.role, &trial.binary);
+        let field = match &trial.row {
+            Some(row) => format!("{} for {}", trial.field, row_name(row)),
+            None => trial.field.to_owned(),
+        };
         let finding = match verdicts.get(&trial.key()) {
             None | Some(Verdict::Sound) => continue,
             Some(Verdict::Refused(output)) => {
@@ -126,7 +187,6 @@ mod tests {
     use super::*;
 
     fn findings(verdicts: &[Verdict]) -> Vec<proto::api::Finding> {
-        let config = ConfigMap::new();
         let binaries: Vec<Binary> = (0..verdicts.len())
             .map(|n| format!("/otelcol-{n}").parse().unwrap())
             .collect();
@@ -134,7 +194,8 @@ mod tests {
             family: "web",
             role: "agent",
             field: "config",
-            config: &config,
+            row: None,
+            config: ConfigMap::new(),
             binary,
         };
         let trials: Vec<_> = binaries.into_iter().map(trial).collect();

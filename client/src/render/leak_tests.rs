@@ -1,5 +1,7 @@
 //! The results of leak tests, in `muster test`, previews and rollouts.
 
+pub mod cases;
+
 use std::collections::BTreeSet;
 
 use proto::api::{LeakTestResult, TestOutcome};
@@ -18,10 +20,10 @@ pub fn results(results: &[LeakTestResult], style: &Style) -> String {
         return String::new();
     }
     let mut sorted: Vec<_> = results.iter().collect();
-    sorted.sort_by_key(|it| outcome(it).0);
+    sorted.sort_by_key(|it| outcome(it.outcome()).0);
     let (shown, hidden) = sorted.split_at(sorted.len().min(limit(ROWS_MAX, style)));
     let row = |it: &&LeakTestResult| {
-        let (_, name, tone) = outcome(it);
+        let (_, name, tone) = outcome(it.outcome());
         let cells = [&it.family, &it.role, &it.origin, &it.value].map(|text| or_dash(text).into());
         cells.into_iter().chain([style.cell(tone, name)]).collect()
     };
@@ -33,7 +35,7 @@ pub fn results(results: &[LeakTestResult], style: &Style) -> String {
         text += &format!(
             "and {} more {} (-o wide lists them)\n",
             same.len(),
-            outcome(same[0]).1
+            outcome(same[0].outcome()).1
         );
     }
     for result in shown {
@@ -43,8 +45,8 @@ pub fn results(results: &[LeakTestResult], style: &Style) -> String {
 }
 
 /// Its rank, name and colour.
-fn outcome(result: &LeakTestResult) -> (u8, &'static str, Tone) {
-    match result.outcome() {
+fn outcome(outcome: TestOutcome) -> (u8, &'static str, Tone) {
+    match outcome {
         TestOutcome::Failed => (0, "failed", Tone::Bad),
         TestOutcome::Inconclusive => (1, "inconclusive", Tone::InProgress),
         TestOutcome::NotTested | TestOutcome::Unspecified => (2, "not tested", Tone::InProgress),

@@ -1,17 +1,14 @@
 //! Runs leak tests with this server's collectors, and remembers the results.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::io;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::SystemTime;
 
 use control::leak_tests::LeakTester;
 use fleet::digest::Digest;
 use fleet::family::ConfigMap;
 use fleet::leak_test::LeakTest;
 use futures::future::BoxFuture;
-use leaktest::{Collector, Rig};
+use leaktest::Rig;
 use prost::Message;
 use proto::api::LeakTestResult;
 use tokio::sync::Mutex;
@@ -21,13 +18,9 @@ use super::{Binary, Otelcol};
 /// Room for some ten thousand passed tests.
 const CACHE_BYTES_MAX: usize = 4 << 20;
 
-/// A file's size and time of modification, which show when a binary was replaced.
-type Stamp = (u64, SystemTime);
-
 pub struct Tester {
     /// Its concurrency limit is separate from validation's, so that a large preview does not hold up an apply.
     otelcol: Otelcol,
-    collectors: Mutex<BTreeMap<PathBuf, (Stamp, Collector)>>,
     cache: Mutex<Cache>,
 }
 
@@ -45,22 +38,9 @@ impl Tester {
     pub fn of(binaries: &[Binary]) -> Option<Arc<dyn LeakTester>> {
         let tester = Tester {
             otelcol: Otelcol::new(binaries.to_vec()),
-            collectors: Mutex::default(),
             cache: Mutex::default(),
         };
         (!binaries.is_empty()).then(|| Arc::new(tester) as _)
-    }
-
-    async fn collector(&self, path: &Path) -> io::Result<Collector> {
-        let metadata = std::fs::metadata(path)?;
-        let stamp = (metadata.len(), metadata.modified()?);
-        let mut known = self.collectors.lock().await;
-        if let Some((_, collector)) = known.get(path).filter(|(at, _)| *at == stamp) {
-            return Ok(collector.clone());
-        }
-        let collector = Collector::open(path).await?;
-        known.insert(path.to_owned(), (stamp, collector.clone()));
-        Ok(collector)
     }
 
     async fn test(
@@ -70,7 +50,7 @@ impl Tester {
         tests: &[LeakTest],
     ) -> Result<Vec<LeakTestResult>, String> {
         let rig = Rig::of(config)?;
-        let collector = self.collector(&binary.path).await;
+        let collector = self.otelcol.collector(&binary.path).await;
         let collector = collector.map_err(|error| format!("{binary} does not start: {error}"))?;
         // Keyed by the rig, so that families which differ only in receivers' and exporters' settings share one run.
         let inputs = format!("{:?}", (&collector.identity, &rig, tests));
