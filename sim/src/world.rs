@@ -283,10 +283,11 @@ async fn live(plan: Plan, cluster: Arc<Cluster>) {
         let agent = Agent::new(id, watch.clone(), gateways.clone());
         let _beside = spawn(agent.live());
     }
-    let _operator = match plan.overlay {
-        true => spawn(operator::overlay::live(cluster.clone(), plan.trouble_ms)),
-        false => spawn(operator::live(cluster.clone(), plan.trouble_ms)),
-    };
+    if plan.overlay {
+        let _operator = spawn(operator::overlay::live(cluster.clone(), plan.trouble_ms));
+    } else {
+        let _operator = spawn(operator::live(cluster.clone(), plan.trouble_ms));
+    }
     if plan.owners {
         let _another = spawn(owners::live(Arc::clone(&cluster), agents, plan.trouble_ms));
     }
