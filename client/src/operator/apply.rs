@@ -1,6 +1,9 @@
 //! `muster apply`: stores manifests atomically. Agents get nothing unless `--activate` starts rollouts.
 
+mod wait;
+
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::Args;
 use proto::api;
@@ -15,19 +18,23 @@ use crate::render::text::{clean, plural};
 const EXAMPLES: &str = "\
 For a directory, the *.yaml, *.yml and *.json files are read in sorted order. Subdirectories are not
 read. Files that are not manifests, such as kustomization.yaml, are skipped with a note.
-Files that a manifest references (configFile, baselineFile) must be in or below its directory.
+Files that a manifest references (configFile, baselineFile, valuesFile) must be in or below its
+directory.
 
 The command fails if a revision fails validation. With --draft, the revision is stored as a draft
 that you can inspect and preview but not roll out. `muster families validate` checks it again.
 
 With --source, objects that the source owns but the manifests omit are removed; their agents keep
-their current config. Use --dry-run to check first, or --keep-gone to keep those objects.
+their current config. Use `muster diff` to check first, or --keep-gone to keep those objects.
+
+With --wait, the command succeeds only once every family and overlay in the manifests is rolled out.
+It also waits for rollouts that an earlier run started, and fails for a revision that was rolled back.
 
 Examples:
   muster apply -f fleet/
   muster apply -f pii-redaction.yaml --dry-run
   muster apply -f pii-redaction.yaml --draft
-  muster apply -f fleet/ --source platform-git --commit \"$(git rev-parse HEAD)\" --activate
+  muster apply -f fleet/ --source platform-git --commit \"$(git rev-parse HEAD)\" --activate --wait
   kustomize build . | muster apply -f -";
 
 #[derive(Args)]
@@ -63,6 +70,12 @@ pub struct ApplyArgs {
     /// Start rollouts of new revisions, using the source's plan
     #[arg(long)]
     pub activate: bool,
+    /// Watch the rollouts until they end; exits with 7 unless all complete
+    #[arg(short, long, requires = "activate", conflicts_with = "dry_run")]
+    pub wait: bool,
+    /// Stop waiting and exit with 7 after this long, e.g. 90s or 2h; the rollouts continue
+    #[arg(long, value_name = "DURATION", requires = "wait", value_parser = proto::duration::parse)]
+    pub timeout: Option<Duration>,
 }
 
 impl ApplyArgs {
@@ -106,7 +119,15 @@ pub async fn run(
         applied => applied,
     };
     let response = client.call("apply the manifests", apply, &request).await?;
-    out.show(&response, render::applied)?;
+    let shown = out.show(&response, render::applied);
+    if let Some(note) = render::not_checked(&response.results) {
+        notice(note);
+    }
+    if args.wait {
+        wait::for_rollouts(&response, &request.source, args.timeout, client, out).await?;
+        return check_started(&response).and(shown);
+    }
+    shown?;
     if args.dry_run {
         notice("dry run: nothing was stored");
         return Ok(());
@@ -143,7 +164,7 @@ async fn untruncated(
 const NEW: [&str; 3] = ["created", "new revision", "validated"];
 
 /// Suggests the command to run next.
-fn next_step(response: &api::ApplyResponse) -> Option<String> {
+pub fn next_step(response: &api::ApplyResponse) -> Option<String> {
     let results = response.results.iter();
     if results.clone().any(|result| !result.rollout.is_empty()) {
         return Some("follow the rollouts: muster rollout list --open".to_owned());
@@ -243,6 +264,17 @@ mod tests {
         assert!(parsed("--source git --keep-gone --commit abc").is_some());
         assert!(parsed("--source git --draft").unwrap().draft);
         assert!(parsed("--source git --draft --activate").is_none());
+        assert!(parsed("--source git --activate --wait --timeout 1h").is_some());
+        for refused in [
+            "--wait",
+            "--activate --timeout 1h",
+            "--activate --wait --dry-run",
+        ] {
+            assert!(
+                parsed(&format!("--source git {refused}")).is_none(),
+                "{refused}"
+            );
+        }
     }
 
     #[test]

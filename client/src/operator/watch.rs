@@ -35,9 +35,10 @@ pub async fn run(
 ) -> Result<(), Failure> {
     let id = watched.id.clone();
     let mut screen = Screen::new(out);
+    let timeout = until.timeout.filter(|_| !is_over(&watched, until.follow));
     let followed = tokio::select! {
         ended = follow(watched, until.follow, client, &mut screen) => ended,
-        () = after(until.timeout) => Err(left(&id, Code::NotCompleted, "did not end before the timeout")),
+        () = after(timeout) => Err(left(&id, Code::NotCompleted, "did not end before the timeout")),
         _ = tokio::signal::ctrl_c() => Err(left(&id, Code::Interrupted, "is no longer watched")),
     };
     screen.close();
