@@ -4,11 +4,17 @@ use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
 use fleet::value::Value;
+use muster_loadtest::script::Rule;
+use muster_loadtest::{Fleet, FleetConfig};
+use system_tests::api::Api;
+use system_tests::cli::Cli;
 use system_tests::manifest::{config, plan};
 use system_tests::scene::{BROKEN, Scene, rejects};
-use system_tests::server::binary;
+use system_tests::server::{Server, binary};
+use system_tests::wait::{SOON, eventually, holds};
 
 /// Saves the file that the real program would post.
 const POST: &str = r#"#!/bin/sh
@@ -148,17 +154,56 @@ fn family(name: &str, precedence: u32) -> String {
     )
 }
 
+fn token(admin: &Cli, options: &str) -> String {
+    let create: Vec<&str> = ["tokens", "create"]
+        .into_iter()
+        .chain(options.split(' '))
+        .collect();
+    admin.json(&create)["secret"].as_str().unwrap().to_owned()
+}
+
+/// A server that requires tokens, since roles do not apply otherwise, and agents that reject a broken config.
+async fn scene(agents: usize) -> Scene {
+    let server = Server::start(&[
+        "--require-tokens",
+        "--agent-interval",
+        "200ms",
+        "--lost-after",
+        "100",
+    ]);
+    let admin = std::fs::read_to_string(server.data.join("admin.token")).unwrap();
+    let cli = server.cli().with_token(admin.trim());
+    let mut config = FleetConfig::fast(server.http_url(), 0);
+    config.roles = vec![("agent".to_owned(), agents)];
+    config.token = Some(token(&cli, "agents --kind agent"));
+    config.options.interval = Duration::from_millis(150);
+    config.scripts.agents.push(Rule {
+        does: vec![rejects()],
+        bad_when: Some(BROKEN.to_owned()),
+        ..Rule::default()
+    });
+    let fleet = Fleet::start(config).unwrap();
+    eventually(SOON, "all agents to be healthy", async || {
+        let listed = cli.json(&["agents", "list"]);
+        let all = listed["agents"].as_array().into_iter().flatten();
+        holds(
+            all.filter(|it| it["healthy"] == true).count() == agents,
+            &listed,
+        )
+    })
+    .await;
+    let api = Api::new(server.api);
+    Scene {
+        server,
+        api,
+        cli,
+        fleet,
+    }
+}
+
 /// A repository whose first commit is rolled out.
 fn repository(scene: &Scene, steps: fn(&str) -> Vec<Step>) -> Repository {
-    let token = |name: &str, role: &str| {
-        let create = [
-            "tokens", "create", name, "--kind", "operator", "--role", role,
-        ];
-        scene.cli.json(&create)["secret"]
-            .as_str()
-            .unwrap()
-            .to_owned()
-    };
+    let token = |name, role| token(&scene.cli, &format!("{name} --kind operator --role {role}"));
     let repository = Repository {
         checkout: tempfile::tempdir().unwrap(),
         steps,
@@ -205,7 +250,7 @@ async fn gitlab_ci_reviews_a_change_and_fails_with_its_rollout() {
 }
 
 async fn play(steps: fn(&str) -> Vec<Step>, lint_error: &str) {
-    let scene = Scene::disliking(4, &[rejects()]).await;
+    let scene = scene(4).await;
     let repository = repository(&scene, steps);
     assert!(scene.cli.ok(&["sources", "list"]).contains("synced"));
 
@@ -261,15 +306,14 @@ async fn play(steps: fn(&str) -> Vec<Step>, lint_error: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rerun_waits_for_the_rollout_that_an_earlier_run_started() {
-    let scene = Scene::of(2).await;
+    let scene = scene(2).await;
     scene.apply(&plan("canary", &["size: 1, soak: 1h", "size: 100%"], ""));
     scene.server.write("agent.yaml", &config("one"));
     let owned = family("logs", 10).replace("name: logs", "name: logs, owner: web");
     let file = scene.server.write("logs.yaml", &owned);
     scene.cli.ok(&["sources", "set", "git", "--plan", "canary"]);
-    let create = "tokens create web --kind operator --role editor --team web";
-    let team = scene.cli.json(&create.split(' ').collect::<Vec<_>>());
-    let team = scene.cli.with_token(team["secret"].as_str().unwrap());
+    let team = token(&scene.cli, "web --kind operator --role editor --team web");
+    let team = scene.cli.with_token(&team);
     let apply = "apply --source git --activate --wait --timeout 300ms -f";
     let apply: Vec<&str> = apply.split(' ').chain(file.to_str()).collect();
     for (cli, change) in [
