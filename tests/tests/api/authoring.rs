@@ -14,6 +14,11 @@ fn edge(config: &str) -> String {
     family("edge", 10, &[role("agent", "role = agent", config)])
 }
 
+fn with_secret(secret: &str) -> String {
+    let headers = format!("debug/one: {{headers: {{authorization: Bearer {secret}}}}}");
+    config("one").replace("debug/one: {}", &headers)
+}
+
 fn sent(yaml: &str, mut request: Value) -> Value {
     request["manifests"] = json!([{"yaml": yaml}]);
     request
@@ -36,12 +41,11 @@ async fn a_viewer_diffs_a_source_without_storing_anything_or_reading_a_secret() 
     let mut agent = Script::new("host").with("role", "agent");
     http.ask(&agent.full()).await;
     let secret = uuid::Uuid::now_v7().simple().to_string();
-    let headers = format!("debug/one: {{headers: {{authorization: Bearer {secret}}}}}");
     let hook = format!(
         "size: 100%, gate: {{checks: [{{webhook: 'http://{}/h/{secret}'}}]}}",
         server.api
     );
-    let stored = edge(&config("one").replace("debug/one: {}", &headers));
+    let stored = edge(&with_secret(&secret));
     let stored = [stored, plan("quick", &[&hook], "")].join("---\n");
     let repo = || json!({"source": "repo"});
     admin.ok(APPLY, &sent(&stored, repo()));
@@ -58,10 +62,6 @@ async fn a_viewer_diffs_a_source_without_storing_anything_or_reading_a_secret() 
     assert_eq!(edge_diff["preview"]["members"], "1", "{diff:#}");
     assert_eq!(edge_diff["preview"]["id"], "");
     assert_has(&edge_diff["preview"]["groups"], &["debug/two"]);
-    assert_has(
-        &edge_diff["revisions"]["roles"],
-        &["debug/one", "debug/two"],
-    );
     assert_has(&lonely["refusals"], &["may write drafts", "has no agents"]);
     let unchecked = &lonely["result"]["notChecked"];
     assert_has(
@@ -84,17 +84,23 @@ async fn a_viewer_diffs_a_source_without_storing_anything_or_reading_a_secret() 
 async fn a_dry_run_is_refused_like_the_real_call_and_a_failure_is_remembered() {
     let scene = Scene::disliking(2, &[rejects()]).await;
     let client = Client::of(&scene.server);
-    client.apply(&plan("quick", &["size: 100%"], "roll back all"));
+    client.apply(&plan("quick", &["size: 1", "size: 100%"], ""));
     let source = json!({"name": "repo", "plan": "quick"});
     client.ok("FamilyService/SetSource", &source);
     let source = || client.ok("FamilyService/ListSources", &json!({}))["sources"][0].take();
-    let merge = async |marker: &str, ending: &str| {
+    let merge = async |config: &str, ending: &str| {
         let request = json!({"source": "repo", "activate": true});
-        let applied = client.ok(APPLY, &sent(&edge(&config(marker)), request));
+        let applied = client.ok(APPLY, &sent(&edge(config), request));
         let id = applied["results"][0]["rollout"].as_str().unwrap();
         scene.state(id, ending).await
     };
-    merge("one", "completed").await;
+    let secret = uuid::Uuid::now_v7().simple().to_string();
+    merge(&with_secret(&secret), "completed").await;
+    let request = sent(&edge(&config("two")), json!({"source": "repo"}));
+    let diff = client.ok(DIFF, &request);
+    let roles = &diff["objects"][0]["revisions"]["roles"];
+    assert_has(roles, &["authorization", "debug/two"]);
+    assert!(!diff.to_string().contains(&secret), "{diff:#}");
     assert_eq!(source()["sync"], "SYNC_STATE_SYNCED");
 
     let greedy = family("greedy", 20, &[role("all", "role = agent", &config("all"))]);
@@ -105,7 +111,7 @@ async fn a_dry_run_is_refused_like_the_real_call_and_a_failure_is_remembered() {
     assert_has(&dry["notStarted"], &["take over 2 agents"]);
     assert_eq!(dry, real);
 
-    let failed = merge(BROKEN, "rolled back").await;
+    let failed = merge(&config(BROKEN), "rolled back").await;
     let error = &failed.errors[0].error;
     assert_eq!(source()["sync"], "SYNC_STATE_OUT_OF_SYNC");
     assert_eq!(source()["notSynced"][0]["rollout"], failed.id);
@@ -138,6 +144,9 @@ async fn an_approver_reads_the_preview_of_a_rollout_that_an_apply_started() {
     let preview = json!({"id": rollout["preview"]});
     let preview = client.ok("FamilyService/GetPreview", &preview);
     assert_has(&preview["groups"], &["debug/one"]);
+    server.cli().as_user("approver").ok(&["approve", "edge"]);
+    let rollout = client.ok("RolloutService/GetRollout", &id);
+    assert_eq!(column(&rollout["approvals"], "by"), ["local/approver"]);
 }
 
 #[tokio::test]
