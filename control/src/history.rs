@@ -99,7 +99,9 @@ pub fn sync(documents: &Documents, source: &store::Source) -> (SyncState, Vec<Sy
 
 /// `None` if the latest revision is stable and no rollout is leaving it.
 fn lag(documents: &Documents, head: &store::Family) -> Option<SyncDetail> {
-    let (name, latest) = (&head.name, head.latest);
+    let name = &head.name;
+    // As the team applied it. Composing it with an overlay gives it a new number.
+    let latest = documents.original_number(name, head.latest);
     let rollouts = rollouts(documents, name);
     let is_stable = head.stable != 0 && documents.original_number(name, head.stable) == latest;
     let returning = rollouts.iter().find(|it| it.back && lookup::is_open(it));
@@ -117,9 +119,9 @@ fn lag(documents: &Documents, head: &store::Family) -> Option<SyncDetail> {
         family: name.clone(),
         state: state.into(),
         stable: head.stable,
-        latest,
+        latest: head.latest,
         rollout: last.map(|it| it.id.clone()).unwrap_or_default(),
-        detail: format!("r{latest} {detail}"),
+        detail: format!("r{} {detail}", head.latest),
     })
 }
 

@@ -89,7 +89,7 @@ async fn a_dry_run_is_refused_like_the_real_call_and_a_failure_is_remembered() {
     client.ok("FamilyService/SetSource", &source);
     let source = || client.ok("FamilyService/ListSources", &json!({}))["sources"][0].take();
     let merge = async |config: &str, ending: &str| {
-        let request = json!({"source": "repo", "activate": true});
+        let request = json!({"source": "repo", "keepGone": true, "activate": true});
         let applied = client.ok(APPLY, &sent(&edge(config), request));
         let id = applied["results"][0]["rollout"].as_str().unwrap();
         scene.state(id, ending).await
@@ -101,6 +101,13 @@ async fn a_dry_run_is_refused_like_the_real_call_and_a_failure_is_remembered() {
     let roles = &diff["objects"][0]["revisions"]["roles"];
     assert_has(roles, &["authorization", "debug/two"]);
     assert!(!diff.to_string().contains(&secret), "{diff:#}");
+    let overlay = "apiVersion: muster/v1\nkind: Overlay\nmetadata: {name: o}\nspec:\n  families: [edge]\n  \
+                   config: 'processors: {batch/o: {}}'\n  insert: [{processor: batch/o, pipelines: [logs], at: last}]\n";
+    let request = json!({"source": "repo", "keepGone": true, "activate": true});
+    let applied = client.ok(APPLY, &sent(overlay, request));
+    assert_eq!(source()["sync"], "SYNC_STATE_PROGRESSING", "{applied:#}");
+    let id = applied["results"][0]["rollout"].as_str().unwrap();
+    scene.state(id, "completed").await;
     assert_eq!(source()["sync"], "SYNC_STATE_SYNCED");
 
     let greedy = family("greedy", 20, &[role("all", "role = agent", &config("all"))]);
@@ -120,10 +127,14 @@ async fn a_dry_run_is_refused_like_the_real_call_and_a_failure_is_remembered() {
     let failures = column(&detail["revisions"], "failure");
     assert_eq!(
         failures,
-        [detail["revision"]["failure"].clone(), Value::Null]
+        [
+            detail["revision"]["failure"].clone(),
+            Value::Null,
+            Value::Null
+        ]
     );
     let preview = client.ok("FamilyService/Preview", &json!({"family": "edge"}));
-    let warning = format!("r2 was rolled back in rollout {}: {error}", failed.id);
+    let warning = format!("r3 was rolled back in rollout {}: {error}", failed.id);
     assert_eq!(preview["findings"][0]["message"], warning);
 }
 
