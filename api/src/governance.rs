@@ -3,11 +3,11 @@
 use control::ops::{approval, deletion, freezes, pins};
 use fleet::governance::actor::Act;
 use fleet::governance::freeze::NO_END_MS;
-use fleet::governance::weekly::time_text;
 use fleet::program::PinTarget;
 use partition::ledger::now_ms;
 use proto::api::governance_service_server::GovernanceService;
 use proto::{api, store};
+use state::freezes::time_text;
 use tonic::{Request, Response, Status};
 
 use crate::cursor::Cursor;
@@ -139,7 +139,7 @@ impl GovernanceService for Api {
 
 fn freeze_view(stored: &store::Freeze) -> api::Freeze {
     let now = now_ms();
-    let window = partition::control::freeze(stored).window(now);
+    let window = state::freezes::freeze(stored, now).window(now);
     let (state, freeze_state) = match &window {
         None => ("over", api::WindowState::Ended),
         Some(window) if window.start > now => ("coming", api::WindowState::Scheduled),

@@ -17,6 +17,7 @@ pub mod partition;
 
 pub mod bridge;
 pub mod drift;
+pub mod freezes;
 pub mod retention;
 
 mod rising;

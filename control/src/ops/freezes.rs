@@ -3,12 +3,10 @@
 use std::num::NonZero;
 
 use fleet::family::check_name;
-use fleet::governance::freeze::{self, NO_END_MS};
-use fleet::governance::weekly::Weekly;
-use partition::control;
+use fleet::governance::freeze::NO_END_MS;
 use partition::ledger::{delete_any, now_ms, once, table};
 use proto::api::{EndFreezeRequest, SetFreezeRequest};
-use proto::store::{Freeze, WeeklyWindow};
+use proto::store::Freeze;
 
 use super::error::{Error, Invalid, NotFound, Result};
 use super::transaction::{Transaction, commit, timestamp, with_reason};
@@ -29,10 +27,8 @@ pub async fn set(cx: &Context, request: &SetFreezeRequest, actor: &str) -> Resul
     let weekly = request
         .weekly
         .as_ref()
-        .map(|it| Weekly::parse(&it.start, &it.end, &it.time_zone));
-    let weekly = weekly
-        .transpose()
-        .map_err(|error| Invalid::from(freeze::Error::from(error)))?;
+        .map(|it| state::freezes::parse(&it.start, &it.end, &it.time_zone));
+    let weekly = weekly.transpose().map_err(Invalid::from)?;
     let freeze = Freeze {
         name: request.name.clone(),
         reason: request.reason.clone(),
@@ -44,13 +40,11 @@ pub async fn set(cx: &Context, request: &SetFreezeRequest, actor: &str) -> Resul
         families: request.families.clone(),
         created_by: actor.to_owned(),
         created_ms: now,
-        weekly: weekly.map(|it| WeeklyWindow {
-            start_minute: it.start_minute,
-            end_minute: it.end_minute,
-            time_zone: it.time_zone,
-        }),
+        weekly,
     };
-    control::freeze(&freeze).check(now).map_err(Invalid::from)?;
+    state::freezes::freeze(&freeze, now)
+        .check(now)
+        .map_err(Invalid::from)?;
     let key = once("freeze.set", &request.name, &request.idempotency_key);
     commit(cx, actor, &key, |tx| stage(tx, &freeze)).await?;
     Ok(freeze)
@@ -58,7 +52,7 @@ pub async fn set(cx: &Context, request: &SetFreezeRequest, actor: &str) -> Resul
 
 pub(super) fn stage(tx: &mut Transaction<'_>, freeze: &Freeze) -> Result<()> {
     let (documents, now) = (tx.documents, freeze.created_ms);
-    let weekly = control::freeze(freeze).weekly;
+    let weekly = freeze.weekly.as_ref().map(state::freezes::describe);
     if weekly.is_some() {
         // An older leader would hold it all week.
         overlays::check_upgraded(documents)?;

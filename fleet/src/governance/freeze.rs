@@ -2,7 +2,6 @@
 
 use std::ops::Range;
 
-use super::weekly::{self, Weekly};
 use crate::reasons::Waiting;
 use crate::rollout::{Direction, Rollout};
 
@@ -25,8 +24,8 @@ pub struct Freeze {
     pub until_ms: u64,
     /// Families it is about; empty: all.
     pub families: Vec<String>,
-    /// Between `from_ms` and `until_ms`, it holds only in this window.
-    pub weekly: Option<Weekly>,
+    /// If it recurs: its current or next weekly window, which `from_ms` and `until_ms` may cut short.
+    pub weekly: Option<Range<u64>>,
 }
 
 /// Why a freeze is refused.
@@ -60,9 +59,15 @@ pub enum Error {
         /// Name.
         name: String,
     },
-    /// Its weekly window cannot be read.
-    #[error(transparent)]
-    Weekly(#[from] weekly::Error),
+    /// The start or the end of a weekly window.
+    #[error("`{0}` is not a time of the week: write a day and a 24-hour time, such as `Fri 16:00`")]
+    Time(String),
+    /// That of a weekly window.
+    #[error("`{0}` is not a known time zone: use an IANA name, such as Europe/Berlin or UTC")]
+    TimeZone(String),
+    /// It could mean no time or the whole week.
+    #[error("the weekly window starts and ends at {0}: give it another end")]
+    EmptyWindow(String),
     /// Nobody will know why.
     #[error("freeze {name} has no reason: pass --reason, which blocked rollouts display")]
     NoReason {
@@ -96,10 +101,7 @@ impl Freeze {
 
     /// Its current or next window. `None` if the last one is over.
     pub fn window(&self, now_ms: u64) -> Option<Range<u64>> {
-        let weekly = self.weekly.as_ref();
-        let weekly = weekly.and_then(|it| it.window(now_ms.max(self.from_ms)));
-        // With a time zone that only a newer release knows, it is safer to hold throughout.
-        let Range { start, end } = weekly.unwrap_or(0..u64::MAX);
+        let Range { start, end } = self.weekly.clone().unwrap_or(0..u64::MAX);
         let window = start.max(self.from_ms)..end.min(self.until_ms);
         (!window.is_empty() && now_ms < window.end).then_some(window)
     }
@@ -281,13 +283,12 @@ mod tests {
     }
 
     #[test]
-    fn a_weekly_freeze_blocks_until_the_end_of_each_window() {
-        // Time 0 is a Thursday.
+    fn a_weekly_freeze_blocks_until_the_end_of_its_window() {
         const DAY: u64 = 24 * 3_600_000;
         let weekend = |from_ms, until_ms| Freeze {
             from_ms,
             until_ms,
-            weekly: Some(Weekly::parse("Sat 00:00", "Mon 00:00", "UTC").unwrap()),
+            weekly: Some(2 * DAY..4 * DAY),
             ..freeze()
         };
         let until = |freeze: Freeze, now| match blocks(&[freeze], ("web", &[]), &rollout(), now)? {
@@ -295,7 +296,7 @@ mod tests {
             other => panic!("{other}"),
         };
         assert_eq!(weekend(0, NO_END_MS).check(0), Ok(()));
-        for (day, end) in [(1, None), (2, Some(4)), (4, None), (703, Some(704))] {
+        for (day, end) in [(1, None), (2, Some(4)), (4, None)] {
             assert_eq!(
                 until(weekend(0, NO_END_MS), day * DAY),
                 end.map(|day| day * DAY)
@@ -306,7 +307,13 @@ mod tests {
             weekend(3 * DAY, NO_END_MS).window(0),
             Some(3 * DAY..4 * DAY)
         );
-        for never in [weekend(0, DAY), weekend(400 * DAY, NO_END_MS)] {
+        for never in [
+            weekend(0, DAY),
+            Freeze {
+                weekly: Some(400 * DAY..401 * DAY),
+                ..weekend(0, NO_END_MS)
+            },
+        ] {
             assert!(matches!(never.check(0), Err(Error::NoWindow { .. })));
         }
     }

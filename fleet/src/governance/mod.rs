@@ -8,4 +8,3 @@ pub mod grants;
 pub mod pin;
 pub mod supersede;
 pub mod urgent;
-pub mod weekly;

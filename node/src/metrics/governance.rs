@@ -41,7 +41,7 @@ impl Governance {
             longest_approval_wait_ms: waits.max().unwrap_or(0),
             pending_reviews: reviews.filter(|review| review.reviewed_ms == 0).count(),
             freezes: freezes
-                .filter(|freeze| partition::control::freeze(freeze).is_active(now_ms))
+                .filter(|freeze| state::freezes::freeze(freeze, now_ms).is_active(now_ms))
                 .count(),
             pins: pins
                 .filter(|pin| !pin.ended && now_ms < pin.until_ms)

@@ -1,11 +1,12 @@
 //! A window that recurs every week, in the local time of a named time zone.
 
-use std::fmt;
 use std::ops::Range;
 
+use fleet::governance::freeze::Error;
 use jiff::civil::{DateTime, Time};
 use jiff::tz::{AmbiguousOffset, TimeZone, TimeZoneDatabase};
 use jiff::{SignedDuration, Timestamp};
+use proto::store::WeeklyWindow;
 
 const DAYS: [&str; 7] = [
     "Monday",
@@ -19,66 +20,44 @@ const DAYS: [&str; 7] = [
 const DAY_MINUTES: u32 = 24 * 60;
 const WEEK_MINUTES: u32 = 7 * DAY_MINUTES;
 
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Weekly {
-    /// Minutes since Monday 00:00.
-    pub start_minute: u32,
-    /// Likewise. Before the start, it is in the next week.
-    pub end_minute: u32,
-    /// An IANA name.
-    pub time_zone: String,
+/// An end before the start is in the next week.
+pub fn parse(start: &str, end: &str, time_zone: &str) -> Result<WeeklyWindow, Error> {
+    let minute = |text: &str| parse_time(text).ok_or_else(|| Error::Time(quoted(text)));
+    let (start_minute, end_minute) = (minute(start)?, minute(end)?);
+    if start_minute == end_minute {
+        return Err(Error::EmptyWindow(time_text(start_minute)));
+    }
+    let name = find_zone(time_zone).and_then(|zone| zone.iana_name().map(str::to_owned));
+    Ok(WeeklyWindow {
+        start_minute,
+        end_minute,
+        time_zone: name.ok_or_else(|| Error::TimeZone(quoted(time_zone)))?,
+    })
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Error {
-    #[error("`{0}` is not a time of the week: write a day and a 24-hour time, such as `Fri 16:00`")]
-    Time(String),
-    #[error("`{0}` is not a known time zone: use an IANA name, such as Europe/Berlin or UTC")]
-    TimeZone(String),
-    #[error("the weekly window starts and ends at {0}: give it another end")]
-    Empty(String),
+/// The first window that ends after this time, in Unix milliseconds. `None` if this release lacks the time zone.
+pub(super) fn window(weekly: &WeeklyWindow, after_ms: u64) -> Option<Range<u64>> {
+    let zone = find_zone(&weekly.time_zone)?;
+    let after = Timestamp::from_millisecond(i64::try_from(after_ms).ok()?).ok()?;
+    let today = zone.to_datetime(after).date();
+    let midnight = today.to_datetime(Time::midnight());
+    let monday = -i64::from(today.weekday().to_monday_zero_offset()) * i64::from(DAY_MINUTES);
+    let (start, week) = (i64::from(weekly.start_minute), i64::from(WEEK_MINUTES));
+    let length = (i64::from(weekly.end_minute) - start).rem_euclid(week);
+    let at = |minutes: i64| {
+        let local = midnight.checked_add(SignedDuration::from_mins(monday + minutes));
+        first_reached(&zone, local.ok()?)
+    };
+    // Last week's window can reach into this week, and next week's can lie in an hour that the clocks skip.
+    (-1..=2)
+        .filter_map(|weeks| Some(at(weeks * week + start)?..at(weeks * week + start + length)?))
+        .find(|window| window.end > after_ms && !window.is_empty())
 }
 
-impl Weekly {
-    pub fn parse(start: &str, end: &str, time_zone: &str) -> Result<Self, Error> {
-        let minute = |text: &str| parse_time(text).ok_or_else(|| Error::Time(quoted(text)));
-        let (start_minute, end_minute) = (minute(start)?, minute(end)?);
-        if start_minute == end_minute {
-            return Err(Error::Empty(time_text(start_minute)));
-        }
-        let name = find_zone(time_zone).and_then(|zone| zone.iana_name().map(str::to_owned));
-        Ok(Weekly {
-            start_minute,
-            end_minute,
-            time_zone: name.ok_or_else(|| Error::TimeZone(quoted(time_zone)))?,
-        })
-    }
-
-    /// The first window that ends after this time, in Unix milliseconds. `None` if this release lacks the time zone.
-    pub fn window(&self, after_ms: u64) -> Option<Range<u64>> {
-        let zone = find_zone(&self.time_zone)?;
-        let after = Timestamp::from_millisecond(i64::try_from(after_ms).ok()?).ok()?;
-        let today = zone.to_datetime(after).date();
-        let midnight = today.to_datetime(Time::midnight());
-        let monday = -i64::from(today.weekday().to_monday_zero_offset()) * i64::from(DAY_MINUTES);
-        let (start, week) = (i64::from(self.start_minute), i64::from(WEEK_MINUTES));
-        let length = (i64::from(self.end_minute) - start).rem_euclid(week);
-        let at = |minutes: i64| {
-            let local = midnight.checked_add(SignedDuration::from_mins(monday + minutes));
-            first_reached(&zone, local.ok()?)
-        };
-        // Last week's window can reach into this week, and next week's can lie in an hour that the clocks skip.
-        (-1..=2)
-            .filter_map(|weeks| Some(at(weeks * week + start)?..at(weeks * week + start + length)?))
-            .find(|window| window.end > after_ms && !window.is_empty())
-    }
-}
-
-impl fmt::Display for Weekly {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let [start, end] = [self.start_minute, self.end_minute].map(time_text);
-        write!(f, "{start} to {end} {}", self.time_zone)
-    }
+/// Such as `Fri 16:00 to Mon 08:00 Europe/Berlin`.
+pub fn describe(weekly: &WeeklyWindow) -> String {
+    let [start, end] = [weekly.start_minute, weekly.end_minute].map(time_text);
+    format!("{start} to {end} {}", weekly.time_zone)
 }
 
 /// Minutes since Monday 00:00 as `Fri 16:00`.
@@ -195,22 +174,19 @@ mod tests {
             ),
         ] {
             let at = |time| ms(&format!("2026-{time}"));
-            let weekly = Weekly::parse(start, end, "Europe/Berlin").unwrap();
+            let weekly = parse(start, end, "Europe/Berlin").unwrap();
             assert_eq!(
-                weekly.window(at(now)),
+                window(&weekly, at(now)),
                 Some(at(from)..at(until)),
-                "{weekly} at {now}"
+                "{weekly:?} at {now}"
             );
         }
     }
 
     #[test]
     fn spellings_are_normalised_and_mistakes_named() {
-        let weekly = Weekly::parse(" saturday 8:05", "SUN 24:00", "america/new_york").unwrap();
-        assert_eq!(
-            weekly.to_string(),
-            "Sat 08:05 to Mon 00:00 America/New_York"
-        );
+        let weekly = parse(" saturday 8:05", "SUN 24:00", "america/new_york").unwrap();
+        assert_eq!(describe(&weekly), "Sat 08:05 to Mon 00:00 America/New_York");
         for time in [
             "",
             "Fri",
@@ -222,19 +198,19 @@ mod tests {
             "Fr 16:00",
         ] {
             assert_eq!(
-                Weekly::parse(time, "Mon 08:00", "UTC"),
+                parse(time, "Mon 08:00", "UTC"),
                 Err(Error::Time(time.into()))
             );
         }
         for zone in ["", "Berlin", "+02:00", "Etc/Unknown"] {
             assert_eq!(
-                Weekly::parse("Fri 16:00", "Mon 08:00", zone),
+                parse("Fri 16:00", "Mon 08:00", zone),
                 Err(Error::TimeZone(zone.into()))
             );
         }
         assert_eq!(
-            Weekly::parse("Sun 24:00", "Mon 00:00", "UTC"),
-            Err(Error::Empty("Mon 00:00".into()))
+            parse("Sun 24:00", "Mon 00:00", "UTC"),
+            Err(Error::EmptyWindow("Mon 00:00".into()))
         );
     }
 }
