@@ -30,7 +30,7 @@ async fn the_first_wave_updates_the_one_group_that_its_preview_names() {
         preview["effects"][0]["message"],
         "6 agents would send logs to a new destination, backend.example:4317"
     );
-    let canary = preview["roles"][0]["waves"][0]["groupExamples"][0]
+    let canary = preview["roles"][0]["waves"][0]["group_examples"][0]
         .as_str()
         .unwrap();
     let text = scene.cli.ok(&["preview", "edge", "--plan", "by-site"]);
