@@ -65,7 +65,7 @@ fn waves(plan: &api::Plan) -> Vec<String> {
 /// The grouping, selector and zone of a wave, such as " in zone eu-1". Empty if it has none.
 pub fn scope(wave: Option<&api::WaveSpec>) -> String {
     let mut text = String::new();
-    if let Some(wave) = wave.filter(|wave| !wave.group_by.is_empty()) {
+    if let Some(wave) = wave.filter(|wave| wave.size.is_some() && !wave.group_by.is_empty()) {
         text += &format!(" by {}", clean(&wave.group_by));
     }
     if let Some(wave) = wave.filter(|wave| !wave.selector.is_empty()) {
