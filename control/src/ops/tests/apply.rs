@@ -171,3 +171,34 @@ fn at_most_a_thousand_pins_and_freezes_are_live() {
         &["there are 1000 freezes: end one with `muster freeze end`"],
     );
 }
+
+#[test]
+fn grouped_plans_and_weekly_freezes_wait_for_the_last_node_to_be_upgraded() {
+    let grouped = [Manifest::Plan {
+        name: "by-site".into(),
+        spec: PlanSpec::of(vec![WaveSpec {
+            group_by: Some("site".into()),
+            ..WaveSpec::default()
+        }]),
+    }];
+    let weekend = store::Freeze {
+        name: "weekend".into(),
+        weekly: state::freezes::parse("Sat 00:00", "Mon 00:00", "UTC").ok(),
+        ..store::Freeze::default()
+    };
+    for (version, is_accepted) in [("0.1.0", false), (env!("CARGO_PKG_VERSION"), true)] {
+        let node = store::ClusterNode {
+            version: version.into(),
+            ..store::ClusterNode::default()
+        };
+        let node = partition::control::Doc {
+            version: 1,
+            value: node.into(),
+        };
+        let mut fleet = Fleet::default();
+        fleet.documents.nodes.insert(1, node);
+        let plan = crate::ops::overlays::check_supported(&fleet.documents, &grouped);
+        let freeze = fleet.run(|tx, _| freezes::stage(tx, &weekend));
+        assert_eq!([plan.is_ok(), freeze.is_ok()], [is_accepted; 2]);
+    }
+}
