@@ -105,7 +105,10 @@ fn read_at(path: &Path) -> Result<Contexts, Failure> {
         return Err(unreadable(&"it is larger than 1 MiB"));
     }
     let text = proto::text::decode(bytes).map_err(|error| unreadable(&error))?;
-    let parsed = serde_saphyr::from_str::<Option<Contexts>>(text.trim_start_matches('\u{feff}'));
+    let text = text.trim_start_matches('\u{feff}');
+    // For syntax errors, this parser's messages are meant for users and serde's for programmers.
+    proto::yaml::parse(text).map_err(|error| unreadable(&error))?;
+    let parsed = serde_saphyr::from_str::<Option<Contexts>>(text);
     parsed.map(Option::unwrap_or_default).map_err(|error| {
         // The further lines quote the file, which may hold a token that was pasted by mistake.
         let error = error.to_string();

@@ -181,4 +181,14 @@ async fn login_proves_its_device_code_with_pkce() {
     let output = Running::start(&server.api_url(), &[], &["login"]).ended();
     let expected = "signed in as corp:ann@example.com (viewer)";
     assert_eq!(output.stdout.trim(), expected, "{output:?}");
+
+    let cli = server.cli().with_env("MUSTER_SERVER", "");
+    let cli = cli.with_env("MUSTER_CONTEXTS_FILE", "");
+    let cli = cli.with_env("XDG_CONFIG_HOME", directory.path());
+    cli.ok(&["context", "set", "prod", "--server", &server.api_url()]);
+    assert_eq!(cli.ok(&["--context=prod", "login"]).trim(), expected);
+    cli.ok(&["context", "use", "prod"]);
+    assert_eq!(cli.ok(&["whoami"]).trim(), "corp:ann@example.com (viewer)");
+    cli.ok(&["logout"]);
+    assert_eq!(cli.run(&["whoami"]).code, 6);
 }
