@@ -175,7 +175,7 @@ async fn scene(agents: usize) -> Scene {
     let cli = server.cli().with_token(admin.trim());
     let mut config = FleetConfig::fast(server.http_url(), 0);
     config.roles = vec![("agent".to_owned(), agents)];
-    config.token = Some(token(&cli, "agents --kind agent"));
+    config.token = Some(token(&cli, "agents --kind agent --label team=web"));
     config.options.interval = Duration::from_millis(150);
     config.scripts.agents.push(Rule {
         does: vec![rejects()],
@@ -309,7 +309,9 @@ async fn a_rerun_waits_for_the_rollout_that_an_earlier_run_started() {
     let scene = scene(2).await;
     scene.apply(&plan("canary", &["size: 1, soak: 1h", "size: 100%"], ""));
     scene.server.write("agent.yaml", &config("one"));
-    let owned = family("logs", 10).replace("name: logs", "name: logs, owner: web");
+    let owned = family("logs", 10)
+        .replace("name: logs", "name: logs, owner: web")
+        .replace("role = agent", "label:team = web");
     let file = scene.server.write("logs.yaml", &owned);
     scene.cli.ok(&["sources", "set", "git", "--plan", "canary"]);
     let team = token(&scene.cli, "web --kind operator --role editor --team web");

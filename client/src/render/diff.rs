@@ -107,7 +107,7 @@ pub fn chapters(
         ("Errors", errors(response)),
         (
             "Effects",
-            of_each(&|it| effects::list(effects_of(it), style)),
+            of_each(&|it| effects::list(&effects_of(it), style)),
         ),
         ("Refusals", of_each(&|it| lines(&it.refusals))),
         ("Warnings", of_each(&|it| findings(&findings_of(it), style))),
@@ -170,13 +170,21 @@ fn errors(response: &api::DiffManifestsResponse) -> String {
     }
 }
 
-/// A preview counts the agents. The diff of revisions also covers a family that has none yet.
-fn effects_of(diff: &api::ObjectDiff) -> &[api::Effect] {
-    match (&diff.preview, &diff.revisions) {
-        (Some(preview), _) if !preview.effects.is_empty() => &preview.effects,
-        (_, Some(revisions)) => &revisions.effects,
-        _ => &[],
-    }
+/// A preview compares with what the agents run. The diff of revisions adds the roles that have no agents yet.
+fn effects_of(diff: &api::ObjectDiff) -> Vec<api::Effect> {
+    let groups = diff.preview.as_ref().map_or(&[][..], |it| &it.groups);
+    // An entry without a role counts the effects that are not listed.
+    let is_previewed = |effect: &api::Effect| {
+        groups
+            .iter()
+            .any(|it| effect.role.is_empty() || it.role == effect.role)
+    };
+    let of_preview = diff.preview.iter().flat_map(|it| &it.effects);
+    let of_revisions = diff.revisions.iter().flat_map(|it| &it.effects);
+    of_preview
+        .chain(of_revisions.filter(|it| !is_previewed(it)))
+        .cloned()
+        .collect()
 }
 
 /// The three parts of the response repeat some findings.

@@ -7,8 +7,7 @@ use proto::api;
 use crate::render::applied::findings;
 use crate::render::families::{settings, unified};
 use crate::render::text::{
-    agents_match, clean, head, indent, lines, or_dash, plural, prefixed, shell_quote, short,
-    thousands,
+    agents_match, clean, head, indent, lines, plural, prefixed, shell_quote, short, thousands,
 };
 use crate::render::{Style, Tone, effects, family, leak_tests, overlays};
 
@@ -214,8 +213,13 @@ fn counted(count: u64, noun: &str, examples: &[String]) -> String {
     if count == 0 {
         return String::new();
     }
+    let name = |key: &String| match (key.as_str(), noun) {
+        ("", "row") => "(default)".to_owned(),
+        ("", _) => "(none)".to_owned(),
+        (key, _) => clean(key),
+    };
     let more = (count > examples.len() as u64).then(|| "…".to_owned());
-    let names: Vec<String> = examples.iter().map(|it| or_dash(it)).chain(more).collect();
+    let names: Vec<String> = examples.iter().map(name).chain(more).collect();
     format!(" in {} [{}]", plural(count, noun), names.join(", "))
 }
 
