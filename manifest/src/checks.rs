@@ -9,7 +9,7 @@ use fleet::program::OwnerChange;
 use fleet::search::Allowlist;
 use fleet::validate::{self, Policy, Severity, check_policies};
 use fleet::value::Value;
-use fleet::variables::{Values, Variables, row_names, substitute};
+use fleet::variables::{Values, Variables, may_refer, row_names, substitute};
 use proto::api::{self, Finding};
 use state::bridge::resource_keys;
 use state::control::variables::{Merged, Template};
@@ -57,7 +57,7 @@ pub fn by_itself(family: &FamilySpec) -> Vec<Finding> {
         let message = "ownerChange `auto` counts as `ask` in a family that asks for approvals";
         findings.push(warning("", message.to_owned()));
     }
-    let has_references = |role: &Role| Template::of(&role.config).is_some();
+    let has_references = |role: &Role| role.config.values().any(|file| may_refer(&file.body));
     if family.variables.is_some() && !family.roles.iter().any(has_references) {
         let message = "spec.variables has no effect: no config uses ${var:NAME}";
         findings.push(warning("", message.to_owned()));

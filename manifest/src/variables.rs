@@ -58,7 +58,7 @@ pub(super) fn read(
             Rows::new()
         }
         (Some(values), None) => rows(values, &format!("{AT}.values"), reader),
-        (None, Some(path)) => file(&path, files, reader),
+        (None, Some(path)) => file(&path, by.as_deref().unwrap_or_default(), files, reader),
         (None, None) => Rows::new(),
     };
     let default = fields
@@ -76,7 +76,7 @@ pub(super) fn read(
     (reader.mistakes.len() == before).then_some(variables)
 }
 
-fn file(path: &str, files: &BTreeMap<String, String>, reader: &mut Reader) -> Rows {
+fn file(path: &str, by: &str, files: &BTreeMap<String, String>, reader: &mut Reader) -> Rows {
     let at = format!("{AT}.valuesFile `{path}`");
     let extension = path
         .rsplit('.')
@@ -88,7 +88,7 @@ fn file(path: &str, files: &BTreeMap<String, String>, reader: &mut Reader) -> Ro
             "{at} was not found: it is read relative to the manifest"
         )),
         (Some(text), "csv" | "tsv" | "txt") => {
-            csv::read(text).map_err(|(line, why)| format!("{at}, line {line}: {why}"))
+            csv::read(text, by).map_err(|(line, why)| format!("{at}, line {line}: {why}"))
         }
         (Some(text), "yaml" | "yml" | "json") => match proto::yaml::parse_rows(text) {
             Ok(Value::Null) => Ok(Rows::new()),
@@ -183,7 +183,7 @@ fn check_value(name: &str, value: &str) -> Result<(), String> {
         .find(|c| is_invisible(*c) || c.is_control() && !"\n\r\t".contains(*c))
     {
         Some(c) => Err(format!(
-            "the value of `{name}` has the invisible character U+{:04X}: remove it",
+            "the value of `{name}` has the invisible character U+{:04X}: remove it, or replace it with a space",
             u32::from(c)
         )),
         None => Ok(()),
@@ -194,7 +194,7 @@ fn check_value(name: &str, value: &str) -> Result<(), String> {
 fn is_invisible(c: char) -> bool {
     matches!(
         c,
-        '\u{ad}' | '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{202a}'
+        '\u{a0}' | '\u{202f}' | '\u{ad}' | '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{202a}'
             ..='\u{202e}' | '\u{2060}' | '\u{feff}' | '\u{fffd}'
     )
 }

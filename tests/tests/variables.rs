@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 use system_tests::scene::{Scene, plans};
+use system_tests::server::Server;
 use system_tests::wait::{SOON, eventually, holds};
 
 const CONFIG: &str = "
@@ -213,4 +214,54 @@ async fn overlays_compliance_and_certificates_cover_every_row() {
     );
     let preview = scene.cli.run(&["preview", "edge", "-o", "json"]);
     assert!(preview.stdout.contains("(in row `b`)"), "{preview:#?}");
+}
+
+#[test]
+fn a_viewer_sees_no_secret_of_a_row_and_an_export_applies_unchanged() {
+    let server = Server::start(&["--require-tokens"]);
+    let admin = std::fs::read_to_string(server.data.join("admin.token")).unwrap();
+    let admin = server.cli().with_token(admin.trim());
+    let create = [
+        "tokens", "create", "v", "--kind", "operator", "--role", "viewer",
+    ];
+    let viewer = admin.with_token(admin.ok(&create).trim());
+    let secret = format!("hush{}", server.pid());
+    let config = CONFIG.replace(
+        "endpoint: '${var:host}:4317'",
+        "endpoint: 'x:1', headers: {Authorization: '${var:who}'}",
+    );
+    for edition in 1..=2 {
+        let spec = json!({
+            "precedence": 1,
+            "variables": {"by": "site", "values": {"007": {"who": format!("{secret}-{edition}")}}},
+            "roles": [{"name": "agent", "selector": "role", "config": config}],
+        });
+        let family = json!({"apiVersion": "muster/v1", "kind": "Family", "metadata": {"name": "edge"}, "spec": spec});
+        admin.apply(&server.write("edge.yaml", &family.to_string()));
+    }
+    for command in [
+        "families get edge -o json",
+        "families export edge",
+        "families diff edge --from 1 --to 2 -o json",
+        "preview edge -o json",
+        "audit list -o json",
+    ] {
+        let output = viewer.run(&Vec::from_iter(command.split(' ')));
+        assert!(
+            output.stdout.contains("REDACTED") && !output.stdout.contains(&secret),
+            "{command}: {output:#?}"
+        );
+    }
+    let preview = admin.ok(&["preview", "edge", "-o", "json"]);
+    assert!(
+        preview.contains("no agent would get row `007`"),
+        "{preview}"
+    );
+
+    let exported = admin.ok(&["families", "export", "edge"]);
+    let applied = admin.apply(&server.write("exported.yaml", &exported));
+    assert!(
+        exported.contains(&secret) && applied.to_string().contains("unchanged"),
+        "{applied}"
+    );
 }

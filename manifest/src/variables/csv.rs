@@ -1,4 +1,4 @@
-//! Reads a values file as spreadsheets save it. The first row names the variables, and the first column has the keys.
+//! Reads a values file as spreadsheets save it. The first row names the variables, and one column has the keys.
 //!
 //! Where a file could mean two things, it is refused. That is why this does not use the `csv` crate, which accepts a
 //! stray quote and then joins the rows behind it.
@@ -24,7 +24,8 @@ struct Records<'t> {
     delimiter: char,
 }
 
-pub(super) fn read(text: &str) -> Result<Rows, Error> {
+/// The keys are in the column that is named like `by`, or else in the first.
+pub(super) fn read(text: &str, by: &str) -> Result<Rows, Error> {
     let text = text
         .trim_start_matches('\u{feff}')
         .replace("\r\n", "\n")
@@ -33,14 +34,19 @@ pub(super) fn read(text: &str) -> Result<Rows, Error> {
     let Some((line, header)) = records.next()? else {
         return Ok(Rows::new());
     };
-    check_header(&header).map_err(|why| (line, why))?;
+    let by = by.strip_prefix("label:").unwrap_or(by);
+    let key = header
+        .iter()
+        .position(|name| name.eq_ignore_ascii_case(by))
+        .unwrap_or(0);
+    check_header(&header, key).map_err(|why| (line, why))?;
     let mut rows = Rows::new();
     while let Some((line, cells)) = records.next()? {
-        let values = values(&header, &cells).map_err(|why| (line, why))?;
-        if rows.insert(cells[0].clone(), values).is_some() {
+        let values = values(&header, &cells, key).map_err(|why| (line, why))?;
+        if rows.insert(cells[key].clone(), values).is_some() {
             return Err((
                 line,
-                format!("{} is there twice: remove one", row_name(&cells[0])),
+                format!("{} is there twice: remove one", row_name(&cells[key])),
             ));
         }
         // The caller reports the limit.
@@ -51,14 +57,19 @@ pub(super) fn read(text: &str) -> Result<Rows, Error> {
     Ok(rows)
 }
 
-fn check_header(header: &[String]) -> Result<(), String> {
+fn check_header(header: &[String], key: usize) -> Result<(), String> {
     const FIX: &str =
         "the first row must name the key column and then the variables, as in `cluster,endpoint`";
-    if header[1..].iter().all(String::is_empty) {
+    let columns = || {
+        (1..)
+            .zip(header)
+            .filter(|(column, name)| *column != key + 1 && !name.is_empty())
+    };
+    if columns().next().is_none() {
         return Err(format!("there is only one column: {FIX}"));
     }
     let mut seen = BTreeSet::new();
-    for (column, name) in (2..).zip(&header[1..]).filter(|(_, name)| !name.is_empty()) {
+    for (column, name) in columns() {
         check_name(name)
             .map_err(|why| format!("column {column} has an invalid header: {why}; {FIX}"))?;
         if !seen.insert(name) {
@@ -69,21 +80,32 @@ fn check_header(header: &[String]) -> Result<(), String> {
 }
 
 /// An empty cell defines nothing.
-fn values(header: &[String], cells: &[String]) -> Result<Values, String> {
+fn values(header: &[String], cells: &[String], key: usize) -> Result<Values, String> {
     if cells == header {
         return Err("the header is repeated: remove this line".to_owned());
     }
     for (column, cell) in (1..).zip(cells) {
         check_cell(cell).map_err(|why| format!("column {column} {why}"))?;
     }
-    check_key(&cells[0])?;
-    let row = row_name(&cells[0]);
+    // A missing delimiter would move values into the wrong columns.
+    let named = header
+        .iter()
+        .rposition(|name| !name.is_empty())
+        .unwrap_or(0)
+        + 1;
+    if cells.len() < named {
+        return Err(format!(
+            "the header has {named} columns, and this line has {}",
+            cells.len()
+        ));
+    }
+    check_key(&cells[key])?;
+    let row = row_name(&cells[key]);
     let mut values = Values::new();
     for (at, cell) in cells
         .iter()
         .enumerate()
-        .skip(1)
-        .filter(|(_, cell)| !cell.is_empty())
+        .filter(|(at, cell)| *at != key && !cell.is_empty())
     {
         let Some(name) = header.get(at).filter(|name| !name.is_empty()) else {
             return Err(format!(
@@ -94,19 +116,7 @@ fn values(header: &[String], cells: &[String]) -> Result<Values, String> {
         check_value(name, cell).map_err(|why| format!("{row}: {why}"))?;
         values.insert(name.clone(), cell.clone());
     }
-    // A missing delimiter would move values into the wrong columns.
-    let named = header
-        .iter()
-        .rposition(|name| !name.is_empty())
-        .unwrap_or(0)
-        + 1;
-    match cells.len() < named {
-        true => Err(format!(
-            "the header has {named} columns, and this line has {}",
-            cells.len()
-        )),
-        false => Ok(values),
-    }
+    Ok(values)
 }
 
 /// Finds what a spreadsheet has written in place of the value that was typed.

@@ -45,6 +45,7 @@ fn every_form_of_a_table_gives_the_same_revision() {
     let yaml = r#"{007: {host: 1.10, x: 'a,"b"'}, no: {host: 007, x: }}"#;
     let forms = [
         with_values(yaml, CONFIG),
+        with_file("v.txt", "x|Site|host\na,\"b\"|007|1.10\n|no|007"),
         with_file("v.yaml", &format!("\u{feff}{yaml}\r\n")),
         with_file("v.csv", "site,host,x\n007,1.10,\"a,\"\"b\"\"\"\nno,007,"),
         with_file(
@@ -84,6 +85,7 @@ fn a_table_that_could_be_misread_is_refused_with_its_line() {
         ("#N/A,1", "line 2: column 1 has the formula error"),
         ("a,1.23457E+11", "has rounded"),
         ("a\u{200b},1", "invisible character"),
+        ("a,4\u{a0}000", "invisible character U+00A0"),
         ("a,1\nsite,host", "line 3: the header is repeated"),
         ("a,1\nb,", "which has no value in row `b`"),
         ("", "has no rows"),

@@ -6,30 +6,40 @@ fn manifest(kind: &str, name: &str, spec: &str) -> String {
 
 /// `definition` is a precedence and roles: `1: gateway <- role = gateway; agent after gateway <- role = agent`.
 ///
-/// Each revision changes every role's config, except that a role named `gateway` changes only in even ones.
+/// Each revision changes every role's config, except that a role named `gateway` changes only in even ones. If the
+/// definition ends with rows such as `rows a=1 b=2`, each config is instead that version for the agents with that `site`.
 pub fn family(name: &str, definition: &str, revision: u64) -> String {
+    let (definition, rows) = definition.split_once(" rows ").unwrap_or((definition, ""));
     let (precedence, roles) = definition.split_once(": ").expect("a precedence and roles");
     let role = |text: &str| {
         let (head, selector) = text.split_once(" <- ").expect("a selector");
         let (role, after) = head.split_once(" after ").unwrap_or((head, ""));
         let after = after.replace(' ', ", ");
-        let version = if role == "gateway" {
-            revision / 2
-        } else {
-            revision
+        let endpoint = match role {
+            _ if !rows.is_empty() => "'${var:version}'".to_owned(),
+            "gateway" => format!("{name}-{role}-{}", revision / 2),
+            _ => format!("{name}-{role}-{revision}"),
         };
         let config = format!(
-            "receivers: {{nop: {{}}}}\nexporters: {{otlp: {{endpoint: {name}-{role}-{version}}}}}\n\
+            "receivers: {{nop: {{}}}}\nexporters: {{otlp: {{endpoint: {endpoint}}}}}\n\
              service: {{pipelines: {{logs: {{receivers: [nop], exporters: [otlp]}}}}}}\n"
         );
         format!("{{name: {role}, after: [{after}], selector: {selector:?}, config: {config:?}}}")
     };
     let roles: Vec<_> = roles.split("; ").map(role).collect();
+    let rows = rows.split(' ').filter_map(|row| row.split_once('='));
+    let rows: Vec<_> = rows
+        .map(|(key, version)| format!("{key}: {{version: {key}{version}}}"))
+        .collect();
+    let variables = match rows.is_empty() {
+        true => String::new(),
+        false => format!(", variables: {{by: site, values: {{{}}}}}", rows.join(", ")),
+    };
     manifest(
         "Family",
         name,
         &format!(
-            "{{precedence: {precedence}, roles: [{}]}}",
+            "{{precedence: {precedence}, roles: [{}]{variables}}}",
             roles.join(", ")
         ),
     )
