@@ -173,11 +173,12 @@ test('the editor completes, draws and checks a config', async ({ page, server })
   }
 
   await expect(card(page, 'Pipelines').getByRole('img', { name: 'processor redaction' })).toBeVisible()
-  await expect(validation).toContainText(/Not checked.*collector/)
+  await expect(validation).toContainText(/Not checked.*once you change something/)
   await expectProblem(family({ spec: 'approvals: many' }), 'many', 'approvals')
   await expect(button(page, 'Save')).toBeDisabled()
   await expectProblem(good.replace('      exporters: [', '     exporters: ['), 'exporters: [', 'YAML')
   await expectProblem(good.replaceAll('batch', 'bacth'), 'bacth:', 'did you mean batch')
+  await expect(validation).toContainText(/Not checked.*the server has no collector/)
   await expectProblem(good.replace('blocked_values', 'blocked_valuse'), 'valuse', 'did you mean blocked_values')
 
   await test.step('complete a component and one of its settings', async () => {

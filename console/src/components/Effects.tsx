@@ -7,7 +7,8 @@ import { Button } from '../ui/Button'
 import { Message } from '../ui/Message'
 import { Card } from '../ui/Page'
 
-const EFFECTS_SHOWN = 8
+/** The limit is for each kind, so that forty new destinations cannot hide that TLS is off. */
+const SHOWN_PER_KIND = 3
 
 function effectStatus(kind: EffectKind): Status {
   if (kind === EffectKind.TLS_OFF) return { label: 'TLS off', tone: 'bad' }
@@ -18,7 +19,9 @@ function effectStatus(kind: EffectKind): Status {
 export function Effects({ effects }: { effects: Effect[] }) {
   const [all, setAll] = useState(false)
   if (effects.length === 0) return null
-  const shown = all ? effects : effects.slice(0, EFFECTS_SHOWN)
+  const kinds = [...new Set(effects.map(({ kind }) => kind))]
+  const firstOf = (wanted: EffectKind) => effects.filter(({ kind }) => kind === wanted).slice(0, SHOWN_PER_KIND)
+  const shown = all ? effects : kinds.flatMap(firstOf)
   return (
     <Card title="What this change can do" flush>
       <ul className="list effects">

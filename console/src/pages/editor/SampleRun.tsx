@@ -101,7 +101,7 @@ export function SampleRun({
 function RunError({ error }: { error: Error }) {
   return hasCode(error, Code.FailedPrecondition) ? (
     <Notice tone="info" title="The server cannot run this sample">
-      {`${errorMessage(error)}\nTo try it with a collector on your own machine, use \`muster test\`.`}
+      {errorMessage(error)}
     </Notice>
   ) : (
     <Notice tone="bad">{errorMessage(error)}</Notice>

@@ -1,6 +1,7 @@
 import { Code } from '@connectrpc/connect'
 import { call, rpc } from '../../api/client'
 import { errorMessage, hasCode } from '../../api/errors'
+import type { ApplyResponse_Result } from '../../gen/muster/v1/families_pb'
 import { Severity } from '../../gen/muster/v1/types_pb'
 import { readManifest, type Problem } from '../../model/manifest'
 import { findConflicts } from '../../model/merge'
@@ -46,7 +47,7 @@ export async function validate(text: string, signal: AbortSignal): Promise<Valid
     )
     return {
       problems,
-      notChecked: [...new Set(results.flatMap(({ notChecked }) => notChecked))],
+      notChecked: [...new Set(results.flatMap(omissions))],
       storable: true,
       patch: '',
     }
@@ -71,6 +72,12 @@ export async function validate(text: string, signal: AbortSignal): Promise<Valid
     return refused(located.length > 0 ? located : unlocated)
   }
 }
+
+/** The server skips its slow checks for a family that equals its latest revision. */
+const omissions = ({ kind, change, notChecked }: ApplyResponse_Result) =>
+  kind === 'Family' && change === 'unchanged' && notChecked.length === 0
+    ? ['Checks against the fleet and by a collector run once you change something.']
+    : notChecked
 
 /** The position in a syntax error counts from the start of its config, which is not what the editor shows. */
 function describe({ path, line, message }: { path: string; line: number; message: string }): string {

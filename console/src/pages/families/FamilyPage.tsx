@@ -81,7 +81,9 @@ export default function FamilyPage() {
                 <div className="stack">
                   <Tabs label="Family details" param="tab" options={TABS} />
                   {tab === 'revision' && <RevisionView family={family} revision={shown} />}
-                  {tab === 'changes' && <RevisionDiff family={name} to={shown.number} revisions={revisions} />}
+                  {tab === 'changes' && (
+                    <RevisionDiff family={name} stable={family.stable} to={shown.number} revisions={revisions} />
+                  )}
                   {tab === 'rollouts' && <Rollouts family={name} />}
                   {tab === 'settings' && <FamilySettings family={family} />}
                 </div>

@@ -17,10 +17,19 @@ import { Tabs, useTab } from '../../ui/Tabs'
 
 const MODES = { text: 'Text', keys: 'Changed keys' }
 
-export function RevisionDiff({ family, to, revisions }: { family: string; to: bigint; revisions: RevisionSummary[] }) {
+interface Props {
+  family: string
+  stable: bigint
+  to: bigint
+  revisions: RevisionSummary[]
+}
+
+export function RevisionDiff({ family, stable, to, revisions }: Props) {
   const url = useUrlState()
   const mode = useTab('mode', MODES)
-  const from = parseRevision(url.get('from')) || (revisions.find(({ number }) => number < to)?.number ?? to)
+  // A newer revision is compared with what runs, since the one before it may never have been delivered.
+  const earlier = stable > 0n && stable < to ? stable : revisions.find(({ number }) => number < to)?.number
+  const from = parseRevision(url.get('from')) || (earlier ?? to)
   const query = useApi(rpc.diffRevisions, { family, from, to }, { poll: POLL.never })
   const options = revisions.map(({ number }): [string, string] => [String(number), revision(number)])
 

@@ -33,9 +33,9 @@ export function SourceBadge({ family }: { family: Family }) {
 export function SyncNotice({ family }: { family: Family }) {
   const { source, detail } = useSync(family) ?? {}
   if (!source || detail?.state !== SyncState.OUT_OF_SYNC) return null
-  const commit = source.commit ? `commit ${shortHash(source.commit)}` : 'the last apply'
+  const commit = source.commit && `, at commit ${shortHash(source.commit)}`
   return (
-    <Notice tone="warn" title={`The fleet does not run ${commit} of ${source.name}`}>
+    <Notice tone="warn" title={`Out of sync with the source ${source.name}${commit}`}>
       <Message text={`${/^r\d/.test(detail.detail) ? detail.detail : capitalize(detail.detail)}. `} />
       {detail.rollout && <Link to={paths.rollout(detail.rollout)}>See the rollout</Link>}
     </Notice>

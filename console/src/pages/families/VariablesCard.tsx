@@ -41,6 +41,7 @@ export function VariablesCard({ variables: { by, rows, defaultRow } }: { variabl
           {!defaultRow && '. Agents without a row are left out'}
           <input
             type="search"
+            className="row-filter"
             aria-label="Filter the rows"
             placeholder="Filter"
             value={filter}

@@ -81,7 +81,7 @@ function FamilyPreviewCards({ preview }: { preview: PreviewResponse }) {
   )
 }
 
-export function PreviewReach({ preview }: { preview: PreviewResponse }) {
+function PreviewReach({ preview }: { preview: PreviewResponse }) {
   const { members, changed, leftOut, takeoverCounts } = preview
   return (
     <div className="stats">

@@ -51,6 +51,9 @@ function Preview({ preview, summary }: { preview: PreviewResponse; summary?: Rev
   const { members, takeoverCounts, conflicts, overlay } = preview
   // Blocked families have their causes in the table of families.
   const requirements = preview.requirements.filter(({ kind }) => kind !== RequirementKind.BLOCKED_FAMILY)
+  // The finding about a failed rollout repeats the notice above it.
+  const failed = summary?.failure?.rollout
+  const findings = preview.findings.filter(({ message }) => !failed || !message.includes(failed))
   return (
     <>
       <PreviewOptions preview={preview} />
@@ -81,7 +84,7 @@ function Preview({ preview, summary }: { preview: PreviewResponse; summary?: Rev
             the selectors.
           </Notice>
         )}
-        <Findings findings={preview.findings} />
+        <Findings findings={findings} />
       </PreviewDetails>
     </>
   )
