@@ -335,7 +335,7 @@ Left out
         let text = preview(&sites, false, &Style::default());
         for expected in [
             "0.149.0\n\nEffects\n  3 agents would send logs to a new destination\n\nNeeds",
-            "wave 1: 12 agents in 1 group [eu]\n",
+            "wave 1: 12 agents in 1 group [eu] (1)\n",
             "9,412 agents of role agent in 40 rows [eu, us, …] get this diff",
         ] {
             assert!(text.contains(expected), "{expected} in\n{text}");

@@ -109,7 +109,7 @@ fn a_mistake_in_a_values_file_is_in_that_file() {
     let yaml = family("config: 'a: 1'") + "  variables: {by: site, valuesFile: v.csv}\n";
     let values = "site,endpoint\neu,a\neu,b\n";
     assert_eq!(places(&sent(&yaml, &[("v.csv", values)])), ["v.csv:3"]);
-    let values = "eu:\n  endpoint: a\nus:\n  port: 1\n  endpoint: [b]\n";
+    let values = "eu:\n  endpoint: a\nus:\n  region: a\n  endpoint: [b]\n";
     let yaml = yaml.replace("v.csv", "v.yaml");
     assert_eq!(places(&sent(&yaml, &[("v.yaml", values)])), ["v.yaml:5"]);
 }
