@@ -32,6 +32,9 @@ const RENDERED_BYTES_MAX: usize = 64 << 20;
 /// A wrong column would otherwise be reported once for every row.
 const MISTAKES_MAX: usize = 20;
 
+/// Numbers lose their spelling if any part of the file has the wrong shape. That other mistake is the one to fix.
+const NOT_AS_WRITTEN: &str = "cannot be read as written: put it in quotes";
+
 type Rows = BTreeMap<String, Values>;
 
 /// `None` if the family has no variables, or they have a mistake.
@@ -64,6 +67,12 @@ pub(super) fn read(
     let default = fields
         .get("default")
         .map(|it| row(it, &format!("{AT}.default"), reader));
+    if reader.mistakes[before..]
+        .iter()
+        .any(|it| !it.ends_with(NOT_AS_WRITTEN))
+    {
+        reader.mistakes.retain(|it| !it.ends_with(NOT_AS_WRITTEN));
+    }
     reader.mistakes.truncate(before + MISTAKES_MAX);
     let variables = Variables {
         by: by?,
@@ -136,9 +145,7 @@ fn row(values: &Value, at: &str, reader: &mut Reader) -> Values {
                 "`{name}` is {}: a value must be a string, a number or a boolean",
                 value.kind()
             )),
-            _ => Err(format!(
-                "`{name}` cannot be read as written: put it in quotes"
-            )),
+            _ => Err(format!("`{name}` {NOT_AS_WRITTEN}")),
         });
         match checked {
             Ok(text) => row.extend(text.map(|text| (name.clone(), text.clone()))),

@@ -94,7 +94,7 @@ async fn a_changed_row_reaches_only_its_agents_and_a_rollback_restores_them() {
     let left_out = &preview["left_out"][0];
     assert_eq!(
         left_out["why"],
-        "the variables have no row for its role, and no default"
+        "the variables have no row for its `role`, and no default"
     );
     assert_eq!(
         left_out["examples"][0],
@@ -148,7 +148,7 @@ async fn a_changed_key_waits_for_an_operator() {
         ["owner changing: claimed by edge/agent, row `b`"]
     );
     let preview = scene.cli.ok(&["preview", "edge"]);
-    assert!(preview.contains("its role has changed"), "{preview}");
+    assert!(preview.contains("its `role` has changed"), "{preview}");
 
     scene.cli.ok(&["agents", "owner", &uid, "--accept"]);
     until_runs(&scene, &[moved], "b1.example.com").await;

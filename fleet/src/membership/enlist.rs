@@ -143,11 +143,14 @@ impl fmt::Display for LeftOut {
                 write!(f, "it matches {} roles: {}", roles.len(), roles.join(", "))
             }
             LeftOut::NoRow(by) => {
-                write!(f, "the variables have no row for its {by}, and no default")
+                write!(
+                    f,
+                    "the variables have no row for its `{by}`, and no default"
+                )
             }
             LeftOut::KeyChanged(by) => write!(
                 f,
-                "its {by} has changed: restore it, or accept the change of owner"
+                "its `{by}` has changed: restore it, or accept the change of owner"
             ),
             LeftOut::Duplicate => f.write_str("another agent uses the same uid"),
             LeftOut::ManyCollectors => {

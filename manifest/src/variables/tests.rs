@@ -212,5 +212,5 @@ fn a_diff_lists_changed_values_without_secrets() {
 #[test]
 fn the_revision_hash_of_variables_is_frozen() {
     let family = with_values("{a: {host: x}}, default: {host: y}", CONFIG).unwrap();
-    assert_eq!(family.revision_hash().to_string(), "FROZEN");
+    assert_eq!(family.revision_hash().to_string(), "fed17628d7ac");
 }
