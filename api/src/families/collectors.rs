@@ -65,7 +65,7 @@ impl Api {
         findings
     }
 
-    /// Pairs each config with the binaries of the distributions that its agents run, and warns of rows beyond the limit.
+    /// Pairs each config with the binaries of the distributions that its agents run.
     fn trials<'a>(&self, families: &'a [FamilySpec], findings: &mut Findings) -> Vec<Trial<'a>> {
         if self.node.otelcol.is_empty() {
             return vec![];
@@ -95,25 +95,7 @@ impl Api {
             if binaries.is_empty() {
                 continue;
             }
-            let mut new = new_renderings(&documents, family, role);
-            let mut configs: Vec<_> = new
-                .by_ref()
-                .take(ROWS_MAX)
-                .map(|it| ("config", it.row, it.config))
-                .collect();
-            if let left @ 1.. = new.count() {
-                let message = format!(
-                    "a collector validated {ROWS_MAX} of its {} changed rows of variables",
-                    ROWS_MAX + left
-                );
-                findings
-                    .entry(family.name.clone())
-                    .or_default()
-                    .push(checks::warning(&role.name, message));
-            }
-            configs.extend(
-                (!role.baseline.is_empty()).then(|| ("baseline", None, role.baseline.clone())),
-            );
+            let configs = configs(&documents, family, role, findings);
             for binary in binaries {
                 trials.extend(configs.iter().cloned().map(|(field, row, config)| Trial {
                     family: &family.name,
@@ -127,6 +109,33 @@ impl Api {
         }
         trials
     }
+}
+
+/// What is validated of a role, each with its field and row. Warns of rows beyond the limit.
+fn configs(
+    documents: &Documents,
+    family: &FamilySpec,
+    role: &Role,
+    findings: &mut Findings,
+) -> Vec<(&'static str, Option<String>, ConfigMap)> {
+    let mut new = new_renderings(documents, family, role);
+    let mut configs: Vec<_> = new
+        .by_ref()
+        .take(ROWS_MAX)
+        .map(|it| ("config", it.row, it.config))
+        .collect();
+    if let left @ 1.. = new.count() {
+        let message = format!(
+            "a collector validated {ROWS_MAX} of its {} changed rows of variables",
+            ROWS_MAX + left
+        );
+        findings
+            .entry(family.name.clone())
+            .or_default()
+            .push(checks::warning(&role.name, message));
+    }
+    configs.extend((!role.baseline.is_empty()).then(|| ("baseline", None, role.baseline.clone())));
+    configs
 }
 
 /// The role's config, or with variables its distinct configs that the stable revision does not deliver already.
