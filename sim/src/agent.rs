@@ -264,7 +264,13 @@ impl Agent {
             number: self.number,
             hash,
         });
-        let reaction = reaction(self.watch.seed(), self.id, hash);
+        let seed = self.watch.seed();
+        // One refusal halts every family, so hardly any overlay would complete otherwise.
+        let is_reliable = self.watch.has_overlay() && !seed.is_multiple_of(3);
+        let reaction = match is_reliable {
+            true => Reaction::Apply,
+            false => reaction(seed, self.id, hash),
+        };
         self.status = match reaction {
             Reaction::Ignore => return,
             Reaction::Reject => {

@@ -257,7 +257,8 @@ async fn perform(server: &Server, order: Order, key: String) -> ops::Result<()> 
             ops::start(cx, request, &Author).await.map(drop)
         }
         Order::ApplyOverlay => apply(cx, families::OVERLAY_MANIFEST.to_owned(), None, &key).await,
-        Order::StartOverlay => start(cx, OVERLAY, "", key).await,
+        // One key, so that a stale replica cannot lead the operator to start a second rollout.
+        Order::StartOverlay => start(cx, OVERLAY, "", "overlay".to_owned()).await,
         Order::SteerOverlay(verb) => steer(cx, verb, OVERLAY.to_owned(), key).await,
     }
 }

@@ -96,13 +96,14 @@ impl Plan {
 
     /// An overlay passes through two stages, which takes longer than one family's rollout.
     pub fn with_overlay(seed: u64) -> Self {
+        let plan = Plan::of(seed);
         Plan {
             overlay: true,
             owners: false,
             approvals: false,
             in_work: 0,
-            trouble_ms: 180_000,
-            ..Plan::of(seed)
+            settle_ms: operator::overlay::CALM_MS + plan.settle_ms,
+            ..plan
         }
     }
 }

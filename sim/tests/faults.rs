@@ -82,7 +82,7 @@ fn a_fence_that_is_forgotten_is_caught() {
 }
 
 #[test]
-fn a_fence_that_is_forgotten_when_an_overlay_halts_is_caught() {
+fn slow_a_fence_that_is_forgotten_when_an_overlay_halts_is_caught() {
     let world = |seed| Plan {
         theme: Theme::Leaders,
         ..Plan::with_overlay(seed)

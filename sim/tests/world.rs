@@ -66,10 +66,9 @@ fn invariants_hold_after_each_event_whatever_happens() {
 #[test]
 fn invariants_hold_after_each_event_of_an_overlays_rollout() {
     let mut seen = BTreeMap::new();
-    for seed in seeds(12) {
+    for seed in seeds(13) {
         let report = run(Plan::with_overlay(seed));
         assert!(report.broken.is_none(), "seed {seed}: {:?}", report.broken);
-        println!("{seed}: {:?}", report.seen);
         seen.extend(report.seen);
     }
     for what in [

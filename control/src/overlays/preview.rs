@@ -69,6 +69,12 @@ pub(crate) fn compute(
         family.add_effects(documents, &mut effects);
         findings.extend(family.check_policies(cx, documents, request.back));
     }
+    // After a preview during an outage, the agents may be back by the start. They still need stages.
+    if families.iter().all(|it| !it.stored.changes) {
+        for family in families.iter_mut().filter(|it| it.stored.agents == 0) {
+            family.stored.changes = !family.shown.roles.is_empty();
+        }
+    }
     // The smallest family that changes is the canary.
     families.sort_by_key(|it| (!it.stored.changes, it.stored.agents));
     let (mut stored, shown): (Vec<_>, Vec<_>) =

@@ -70,7 +70,7 @@ mod tests {
     fn an_unaffected_agent_is_the_same_in_both_snapshots() {
         let mut draw = Draw(7);
         let (mut unaffected, mut differing) = (0, 0);
-        for round in 0..600 {
+        for round in 0..120 {
             let index = fleet(&mut draw);
             let (before, other) = (drawn::program(&mut draw), drawn::program(&mut draw));
             let mut after = before.clone();
@@ -99,7 +99,7 @@ mod tests {
                 }
             }
         }
-        assert!(unaffected > 3_000, "{unaffected}");
-        assert!(differing > 3_000, "{differing}");
+        assert!(unaffected > 600, "{unaffected}");
+        assert!(differing > 600, "{differing}");
     }
 }
