@@ -49,7 +49,7 @@ test('no page has a serious accessibility finding in either theme', async ({ pag
     '/families/logs': 'Revision r2',
     '/families/logs?tab=changes': 'debug/broken',
     '/families/logs?tab=settings': 'Deactivate or delete',
-    '/families/logs/edit': 'No problems found',
+    '/families/logs/edit': 'violates the policy',
     [`/previews/${preview.id}`]: 'Config changes',
     '/overlays': 'security',
     '/overlays/mask': 'busy',

@@ -1,5 +1,6 @@
 import { AdminService } from '../src/gen/muster/v1/admin_pb'
 import { CoverageService } from '../src/gen/muster/v1/coverage_pb'
+import { FamilyService } from '../src/gen/muster/v1/families_pb'
 import { GovernanceService } from '../src/gen/muster/v1/governance_pb'
 import { RolloutService } from '../src/gen/muster/v1/rollouts_pb'
 import { expectAccessible, loadAxe, open } from './support/axe'
@@ -26,12 +27,15 @@ test('a change is approved, certified, audited and halted, by mouse and by keybo
   const pin = { name: 'debugging', family: 'logs', agent: PINNED, reason: 'Incident' }
   await server.api(GovernanceService).setPin({ ...pin, untilMs: BigInt(Date.now() + 3_600_000) })
   const vendor = { exporter: 'otlphttp', exporterSettings: '{endpoint: "https://logs.vendor.example"}' }
-  await server.apply(family({ ...vendor, spec: 'approvals: 1' }))
+  // The author's role may approve, so only authorship can rule it out.
+  const author = await server.operatorToken('admin', 'author')
+  const apply = (yaml: string) => server.api(FamilyService, author).apply({ manifests: [{ path: 'logs.yaml', yaml }] })
+  await apply(family({ ...vendor, spec: 'approvals: 1' }))
   const { id } = await rollouts.startRollout({ family: 'logs', plan: 'quick' })
 
   await test.step("Connect prints the server's OpAMP port", async () => {
     await page.goto('/connect')
-    await signIn(page, server.adminToken)
+    await signIn(page, author)
     await expect(main).toContainText(`--endpoint ${server.opampUrl.replace('http', 'ws')}`)
     expect((await fetch(`${server.url}/console/opamp`)).status).toBe(401)
   })
@@ -42,7 +46,7 @@ test('a change is approved, certified, audited and halted, by mouse and by keybo
     await expect(main).toContainText('You wrote this revision, so another operator must approve it')
     await button(page, 'Sign out').click()
     await page.waitForURL('/')
-    await signIn(page, await server.operatorToken('approver'))
+    await signIn(page, await server.operatorToken('admin', 'reviewer'))
     await loadAxe(page)
   })
 
@@ -63,11 +67,11 @@ test('a change is approved, certified, audited and halted, by mouse and by keybo
     const certificate = card(page, 'Certificate')
     await expect(main.getByRole('region').first()).toHaveAccessibleName('Certificate')
     await expect(certificate).toContainText('3 of 4 agents ran r2, with 1 exception')
-    await expect(certificate).toContainText(/Approved by\s*approver/)
+    await expect(certificate).toContainText(/Approved by\s*reviewer/)
     await expect(certificate.getByRole('row', { name: `${PINNED} exception agent pinned` })).toBeVisible()
     await expect(card(page, 'Config changes')).toContainText('logs.vendor.example')
     await expect(card(page, 'Timeline')).toContainText(
-      /Requested by.*r2 approved by approver.*The vendor is vetted.*Started.*Wave opened.*Completed/,
+      /Requested by.*r2 approved by reviewer.*The vendor is vetted.*Started.*Wave opened.*Completed/,
     )
     await expectAccessible(page, 'completed')
   })
@@ -120,7 +124,7 @@ test('a change is approved, certified, audited and halted, by mouse and by keybo
     await palette('new family', /^New family/)
     await expect(page).toHaveURL('/families/_new')
 
-    await server.apply(family({ exporter: 'debug/broken' }))
+    await apply(family({ exporter: 'debug/broken' }))
     await rollouts.startRollout({ family: 'logs', plan: 'quick' })
     await goTo(page, 'Overview')
     await palette('halt', /^Halt logs r2 → r3/)
@@ -145,7 +149,7 @@ test('a change is approved, certified, audited and halted, by mouse and by keybo
 
   await test.step("the audit log starts with operators' actions, names hosts and exports a verifiable file", async () => {
     await goTo(page, 'Audit')
-    await expect(page.getByRole('row', { name: /approver.*The vendor is vetted/ })).toBeVisible()
+    await expect(page.getByRole('row', { name: /reviewer.*The vendor is vetted/ })).toBeVisible()
     await expect(page.getByRole('cell', { name: /^(partition|agent|controller)$/ })).toHaveCount(0)
     await link(page, 'All events').click()
     await expect(link(page, 'agent/agent-000001').first()).toBeVisible()

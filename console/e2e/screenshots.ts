@@ -67,7 +67,9 @@ test('screenshots', async ({ page }) => {
 
     await page.emulateMedia({ colorScheme: 'dark' })
     await page.goto(`${origin}/rollouts/${id}`)
-    await expect(page.getByRole('button', { name: 'Pass', exact: true })).toBeVisible()
+    await expect(page.getByRole('button', { name: 'Pass sre-on-call' })).toBeVisible()
+    await expect(card(page, 'Timeline')).toContainText('wave 3')
+    await expect(page.getByRole('main')).not.toContainText(/Waiting for|Watching/)
     await expect(card(page, 'Progress')).not.toContainText(/applying|pending pickup|soaking/)
     await save(page, 'rollout')
 

@@ -106,12 +106,13 @@ export class Server {
     await rm(this.directory, { recursive: true, force: true })
   }
 
-  api<S extends DescService>(service: S) {
+  /** A client that acts as the admin, unless `token` is given. */
+  api<S extends DescService>(service: S, token = this.adminToken) {
     const transport = createGrpcWebTransport({
       baseUrl: this.url,
       interceptors: [
         (next) => (request) => {
-          if (this.adminToken) request.header.set('authorization', `Bearer ${this.adminToken}`)
+          if (token) request.header.set('authorization', `Bearer ${token}`)
           return next(request)
         },
       ],
@@ -119,8 +120,8 @@ export class Server {
     return createClient(service, transport)
   }
 
-  async operatorToken(role: 'viewer' | 'editor' | 'approver') {
-    return (await this.api(AdminService).createToken({ name: role, kind: 'operator', role })).secret
+  async operatorToken(role: 'viewer' | 'editor' | 'approver' | 'admin', name: string = role) {
+    return (await this.api(AdminService).createToken({ name, kind: 'operator', role })).secret
   }
 
   /** Starts simulated agents and waits until all are healthy. `script` assigns them behaviours. */

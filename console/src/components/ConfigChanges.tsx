@@ -1,22 +1,33 @@
+import { useMemo } from 'react'
 import { ChangeKind, type ConfigChange } from '../gen/muster/v1/types_pb'
 import type { DiffLine } from '../model/diff'
+import { blockLines } from '../model/yaml'
 import { DiffView } from '../ui/DiffView'
 
+/** A longer value, such as a whole new component, is unreadable on one line. */
+const INLINE_MAX = 200
+
+function side(kind: 'added' | 'removed', path: string, value: string): DiffLine[] {
+  const block = value.length > INLINE_MAX && blockLines(value)
+  const lines = block ? [`${path}:`, ...block.map((line) => `  ${line}`)] : [`${path}: ${value}`]
+  return lines.map((line) => ({ kind, text: `${kind === 'added' ? '+' : '-'} ${line}` }))
+}
+
 function toLines({ kind, path, before, after }: ConfigChange): DiffLine[] {
-  const removed: DiffLine = { kind: 'removed', text: `- ${path}: ${before}` }
-  const added: DiffLine = { kind: 'added', text: `+ ${path}: ${after}` }
+  const [removed, added] = [side('removed', path, before), side('added', path, after)]
   switch (kind) {
     case ChangeKind.ADDED:
-      return [added]
+      return added
     case ChangeKind.REMOVED:
-      return [removed]
+      return removed
     case ChangeKind.CHANGED:
-      return [removed, added]
+      return [...removed, ...added]
     default:
       return [{ kind: 'context', text: `? ${path}: cannot be compared` }]
   }
 }
 
 export function ConfigChanges({ label, changes }: { label: string; changes: ConfigChange[] }) {
-  return <DiffView label={label} lines={changes.flatMap(toLines)} />
+  const lines = useMemo(() => changes.flatMap(toLines), [changes])
+  return <DiffView label={label} lines={lines} />
 }

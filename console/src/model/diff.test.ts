@@ -1,10 +1,23 @@
 import { expect, test } from 'vitest'
 import { diffTexts, parseUnified } from './diff'
-import { normalize } from './yaml'
+import { blockLines, normalize } from './yaml'
 
 test('a removed line that starts with dashes is not a file header', () => {
   const kinds = parseUnified('--- a\n+++ b\n@@ -1 +1 @@\n--- x\n+y\n z\n').map(({ kind }) => kind)
   expect(kinds).toEqual(['header', 'header', 'header', 'removed', 'added', 'context'])
+})
+
+test('block style keeps every scalar as it was written', () => {
+  expect(blockLines('{a: {id: 12345678901234567890, on: "true"}, b: [1.0, {}], c: null}')).toEqual([
+    'a:',
+    '  id: 12345678901234567890',
+    '  on: "true"',
+    'b:',
+    '  - 1.0',
+    '  - {}',
+    'c: null',
+  ])
+  expect(['"text"', '{a: [cut off'].map(blockLines)).toEqual([undefined, undefined])
 })
 
 test('key order, style and comments are no difference', () => {

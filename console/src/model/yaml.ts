@@ -1,4 +1,4 @@
-import { parse, stringify } from 'yaml'
+import { isCollection, parse, parseDocument, stringify, visit } from 'yaml'
 
 export const isRecord = (value: unknown): value is Record<string, unknown> =>
   typeof value === 'object' && value !== null && !Array.isArray(value)
@@ -15,6 +15,18 @@ export function tryParse(text: string): unknown {
   } catch {
     return undefined
   }
+}
+
+/** The lines of a mapping or list in block style, with its scalars as they were written. `undefined` for anything else. */
+export function blockLines(flow: string): string[] | undefined {
+  const document = parseDocument(flow, { schema: 'failsafe' })
+  if (document.errors.length > 0 || !isCollection(document.contents)) return undefined
+  visit(document, {
+    Collection(_, node) {
+      node.flow = false
+    },
+  })
+  return document.toString({ lineWidth: 0 }).trimEnd().split('\n')
 }
 
 /** Sorts keys and drops comments, so that a text diff shows only what differs in meaning. */
