@@ -51,6 +51,17 @@ fn check_time_range(since_ms: u64, until_ms: u64) -> Result<(), Status> {
     )))
 }
 
+/// Binds a page token to the filters that it was issued for.
+fn cursor_of(request: &api::ListAuditRequest) -> Cursor {
+    let list = match request.operators_only {
+        true => "audit of operators",
+        false => "audit",
+    };
+    let range = format!("{} {}", request.since_ms, request.until_ms);
+    let (object, actor, action) = (&request.object, &request.actor, &request.action);
+    Cursor::new(&[list, object, actor, action, &range])
+}
+
 impl Api {
     /// Runs `query(i)` on each group, where 0 is the control group. The result is `None` for a partition that is
     /// unreachable or abandoned.
@@ -120,13 +131,7 @@ impl Api {
             0 => PAGE,
             limit => limit.min(PAGE_MAX),
         };
-        let range = format!("{} {}", request.since_ms, request.until_ms);
-        let (object, actor, action) = (&request.object, &request.actor, &request.action);
-        let list = match request.operators_only {
-            true => "audit of operators",
-            false => "audit",
-        };
-        let cursor = Cursor::new(&[list, object, actor, action, &range]);
+        let (object, cursor) = (&request.object, cursor_of(request));
         let position = cursor.position(&request.page_token)?;
         let group_count = self.node.clients().len() + 1;
         if position
