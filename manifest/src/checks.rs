@@ -230,7 +230,7 @@ fn parsed(
             return Err(error(role, message).into());
         }
         let body = proto::yaml::parse(&file.body).map_err(|found| {
-            let mut finding = error(role, format!("{key} `{shown}` is no YAML: {found}"));
+            let mut finding = error(role, format!("{key} `{shown}` is not valid YAML: {found}"));
             if let proto::yaml::Error::At { line, .. } = found {
                 (finding.path, finding.line) = (key.to_owned(), u32::try_from(line).unwrap_or(0));
             }

@@ -456,7 +456,7 @@ fn manifests() -> Vec<(String, &'static [&'static str])> {
         (with("extensions: {opamp: {}}"), &["connects the collector to its Supervisor", "remove it"]),
         (with("extensions:"), &["erases the Supervisor's opamp extension", "remove the key"]),
         (whole("''"), &["role `agent` of family `new` has an empty config, which would stop its collectors", "give it a body"]),
-        (whole("'a: [1'"), &["is no YAML"]),
+        (whole("'a: [1'"), &["is not valid YAML"]),
         (whole("'[1, 2]'"), &["cannot be merged", "each file has to be a map"]),
         (plan("p", &[], ""), &["0 waves", "1 to 32"]),
         (plan("p", &["size: 0%"], ""), &["wave 1: 0 % is out of range", "use more than 0 %"]),

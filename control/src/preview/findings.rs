@@ -150,7 +150,7 @@ impl Inputs<'_> {
         let refusing = self.all_candidates().filter(|c| c.refuses && c.reachable);
         let members = refusing.count() as u64;
         let message = format!(
-            "{} failed with this config before, and will not be offered it again: `muster agents retry` has them try",
+            "{} failed with this config before and will be skipped; `muster agents retry` offers it again",
             plural(members, "member")
         );
         (members > 0).then(|| warning("", message))

@@ -117,7 +117,8 @@ impl Tracer<'_> {
 
     fn field(&self, name: &str) -> Option<Self> {
         let field = self.child(&format!(".{name}"));
-        if !self.recursing {
+        // Omitting a tuple's element moves the next one into its place, which gives paths that no message has.
+        if !self.recursing && !self.omit_target {
             self.schema.borrow_mut().fields.insert(field.path.clone());
         }
         (!self.omit_target || field.path != self.target).then_some(field)
