@@ -253,6 +253,7 @@ impl Query for Evidence {
         let roles = family.map_or(&[][..], |family| {
             family.roles(RevisionNumber(self.rollout.to))
         });
+        let concerned = partition.concerned(&self.rollout.family, roles);
         let columns = partition.index().read();
         let mut lines = Vec::with_capacity(members.len());
         for member in members {
@@ -273,7 +274,7 @@ impl Query for Evidence {
             lines.push(line(member.uid, row, role, kind, status));
         }
         let (listed, absent) = (columns.lists.get(id), columns.absent.get(id));
-        let others = columns.rows.values();
+        let others = concerned.rows(&columns).map(|(_, row)| row);
         for row in others
             .filter(|row| !row.alias && listed.is_none_or(|list| list.get(&row.uid).is_none()))
         {

@@ -300,8 +300,7 @@ impl Query for Overridden {
 }
 
 fn overridden(columns: &Columns) -> BTreeSet<Uid> {
-    let overridden = columns.rows.values().filter(|row| row.resolved != 0);
-    overridden.map(|row| row.uid).collect()
+    columns.watched.overridden.clone()
 }
 
 /// Has anything been taken back of what had been said? A list that was drawn before that lacks the way back that the agent

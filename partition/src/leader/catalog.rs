@@ -3,8 +3,11 @@
 use std::sync::atomic::Ordering;
 use std::sync::{MutexGuard, PoisonError};
 
+use fleet::program::ProgramRole;
 use proto::uid::Uid;
+use state::Rising;
 use state::catalog::Catalog;
+use state::inventory::{Columns, Row};
 
 use super::Partition;
 use crate::ledger::now_ms;
@@ -15,7 +18,46 @@ const IN_USE_MS: u64 = 60_000;
 /// Agents whose presence is read under one lock, which check-ins need too.
 const BATCH: usize = 4096;
 
+/// With fewer families, each has so large a share of the agents that reading every row costs less than finding them.
+const MANY_FAMILIES: usize = 8;
+
+/// At least the agents that one family owns or selects. None: all agents.
+pub struct Concerned(Option<Vec<Uid>>);
+
+impl Concerned {
+    /// In rising order.
+    pub fn rows<'c>(&self, columns: &'c Columns) -> impl Iterator<Item = (&'c Uid, &'c Row)> {
+        let mut rows = Rising::of(&columns.rows);
+        let found = self
+            .0
+            .iter()
+            .flatten()
+            .filter_map(move |uid| rows.find(uid));
+        let all = self.0.is_none().then_some(&columns.rows);
+        all.into_iter()
+            .flatten()
+            .chain(found.map(|row| (&row.uid, row)))
+    }
+}
+
 impl Partition {
+    /// Narrows a scan to one family's agents, so that rollouts of hundreds of families do not each read the whole
+    /// fleet. Call it with no other lock held.
+    pub fn concerned<'r>(
+        &self,
+        family: &str,
+        roles: impl IntoIterator<Item = &'r ProgramRole>,
+    ) -> Concerned {
+        let program = self.program();
+        Concerned((program.families.len() >= MANY_FAMILIES).then(|| {
+            let mut catalog = self.locked_catalog();
+            // Owners and attributes do not depend on the desired state, and following that would cost a scan.
+            let program = catalog.program().unwrap_or(program);
+            catalog.refresh(&self.index, &program, now_ms());
+            catalog.owned_or_matching(family, roles.into_iter().map(|it| &it.selector))
+        }))
+    }
+
     /// The catalog, with every change that this replica has applied. Call it with no other lock held.
     pub fn catalog(&self) -> MutexGuard<'_, Catalog> {
         let mut catalog = self.refreshed();

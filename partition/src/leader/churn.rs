@@ -108,11 +108,8 @@ impl Partition {
             let offer = row.delivery.as_deref();
             row.link != Link::Connected || offer.is_some_and(|it| it.state == State::NoAnswer)
         };
-        members.any(|(uid, _)| rows.find(uid).is_none_or(is_silent))
-            || columns
-                .rows
-                .values()
-                .any(|row| row.first_seen_ms >= since_ms)
+        columns.watched.newest_ms >= since_ms
+            || members.any(|(uid, _)| rows.find(uid).is_none_or(is_silent))
     }
 
     /// The members whose config changes, and the connected agents that could become members.

@@ -134,11 +134,10 @@ impl Partition {
             let open = last.filter(|last| !rollout_state(last.value.state()).is_final());
             open.map(|open| failures_since(&open.value))
         };
+        let concerned = self.concerned(family, &program_roles);
         let columns = self.index.read();
-        let live = columns
-            .rows
-            .values()
-            .filter(|row| !row.alias && among(&columns, row));
+        let rows = concerned.rows(&columns).map(|(_, row)| row);
+        let live = rows.filter(|row| !row.alias && among(&columns, row));
         // A completed one is not named any more.
         let last = program.family(family).and_then(|f| f.rollout.as_ref());
         let last = |row: &Row| {
@@ -229,30 +228,21 @@ impl Partition {
         let Some((family, _)) = program.rollout(rollout) else {
             return 0;
         };
-        // Much cheaper than the desired state, and false for most agents of a fleet with many families.
-        let concerns = |row: &Row| {
-            let mut roles = family.revisions.values().flatten();
-            row.owner().is_some_and(|(owner, _)| owner == family.name)
-                || roles.any(|it| it.selector.matches(row))
-        };
+        let concerned = self.concerned(&family.name, family.revisions.values().flatten());
         let columns = self.index.read();
-        let [mut absent, mut listed] =
-            [&columns.absent, &columns.lists].map(|lists| lists.get(rollout).map(List::walk));
+        let absent = columns.absent.get(rollout).into_iter().flat_map(List::iter);
+        let absent = absent.filter_map(|(uid, _)| columns.rows.get(uid));
+        let returned = absent.filter(|row| row.link == Link::Connected).count();
+        let mut lists: Vec<_> = columns.lists_with_absent(rollout).map(List::walk).collect();
         // Members are passed over by their uid, without reading their rows.
         let is_late = |(uid, row): &(&Uid, &Row)| {
-            if absent
-                .as_mut()
-                .is_some_and(|absent| absent.find(uid).is_some())
-            {
-                return row.link == Link::Connected;
-            }
-            listed.as_mut().is_none_or(|listed| listed.find(uid).is_none())
-                && !row.alias && row.link == Link::Connected && concerns(row)
+            lists.iter_mut().all(|list| list.find(uid).is_none())
+                && !row.alias && row.link == Link::Connected
                 && desired_of(row, None, &program).conditions.iter().any(
                     |condition| matches!(condition, Condition::Late { rollout: id } if id == rollout),
                 )
         };
-        columns.rows.iter().filter(is_late).count() as u64
+        (returned + concerned.rows(&columns).filter(is_late).count()) as u64
     }
 
     /// Every member in uid order, with its row and its bucket. A rollout may have a million of them.

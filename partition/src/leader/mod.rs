@@ -37,6 +37,7 @@ use tokio::sync::broadcast;
 
 pub use admission::SHED_REGISTRATIONS_AT;
 pub use bodies::CollectError;
+pub use catalog::Concerned;
 pub use changes::Decided;
 pub use churn::{Found, Target};
 pub use liveness::Sign;

@@ -147,6 +147,11 @@ impl Catalog {
         self.positions.insert(&added);
     }
 
+    /// The desired state that the statuses were last computed from.
+    pub fn program(&self) -> Option<Arc<Program>> {
+        self.basis.as_ref().map(|it| it.program.clone())
+    }
+
     /// The agents to read again, in rising order, each with whether its facts may have changed.
     fn outdated(&mut self, index: &Index, program: &Arc<Program>, now_ms: u64) -> Vec<(Uid, bool)> {
         let columns = index.read();

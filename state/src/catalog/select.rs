@@ -29,6 +29,22 @@ impl Catalog {
             slots: slots.collect(),
         }
     }
+
+    /// The agents that a family owns or that one of these selectors matches, in rising order.
+    pub fn owned_or_matching<'s>(
+        &self,
+        family: &str,
+        selectors: impl Iterator<Item = &'s Selector>,
+    ) -> Vec<Uid> {
+        let owned = self.select(|it| it.status.family() == family);
+        let mut uids: Vec<Uid> = owned.uids().collect();
+        for selector in selectors {
+            uids.extend(self.select(|_| true).matching(selector).uids());
+        }
+        uids.sort_unstable();
+        uids.dedup();
+        uids
+    }
 }
 
 impl<'a> Selection<'a> {

@@ -192,6 +192,11 @@ fn the_catalog_answers_as_a_scan_of_the_rows_does() {
                     scan(&|row| selector.matches(row)),
                     "{seed} {step} {text}"
                 );
+                assert_eq!(
+                    catalog.owned_or_matching("web", [&selector].into_iter()),
+                    scan(&|row| row.owner().is_some() || selector.matches(row)),
+                    "{seed} {step} {text}"
+                );
             }
             for text in TEXTS {
                 let has = |other: &str| other.to_lowercase().contains(&text.to_lowercase());

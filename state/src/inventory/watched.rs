@@ -17,6 +17,10 @@ pub struct Watched {
     pub offered: BTreeSet<Uid>,
     /// Agents with [`Row::inheritable`].
     pub inheritable: BTreeSet<Uid>,
+    /// Agents with an ownership override.
+    pub overridden: BTreeSet<Uid>,
+    /// No agent has registered later than this.
+    pub newest_ms: u64,
     pub lost: u64,
     pub left: u64,
 }
@@ -50,6 +54,9 @@ impl Watched {
         follow(&mut self.offered, uid, [old, new].map(is_open));
         let is_inheritable = |row: Option<&Row>| row.is_some_and(|row| row.inheritable);
         follow(&mut self.inheritable, uid, [old, new].map(is_inheritable));
+        let is_overridden = |row: Option<&Row>| row.is_some_and(|row| row.resolved != 0);
+        follow(&mut self.overridden, uid, [old, new].map(is_overridden));
+        self.newest_ms = self.newest_ms.max(new.map_or(0, |row| row.first_seen_ms));
     }
 }
 
