@@ -128,7 +128,12 @@ async fn replicas_of_a_cluster_stay_identical_while_it_removes_data() {
     .await;
     assert!(api.agent("host").await.effective[0].body.contains("second"));
     report_config(&mut http, &mut agent, "first").await;
-    assert!(api.agent("host").await.effective[0].body.contains("first"));
+    // The control leader's replica can be a moment behind the partition's leader.
+    eventually(SOON, "the first config to be stored again", async || {
+        let effective = api.agent("host").await.effective;
+        holds(effective[0].body.contains("first"), &effective)
+    })
+    .await;
 
     all_pruned(&api).await;
     cli.ok(&["audit", "verify"]);
