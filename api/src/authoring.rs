@@ -163,7 +163,11 @@ fn object_diff(rehearsal: &Rehearsal, object: Rehearsed) -> Result<api::ObjectDi
     let messages = findings.chain(&mut result.findings);
     let messages = messages.map(|it| &mut it.message);
     let messages = messages.chain(&mut refusals);
-    messages.chain([&mut result.not_started]).for_each(hide);
+    let mask = control::masks::of_family(&rehearsal.documents, &result.name, result.revision);
+    for message in messages.chain([&mut result.not_started]) {
+        hide(message);
+        mask.hide_in_text(message);
+    }
     Ok(api::ObjectDiff {
         result: Some(result),
         text,

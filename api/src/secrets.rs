@@ -1,10 +1,12 @@
 //! Literal secrets in family configs: a warning for their author, and redaction for viewers.
 
-use control::checks;
+use control::{checks, masks};
 use fleet::governance::actor::Act;
 use fleet::redact::{literal_secrets, redact, redact_text};
 use fleet::rollout::Check;
+use fleet::variables::Mask;
 use manifest::{FamilySpec, Manifest};
+use partition::control::Documents;
 use partition::merged_config;
 use proto::{api, store, yaml};
 use tonic::{Request, Status};
@@ -54,7 +56,7 @@ pub(super) fn warnings(family: &FamilySpec) -> Vec<api::Finding> {
 /// Runs `hide` on a blocking thread, since configs can be megabytes.
 pub(super) async fn redacted<T: Send + 'static>(
     mut response: T,
-    hide: fn(&mut T),
+    hide: impl FnOnce(&mut T) + Send + 'static,
 ) -> Result<T, Status> {
     let done = tokio::task::spawn_blocking(move || {
         hide(&mut response);
@@ -64,10 +66,12 @@ pub(super) async fn redacted<T: Send + 'static>(
         .map_err(|error| Status::internal(error.to_string()))
 }
 
-pub(super) fn hide_in_family(detail: &mut api::FamilyDetail) {
+pub(super) fn hide_in_family(detail: &mut api::FamilyDetail, mask: &Mask) {
     // A validation message can quote the config.
-    let hide_in_finding =
-        |finding: &mut api::Finding| finding.message = redact_text(&finding.message);
+    let hide_in_finding = |finding: &mut api::Finding| {
+        finding.message = redact_text(&finding.message);
+        mask.hide_in_text(&mut finding.message);
+    };
     for revision in &mut detail.revisions {
         revision.findings.iter_mut().for_each(hide_in_finding);
     }
@@ -79,12 +83,62 @@ pub(super) fn hide_in_family(detail: &mut api::FamilyDetail) {
     }
 }
 
-pub(super) fn hide_in_agent(detail: &mut api::AgentDetail) {
+pub(super) fn hide_in_agent(detail: &mut api::AgentDetail, documents: &Documents) {
     // Reported configs are redacted before they are stored, but an older release may have had fewer rules.
     let files = detail.delivered.iter_mut().chain(&mut detail.effective);
     files.for_each(hide_in_file);
     for attribute in &mut detail.attributes {
         attribute.value = redact_text(&attribute.value);
+    }
+    let delivery = detail.delivery.as_ref();
+    let mask = delivery.map(|it| masks::of_family(documents, &it.family, it.revision));
+    if let Some(mask) = mask.filter(|it| !it.is_empty()) {
+        let files = detail.delivered.iter_mut().chain(&mut detail.effective);
+        files.for_each(|file| mask_file(file, &mask));
+        messages(detail)
+            .into_iter()
+            .for_each(|it| mask.hide_in_text(it));
+    }
+}
+
+/// For a team that may read its own family's secrets. Overlays belong to no team.
+pub(super) fn hide_in_overlays(detail: &mut api::AgentDetail) {
+    let delivered = detail.delivered.iter_mut();
+    let overlays = delivered.filter(|file| file.name == fleet::overlay::FILE);
+    overlays.chain(&mut detail.effective).for_each(hide_in_file);
+}
+
+/// The texts that can quote the agent's config.
+fn messages(detail: &mut api::AgentDetail) -> Vec<&mut String> {
+    let mut all = Vec::new();
+    if let Some(agent) = &mut detail.agent {
+        all.extend([&mut agent.error, &mut agent.health_status]);
+    }
+    all.extend(detail.status.iter_mut().map(|it| &mut it.error));
+    all.extend(detail.delivery.iter_mut().map(|it| &mut it.error));
+    all.extend(detail.refused.iter_mut().map(|it| &mut it.why));
+    all.extend(detail.history.iter_mut().map(|it| &mut it.detail));
+    for drift in &mut detail.drift {
+        all.push(&mut drift.text);
+        all.extend(&mut drift.differences);
+    }
+    let mut unvisited = Vec::from_iter(&mut detail.health);
+    while let Some(health) = unvisited.pop() {
+        all.extend([&mut health.status, &mut health.last_error]);
+        unvisited.extend(&mut health.components);
+    }
+    all
+}
+
+/// Works on the parsed file, because YAML can quote or fold a value.
+fn mask_file(file: &mut api::ConfigFile, mask: &Mask) {
+    let Ok(written) = yaml::parse(&file.body) else {
+        return mask.hide_in_text(&mut file.body);
+    };
+    let mut shown = written.clone();
+    mask.hide_in_value(&mut shown);
+    if shown != written {
+        file.body = yaml::to_yaml(&shown);
     }
 }
 

@@ -11,6 +11,7 @@ pub mod drift;
 pub mod folding;
 pub mod history;
 pub mod leak_tests;
+pub mod masks;
 pub mod ops;
 pub mod overlays;
 pub mod preview;

@@ -14,7 +14,7 @@ use crate::redact;
 use crate::value::{Map, Path, Segment, Value};
 use std::fmt;
 
-pub use effects::{Effect, EffectKind, effects};
+pub use effects::{Effect, EffectKind, effects, masked_effects};
 
 mod effects;
 

@@ -2,11 +2,13 @@
 //!
 //! What an agent reports only chooses a row. It is never written into a config.
 
+mod mask;
 mod references;
 mod secrets;
 
 use std::collections::BTreeMap;
 
+pub use mask::Mask;
 pub use references::{BadReference, Reference, is_name, may_refer, references, substitute};
 pub use secrets::Secrets;
 

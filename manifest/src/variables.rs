@@ -16,7 +16,7 @@ use proto::{api, store};
 use state::control::variables::Template;
 
 pub(crate) use secrets::redacted;
-pub use secrets::{hide_in_revision, hide_in_spec, secret_warning};
+pub use secrets::{hide_in_revision, hide_in_spec, secret_warning, secrets};
 
 use super::reader::Reader;
 use super::write::{map, text};

@@ -110,7 +110,11 @@ impl AgentService for Api {
             !teams::reads_secrets_of(&documents, &caller, &delivered.family, delivered.revision)
         });
         if hides_secrets || is_foreign {
-            detail = secrets::redacted(detail, secrets::hide_in_agent).await?;
+            let documents = self.node.control.read().clone();
+            let hide = move |detail: &mut _| secrets::hide_in_agent(detail, &documents);
+            detail = secrets::redacted(detail, hide).await?;
+        } else if caller.grants.fleet_role(Act::ReadSecrets).is_none() {
+            detail = secrets::redacted(detail, secrets::hide_in_overlays).await?;
         }
         Ok(Response::new(detail))
     }

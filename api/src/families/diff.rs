@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use control::ops::{NotFound, lookup};
-use control::{checks, typed};
-use fleet::diff::{Change, Kind};
+use control::{checks, masks, typed};
+use fleet::diff::{Change, Kind, masked_effects};
 use fleet::family::delivery_hash;
 use fleet::value::{Path, Value};
 use manifest::text_diff::{self, invisible_change, normalized};
@@ -73,6 +73,7 @@ fn effects(before: Option<&store::Revision>, after: &store::Revision) -> Vec<api
     if keys.is_empty() {
         keys.push("");
     }
+    let mask = masks::of_revision(after);
     let mut all = typed::Effects::default();
     for role in &after.roles {
         let mut old_roles = before.iter().flat_map(|it| &it.roles);
@@ -92,7 +93,7 @@ fn effects(before: Option<&store::Revision>, after: &store::Revision) -> Vec<api
                 .as_ref()
                 .filter(|_| old_table.is_none() || was.is_some());
             let old = old.map_or(Value::Null, |it| it.with(was));
-            all.add(&role.name, &fleet::diff::effects(&old, &new.with(is)), 0);
+            all.add(&role.name, &masked_effects(&old, &new.with(is), &mask), 0);
         }
     }
     all.finish()

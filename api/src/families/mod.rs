@@ -166,7 +166,14 @@ impl FamilyService for Api {
         let revision = lookup::revision(&documents, name, number).map_err(status)?;
         let mut detail = heavy::scan(|| self.family_detail(&documents, revision)).await;
         if Api::hides_secrets(&request) {
-            detail = secrets::redacted(detail, secrets::hide_in_family).await?;
+            let (name, number) = (name.clone(), revision.number);
+            let hide = move |detail: &mut _| {
+                secrets::hide_in_family(
+                    detail,
+                    &control::masks::of_family(&documents, &name, number),
+                );
+            };
+            detail = secrets::redacted(detail, hide).await?;
         }
         Ok(Response::new(detail))
     }

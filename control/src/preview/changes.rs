@@ -6,13 +6,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use fleet::diff::{Change, Kind, diff, effects};
+use fleet::diff::{Change, Kind, diff, masked_effects};
 use fleet::digest::Digest;
 use fleet::drift::{Difference, Sort, content};
 use fleet::family::ConfigMap;
 use fleet::redact::redact_changes;
 use fleet::value::{Map, Value};
-use fleet::variables::Values;
+use fleet::variables::{Mask, Values};
 use partition::control::variables::{Merged, Rendered};
 use proto::api;
 use proto::uid::Uid;
@@ -54,6 +54,7 @@ pub(super) struct Cohort {
 
 pub(super) struct RoleChanges<'a> {
     role: &'a str,
+    mask: &'a Mask,
     to: Option<Written>,
     /// `to` with its references in place.
     template: Value,
@@ -101,9 +102,10 @@ impl Written {
 }
 
 impl<'a> RoleChanges<'a> {
-    pub fn new(role: &'a str, to: Option<Written>) -> Self {
+    pub fn new(role: &'a str, to: Option<Written>, mask: &'a Mask) -> Self {
         RoleChanges {
             role,
+            mask,
             template: to.as_ref().map_or_else(nothing, |it| it.document(None)),
             to,
             compared: BTreeMap::new(),
@@ -131,7 +133,11 @@ impl<'a> RoleChanges<'a> {
             Before::Unknown { .. } => nothing(),
         };
         if cohort.changed > 0 {
-            all.add(self.role, &effects(&old, &new), cohort.changed);
+            all.add(
+                self.role,
+                &masked_effects(&old, &new, self.mask),
+                cohort.changed,
+            );
         }
         let reported = matches!(
             before,
@@ -207,18 +213,23 @@ impl<'a> RoleChanges<'a> {
     pub fn finish(self) -> impl Iterator<Item = api::DiffGroup> {
         let RoleChanges {
             role,
+            mask,
             template,
             groups,
             ..
         } = self;
         groups.into_iter().map(move |(digest, mut group)| {
-            let changes = match &group.exact {
+            let mut changes = match &group.exact {
                 Some((old, new)) if group.reported && *old != nothing() => {
                     redact_changes(&from_running(old, new), old, new)
                 }
                 Some((old, new)) => redact_changes(diff(old, new).changes(), old, new),
                 None => redact_changes(&group.written.0, &group.written.1, &template),
             };
+            let sides = changes
+                .iter_mut()
+                .flat_map(|it| [&mut it.before, &mut it.after]);
+            sides.flatten().for_each(|it| mask.hide_in_value(it));
             group.examples.sort_unstable();
             let examples = group.examples.iter().take(EXAMPLES);
             api::DiffGroup {

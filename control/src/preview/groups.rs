@@ -8,14 +8,15 @@ use fleet::consistency::{Consistency, compare};
 use fleet::digest::Digest;
 use fleet::family::delivery_hash;
 use fleet::value::Value;
+use fleet::variables::Mask;
 use proto::api;
 use proto::store;
 use proto::uid::Uid;
 
 use super::changes::{Before, Cohort, RoleChanges, Written};
 use super::{EXAMPLES, Error, located};
-use crate::Context;
 use crate::typed::Effects;
+use crate::{Context, masks};
 use partition::client::agents::{GetBody, GetRecord};
 use partition::client::{Located, Query, StoreError};
 use partition::control::{Documents, config_map, role, variables};
@@ -177,11 +178,12 @@ impl<'a> Comparer<'a> {
         candidates: &[Vec<Candidate>],
     ) -> Result<(Vec<api::DiffGroup>, Vec<api::Effect>), Error> {
         self.prefetch(candidates)?;
+        let mask = self.mask(revision, candidates);
         let (mut groups, mut effects) = (Vec::new(), Effects::default());
         for (index, stored) in revision.roles.iter().enumerate() {
             let rendered = variables::rendered(revision, stored);
             let to = Written::new(String::new(), &config_map(&stored.config), rendered);
-            let mut changes = RoleChanges::new(&stored.name, to);
+            let mut changes = RoleChanges::new(&stored.name, to, &mask);
             for (base, cohort) in self.cohorts(index, candidates)? {
                 let (before, against) = self.before(&base)?;
                 changes.add(cohort, &before, against, &mut effects);
@@ -190,6 +192,31 @@ impl<'a> Comparer<'a> {
         }
         groups.sort_by_key(|group| std::cmp::Reverse(group.agents));
         Ok((groups, effects.finish()))
+    }
+
+    /// The secret variable values of the new revision and of what the members may run now.
+    fn mask(&self, revision: &store::Revision, candidates: &[Vec<Candidate>]) -> Mask {
+        let mut origins = BTreeSet::new();
+        for candidate in candidates.iter().flatten() {
+            origins.extend(
+                candidate
+                    .delivery
+                    .iter()
+                    .map(|it| (&it.family, it.revision)),
+            );
+            origins.extend(
+                candidate
+                    .joining
+                    .iter()
+                    .map(|(family, _, number)| (family, *number)),
+            );
+        }
+        let documents = self.cx.control.read().clone();
+        let mut mask = Mask::clone(&masks::of_revision(revision));
+        for (family, number) in origins {
+            mask.extend(&masks::of_family(&documents, family, number));
+        }
+        mask
     }
 
     /// In the order of their first members.

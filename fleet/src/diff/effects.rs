@@ -14,6 +14,7 @@ use crate::redact::{REDACTED, redact_path, redact_text};
 use crate::search::destinations::{self, IMPLIED};
 use crate::search::ids;
 use crate::value::{Path, Value};
+use crate::variables::Mask;
 use usage::{Component, in_use};
 
 /// Longer subjects are cut.
@@ -46,6 +47,11 @@ pub struct Effect {
 
 /// The effects of replacing one merged config with another, most important first. The configs may hold secrets.
 pub fn effects(before: &Value, after: &Value) -> Vec<Effect> {
+    masked_effects(before, after, &Mask::default())
+}
+
+/// As [`effects`], for configs that were rendered with secret variables.
+pub fn masked_effects(before: &Value, after: &Value, mask: &Mask) -> Vec<Effect> {
     if before == after {
         return vec![];
     }
@@ -67,6 +73,9 @@ pub fn effects(before: &Value, after: &Value) -> Vec<Effect> {
             found.extend(shown(component, facts));
         }
         found.extend(previous(component).map_or(vec![], |old| lost_tls(old, component)));
+    }
+    for effect in &mut found {
+        mask.hide_in_text(&mut effect.subject);
     }
     merged(found)
 }

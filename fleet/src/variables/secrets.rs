@@ -45,6 +45,18 @@ impl Secrets {
         }
         shown
     }
+
+    /// As [`Secrets::redact`], but also hides the variables that no config uses. Another revision may use them as secrets.
+    pub fn redact_with_unused(&self, values: &Values) -> Values {
+        let mut shown = self.redact(values);
+        for (name, value) in &mut shown {
+            let mut references = self.0.iter().flat_map(|(_, references)| references);
+            if !references.any(|it| it.name == *name) {
+                *value = REDACTED.to_owned();
+            }
+        }
+        shown
+    }
 }
 
 /// The parts of a config that decide whether a variable's value is secret. Redacting a whole config for each row is slow.

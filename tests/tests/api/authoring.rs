@@ -4,6 +4,7 @@ use proto::opamp::{AgentToServer, ComponentDetails};
 use system_tests::manifest::{config, family, plan, role};
 use system_tests::raw::{components, effective};
 use system_tests::scene::{BROKEN, Scene, rejects};
+use system_tests::wait::{SOON, eventually, holds};
 
 use super::*;
 
@@ -239,4 +240,64 @@ fn a_stale_save_of_a_plan_or_the_budget_is_refused() {
     assert_eq!(client.call(APPLY, &unrelated).0, 400);
     let audit = client.ok("AdminService/ListAudit", &json!({"object": "plan/slow"}));
     assert_has(&audit, &["size: 1 → 2"]);
+}
+
+#[tokio::test]
+async fn a_viewer_reads_no_secret_variable_in_a_rendered_config() {
+    let server = Server::start(&["--require-tokens"]);
+    let admin = Client::of(&server);
+    let viewer = admin.with_role("viewer");
+    let hosts = json!({"name": "hosts", "kind": "agent"});
+    let token = admin.ok("AdminService/CreateToken", &hosts);
+    let mut http = Http::connect_with_token(server.opamp, token["secret"].as_str().unwrap()).await;
+    let mut agent = Script::new("host").with("role", "agent");
+    http.ask(&agent.full()).await;
+    // Only its variable's name shows that it is a secret, and only an earlier revision could show it of `spare`.
+    let secret = format!("s{}", &uuid::Uuid::now_v7().simple().to_string()[26..]);
+    let web = |edition: &str| {
+        let config = "receivers: {otlp: {protocols: {http: {endpoint: '127.0.0.1:4318'}}}}\n\
+                      exporters: {otlphttp: {endpoint: 'https://collect.example.com/v1/${var:api_key}'}}\n\
+                      service: {pipelines: {logs: {receivers: [otlp], exporters: [otlphttp]}}}\n";
+        let row = json!({"api_key": format!("{secret}{edition}"), "spare": secret});
+        let spec = json!({
+            "precedence": 1,
+            "variables": {"by": "role", "values": {"agent": row}},
+            "roles": [{"name": "agent", "selector": "role = agent", "config": config}],
+        });
+        json!({"apiVersion": "muster/v1", "kind": "Family", "metadata": {"name": "web"}, "spec": spec}).to_string()
+    };
+    let assert_hidden = |shown: &Value, part: &str| {
+        assert_has(shown, &[part]);
+        assert!(!shown.to_string().contains(&secret), "{shown:#}");
+    };
+    let destination = "collect.example.com/v1/[REDACTED]";
+    let diff = viewer.ok(DIFF, &sent(&web("a"), json!({})));
+    assert_hidden(&diff["objects"][0]["preview"]["effects"], destination);
+    assert_hidden(&diff, destination);
+
+    admin.apply(&plan("quick", &["size: 100%"], ""));
+    admin.apply(&web("a"));
+    let cli = server.cli().with_token(
+        std::fs::read_to_string(server.data.join("admin.token"))
+            .unwrap()
+            .trim(),
+    );
+    cli.ok(&["rollout", "start", "web", "--plan", "quick", "--yes"]);
+    let get = json!({"uid": "host"});
+    eventually(SOON, "the config to be offered", async || {
+        http.ask(&agent.full()).await;
+        let shown = admin.ok("AgentService/GetAgent", &get);
+        holds(shown["delivered"].to_string().contains(&secret), shown)
+    })
+    .await;
+    assert_hidden(&viewer.ok("AgentService/GetAgent", &get), destination);
+
+    admin.apply(&web("b"));
+    let diff = viewer.ok(
+        "FamilyService/DiffRevisions",
+        &json!({"family": "web", "from": 1}),
+    );
+    assert_hidden(&diff, destination);
+    let family = viewer.ok("FamilyService/GetFamily", &json!({"name": "web"}));
+    assert_hidden(&family, "spare");
 }

@@ -68,7 +68,12 @@ async fn a_team_can_halt_an_overlay_but_not_undo_or_write_one() {
     );
 
     // Without its family, the team's agents could join one that the overlay does not select.
-    admin.apply(&server.write("named.yaml", &overlay(PATTERN, "families: [own]")));
+    let literal = uuid::Uuid::now_v7().simple().to_string();
+    let named = overlay(PATTERN, "families: [own]").replace(
+        "allow_all_keys: true",
+        &format!("allow_all_keys: true, hmac_key: k{literal}"),
+    );
+    admin.apply(&server.write("named.yaml", &named));
     admin.ok(&words(
         "rollout start overlay/mask --plan fast --supersede restart --yes --wait",
     ));
@@ -79,4 +84,18 @@ async fn a_team_can_halt_an_overlay_but_not_undo_or_write_one() {
             "{line}: {output:#?}"
         );
     }
+
+    // The team reads its own family's secrets, but not the overlay's.
+    let listed = team.json(&["agents", "list"]);
+    let get = [
+        "agents",
+        "get",
+        listed["agents"][0]["uid"].as_str().unwrap(),
+    ];
+    assert!(admin.json(&get).to_string().contains(&literal));
+    let shown = team.json(&get).to_string();
+    assert!(
+        shown.contains("hmac_key") && !shown.contains(&literal),
+        "{shown}"
+    );
 }
