@@ -157,6 +157,10 @@ fn compute(cx: &Context, request: &api::PreviewRequest, plan: PlanSpec) -> Resul
     let takeovers = inputs.takeovers();
     inputs.describe_takeovers(&takeovers, &mut shown);
     shown.findings.extend(inputs.unmatched_agents());
+    let mask = crate::masks::of_revision(revision);
+    for finding in &mut shown.findings {
+        mask.hide_in_text(&mut finding.message);
+    }
     let blocked = match inputs.new_settings.missing {
         components::Policy::Exclude => None,
         components::Policy::Block => lacking(cx, candidates),

@@ -26,6 +26,8 @@ impl Mask {
                 let quoted = Value::from(secret).to_string();
                 let escaped = quoted.strip_prefix('"').and_then(|it| it.strip_suffix('"'));
                 all.extend(escaped.into_iter().chain([secret]).map(str::to_owned));
+                // Policy findings show destinations in lower case.
+                all.insert(secret.to_lowercase());
             }
         }
         all.remove("");
