@@ -177,7 +177,7 @@ fn delivery() -> store::Delivery {
         restarts: 1,
         restarted_ms: vec![],
         reoffered: true,
-        key_accepted: false,
+        key: None,
         earlier: vec![vec![5; 32], vec![6; 32]],
         asking: vec![],
         unanswered_epoch: 0,

@@ -170,16 +170,19 @@ pub fn resolve(
     }
 }
 
-/// The row that the agent's changed key chooses, as `family/role, row`.
+/// The row that the agent's changed key chooses, as `family/role, row`. The change can be accepted before it has a
+/// condition, because a preview may already leave the agent out.
 fn pending_row(row: &Row, program: &Program, columns: &Columns) -> Option<String> {
+    let ((family, role), (by, _)) = row.owner().zip(row.old_key())?;
     let place = place_of(columns, program, row.uid, row.whose());
-    let mut conditions = desired_of(row, place, program).conditions.into_iter();
-    conditions.find_map(|condition| match condition {
-        Condition::KeyChanged { family, role, key } => {
+    let conditions = desired_of(row, place, program).conditions;
+    match conditions.into_iter().find(Condition::is_about_row) {
+        Some(Condition::KeyChanged { family, role, key }) => {
             Some(format!("{family}/{role}, {}", row_name(&key)))
         }
-        _ => None,
-    })
+        Some(_) => None,
+        None => Some(format!("{family}/{role} with its new `{by}`")),
+    }
 }
 
 /// What would keep the agent from following its override, with the fix.

@@ -28,8 +28,8 @@ pub struct Subject<'a, F> {
     /// The families that competed for it when an override kept it with its owner. A claim by any other family needs a new
     /// decision. Empty if the override predates this field, and then it covers every family.
     pub kept_from: &'a [String],
-    /// An operator has allowed it to follow its changed key to another row of the variables.
-    pub key_accepted: bool,
+    /// The `by` and the key for which its config was chosen, if its value for that `by` has changed since.
+    pub old_key: Option<(&'a str, &'a str)>,
     /// An operator has ordered its collector to stop.
     pub stopped: bool,
     /// The components in its collector build, if it reports them.

@@ -26,6 +26,11 @@ pub struct Rows {
     by_hash: BTreeMap<Digest, usize>,
 }
 
+/// An agent's value for `by`, or the default row's key if it has none.
+pub fn key<'f>(by: &str, facts: &'f (impl Facts + ?Sized)) -> &'f str {
+    group_of(by, facts).unwrap_or(DEFAULT_KEY)
+}
+
 impl Rows {
     pub fn new(by: &str, hashes: BTreeMap<String, Digest>) -> Self {
         Rows {
@@ -47,10 +52,10 @@ impl Rows {
 
     /// The position in [`Self::all`] of an agent's row. `None` if it has no row and there is no default.
     pub fn position(&self, facts: &(impl Facts + ?Sized)) -> Option<usize> {
-        self.position_of(group_of(&self.by, facts).unwrap_or(DEFAULT_KEY))
+        self.position_of(key(&self.by, facts))
     }
 
-    fn position_of(&self, key: &str) -> Option<usize> {
+    pub(super) fn position_of(&self, key: &str) -> Option<usize> {
         let find = |key| self.rows.binary_search_by(|(it, _)| it.as_str().cmp(key));
         find(key).or_else(|_| find(DEFAULT_KEY)).ok()
     }

@@ -21,7 +21,7 @@ mod snapshot;
 pub use agent::{Ownership, Subject};
 pub use approvals::Approvals;
 pub use decision::{Condition, Desired, Reason};
-pub use deliveries::{Deliveries, Rows};
+pub use deliveries::{Deliveries, Rows, key};
 pub use desired::{desired, desired_borrowed, desired_for_member};
 pub use difference::Difference;
 pub use families::Families;

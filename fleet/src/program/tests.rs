@@ -100,7 +100,7 @@ fn subject<'a>(facts: &'a Labels, owner: Option<&'a str>) -> Subject<'a, Labels>
         granted: None,
         resolved: None,
         kept_from: &[],
-        key_accepted: false,
+        old_key: None,
         stopped: false,
         components: None,
         place: None,

@@ -15,6 +15,11 @@ impl fleet::selector::Facts for Merged<'_> {
         let at = self.0.binary_search_by_key(&key, |(key, ..)| key).ok()?;
         Some(self.0[at].1)
     }
+
+    fn label(&self, key: &str) -> Option<&str> {
+        let at = self.0.binary_search_by_key(&key, |(key, ..)| key).ok()?;
+        self.0[at].2.then_some(self.0[at].1)
+    }
 }
 
 /// The field numbers of `Agent.attributes`, `Attribute.key`, `Attribute.value` and `Attribute.identifying`.

@@ -25,8 +25,8 @@ pub use changes::Changes;
 pub use list::{List, Walk};
 pub use matched::Question;
 pub use record::{
-    RecordFacts, Said, is_healthy, owner, reported, resolved, reverted, state, state_word,
-    state_word_stored, stored_state, whose, word,
+    RecordFacts, Said, is_healthy, old_key, owner, reported, resolved, reverted, state, state_word,
+    state_word_stored, store_key, stored_state, whose, word,
 };
 pub use row::{Delivery, Interner, NAME_KEYS, Row, RowFields, Shape, effective_key};
 pub use watched::Watched;

@@ -3,7 +3,7 @@
 use fleet::digest::Digest;
 use fleet::drift::{self, Identity};
 use fleet::offer::{Reported, State};
-use fleet::program::{Claim, Epoch, Ownership, Place, Program, overrides};
+use fleet::program::{Claim, Epoch, Ownership, Place, Program, key, overrides};
 use fleet::restored::Word;
 use fleet::selector::Facts;
 use proto::opamp::AgentCapabilities;
@@ -117,6 +117,23 @@ pub fn whose(agent: &store::Agent) -> Ownership<'_> {
     }
 }
 
+/// See [`fleet::program::Subject::old_key`]. `facts` are the agent's.
+pub fn old_key<'a>(agent: &'a store::Agent, facts: &impl Facts) -> Option<(&'a str, &'a str)> {
+    let stored = agent.delivery.as_ref()?.key.as_ref()?;
+    (stored.value != key(&stored.by, facts)).then_some((&stored.by, &stored.value))
+}
+
+/// Stores the agent's present value for `by` as its key. False if that changes nothing.
+pub fn store_key(agent: &mut store::Agent, by: String) -> bool {
+    let value = key(&by, &RecordFacts(agent)).to_owned();
+    let new = Some(store::RowKey { by, value });
+    let Some(delivery) = agent.delivery.as_mut().filter(|it| it.key != new) else {
+        return false;
+    };
+    delivery.key = new;
+    true
+}
+
 // === impl Said ===
 
 impl Said {
@@ -147,8 +164,9 @@ impl Said {
 
     /// Writes it down. Said once more it counts for lists that were made since it was said before. False: it stands there.
     pub fn write(self, agent: &mut store::Agent) -> bool {
-        if let Some(delivery) = agent.delivery.as_mut().filter(|_| self.accepts_key) {
-            return !std::mem::replace(&mut delivery.key_accepted, true);
+        if self.accepts_key {
+            let stored = agent.delivery.as_ref().and_then(|it| it.key.clone());
+            return stored.is_some_and(|stored| store_key(agent, stored.by));
         }
         let before = Said {
             granted: agent.granted.take(),

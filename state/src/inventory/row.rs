@@ -19,7 +19,7 @@ use proto::uid::Uid;
 use super::answer::Answer;
 use super::build::Build;
 use super::facts::{self, Fact, Merged, Values};
-use super::record::{is_healthy, reported, resolved, reverted, state, word};
+use super::record::{is_healthy, old_key, reported, resolved, reverted, state, word};
 
 /// The first of these attributes that an agent has is its name.
 pub const NAME_KEYS: [&str; 3] = ["host.name", "k8s.pod.name", "service.instance.id"];
@@ -122,9 +122,6 @@ pub struct Delivery {
     pub converged_ms: u64,
     /// It was offered once more, since the agent had drifted from it.
     pub reoffered: bool,
-    /// An operator has allowed the agent to follow its changed key to another row of the variables.
-    #[serde(default)]
-    pub key_accepted: bool,
     /// Why it failed.
     #[serde(with = "crate::wire")]
     pub error: Arc<str>,
@@ -234,6 +231,8 @@ struct Exceptions {
     managed: Option<Managed>,
     #[serde(default)]
     dropped_attributes: bool,
+    #[serde(default)]
+    old_key: Option<(String, String)>,
 }
 
 // === impl Row ===
@@ -283,6 +282,7 @@ impl Row {
             kept_from: agent.kept_from.clone(),
             managed: crate::bridge::managed(agent),
             dropped_attributes: agent.attributes_dropped > 0,
+            old_key: old_key(agent, &Merged(facts)).map(|(by, key)| (by.into(), key.into())),
         };
         Row(Box::new(RowFields {
             uid,
@@ -339,6 +339,12 @@ impl Row {
             heard_in: self.heard_in,
             conflict: self.exceptions.as_ref().and_then(|rare| rare.conflict),
         }
+    }
+
+    /// See [`fleet::program::Subject::old_key`].
+    pub fn old_key(&self) -> Option<(&str, &str)> {
+        let (by, key) = self.exceptions.as_ref()?.old_key.as_ref()?;
+        Some((by, key))
     }
 
     /// The families that claimed it when an operator let it keep its owner.
@@ -567,7 +573,6 @@ fn delivery(d: &store::Delivery, interner: &mut Interner) -> Option<Delivery> {
         effective: d.effective(),
         converged_ms: d.converged_ms,
         reoffered: d.reoffered,
-        key_accepted: d.key_accepted,
         error: interner.get(short(&d.error)),
     })
 }

@@ -7,7 +7,7 @@ use fleet::family::stop_delivery;
 use fleet::offer::{Decision, Reported, Situation, State, Why, decide};
 use fleet::program::{
     Condition, Desired, Epoch, Place, Program, ProgramFamily, ProgramRole, Reason, RevisionNumber,
-    Subject, desired, desired_borrowed,
+    Subject, desired, desired_borrowed, key,
 };
 use fleet::restored::Doubt;
 use proto::opamp::AgentCapabilities;
@@ -19,7 +19,7 @@ use super::place_of;
 use crate::inventory::{Columns, Row};
 use crate::{bridge, drift};
 
-/// Would this row be sent something, or asked what it runs, at its next message?
+/// Would this row be sent something, be asked what it runs, or have its key stored, at its next message?
 pub fn is_due(
     columns: &Columns,
     program: &Program,
@@ -36,7 +36,15 @@ pub fn is_due(
     let place = place_of(columns, program, row.uid, row.whose());
     let desired = desired_borrowed(&subject_of(row, place), program);
     let decision = next_for(row, &desired, program, re_offering);
-    matches!(decision, Decision::Offer(_) | Decision::Adopt(_))
+    matches!(decision, Decision::Offer(_) | Decision::Adopt(_)) || has_key_to_store(row, program)
+}
+
+/// Its key has changed within its row. Unless that is stored now, a later row for the new key would need a decision.
+fn has_key_to_store(row: &Row, program: &Program) -> bool {
+    row.old_key().is_some_and(|(by, old)| {
+        let family = row.owner().and_then(|(name, _)| program.family(name));
+        family.is_some_and(|family| family.is_same_row(by, old, key(by, row)))
+    })
 }
 
 /// The agent applied a config and now names none: it lost its storage.
@@ -120,7 +128,7 @@ fn missed_revision(row: &Row, program: &Program) -> Option<RevisionNumber> {
 
 /// Whether a rollout to `target` leaves the agent out because its key has changed.
 pub fn keeps_row_in_rollout(row: &Row, family: &ProgramFamily, target: &ProgramRole) -> bool {
-    subject_of(row, None).keeps_row_in_rollout(family, target)
+    subject_of(row, None).awaits_key_decision(family, target)
 }
 
 /// Who claims it beside its owner: see [`fleet::program::other_claims`].
@@ -137,7 +145,7 @@ pub(super) fn subject_of<'a>(row: &'a Row, place: Option<Place<'a>>) -> Subject<
         granted: whose.granted,
         resolved: whose.resolved,
         kept_from: row.kept_from(),
-        key_accepted: row.delivery.as_ref().is_some_and(|d| d.key_accepted),
+        old_key: row.old_key(),
         stopped: row.stopped,
         components: row.build.as_ref().and_then(|build| build.available()),
         facts: row,

@@ -45,14 +45,11 @@ impl<'a, F: Facts> Case<'_, 'a, F> {
             conditions.insert(0, condition);
             return self.unchanged(Reason::Kept, conditions);
         }
-        let delivery = choice.role.delivery_for(agent.facts);
-        // An agent that changes its role has no row to keep.
-        let keeps_row = || {
-            agent.owner == Some(owner)
-                && delivery != agent.delivery
-                && agent.awaits_key_decision(joiner.family)
-        };
-        if (delivery.is_none() || keeps_row())
+        let delivery = agent.kept_delivery(joiner.family, choice.role);
+        // A stopped agent is started on its old row, because keeping its config would leave it stopped.
+        let keeps_config =
+            !agent.was_stopped() && agent.awaits_key_decision(joiner.family, choice.role);
+        if (delivery.is_none() || keeps_config)
             && let Some(condition) = agent.row_condition(owner.0, choice.role)
         {
             conditions.insert(0, condition);

@@ -1,64 +1,59 @@
 //! Rules for agents of a family with variables: those without a row, and those whose key has changed.
 //!
-//! An agent's record does not name its row. The row is the one that renders the config that the agent was last offered.
+//! An agent's record has the key for which its config was chosen. Keys are per family, so a new role does not reset it.
 
 use super::{Member, Outcome};
 use crate::digest::Digest;
 use crate::program::{
-    Condition, Desired, OwnerChange, ProgramFamily, ProgramRole, Reason, Subject,
+    Condition, Desired, OwnerChange, ProgramFamily, ProgramRole, Reason, Subject, key,
 };
 use crate::selector::Facts;
 use crate::waves::group_of;
 
-impl<F: Facts> Subject<'_, F> {
-    /// The role that rendered the agent's config, if its key now chooses another config in that role.
-    fn role_before_key_change<'p>(&self, family: &'p ProgramFamily) -> Option<&'p ProgramRole> {
-        let (_, name) = self.owner.filter(|owner| owner.0 == family.name)?;
-        let hash = self.delivery?;
-        let offered = self.revision.and_then(|at| family.role(at, name));
-        if let Some(role) = offered.filter(|role| role.delivers(hash)) {
-            return (!self.runs(role)).then_some(role);
+impl ProgramFamily {
+    /// Whether two values for `by` choose the same row in every revision, as two keys on the default row do.
+    pub fn is_same_row(&self, by: &str, one: &str, other: &str) -> bool {
+        let roles = self.revisions.values().flatten();
+        let mut tables = roles.filter_map(ProgramRole::rows);
+        tables.all(|rows| rows.by() != by || rows.position_of(one) == rows.position_of(other))
+    }
+}
+
+impl<'a, F: Facts> Subject<'a, F> {
+    /// The key that chooses the agent's row in a role. It is the old one while a change is undecided, or if the new one
+    /// has no row. `None` if the role uses no variable.
+    pub fn key_in(&self, family: &ProgramFamily, role: &ProgramRole) -> Option<&'a str> {
+        let rows = role.rows()?;
+        let new = key(rows.by(), self.facts);
+        let applies = |(by, _): &(&str, &str)| *by == rows.by() && self.is_owned_by(&family.name);
+        let Some((_, old)) = self.old_key.filter(applies) else {
+            return Some(new);
+        };
+        // An operator who moves the agent to another role accepts its row there.
+        let is_moved = self.granted != self.owner
+            && self.granted == Some((family.name.as_str(), role.name.as_str()));
+        let may_follow = is_moved || family.owner_change == OwnerChange::Auto;
+        match may_follow && rows.delivery(new).is_some() {
+            true => Some(new),
+            false => Some(old),
         }
-        // An agent that several rollouts left unchanged names a revision that the snapshot has dropped.
-        let roles = || family.history(name).map(|(_, role)| role);
-        let role = roles().find(|role| role.delivers(hash))?;
-        (!roles().any(|role| self.runs(role))).then_some(role)
     }
 
-    /// Whether its key has changed, and it keeps its config until an operator decides.
-    pub fn awaits_key_decision(&self, family: &ProgramFamily) -> bool {
-        !self.key_accepted
-            && family.owner_change == OwnerChange::Ask
-            && self.role_before_key_change(family).is_some()
-    }
-
-    /// Whether a rollout to `target` must not move the agent to another row. An agent that has already missed a rollout
-    /// is moved in a wave, because the snapshot is about to forget which row it has.
-    pub fn keeps_row_in_rollout(&self, family: &ProgramFamily, target: &ProgramRole) -> bool {
-        let stable = family.stable.and_then(|at| family.role(at, &target.name));
-        let mut current = stable.into_iter().chain([target]);
-        target.rows().is_some()
-            && self.awaits_key_decision(family)
-            && current.any(|role| self.delivery.is_some_and(|hash| role.delivers(hash)))
-    }
-
-    /// The agent's delivery in a role, by its old key if a change of key is undecided or leaves it without a row.
+    /// The agent's delivery in a role, by [`Self::key_in`].
     pub(super) fn kept_delivery(
         &self,
         family: &ProgramFamily,
         role: &ProgramRole,
     ) -> Option<Digest> {
-        let by_old_key = || {
-            let (rows, old) = (role.rows()?, self.role_before_key_change(family)?.rows()?);
-            let key = old
-                .key_of(self.delivery?)
-                .filter(|_| old.by() == rows.by())?;
-            rows.delivery(key)
-        };
-        match role.rows().is_some() && self.awaits_key_decision(family) {
-            true => by_old_key().or_else(|| role.delivery_for(self.facts)),
-            false => role.delivery_for(self.facts).or_else(by_old_key),
+        match role.rows() {
+            Some(rows) => rows.delivery(self.key_in(family, role)?),
+            None => role.delivery_for(self.facts),
         }
+    }
+
+    /// Whether its new key chooses another config in this role, which it may not have yet.
+    pub fn awaits_key_decision(&self, family: &ProgramFamily, role: &ProgramRole) -> bool {
+        self.old_key.is_some() && self.kept_delivery(family, role) != role.delivery_for(self.facts)
     }
 
     /// Why the agent is not given the row that its key chooses. `None` if the role uses no variable.
@@ -84,11 +79,12 @@ impl<'a, F: Facts> Member<'_, 'a, F> {
     pub fn other_row(&self) -> Outcome<'a> {
         let (agent, target) = (self.agent, self.wave.target);
         let has_row = target.rows()?.position(agent.facts).is_some();
-        if has_row && !agent.keeps_row_in_rollout(self.family, target) {
+        if has_row && !agent.awaits_key_decision(self.family, target) {
             return None;
         }
         let conditions = Vec::from_iter(agent.row_condition(&self.family.name, target));
-        if self.is_skipped() || !agent.delivery.is_some_and(|hash| target.delivers(hash)) {
+        let kept = agent.kept_delivery(self.family, target);
+        if self.is_skipped() || kept.is_none() || kept != agent.delivery {
             return Some(self.case.unchanged(Reason::Kept, conditions));
         }
         Some(Desired {

@@ -108,7 +108,7 @@ impl<'c, 'a, F: Facts> Member<'c, 'a, F> {
             && let Some(role) = self.family.role(revision, name)
         {
             decision.revision = Some(revision);
-            decision.delivery = role.delivery_for(self.agent.facts);
+            decision.delivery = self.agent.kept_delivery(self.family, role);
         }
         Some(self.offer_if_changed(decision))
     }
@@ -117,7 +117,6 @@ impl<'c, 'a, F: Facts> Member<'c, 'a, F> {
         let is_due = !self.is_skipped()
             && !self.joined_superseded_rollout()
             && self.missed_stable()
-            && !self.agent.awaits_key_decision(self.family)
             && self.case.expired_pin().is_none();
         is_due.then(|| self.offer_if_changed(self.waiting()))
     }

@@ -99,13 +99,15 @@ impl<'a, F: Facts> Member<'_, 'a, F> {
 
 impl<'a, F: Facts> Claims<'_, 'a, F> {
     /// A late joiner that its role still claims needs no rule: it gets the stable revision like any other agent, if that
-    /// has a row for it.
+    /// has a row for it and its key has not changed.
     pub fn late_rollback(&self) -> Outcome<'a> {
         let (agent, (_, name)) = (self.agent, self.agent.owner?);
         let family = self.owning_family()?;
         let rollout = family.rollout.as_ref().filter(|r| r.returning)?;
         let previous = rollout.from.and_then(|from| family.role(from, name));
-        let has_row = previous.is_none_or(|role| agent.kept_delivery(family, role).is_some());
+        let kept = |role| agent.kept_delivery(family, role);
+        let has_row = previous
+            .is_none_or(|role| kept(role).is_some() && !agent.awaits_key_decision(family, role));
         if has_row && self.winner == agent.owner {
             return None;
         }
@@ -121,8 +123,8 @@ impl<'a, F: Facts> Claims<'_, 'a, F> {
             .and_then(|(from, role)| Destination::config(agent, family, from, role))
             .unwrap_or_else(|| Destination::baseline(family, target));
         let needs_rollback = agent.offered_by.is_empty()
-            && agent.runs(target)
-            && previous.is_none_or(|previous| agent.differs_between(previous, target));
+            && kept(target).is_some_and(|hash| agent.delivery == Some(hash))
+            && previous.is_none_or(|previous| kept(previous) != kept(target));
         // The decision must outlast its own offer, which may not have reached the agent yet.
         let was_rolled_back = agent.offered_by == rollout.id && destination.is_reached(agent);
         let joined_by_new_selector = destination.revision.is_none() && agent.matches(target);

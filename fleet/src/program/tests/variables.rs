@@ -3,17 +3,18 @@
 use super::*;
 use crate::program::{Deliveries, Rows};
 
-fn sites(rollout: Option<ProgramRollout>) -> Program {
-    let revision = |number, rows: &[(&str, &str)]| {
-        let hashes = rows
-            .iter()
-            .map(|(key, text)| ((*key).to_owned(), hash(text)));
-        let role = ProgramRole {
-            delivery: Deliveries::ByRow(Arc::new(Rows::new("site", hashes.collect()))),
-            ..role("agent", "*", "")
-        };
-        (RevisionNumber(number), vec![role])
+fn revision(number: u64, rows: &[(&str, &str)]) -> (RevisionNumber, Vec<ProgramRole>) {
+    let hashes = rows
+        .iter()
+        .map(|(key, text)| ((*key).to_owned(), hash(text)));
+    let role = ProgramRole {
+        delivery: Deliveries::ByRow(Arc::new(Rows::new("site", hashes.collect()))),
+        ..role("agent", "*", "")
     };
+    (RevisionNumber(number), vec![role])
+}
+
+fn sites(rollout: Option<ProgramRollout>) -> Program {
     let revisions = [
         revision(1, &[("a", "a1"), ("b", "b1")]),
         revision(2, &[("a", "a2"), ("b", "b1"), ("c", "c2")]),
@@ -21,6 +22,15 @@ fn sites(rollout: Option<ProgramRollout>) -> Program {
     program(vec![ProgramFamily {
         revisions: revisions.into(),
         rollout,
+        ..family("web", 1, "*")
+    }])
+}
+
+/// Revision 3 is stable, and the snapshot has dropped the earlier ones.
+fn third(rows: &[(&str, &str)]) -> Program {
+    program(vec![ProgramFamily {
+        revisions: [revision(3, rows)].into(),
+        stable: Some(RevisionNumber(3)),
         ..family("web", 1, "*")
     }])
 }
@@ -61,6 +71,14 @@ fn updated<'a>(facts: &'a Labels, config: &str) -> Subject<'a, Labels> {
     }
 }
 
+/// The agent, whose config was chosen for another site.
+fn was<'a>(site: &'a str, agent: Subject<'a, Labels>) -> Subject<'a, Labels> {
+    Subject {
+        old_key: Some(("site", site)),
+        ..agent
+    }
+}
+
 /// What it would be sent, and its conditions.
 fn sent(agent: &Subject<'_, Labels>, program: &Program) -> (Option<Digest>, Vec<&'static str>) {
     let found = desired(agent, program);
@@ -90,18 +108,14 @@ fn an_agent_gets_its_row_or_nothing() {
 #[test]
 fn a_changed_key_sends_nothing_until_it_is_accepted() {
     let (b, mut program) = (labels("site=b"), sites(None));
-    let moved = running(&b, "a1");
+    let accepted = running(&b, "a1");
+    let moved = was("a", accepted.clone());
     assert_eq!(sent(&moved, &program), (None, vec!["owner changing"]));
-    let since_long = Subject {
-        revision: Some(RevisionNumber(9)),
+    let by_another_attribute = Subject {
+        old_key: Some(("region", "a")),
         ..moved.clone()
     };
-    assert_eq!(sent(&since_long, &program).0, None);
-
-    let accepted = Subject {
-        key_accepted: true,
-        ..moved.clone()
-    };
+    assert_eq!(sent(&by_another_attribute, &program).0, Some(hash("b1")));
     assert_eq!(sent(&accepted, &program), (Some(hash("b1")), vec![]));
     program.families[0].owner_change = OwnerChange::Auto;
     assert_eq!(sent(&moved, &program), (Some(hash("b1")), vec![]));
@@ -115,7 +129,11 @@ fn a_wave_updates_only_changed_rows_and_follows_no_changed_key() {
         (Some(hash("a2")), vec![])
     );
     assert_eq!(sent(&member(&b, "b1"), &program), (None, vec![]));
-    for moved in [member(&b, "a1"), member(&a, "b1"), updated(&b, "a2")] {
+    for moved in [
+        was("a", member(&b, "a1")),
+        was("b", member(&a, "b1")),
+        was("a", updated(&b, "a2")),
+    ] {
         assert_eq!(sent(&moved, &program), (None, vec!["owner changing"]));
     }
 }
@@ -123,11 +141,20 @@ fn a_wave_updates_only_changed_rows_and_follows_no_changed_key() {
 #[test]
 fn a_rollback_restores_the_row_that_the_agent_had() {
     let program = rolling_back();
-    for facts in ["site=a", "site=b", "site=unknown"].map(labels) {
-        assert_eq!(sent(&updated(&facts, "a2"), &program).0, Some(hash("a1")));
+    for facts in ["site=b", "site=unknown"].map(labels) {
+        let moved = was("a", updated(&facts, "a2"));
+        let late = Subject {
+            place: None,
+            offered_by: "",
+            owned_since: Some(Epoch(11)),
+            ..moved.clone()
+        };
+        for agent in [moved, late] {
+            assert_eq!(sent(&agent, &program).0, Some(hash("a1")));
+        }
         let back = Subject {
             revision: Some(RevisionNumber(1)),
-            ..updated(&facts, "a1")
+            ..was("a", updated(&facts, "a1"))
         };
         assert_eq!(sent(&back, &program).0, None);
     }
@@ -155,7 +182,60 @@ fn a_pin_holds_the_row_of_its_revision() {
         target: PinTarget::Agent([1; 16]),
         revision: RevisionNumber(2),
     });
-    for facts in ["site=a", "site=b"].map(labels) {
-        assert_eq!(sent(&running(&facts, "a1"), &program).0, Some(hash("a2")));
+    let (a, b) = (labels("site=a"), labels("site=b"));
+    for agent in [running(&a, "a1"), was("a", running(&b, "a1"))] {
+        assert_eq!(sent(&agent, &program).0, Some(hash("a2")));
     }
+}
+
+#[test]
+fn rows_with_the_same_config_are_told_apart() {
+    let (c, mut program) = (labels("site=c"), rolling_back());
+    let equal = revision(2, &[("a", "both"), ("b", "both"), ("c", "c2")]);
+    program.families[0].revisions.extend([equal]);
+    let restores_each_row = |program: &Program| {
+        for (site, config) in [("a", "a1"), ("b", "b1")] {
+            let agent = was(site, updated(&c, "both"));
+            assert_eq!(sent(&agent, program).0, Some(hash(config)));
+        }
+    };
+    restores_each_row(&program);
+
+    program.families[0].rollout = None;
+    program.pins.push(ProgramPin {
+        family: "web".into(),
+        target: PinTarget::Agent([1; 16]),
+        revision: RevisionNumber(1),
+    });
+    restores_each_row(&program);
+}
+
+#[test]
+fn an_agent_on_the_default_row_gets_the_row_that_was_added_while_it_slept() {
+    let (g, program) = (labels("site=g"), third(&[("", "default"), ("g", "g2")]));
+    assert_eq!(
+        sent(&running(&g, "default"), &program),
+        (Some(hash("g2")), vec![])
+    );
+}
+
+#[test]
+fn a_changed_key_stays_undecided_after_its_revision_is_dropped() {
+    let (b, program) = (labels("site=b"), third(&[("a", "a3"), ("b", "b1")]));
+    let moved = was("a", running(&b, "a1"));
+    assert_eq!(sent(&moved, &program), (None, vec!["owner changing"]));
+    let started = Subject {
+        delivery: Some(crate::family::stop_delivery()),
+        ..moved
+    };
+    assert_eq!(sent(&started, &program).0, Some(hash("a3")));
+}
+
+#[test]
+fn a_key_that_changes_within_the_default_row_needs_no_decision() {
+    let (y, program) = (labels("site=y"), third(&[("", "new"), ("a", "new")]));
+    let moved = was("x", running(&y, "old"));
+    assert_eq!(sent(&moved, &program), (Some(hash("new")), vec![]));
+    assert!(program.families[0].is_same_row("site", "x", "y"));
+    assert!(!program.families[0].is_same_row("site", "x", "a"));
 }

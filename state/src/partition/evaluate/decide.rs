@@ -3,7 +3,7 @@
 use fleet::digest::Digest;
 use fleet::family::ConfigMap;
 use fleet::offer::{self, Decision, Reported, Situation, State, Why};
-use fleet::program::{Desired, Epoch, Program, Reason, RevisionNumber, Subject, desired};
+use fleet::program::{Desired, Epoch, Program, Reason, RevisionNumber, Subject, desired, key};
 use proto::edge::Transport;
 use proto::opamp::AgentCapabilities;
 use proto::store::{self, Link};
@@ -11,10 +11,48 @@ use proto::store::{self, Link};
 use super::Turn;
 use crate::drift::{self, Last, Seen};
 use crate::inventory::build::available;
-use crate::inventory::{RecordFacts, is_healthy, owner, reported, reverted, whose};
+use crate::inventory::{
+    RecordFacts, is_healthy, old_key, owner, reported, reverted, store_key, whose,
+};
 
 impl Turn<'_> {
     pub(super) fn desired(&self) -> Desired {
+        self.with_subject(desired)
+    }
+
+    /// The key to store with an offer. A stop, a baseline or a config without variables keeps the family's last one.
+    pub(super) fn key_for(&self, desired: &Desired) -> Option<store::RowKey> {
+        let (name, role) = desired.owner.as_ref()?;
+        let chosen = self.with_subject(|subject, program| {
+            let family = program.family(name)?;
+            let role = family.role(desired.revision?, role)?;
+            Some(store::RowKey {
+                by: role.rows()?.by().to_owned(),
+                value: subject.key_in(family, role)?.to_owned(),
+            })
+        });
+        let last = self.agent.delivery.as_ref().filter(|it| it.family == *name);
+        chosen.or_else(|| last?.key.clone())
+    }
+
+    /// The `by` to store the agent's present key for without an offer: its key has changed within its row, or a revision
+    /// has changed `by` and left its config as it was.
+    fn by_to_store(&self) -> Option<&str> {
+        let (last, facts) = (self.agent.delivery.as_ref()?, RecordFacts(&self.agent));
+        let family = self.ctx.program.family(&last.family)?;
+        if let Some((by, old)) = old_key(&self.agent, &facts) {
+            return family.is_same_row(by, old, key(by, &facts)).then_some(by);
+        }
+        let role = family.role(family.stable?, &last.role)?;
+        let by = role.rows()?.by();
+        let is_new = last.key.as_ref().is_none_or(|stored| stored.by != by);
+        (is_new && role.delivery_for(&facts) == Digest::from_slice(&last.hash)).then_some(by)
+    }
+
+    fn with_subject<'s, T>(
+        &'s self,
+        f: impl FnOnce(&Subject<'_, RecordFacts<'s>>, &Program) -> T,
+    ) -> T {
         let facts = RecordFacts(&self.agent);
         let delivery = self.agent.delivery.as_ref();
         let whose = whose(&self.agent);
@@ -32,7 +70,7 @@ impl Turn<'_> {
             granted: whose.granted,
             resolved: whose.resolved,
             kept_from: &self.agent.kept_from,
-            key_accepted: delivery.is_some_and(|d| d.key_accepted),
+            old_key: old_key(&self.agent, &facts),
             stopped: self.agent.stopped,
             components: told.as_ref().or(kept),
             facts: &facts,
@@ -42,7 +80,7 @@ impl Turn<'_> {
             offered_by: delivery.map_or("", |d| d.rollout.as_str()),
             place: self.ctx.place,
         };
-        desired(&subject, self.fallback().unwrap_or(self.ctx.program))
+        f(&subject, self.fallback().unwrap_or(self.ctx.program))
     }
 
     /// The program for an agent that would otherwise have no config until the region is reconnected.
@@ -56,6 +94,9 @@ impl Turn<'_> {
 
     /// Offers, adopts, or leaves it. True: something is due that may not be sent yet.
     pub(super) fn decide(&mut self) -> bool {
+        if let Some(by) = self.by_to_store().map(str::to_owned) {
+            store_key(&mut self.agent, by);
+        }
         let desired = self.desired();
         let refused: Vec<Digest> = self
             .agent

@@ -193,6 +193,7 @@ impl Turn<'_> {
         let Some((family, role)) = desired.owner.clone() else {
             return;
         };
+        let key = self.key_for(desired);
         self.set_conflict(None);
         crate::bridge::note_offer(&mut self.agent, self.ctx.program, hash);
         let before = self.agent.delivery.take();
@@ -281,7 +282,7 @@ impl Turn<'_> {
             repeated_elsewhere: false,
             restarts: 0,
             restarted_ms: vec![],
-            key_accepted: false,
+            key,
             reoffered: self.again || same.is_some_and(|b| b.reoffered),
         });
     }
