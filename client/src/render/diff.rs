@@ -170,21 +170,14 @@ fn errors(response: &api::DiffManifestsResponse) -> String {
     }
 }
 
-/// A preview compares with what the agents run. The diff of revisions adds the roles that have no agents yet.
+/// A preview compares with what the agents run. The diff of revisions adds the roles and rows that have no agents yet.
 fn effects_of(diff: &api::ObjectDiff) -> Vec<api::Effect> {
-    let groups = diff.preview.as_ref().map_or(&[][..], |it| &it.groups);
-    // An entry without a role counts the effects that are not listed.
-    let is_previewed = |effect: &api::Effect| {
-        groups
-            .iter()
-            .any(|it| effect.role.is_empty() || it.role == effect.role)
-    };
     let of_preview = diff.preview.iter().flat_map(|it| &it.effects);
     let of_revisions = diff.revisions.iter().flat_map(|it| &it.effects);
-    of_preview
-        .chain(of_revisions.filter(|it| !is_previewed(it)))
-        .cloned()
-        .collect()
+    let mut seen = std::collections::BTreeSet::new();
+    let all = of_preview.chain(of_revisions);
+    let distinct = all.filter(|it| seen.insert((it.kind, &it.role, &it.subject, &it.signals)));
+    distinct.cloned().collect()
 }
 
 /// The three parts of the response repeat some findings.
@@ -289,6 +282,19 @@ pub(super) mod tests {
             }),
             ..Default::default()
         }
+    }
+
+    #[test]
+    fn a_destination_that_no_agent_gets_yet_is_an_effect_too() {
+        let effect = |subject: &str, agents| api::Effect {
+            subject: subject.into(),
+            agents,
+            ..Default::default()
+        };
+        let mut diff = changed("a", "");
+        diff.preview.as_mut().unwrap().effects = vec![effect("eu", 4)];
+        diff.revisions.get_or_insert_default().effects = vec![effect("eu", 0), effect("us", 0)];
+        assert_eq!(effects_of(&diff), [effect("eu", 4), effect("us", 0)]);
     }
 
     #[test]

@@ -4,14 +4,14 @@ use fleet::source::{Kind, check_activation};
 use fleet::wording::plural;
 use partition::chain;
 use partition::control::{Documents, plan_spec, rollout_state};
-use proto::api::{ApplyRequest, StartRolloutRequest};
+use proto::api::{ApplyRequest, Finding, PreviewResponse, StartRolloutRequest};
 use proto::store::{self, RolloutState};
 
 use super::error::{Error, Refused};
 use super::objects::Outcome;
 use super::start::start;
 use super::{Caller, lookup, validation};
-use crate::Context;
+use crate::{Context, checks, preview};
 
 /// Completes the outcomes of an apply. A start that is refused undoes nothing: its outcome says why. For a dry run,
 /// see [`super::rehearsal::dry_run`].
@@ -28,10 +28,25 @@ pub async fn activate(
         };
         let order = order(outcome, &plan, &request.idempotency_key);
         match Box::pin(start(cx, order, caller)).await {
-            Ok(rollout) => outcome.rollout = rollout.id,
+            Ok(rollout) => {
+                let preview = preview::shown(&cx.control.read(), &rollout.preview);
+                outcome.findings.extend(preview.iter().flat_map(left_out));
+                outcome.rollout = rollout.id;
+            }
             Err(error) => outcome.not_started = not_started(&error, &name_of(outcome), &plan),
         }
     }
+}
+
+/// A pipeline sees no preview, and the rollout completes without these agents.
+fn left_out(preview: &PreviewResponse) -> impl Iterator<Item = Finding> {
+    preview.left_out.iter().map(|group| {
+        let agents = plural(group.agents, "agent");
+        checks::warning(
+            "",
+            format!("the rollout leaves out {agents}: {}", group.why),
+        )
+    })
 }
 
 pub(super) fn order(outcome: &Outcome, plan: &str, idempotency_key: &str) -> StartRolloutRequest {
@@ -59,11 +74,14 @@ pub(super) fn plan_to_start(
     request: &ApplyRequest,
     outcome: &mut Outcome,
 ) -> Option<String> {
-    // Only the families and overlays that were sent have a revision.
+    // Only the families and overlays that were sent have a revision, and a pruned overlay its removal.
     if outcome.revision == 0 {
         return None;
     }
-    let is_new = matches!(outcome.change.as_str(), "created" | "new revision");
+    let is_new = matches!(
+        outcome.change.as_str(),
+        "created" | "new revision" | "pruned"
+    );
     match is_due(documents, &name_of(outcome), is_new) {
         Ok(true) => match source_plan(documents, request, outcome) {
             Ok(plan) => return Some(plan),

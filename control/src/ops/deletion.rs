@@ -1,5 +1,6 @@
 //! Deletes, deactivates and prunes objects. A family's agents keep running its last config.
 
+use fleet::overlay::qualified;
 use fleet::source::{self, Kind, Object};
 use partition::control::{Documents, built_in_plan};
 use partition::ledger::{now_ms, once};
@@ -173,7 +174,14 @@ pub(super) fn prune(
     objects::remove(tx, object);
     let detail = sources::with_commit(format!("gone from source {}", request.source), request);
     objects::audit(tx, object, "prune", detail);
-    Ok(objects::outcome(object, "pruned"))
+    // Families keep an overlay until the version that removes it is rolled out.
+    let overlay = tx.documents.overlays.get(&qualified(&object.name));
+    let overlay = overlay.filter(|_| object.kind == Kind::Overlay);
+    let in_use = overlay.filter(|it| it.value.stable != 0 || it.value.target != 0);
+    Ok(Outcome {
+        revision: in_use.map_or(0, |it| it.value.latest + 1),
+        ..objects::outcome(object, "pruned")
+    })
 }
 
 /// Adds or renews the actor's approval to delete, deactivate or prune a family, and drops those that no longer count.

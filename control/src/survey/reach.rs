@@ -8,10 +8,10 @@ use fleet::family::delivery_hash;
 use fleet::gaps::{Cause, Demand, OverlayVersion, Verdict};
 use fleet::governance::pin;
 use fleet::overlay::{Overlay, qualified};
-use fleet::program::Program;
+use fleet::program::{Condition, Program};
 use partition::client::Query;
 use partition::control::Documents;
-use partition::{Partition, merged_config};
+use partition::{Partition, desired_of, merged_config};
 use proto::api;
 use proto::store::{self, Link, Match};
 use serde::{Deserialize, Serialize};
@@ -175,6 +175,16 @@ impl Query for Survey {
     }
 }
 
+/// Why the family's variables keep the agent out of its rollouts, if they do.
+fn other_row(row: &Row, program: &Program) -> Option<&'static str> {
+    let conditions = desired_of(row, None, program).conditions;
+    conditions.iter().find_map(|it| match it {
+        Condition::NoRow { .. } => Some("its family's variables have no row for it"),
+        Condition::KeyChanged { .. } => Some("its key has changed, and awaits a decision"),
+        _ => None,
+    })
+}
+
 /// Counts an agent of a family in the preview. Returns why it would escape the overlay, if it would.
 fn count(
     reach: &mut FamilyReach,
@@ -207,6 +217,11 @@ fn count(
                 Cause::Pinned,
                 format!("it is pinned to revision {}", pin.revision.0),
             ));
+        }
+        if !target.rows.is_empty()
+            && let Some(why) = other_row(row, program)
+        {
+            return Some((Cause::NotApplied, why.to_owned()));
         }
         let build = row.build.as_ref().and_then(|it| it.available());
         if let Some(components) = unmet(&target.needs, build, row) {

@@ -63,3 +63,18 @@ async fn a_source_owns_overlays_and_policies_until_it_releases_them() {
             .starts_with("no policies")
     );
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_commit_that_deletes_an_overlay_rolls_its_removal_out() {
+    let scene = three_families().await;
+    scene.cli.ok(&words("sources set git --plan fast"));
+    let commit = |manifests: &str| {
+        let file = scene.server.write("repo.yaml", manifests);
+        let line = format!("apply -f {} --source git --activate --wait", file.display());
+        scene.cli.ok(&words(&line));
+    };
+    commit(&[policy("warn"), overlay(PATTERN, "")].join("---\n"));
+    assert_eq!(running(&scene, PATTERN), FAMILIES);
+    commit(&policy("warn"));
+    assert_eq!(running(&scene, PATTERN), [""; 0]);
+}
