@@ -17,7 +17,7 @@ const PROMPT = 'Page, family, rollout, agent or command'
 
 /** The open and the latest rollouts, and any other whose whole ID is typed. */
 function useRollouts(text: string) {
-  const open = useApi(rpc.listRollouts, { openOnly: true, pageSize: 50 }, ONCE)
+  const open = useApi(rpc.listRollouts, { openOnly: true, pageSize: 50 })
   const latest = useApi(rpc.listRollouts, { pageSize: 10 }, ONCE)
   const named = useApi(rpc.getRollout, { id: text }, { ...ONCE, enabled: /^ro-[\w-]{6,}$/.test(text) })
   const all = [...(open.data?.rollouts ?? []), ...(latest.data?.rollouts ?? []), ...(named.data ? [named.data] : [])]
