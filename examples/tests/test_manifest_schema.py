@@ -33,6 +33,7 @@ BASES: dict[str, dict[str, Any]] = {
             "precedence": 7,
             "versions": {},
             "telemetry": {},
+            "variables": {"by": "role", "values": {"a": {"host": "a.example.com"}}},
             "roles": [ROLE],
             "policies": [
                 {"require": {"pipeline": "logs", "processor": "batch"}},
@@ -152,6 +153,7 @@ LEVELS = {
     "forbid": "Family.spec.policies.1.forbid",
     "versions": "Family.spec.versions",
     "telemetry": "Family.spec.telemetry",
+    "variables": "Family.spec.variables",
     "overlay": "Overlay.spec",
     "insertion": "Overlay.spec.insert.0",
     "test": "Overlay.spec.tests.0",
@@ -213,7 +215,8 @@ class ManifestSchemaTest(unittest.TestCase):
         files.append(ROOT / "examples/family.yaml")
         in_files = [(path, each) for path in files for each in yaml.safe_load_all(path.read_text(encoding="utf-8"))]
         pages = [ROOT / "README.md", *ROOT.glob("docs/**/*.md")]
-        in_pages = [(page, each) for page in pages for each in manifests_in_page(page)]
+        # Test cases are read only by `muster test`. The server and the schema do not know them.
+        in_pages = [(page, each) for page in pages for each in manifests_in_page(page) if each["kind"] != "Test"]
         self.assertEqual({manifest["kind"] for _, manifest in in_files}, {"Family", "Overlay", "Plan"})
         self.assertEqual({manifest["kind"] for _, manifest in in_pages}, set(BASES))
         for path, manifest in in_files + in_pages:
