@@ -15,7 +15,7 @@ pub const IN_TOKEN_COMMAND: &str = "MUSTER_IN_TOKEN_COMMAND";
 pub fn resolve(given: &Connection) -> Result<Connection, Failure> {
     let mut given = given.clone();
     given.ca_file = given.ca_file.or_else(|| path_variable("MUSTER_CA_FILE"));
-    // A script that names its server does not depend on the current context of whoever runs it.
+    // An explicit server ignores the current context, so that a script behaves the same for every user.
     if given.server.is_some() && given.context.is_none() {
         return Ok(given);
     }

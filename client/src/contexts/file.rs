@@ -94,7 +94,7 @@ fn read_at(path: &Path) -> Result<Contexts, Failure> {
         Err(error) => return Err(unreadable(&error)),
     };
     let metadata = file.metadata().map_err(|error| unreadable(&error))?;
-    // Whoever can write the file can run commands as this user, and redirect the token.
+    // Write access would let another user set the token command, or send the token to another server.
     if metadata.is_file() && metadata.permissions().mode() & 0o022 != 0 {
         return Err(unreadable(&"other users can write to it")
             .hint("check its content, then set its mode to 600 with chmod"));
