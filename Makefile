@@ -114,6 +114,6 @@ fuzz: ## fuzz the parsers of untrusted input, SECONDS=20 each
 	@scripts/setup fuzz
 	@scripts/fuzz "$(or $(SECONDS),20)"
 
-bench: setup ## run the benchmarks with the profile of `make install`; writes bench-results.json
+bench: setup ## run the headline benchmarks, or STEPS=names, with the profile of `make install`
 	@scripts/setup bench
-	@scripts/bench
+	@scripts/bench $(STEPS)

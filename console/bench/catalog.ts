@@ -2,12 +2,18 @@
 import type { Browser, Page } from '@playwright/test'
 import { LAPTOP } from '../e2e/support/browser'
 import type { AgentFilter } from '../src/paths'
-import { FAMILY, type Fleet } from './fleet'
 
 const TIMEOUT_MS = 60_000
 const WINDOW_MS = 3000
 const SELECTOR = 'env = production, region in (eu-west-1, us-east-1)'
 const TEXT = 'gateway-'
+
+interface Fleet {
+  url: string
+  family: string
+  agents: number
+  count: (filter: AgentFilter) => Promise<number>
+}
 
 interface Shown {
   /** Since the start of navigation. */
@@ -101,8 +107,8 @@ export async function measureCatalog(browser: Browser, fleet: Fleet) {
     await page.getByRole('combobox', { name: 'Selector' }).fill(SELECTOR)
     const selector = await timeFilter(page, fleet, { selector: SELECTOR }, () => page.keyboard.press('Enter'))
 
-    const link = page.getByRole('complementary', { name: 'Facets' }).getByRole('link', { name: FAMILY })
-    const facet = await timeFilter(page, fleet, { family: FAMILY }, () => link.click())
+    const link = page.getByRole('complementary', { name: 'Facets' }).getByRole('link', { name: fleet.family })
+    const facet = await timeFilter(page, fleet, { family: fleet.family }, () => link.click())
     return { usable: loaded.atMs, text, selector, facet }
   } finally {
     await page.close()

@@ -1,81 +1,63 @@
-// Prints progress to stderr and one JSON object to stdout. A missed target is listed in `missed` and does not fail the run.
+// The browser's part of `scripts/bench console`, which starts the server and the agents. Prints one JSON object.
+//
+//   npm run --silent bench -- URL FAMILY ROLLOUT ROUNDS
+import { setTimeout as sleep } from 'node:timers/promises'
+import { createClient } from '@connectrpc/connect'
+import { createGrpcWebTransport } from '@connectrpc/connect-web'
 import { chromium } from '@playwright/test'
 import { launchOptions } from '../e2e/support/browser'
-import { paths } from '../src/paths'
+import { AgentService } from '../src/gen/muster/v1/agents_pb'
+import { paths, type AgentFilter } from '../src/paths'
 import { measureCatalog } from './catalog'
-import { measureCheckIns } from './checkIns'
-import { FAMILY, Fleet } from './fleet'
-import { progress } from './progress'
-import { record } from './replay'
-import { round, spread } from './stats'
+import { record, replay, type Call } from './replay'
 
-const ROUNDS = 5
-const AGENTS_MIN = 100
-const TARGETS = { catalog_usable_ms: 1000, filter_ms: 300, check_in_increase_percent: 20 }
+const CONSOLES = 20
+const TURN_MS = 10_000
 
-const agents = Number(process.env.BENCH_CONSOLE_AGENTS ?? 100_000)
-if (!Number.isInteger(agents) || agents < AGENTS_MIN)
-  throw new Error(`BENCH_CONSOLE_AGENTS must be a whole number of at least ${AGENTS_MIN}.`)
+const [url = '', family = '', rollout = '', roundsText = ''] = process.argv.slice(2)
+const rounds = Number(roundsText)
+if (!(rounds > 0)) throw new Error('Run this through `scripts/bench console`.')
+
+const api = createClient(AgentService, createGrpcWebTransport({ baseUrl: url, defaultTimeoutMs: 60_000 }))
+const list = (filter: AgentFilter) => api.listAgents({ ...filter, pageSize: 1 })
+const count = async (filter: AgentFilter) => Number((await list(filter)).total)
 
 /** Closes the browser before it returns, so that it takes no CPU from the check-ins. */
-async function inBrowser(fleet: Fleet, rollout: string) {
+async function inBrowser() {
   const browser = await chromium.launch(launchOptions)
   try {
-    progress('recording the requests of open pages')
-    const [agent] = (await fleet.list({ family: FAMILY })).agents
-    if (!agent) throw new Error(`The family ${FAMILY} has no agents.`)
+    const [agent] = (await list({ family })).agents
+    if (!agent) throw new Error(`The family ${family} has no agents.`)
     const calls = await record(browser, {
-      overview: fleet.url,
-      catalog: fleet.url + paths.agents(),
-      agent: fleet.url + paths.agent(agent.uid),
-      family: fleet.url + paths.family(FAMILY),
-      rollout: fleet.url + paths.rollout(rollout),
+      overview: url,
+      catalog: url + paths.agents(),
+      agent: url + paths.agent(agent.uid),
+      family: url + paths.family(family),
+      rollout: url + paths.rollout(rollout),
     })
-
-    const rounds = []
-    for (let index = 1; index <= ROUNDS; index++) {
-      const times = await measureCatalog(browser, fleet)
-      const shown = Object.entries(times).map(([name, ms]) => `${name} ${ms.toFixed(0)} ms`)
-      progress(`catalog, round ${index} of ${ROUNDS}: ${shown.join(', ')}`)
-      rounds.push(times)
-    }
-    return { calls, rounds, version: browser.version() }
+    const fleet = { url, family, agents: await count({}), count }
+    const catalog = []
+    for (let round = 0; round < rounds; round++) catalog.push(await measureCatalog(browser, fleet))
+    return { calls, catalog }
   } finally {
     await browser.close()
   }
 }
 
-const fleet = await Fleet.create(agents)
-process.on('exit', () => fleet.dispose())
-for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(1))
+/** Alternates turns with and without open consoles, and returns their times. */
+async function takeTurns(calls: Call[]) {
+  const copies = CONSOLES / new Set(calls.map(({ page }) => page)).size
+  const turns = []
+  for (let round = 0; round < rounds; round++) {
+    // Swapping the order cancels a steady drift.
+    for (const consoles of round % 2 === 0 ? [false, true] : [true, false]) {
+      const startMs = Date.now()
+      await Promise.all([replay(consoles ? calls : [], copies, round * TURN_MS, TURN_MS), sleep(TURN_MS)])
+      turns.push({ consoles, startMs, endMs: startMs + TURN_MS })
+    }
+  }
+  return turns
+}
 
-await fleet.start()
-const { calls, rounds, version } = await inBrowser(fleet, await fleet.holdRollout())
-const checkIns = await measureCheckIns(fleet, calls)
-fleet.dispose()
-
-const usable = spread(rounds.map((times) => times.usable))
-const filters = {
-  selector: spread(rounds.map((times) => times.selector)),
-  text: spread(rounds.map((times) => times.text)),
-  facet: spread(rounds.map((times) => times.facet)),
-}
-const figures: typeof TARGETS = {
-  catalog_usable_ms: usable.median,
-  filter_ms: Math.max(...Object.values(filters).map(({ median }) => median)),
-  check_in_increase_percent: checkIns.increase_percent.median,
-}
-const names = Object.keys(TARGETS) as (keyof typeof TARGETS)[]
-const result = {
-  agents,
-  chromium: version,
-  seconds: round(performance.now() / 1000),
-  figures,
-  targets: TARGETS,
-  // A figure that is not a number counts as missed.
-  missed: names.filter((name) => !(figures[name] <= TARGETS[name])),
-  catalog_usable_ms: usable,
-  filter_ms: filters,
-  check_ins: checkIns,
-}
-console.log(JSON.stringify(result, null, 2))
+const { calls, catalog } = await inBrowser()
+console.log(JSON.stringify({ catalog, turns: await takeTurns(calls) }))

@@ -1,7 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Browser } from '@playwright/test'
 import { LAPTOP } from '../e2e/support/browser'
-import { mean } from './stats'
 
 /** Long enough to see the slowest poll, which is 30 s, repeat. */
 const RECORD_MS = 35_000
@@ -42,17 +41,15 @@ export async function record(browser: Browser, pages: Record<string, string>): P
   await context.close()
 
   const calls = [...seen.values()].map(({ timesMs, ...call }): Call => {
-    const gaps = timesMs.slice(1).map((time, index) => time - (timesMs[index] ?? time))
-    return { ...call, everyMs: gaps.length > 0 ? mean(gaps) : undefined }
+    const spanMs = Math.max(...timesMs) - Math.min(...timesMs)
+    return { ...call, everyMs: timesMs.length > 1 ? spanMs / (timesMs.length - 1) : undefined }
   })
   const silent = Object.keys(pages).find((name) => !calls.some(({ page, everyMs }) => page === name && everyMs))
   if (silent) throw new Error(`The ${silent} page repeated no request in ${RECORD_MS / 1000} s.`)
   return calls
 }
 
-/** Returns the call's duration in milliseconds. */
-async function send({ url, headers, body }: Call): Promise<number> {
-  const started = performance.now()
+async function send({ url, headers, body }: Call): Promise<void> {
   const response = await fetch(url, { method: 'POST', headers, body, signal: AbortSignal.timeout(60_000) })
   // gRPC-Web puts the status at the end of the body, or in a header if there is no body.
   const tail = Buffer.from(await response.arrayBuffer())
@@ -60,15 +57,14 @@ async function send({ url, headers, body }: Call): Promise<number> {
     .toString('latin1')
   const status = response.headers.get('grpc-status') ?? /grpc-status: ?(\d+)/.exec(tail)?.[1]
   if (status !== '0') throw new Error(`${url} failed with HTTP status ${response.status} and gRPC status ${status}.`)
-  return performance.now() - started
 }
 
 /**
  * Sends the polls of `copies` of each recorded page for `durationMs`, on schedule however slow the responses are.
  * `elapsedMs` is the time already replayed, so that a poll slower than one turn keeps its rate across turns.
  */
-export function replay(calls: Call[], copies: number, elapsedMs: number, durationMs: number): Promise<number[]> {
-  const sent: Promise<number>[] = []
+export async function replay(calls: Call[], copies: number, elapsedMs: number, durationMs: number): Promise<void> {
+  const sent: Promise<void>[] = []
   for (const [index, call] of calls.entries()) {
     if (!call.everyMs) continue
     for (let copy = 0; copy < copies; copy++) {
@@ -78,5 +74,5 @@ export function replay(calls: Call[], copies: number, elapsedMs: number, duratio
       }
     }
   }
-  return Promise.all(sent)
+  await Promise.all(sent)
 }

@@ -17,7 +17,7 @@ pub use idle::idle;
 pub use metrics::metrics;
 pub use register::register;
 
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use hdrhistogram::Histogram;
 use serde::Serialize;
@@ -50,10 +50,13 @@ pub struct Plan {
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Outcome {
     pub checkins: u64,
+    /// When the measured part began, for callers that take readings of their own.
+    pub start_unix_ms: u64,
     pub seconds: f64,
     pub per_second: f64,
     pub p50_us: u64,
     pub p99_us: u64,
+    pub max_us: u64,
     /// 429 and 503 among them, and errors over WebSocket, are repeated by `bench-register` and `bench-change`, lost in
     /// `bench-idle`.
     pub non_200: u64,
@@ -108,7 +111,7 @@ where
     F: Future<Output = Result<Tally, Error>> + Send + 'static,
 {
     let clocks = cpu::Clocks::start(plan.cpu_of);
-    let start = Instant::now();
+    let (start, start_time) = (Instant::now(), SystemTime::now());
     let end = start + plan.duration;
     let lanes = lanes.into_iter().map(|lane| tokio::spawn(run(lane, end)));
     let lanes: Vec<_> = lanes.collect();
@@ -118,7 +121,7 @@ where
         let done = tokio::time::timeout(limit, lane).await;
         total.add(&done.map_err(|_| Error::Hung(limit))???);
     }
-    Ok(total.outcome(plan, start.elapsed().as_secs_f64(), &clocks))
+    Ok(total.outcome(plan, start_time, start.elapsed().as_secs_f64(), &clocks))
 }
 
 // === impl Tally ===
@@ -140,15 +143,26 @@ impl Tally {
         self.full_state_requests += other.full_state_requests;
     }
 
-    fn outcome(&self, plan: &Plan, seconds: f64, clocks: &cpu::Clocks) -> Outcome {
+    fn outcome(
+        &self,
+        plan: &Plan,
+        start: SystemTime,
+        seconds: f64,
+        clocks: &cpu::Clocks,
+    ) -> Outcome {
         let checkins = self.latency.len();
         let (client, server) = clocks.used();
         Outcome {
             checkins,
+            start_unix_ms: start
+                .duration_since(UNIX_EPOCH)
+                .unwrap_or_default()
+                .as_millis() as u64,
             seconds,
             per_second: checkins as f64 / seconds.max(1e-9),
             p50_us: self.latency.value_at_quantile(0.5),
             p99_us: self.latency.value_at_quantile(0.99),
+            max_us: self.latency.max(),
             non_200: self.non_200,
             full_state_requests: self.full_state_requests,
             connections: plan.connections,

@@ -79,15 +79,18 @@ pub enum Command {
     /// Merge the results of a scenario's shards into one report and judge it.
     Report(scenario::ReportArgs),
     /// Measure the throughput of polls from idle agents; prints JSON.
-    BenchIdle(Bench),
+    BenchIdle(BenchIdle),
     /// Measure the throughput of new agent registrations; prints JSON.
     BenchRegister(Bench),
     /// Measure the throughput of status changes, each stored before it is acknowledged; prints JSON.
     BenchChange(BenchChange),
     /// Send collectors' own metrics at a fixed interval; prints JSON.
     BenchMetrics(BenchMetrics),
-    /// Serve a constant response to every POST, as a baseline for bench-idle --plain.
+    /// Serve prepared responses, as a baseline for bench-idle --plain and for rollout scenarios.
     BareServer {
+        /// After SIGUSR1, offer this collector config to each polling agent once, gzipped.
+        #[arg(long, value_name = "FILE")]
+        offer: Option<PathBuf>,
         /// Address to listen on; port 0 selects a free port.
         #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:4399")]
         listen: std::net::SocketAddr,
@@ -203,6 +206,15 @@ pub struct ChurnArgs {
     /// Time between two drains
     #[arg(long, value_name = "DURATION", value_parser = period, default_value = "30s", requires = "drain")]
     drain_every: Duration,
+}
+
+#[derive(Debug, Args)]
+pub struct BenchIdle {
+    #[command(flatten)]
+    pub bench: Bench,
+    /// Time between one agent's polls; 0s sends as fast as the server responds.
+    #[arg(long, value_parser = scenario::time, default_value = "0s")]
+    pub interval: Duration,
 }
 
 #[derive(Debug, Args)]

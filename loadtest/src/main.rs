@@ -4,11 +4,13 @@ mod cli;
 mod launch;
 mod run;
 
+use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::Context;
 use clap::{CommandFactory, Parser};
 use muster_loadtest::bench::{self, Outcome, Plan, bare::BareServer};
+use tokio::signal::unix::{SignalKind, signal};
 
 use cli::{Cli, Command};
 
@@ -26,7 +28,9 @@ async fn main() -> ExitCode {
         Command::Run(args) => Box::pin(run::run(*args)).await,
         Command::Scenario(command) => return exit_code(Box::pin(launch::scenario(&command)).await),
         Command::Report(args) => return exit_code(launch::report(&args)),
-        Command::BenchIdle(args) => bench(args.plan(), bench::idle).await,
+        Command::BenchIdle(args) => {
+            bench(args.bench.plan(), |plan| bench::idle(plan, args.interval)).await
+        }
         Command::BenchRegister(args) => bench(args.plan(), bench::register).await,
         Command::BenchChange(args) => bench(args.plan(), bench::change).await,
         Command::BenchMetrics(args) => {
@@ -36,9 +40,10 @@ async fn main() -> ExitCode {
             .await
         }
         Command::BareServer {
+            offer,
             listen,
             allow_remote,
-        } => bare(listen, allow_remote).await,
+        } => bare(listen, allow_remote, offer.as_deref()).await,
         Command::Completion { shell } => {
             clap_complete::generate(
                 shell,
@@ -75,19 +80,34 @@ where
     Ok(())
 }
 
-async fn bare(listen: std::net::SocketAddr, allow_remote: bool) -> anyhow::Result<()> {
+async fn bare(
+    listen: std::net::SocketAddr,
+    allow_remote: bool,
+    offer: Option<&Path>,
+) -> anyhow::Result<()> {
     if !listen.ip().is_loopback() && !allow_remote {
         anyhow::bail!(
             "{listen} can be reached from other machines; say --allow-remote if that is meant"
         );
     }
+    let read = |path: &Path| {
+        std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))
+    };
+    let config = offer.map(read).transpose()?;
+    let mut wave_opens = signal(SignalKind::user_defined1())?;
     let server = BareServer::bind(listen)
         .await
         .with_context(|| format!("could not listen on {listen}"))?;
     eprintln!("pid {}", std::process::id());
     println!("listening on {}", server.address);
+    let responses = server.responses.clone();
+    let offering = async {
+        wave_opens.recv().await;
+        config.map_or(Ok(()), |config| responses.offer(&config))
+    };
     tokio::select! {
         () = server.run() => {}
+        Err(error) = offering => return Err(error.into()),
         _ = tokio::signal::ctrl_c() => {}
     }
     Ok(())

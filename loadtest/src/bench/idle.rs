@@ -1,4 +1,4 @@
-//! Idle check-ins at the highest rate that the server answers.
+//! Idle check-ins, at a fixed interval or as fast as the server responds.
 //!
 //! First the agents register and answer whatever they are asked until both sides have nothing more to say; that is not
 //! measured. Then each connection polls for its agents in turn.
@@ -16,18 +16,25 @@ pub(super) struct Poller {
     pub next_number: u64,
 }
 
-/// Runs the bench. With [`Plan::plain`] nothing is registered first.
+/// Has every agent poll once per `interval`, evenly spread. If the server is slower than that, polls follow each other
+/// without a pause. With [`Plan::plain`] nothing is registered first.
 ///
 /// # Errors
 ///
 /// See [`Error`]; a broken connection ends the bench.
-pub async fn idle(plan: Plan) -> Result<Outcome, Error> {
+pub async fn idle(plan: Plan, interval: Duration) -> Result<Outcome, Error> {
     let plan = Arc::new(plan);
     let ready = registered(&plan).await?.into_iter();
     let lanes = ready.filter(|(_, pollers)| !pollers.is_empty());
-    measure(&plan, lanes, |(connection, pollers), end| {
-        hammer(plan.clone(), connection, pollers, end)
-    })
+    let gap = interval.div_f64(plan.agents.max(1) as f64);
+    measure(
+        &plan,
+        lanes.enumerate(),
+        |(lane, (connection, pollers)), end| {
+            let first = end - plan.duration + gap.mul_f64(lane as f64);
+            poll(plan.clone(), connection, pollers, interval, first, end)
+        },
+    )
     .await
 }
 
@@ -56,16 +63,26 @@ async fn prepare(plan: Arc<Plan>, lane: usize) -> Result<(Connection, Vec<Poller
     Ok((connection, pollers))
 }
 
-async fn hammer(
+async fn poll(
     plan: Arc<Plan>,
     mut connection: Connection,
     mut pollers: Vec<Poller>,
+    interval: Duration,
+    mut due: Instant,
     end: Instant,
 ) -> Result<Tally, Error> {
     let mut tally = Tally::new();
     let mut body = Vec::with_capacity(64);
+    let gap = interval.div_f64(pollers.len() as f64);
     loop {
         for poller in &mut pollers {
+            if !interval.is_zero() {
+                tokio::time::sleep_until(due.min(end).into()).await;
+                if due >= end {
+                    return Ok(tally);
+                }
+                due += gap;
+            }
             wire::poll(
                 &mut body,
                 &poller.uid,

@@ -278,8 +278,8 @@ impl ScenarioCommand {
             } => {
                 let regions = common.servers();
                 ensure!(
-                    regions.len() > 1,
-                    "region-loss needs at least two regions: give --region NAME=URL for each"
+                    regions.len() > 1 || repair_command.is_some(),
+                    "region-loss needs at least two regions, or commands that stop and repair the only one: give --region NAME=URL for each"
                 );
                 ensure!(
                     regions.contains_key(lose),
@@ -359,7 +359,7 @@ fn ms(duration: Duration) -> u64 {
     duration.as_millis() as u64
 }
 
-fn time(text: &str) -> Result<Duration, &'static str> {
+pub(super) fn time(text: &str) -> Result<Duration, &'static str> {
     let time = proto::duration::parse(text)
         .ok()
         .filter(|time| *time <= TIME_MAX);

@@ -247,7 +247,9 @@ fn plan(address: &str, plain: bool) -> bench::Plan {
 #[tokio::test]
 async fn idle_polls_need_no_full_state_and_leave_no_gap() {
     let server = Server::start().await;
-    let outcome = bench::idle(plan(&server.url(), false)).await.unwrap();
+    let outcome = bench::idle(plan(&server.url(), false), Duration::ZERO)
+        .await
+        .unwrap();
     assert!(
         outcome.checkins > 20 && outcome.per_second > 1.0,
         "{outcome:?}"
@@ -308,6 +310,35 @@ async fn the_bare_server_answers_plain_polls() {
         .unwrap();
     let url = format!("http://{}", bare.address);
     tokio::spawn(bare.run());
-    let outcome = bench::idle(plan(&url, true)).await.unwrap();
+    let outcome = bench::idle(plan(&url, true), Duration::ZERO).await.unwrap();
     assert!(outcome.checkins > 20 && outcome.non_200 == 0);
+}
+
+#[tokio::test]
+async fn paced_polls_reach_only_the_agents_whose_turn_has_come() {
+    let server = Server::start().await;
+    let plan = bench::Plan {
+        agents: 21,
+        duration: Duration::from_secs(3),
+        ..plan(&server.url(), false)
+    };
+    // One agent every two seconds: at 0 s and at 2 s.
+    let outcome = bench::idle(plan, Duration::from_secs(42)).await.unwrap();
+    assert_eq!((outcome.checkins, outcome.full_state_requests), (2, 0));
+}
+
+#[tokio::test]
+async fn the_bare_server_offers_its_config_to_each_agent_once() {
+    let bare = BareServer::bind("127.0.0.1:0".parse().unwrap())
+        .await
+        .unwrap();
+    let (url, responses) = (format!("http://{}", bare.address), bare.responses.clone());
+    tokio::spawn(bare.run());
+    let fleet = Fleet::start(FleetConfig::fast(url, 10)).unwrap();
+    fleet.connected(SOON).await.unwrap();
+    assert_eq!(fleet.offers().len(), 0);
+    responses.offer(GOOD).unwrap();
+    let hash = blake3::hash(GOOD.as_bytes());
+    fleet.converged(hash.as_bytes(), SOON).await.unwrap();
+    assert_eq!(fleet.offers().len(), 10);
 }

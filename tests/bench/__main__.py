@@ -1,0 +1,96 @@
+"""Runs benchmarks and writes bench-results.json. docs/reference/performance.md has the methods."""
+
+import argparse
+import dataclasses
+import json
+import os
+import platform
+import re
+import resource
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+from . import authoring, changes, console, idle, million, queries, recovery, wave
+from .figures import ROUNDS, SCALE, Figure
+from .programs import PROFILE, ROOT, Programs, run
+
+HEADLINE = [idle.idle, wave.wave, wave.logged, changes.changes, changes.scale_out, million.million]
+OTHERS = [
+    *(queries.reconcile, queries.preview, queries.query, queries.search, million.cluster_page),
+    *(authoring.overlay, authoring.variables, idle.telemetry, console.console),
+    *(recovery.failover, recovery.gateways, recovery.power, recovery.herd, recovery.rolling, recovery.snapshot),
+]
+STEPS = {step.__name__.replace("_", "-"): step for step in HEADLINE + OTHERS}
+
+VARIABLES = """
+environment:
+  BENCH_ROUNDS           rounds whose median is reported (3)
+  BENCH_SCALE            factor for fleet sizes and durations (1); 0.01 gives a quick trial
+  MUSTER_BENCH_PROFILE   Cargo profile (release-lite)
+  MUSTER_BIN             a server to measure instead of building one, with muster-loadtest beside it
+  MUSTER_OLD_BIN         likewise for the baseline release
+  TMPDIR                 where data is stored; use a real disk
+"""
+
+
+def wanted_steps() -> list[str]:
+    listed = "".join(f"{'*' if step in HEADLINE else ' '} {name:14}{step.__doc__}\n" for name, step in STEPS.items())
+    parser = argparse.ArgumentParser(
+        "scripts/bench",
+        description=__doc__,
+        epilog=f"steps, with * for the default set:\n{listed}{VARIABLES}",
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+    )
+    parser.add_argument("steps", nargs="*", metavar="STEP", help="a step's name, or `all`")
+    names: list[str] = parser.parse_args().steps
+    if unknown := set(names) - {*STEPS, "all"}:
+        parser.error(f"there is no step {min(unknown)}; see --help")
+    return list(STEPS) if "all" in names else names or list(STEPS)[: len(HEADLINE)]
+
+
+def describe(work: Path) -> dict[str, object]:
+    models = re.findall(r"^model name\s*: (.*)$", Path("/proc/cpuinfo").read_text(), re.MULTILINE)
+    return {
+        "commit": run("git", "describe", "--always", "--dirty", "--exclude=*").strip(),
+        "build": os.environ.get("MUSTER_BIN", PROFILE),
+        "rounds": ROUNDS,
+        "scale": SCALE,
+        "cpu": models[0] if models else platform.machine(),
+        "cores": os.cpu_count(),
+        "filesystem": run("stat", "--file-system", "--format=%T", work).strip(),
+        "load_before": round(os.getloadavg()[0], 2),
+    }
+
+
+def main() -> int:
+    names = wanted_steps()
+    _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
+    figures: dict[str, list[Figure]] = {name: [] for name in names}
+    with tempfile.TemporaryDirectory(prefix="muster-bench.") as work:
+        about = describe(Path(work))
+        programs = Programs(Path(work))
+        print(", ".join(f"{key} {value}" for key, value in about.items()))
+        for name in names:
+            print(f"\n{name}: {STEPS[name].__doc__}")
+            began = time.monotonic()
+            for figure in STEPS[name](programs):
+                print(f"  {figure}")
+                figures[name].append(figure)
+            print(f"  ({time.monotonic() - began:.0f} s)")
+            # Written after each step, so that a later failure loses nothing.
+            steps = {
+                step: [{**dataclasses.asdict(it), "value": it.value} for it in its] for step, its in figures.items()
+            }
+            (ROOT / "bench-results.json").write_text(json.dumps({**about, "steps": steps}, indent=2) + "\n")
+    missed = [(name, figure) for name in names for figure in figures[name] if figure.is_missed]
+    print(f"\nTargets missed: {len(missed)}", *(f"{name}: {figure}" for name, figure in missed), sep="\n  ")
+    return int(any(figure.is_guarantee for _, figure in missed))
+
+
+try:
+    sys.exit(main())
+except KeyboardInterrupt:
+    sys.exit(130)

@@ -1,0 +1,55 @@
+"""The families and plans that the steps roll out."""
+
+import json
+import random
+import textwrap
+
+HEAD = "---\napiVersion: muster/v1\n"
+
+SMALL_CONFIG = """\
+receivers: {otlp: {protocols: {grpc: {endpoint: "127.0.0.1:4317"}}}}
+exporters: {debug: {}}
+service: {pipelines: {logs: {receivers: [otlp], exporters: [debug]}}}
+"""
+
+WORDS = "account billing card cart client device email invoice order payment region request session tenant user"
+
+
+def plan(name: str, *waves: str) -> str:
+    """Each wave is a size, optionally followed by further settings."""
+    listed = ", ".join(f"{{size: {wave}}}" for wave in waves)
+    return f"{HEAD}kind: Plan\nmetadata: {{name: {name}}}\nspec: {{waves: [{listed}]}}\n"
+
+
+# A first wave cannot be the whole role.
+CANARY_FIRST = plan("canary-first", "1", "100%")
+
+
+def family(name: str, config: str, selector: str = "role = agent", precedence: int = 1, **settings: object) -> str:
+    spec = {"precedence": precedence, **settings, "roles": [{"name": "agent", "selector": selector, "config": config}]}
+    return f"{HEAD}kind: Family\nmetadata: {{name: {name}}}\nspec: {json.dumps(spec)}\n"
+
+
+def large_config(seed: int = 0) -> str:
+    """At least 8 KiB. The rules differ from each other, so that it compresses about as well as a written config."""
+    choose, rules = random.Random(seed), ""
+    while len(rules) < 7500:
+        old, new = (".".join(choose.sample(WORDS.split(), 3)) for _ in range(2))
+        rules += f'- set(attributes["{new}"], attributes["{old}"]) where severity_number > {choose.randrange(24)}\n'
+    return f"""\
+receivers:
+  otlp: {{protocols: {{grpc: {{endpoint: "127.0.0.1:4317"}}, http: {{endpoint: "127.0.0.1:4318"}}}}}}
+processors:
+  memory_limiter: {{check_interval: 1s, limit_percentage: 80, spike_limit_percentage: 20}}
+  batch: {{send_batch_size: 8192, timeout: 200ms}}
+  transform:
+    error_mode: ignore
+    log_statements:
+{textwrap.indent(rules, "      ")}\
+exporters:
+  otlphttp: {{endpoint: "https://otlp.example.com:4318", compression: gzip}}
+service:
+  pipelines:
+    logs: {{receivers: [otlp], processors: [memory_limiter, transform, batch], exporters: [otlphttp]}}
+    traces: {{receivers: [otlp], processors: [memory_limiter, batch], exporters: [otlphttp]}}
+"""

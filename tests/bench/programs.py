@@ -1,0 +1,124 @@
+"""Builds the programs under test and runs processes."""
+
+import contextlib
+import functools
+import json
+import os
+import shlex
+import shutil
+import signal
+import socket
+import subprocess
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+PROFILE = os.environ.get("MUSTER_BENCH_PROFILE", "release-lite")
+BASELINE = "4d866a5"
+PACKAGES = ["-p", "muster", "-p", "muster-loadtest"]
+STOP_S = 120
+
+
+def run(*command: object, cwd: Path = ROOT, env: Mapping[str, str] = {}, quiet: bool = False) -> str:
+    """Returns the command's output. With `quiet`, its messages are shown only if it fails."""
+    words = [str(word) for word in command]
+    messages = subprocess.PIPE if quiet else None
+    done = subprocess.run(words, cwd=cwd, env={**os.environ, **env}, stdout=subprocess.PIPE, stderr=messages, text=True)
+    if done.returncode:
+        raise SystemExit(f"{shlex.join(words)} failed with exit code {done.returncode}\n{done.stderr or ''}")
+    return done.stdout
+
+
+@contextlib.contextmanager
+def running(command: Sequence[object], log: Path, env: Mapping[str, str] = {}) -> Iterator[subprocess.Popen[bytes]]:
+    """A process that is interrupted at the end of the block. If the block fails, the end of its log is printed."""
+    with log.open("w") as output:
+        process = subprocess.Popen(list(map(str, command)), stdout=output, stderr=output, env={**os.environ, **env})
+    try:
+        yield process
+    except (Exception, SystemExit):
+        print(f"--- {log.name}\n{log.read_text()[-2000:]}")
+        raise
+    finally:
+        process.send_signal(signal.SIGINT)
+        try:
+            process.wait(STOP_S)
+        except subprocess.TimeoutExpired:
+            process.kill()
+            process.wait()
+
+
+def wait_for(what: str, holds: Callable[[], object], every_s: float = 0.5, within_s: float = 600) -> None:
+    """A connection error counts as "not yet"."""
+    deadline = time.monotonic() + within_s
+    while time.monotonic() < deadline:
+        with contextlib.suppress(OSError):
+            if holds():
+                return
+        time.sleep(every_s)
+    raise SystemExit(f"timed out waiting for {what}")
+
+
+def free_address() -> str:
+    with socket.socket() as listener:
+        listener.bind(("127.0.0.1", 0))
+        return f"127.0.0.1:{listener.getsockname()[1]}"
+
+
+def wait_until_listening(address: str) -> None:
+    def is_open() -> bool:
+        with socket.create_connection(("127.0.0.1", int(address.rpartition(":")[2]))):
+            return True
+
+    wait_for(f"a listener on {address}", is_open, every_s=0.05, within_s=60)
+
+
+class Programs:
+    """Each program is built when it is first needed, and copied to `work` so that another build cannot replace it."""
+
+    def __init__(self, work: Path) -> None:
+        self.work = work
+        if muster := os.environ.get("MUSTER_BIN"):
+            built = {"muster": Path(muster), "muster-loadtest": Path(muster).with_name("muster-loadtest")}
+        else:
+            built = cargo("build", *PACKAGES)
+        self.muster, self.loadtest = (Path(shutil.copy2(built[name], work)) for name in ("muster", "muster-loadtest"))
+        self._names = 0
+
+    def path(self, name: str) -> Path:
+        """A path in `work` that has not been used yet."""
+        self._names += 1
+        return self.work / f"{self._names}-{name}"
+
+    def write(self, name: str, text: str) -> Path:
+        path = self.path(name)
+        path.write_text(text)
+        return path
+
+    @functools.cached_property
+    def baseline(self) -> Path:
+        """The server of the release that figures are compared with."""
+        return Path(os.environ.get("MUSTER_OLD_BIN") or run(ROOT / "scripts/older", BASELINE, PROFILE).strip())
+
+    @functools.cached_property
+    def fleet(self) -> Path:
+        """api/benches/fleet, which calls a node without a network."""
+        built = cargo("bench", "--no-run", "-p", "api", *PACKAGES, "--bench", "fleet")
+        return Path(shutil.copy2(built["fleet"], self.work))
+
+    def go(self, module: str, *packages: str) -> Path | None:
+        """Builds a module of tests/ into a directory. None without Go."""
+        if not shutil.which("go"):
+            print(f"SKIPPED: the comparison with {module}, because Go is not installed")
+            return None
+        directory = self.path(module)
+        env = {"CGO_ENABLED": "0", "GOWORK": "off", "GOFLAGS": "-buildvcs=false"}
+        run("go", "build", "-o", f"{directory}/", *packages, cwd=ROOT / "tests" / module, env=env)
+        return directory
+
+
+def cargo(*words: str) -> dict[str, Path]:
+    output = run(ROOT / "scripts/cargo", *words, "--profile", PROFILE, "--message-format", "json-render-diagnostics")
+    messages = map(json.loads, output.splitlines())
+    return {it["target"]["name"]: Path(it["executable"]) for it in messages if it.get("executable")}

@@ -1,0 +1,163 @@
+"""Starts the servers that the steps measure: one process, a cluster, and the bare baseline."""
+
+import contextlib
+import functools
+import http.client
+import json
+import os
+import re
+import shutil
+import subprocess
+import time
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from .programs import Programs, free_address, running, wait_for, wait_until_listening
+
+
+@dataclass
+class Listener:
+    """Anything that agents can poll."""
+
+    programs: Programs
+    opamp_urls: list[str]
+    # The server, or the `muster local-cluster` that restarts a cluster's processes.
+    process: subprocess.Popen[bytes]
+
+    @functools.cached_property
+    def agent_token(self) -> str:
+        return ""
+
+
+@dataclass
+class Muster(Listener):
+    binary: Path
+    data: Path
+    api_address: str
+    admin_token_file: Path
+
+    @functools.cached_property
+    def agent_token(self) -> str:
+        return self.cli("tokens", "create", f"bench-{time.time_ns()}").strip()
+
+    def command(self, *words: object) -> list[str]:
+        token = ["--token-file", self.admin_token_file] if self.admin_token_file.exists() else []
+        return [str(word) for word in (self.binary, "--server", f"http://{self.api_address}", *token, *words)]
+
+    def cli(self, *words: object) -> str:
+        done = subprocess.run(self.command(*words), capture_output=True, text=True)
+        if done.returncode:
+            raise SystemExit(f"muster {' '.join(map(str, words))} failed:\n{done.stderr}")
+        return done.stdout
+
+    def json(self, *words: object) -> Any:
+        return json.loads(self.cli(*words, "-o", "json"))
+
+    def apply(self, manifests: str) -> None:
+        self.cli("apply", "-f", self.programs.write("manifests.yaml", manifests))
+
+    def request(self, path: str, body: object = None, address: str | None = None) -> bytes:
+        headers = {"Content-Type": "application/json"}
+        if self.admin_token_file.exists():
+            headers["Authorization"] = f"Bearer {self.admin_token_file.read_text().strip()}"
+        with contextlib.closing(http.client.HTTPConnection(address or self.api_address, timeout=120)) as connection:
+            if body is None:
+                connection.request("GET", path, headers=headers)
+            else:
+                connection.request("POST", path, json.dumps(body), headers)
+            response = connection.getresponse()
+            content = response.read()
+        if response.status != 200:
+            raise ConnectionError(f"{path} returned {response.status}: {content[:500]!r}")
+        return content
+
+    def call(self, method: str, **fields: object) -> Any:
+        return json.loads(self.request(f"/muster.v1.{method}", fields))
+
+    def agents(self) -> int:
+        return int(self.call("AgentService/ListAgents", pageSize=1).get("total", 0))
+
+    def metric(self, series: str, address: str | None = None) -> float:
+        """The sum of a metric's series, or one series if labels are given."""
+        text = self.request("/metrics", address=address).decode()
+        return sum(map(float, re.findall(rf"^{re.escape(series)}(?:{{.*}})? (\S+)$", text, re.MULTILINE)))
+
+
+class Cluster(Muster):
+    def members(self, kind: str) -> list[dict[str, Any]]:
+        """The current `nodes` or `gateways`."""
+        return list(json.loads((self.data / "cluster.json").read_text())[kind])
+
+    def pids(self, *kinds: str) -> list[int]:
+        return [member["pid"] for kind in kinds for member in self.members(kind)]
+
+    def node_metric(self, series: str) -> float:
+        return sum(self.metric(series, node["addr"]) for node in self.members("nodes"))
+
+    def wait_until_healthy(self) -> None:
+        status = self.command("cluster", "status")
+        wait_for("a healthy cluster", lambda: b"is healthy" in subprocess.run(status, capture_output=True).stdout)
+
+    def balance(self) -> None:
+        self.wait_until_healthy()
+        self.cli("cluster", "apply", "--yes")
+        wait_for("a balanced cluster", lambda: not self.json("cluster", "plan")["steps"])
+
+    def restart(self, pids: list[int], how: int) -> None:
+        for pid in pids:
+            os.kill(pid, how)
+        wait_for("new processes", lambda: set(pids).isdisjoint(self.pids("nodes", "gateways")))
+        self.wait_until_healthy()
+
+
+@contextlib.contextmanager
+def serve(
+    programs: Programs, interval: str, binary: Path | None = None, data: Path | None = None, tokens: bool = True
+) -> Iterator[Muster]:
+    """`muster serve`, once it is ready. The data directory is removed afterwards."""
+    binary, data = binary or programs.muster, data or programs.path("data")
+    opamp, api = free_address(), free_address()
+    command = [binary, "serve", f"--data-dir={data}", f"--opamp-listen={opamp}", f"--api-listen={api}"]
+    command += [f"--agent-interval={interval}", *(["--require-tokens"] if tokens else [])]
+    with running(command, programs.path("serve.log")) as process:
+        server = Muster(programs, [f"http://{opamp}"], process, binary, data, api, data / "admin.token")
+        wait_for("the server", lambda: is_alive(process) and server.request("/readyz"), every_s=0.05)
+        yield server
+    shutil.rmtree(data)
+
+
+@contextlib.contextmanager
+def cluster(programs: Programs, interval: str, *options: str, nodes: int = 3, gateways: int = 1) -> Iterator[Cluster]:
+    """A cluster with tokens, and with replicas and leaders spread evenly. `options` go to each node."""
+    data = programs.path("cluster")
+    command = [programs.muster, "local-cluster", f"--nodes={nodes}", f"--gateways={gateways}", f"--data-dir={data}"]
+    command += [f"--node-arg={option}" for option in ("--require-tokens", f"--agent-interval={interval}", *options)]
+    with running([*command, "--gateway-arg=--require-tokens"], programs.path("cluster.log")) as process:
+        wait_for(
+            "the cluster",
+            lambda: is_alive(process) and (data / "cluster.json").exists() and any(data.glob("node-*/admin.token")),
+        )
+        edges = json.loads((data / "cluster.json").read_text())["gateways"]
+        token_file = max(data.glob("node-*/admin.token"), key=os.path.getmtime)
+        urls = [f"http://{edge['opamp']}" for edge in edges]
+        started = Cluster(programs, urls, process, programs.muster, data, edges[0]["api"], token_file)
+        started.balance()
+        yield started
+    shutil.rmtree(data)
+
+
+@contextlib.contextmanager
+def bare(programs: Programs, *options: object) -> Iterator[Listener]:
+    address = free_address()
+    command = [programs.loadtest, "bare-server", "--listen", address, *options]
+    with running(command, programs.path("bare.log")) as process:
+        wait_until_listening(address)
+        yield Listener(programs, [f"http://{address}"], process)
+
+
+def is_alive(process: subprocess.Popen[bytes]) -> bool:
+    if process.poll() is not None:
+        raise SystemExit(f"the server ended with exit code {process.returncode}")
+    return True
