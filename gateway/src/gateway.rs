@@ -68,6 +68,7 @@ impl Gateway {
             revocations: Default::default(),
             path: config.path,
             ingest: Ingest::new(&limits),
+            compressor: Default::default(),
             ready: Default::default(),
             budget: Budget::new(limits.in_flight_bytes, metrics.in_flight_bytes.clone()),
         };

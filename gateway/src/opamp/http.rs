@@ -17,7 +17,7 @@ use crate::link::{Access, Link};
 use crate::listen::Connection;
 use crate::opamp::body::{self, BodyError};
 use crate::opamp::reply::Reply;
-use crate::opamp::{Edge, inflate, negotiate, ws};
+use crate::opamp::{Edge, negotiate, ws};
 use crate::otlp;
 use crate::session::exchange::{First, Outcome, Refusal, Source};
 
@@ -150,10 +150,10 @@ async fn post<L: Link, A: Access>(
     let mut outcome = match exchange.hear(&source, bytes) {
         First::Done { uid, reply } => {
             compare_header(edge, request.headers(), Some(uid));
-            return protobuf(request.headers(), reply, usize::MAX);
+            return protobuf(reply.into_body());
         }
         First::Again { uid, replies } => Outcome::of(uid, replies.to_vec()),
-        First::Malformed(reply) => return protobuf(request.headers(), reply, usize::MAX),
+        First::Malformed(reply) => return protobuf(reply.into_body()),
         First::Queue { .. } => return overloaded(),
         First::Later(later) => {
             let uid = later.uid();
@@ -161,11 +161,7 @@ async fn post<L: Link, A: Access>(
             match Box::pin(exchange.finish(&source, later)).await {
                 Ok(outcome) => outcome,
                 Err(Refusal::Rejected(why)) => {
-                    return protobuf(
-                        request.headers(),
-                        Reply::bad_request(uid.as_bytes(), why),
-                        usize::MAX,
-                    );
+                    return protobuf(Reply::bad_request(uid.as_bytes(), why).into_body());
                 }
                 Err(refusal) => return unavailable(refusal.retry_after()),
             }
@@ -178,11 +174,17 @@ async fn post<L: Link, A: Access>(
     let (Some(uid), first) = (outcome.uid, outcome.replies.into_iter().next()) else {
         return text(StatusCode::INTERNAL_SERVER_ERROR, "");
     };
-    protobuf(
-        request.headers(),
-        first.unwrap_or_else(|| Reply::plain(&uid)),
-        exchange.limits.gzip_from_bytes,
-    )
+    let body = first.unwrap_or_else(|| Reply::plain(&uid)).into_body();
+    if body.len() >= exchange.limits.gzip_from_bytes
+        && negotiate::takes_gzip(request.headers())
+        && let Some(compressed) = edge.compressor.gzip(&body)
+    {
+        let mut answer = protobuf(compressed);
+        let gzip = HeaderValue::from_static("gzip");
+        answer.headers_mut().insert(header::CONTENT_ENCODING, gzip);
+        return answer;
+    }
+    protobuf(body)
 }
 
 /// The body wins over the header, which is there for proxies.
@@ -252,29 +254,17 @@ fn refuse_body<L, A>(edge: &Edge<L, A>, error: BodyError) -> Answer {
         BodyError::NotGzip => {
             refused.malformed.inc();
             let reply = Reply::bad_request(&[], "the body is not one whole gzip member");
-            protobuf(&HeaderMap::new(), reply, usize::MAX)
+            protobuf(reply.into_body())
         }
     }
 }
 
-fn protobuf(headers: &HeaderMap, reply: Reply, gzip_from: usize) -> Answer {
-    let body = reply.into_body();
-    let packed = (body.len() >= gzip_from && negotiate::takes_gzip(headers))
-        .then(|| inflate::deflate(&body));
-    let mut answer = Response::new(Full::default());
+fn protobuf(body: Bytes) -> Answer {
+    let mut answer = Response::new(Full::new(body));
     answer.headers_mut().insert(
         header::CONTENT_TYPE,
         HeaderValue::from_static(negotiate::PROTOBUF),
     );
-    match packed.flatten() {
-        Some(packed) => {
-            answer
-                .headers_mut()
-                .insert(header::CONTENT_ENCODING, HeaderValue::from_static("gzip"));
-            *answer.body_mut() = Full::new(packed);
-        }
-        None => *answer.body_mut() = Full::new(body),
-    }
     answer
 }
 

@@ -71,7 +71,7 @@ pub fn inflate(
     }
 }
 
-/// Compresses an answer.
+/// Compresses a body that is sent once. Responses to agents use [`super::gzip::Compressor`].
 pub fn deflate(body: &[u8]) -> Option<Bytes> {
     let mut encoder = GzEncoder::new(Vec::with_capacity(body.len() / 4), Compression::fast());
     encoder.write_all(body).ok()?;

@@ -3,6 +3,7 @@
 pub mod body;
 pub mod boundary;
 pub mod frame;
+pub mod gzip;
 pub mod http;
 pub mod inflate;
 pub mod meter;
@@ -36,6 +37,7 @@ pub struct Edge<L, A> {
     pub path: String,
     pub budget: Budget,
     pub ingest: Ingest,
+    pub compressor: gzip::Compressor,
     /// Unset: always ready.
     pub ready: OnceLock<Ready>,
 }
