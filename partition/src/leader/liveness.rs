@@ -185,7 +185,7 @@ impl Partition {
 
     /// An offer's time has passed: it has no answer.
     async fn close_late(&self, uid: Uid) {
-        let _lock = self.agent_lock(uid).lock().await;
+        let _lock = self.agent_locks.lock(uid).await;
         let report = Report {
             instance_uid: uid.as_bytes().to_vec().into(),
             ..Report::default()

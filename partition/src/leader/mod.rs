@@ -3,6 +3,7 @@
 //! The decisions are those of [`state::partition`]; this file performs them: turns, proposals, leases, notices.
 
 mod admission;
+mod agent_locks;
 mod bodies;
 mod catalog;
 mod changes;
@@ -57,9 +58,6 @@ use crate::control::Control;
 use crate::ledger::{Log, ProposeError, now_ms};
 use crate::runtime::Instant;
 use state::inventory::Index;
-
-/// Messages of one agent take turns; agents share so many queues.
-const AGENT_LOCKS: usize = 1024;
 
 /// Tries after a conflicting change. More than three writers of one agent at once do not exist.
 const TRIES: usize = 5;
@@ -219,7 +217,7 @@ pub struct Partition {
     notices: broadcast::Sender<Arc<Vec<Notice>>>,
     /// Are there other nodes that may have led it before?
     others: bool,
-    agent_locks: Box<[tokio::sync::Mutex<()>]>,
+    agent_locks: agent_locks::AgentLocks,
     /// Wakes whoever waits for a gateway's word.
     told: tokio::sync::Notify,
     /// A leaf lock: it may be taken under any other, and no other is taken under it.
@@ -281,9 +279,7 @@ impl Partition {
             recalls_unanswered: 0.into(),
             notices,
             others,
-            agent_locks: (0..AGENT_LOCKS)
-                .map(|_| tokio::sync::Mutex::new(()))
-                .collect(),
+            agent_locks: agent_locks::AgentLocks::default(),
             told: tokio::sync::Notify::new(),
             usages: RwLock::default(),
         }
@@ -337,11 +333,6 @@ impl Partition {
 
     fn monotonic_ms(&self) -> u64 {
         millis(self.started.elapsed())
-    }
-
-    fn agent_lock(&self, uid: Uid) -> &tokio::sync::Mutex<()> {
-        let bytes = uid.as_bytes();
-        &self.agent_locks[usize::from(u16::from_be_bytes([bytes[12], bytes[13]])) % AGENT_LOCKS]
     }
 
     /// After so long an unanswered offer is *no answer* at the latest.

@@ -32,10 +32,9 @@ impl Partition {
     pub async fn report(&self, report: &Report) -> Result<Answer, Error> {
         let uid = Uid::from_wire(&report.instance_uid)?;
         let _admitted = self.admit(uid, report)?;
-        let _lock = self.agent_lock(uid).lock().await;
-        if !self.leads() || self.lacks_quorum() {
-            return Err(Error::NotLeader { uid });
-        }
+        let arrived = Instant::now();
+        let _lock = self.agent_locks.lock(uid).await;
+        self.check_leading(uid)?;
         // Known to its gateway, as the leader before may have seen it.
         let has_lost = report.session.as_ref().is_some_and(|session| session.lost);
         let mut report = Cow::Borrowed(report);
@@ -45,6 +44,9 @@ impl Partition {
             Box::pin(self.take_back(uid, report.connection, unsent)).await?;
             return Ok(Answer::default());
         }
+        let _slot = self.admission.slot().await;
+        self.check_leading(uid)?;
+        let queued = arrived.elapsed();
         let now = self.monotonic_ms();
         let known = Known::of(&mut self.core(), uid, &report, has_lost, now);
         let last = known.heard.map(|(number, _)| number);
@@ -63,7 +65,18 @@ impl Partition {
         if changed_meanwhile && let Some(session) = &mut answer.session {
             session.pending = true;
         }
+        // The gateway counts a grant from its call, but the grant began only with the evaluation.
+        if answer.grant_ms > 0 {
+            answer.grant_ms += u32::try_from(queued.as_millis()).unwrap_or(0);
+        }
         Ok(answer)
+    }
+
+    fn check_leading(&self, uid: Uid) -> Result<(), Error> {
+        match self.leads() && !self.lacks_quorum() {
+            true => Ok(()),
+            false => Err(Error::NotLeader { uid }),
+        }
     }
 
     /// An agent that another gateway has served until now: what that one knows counts, and it lets go. It is waited for
