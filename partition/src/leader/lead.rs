@@ -1,5 +1,6 @@
 //! Leading a partition: what it rests on, the program that is decided by, and how far it may grant.
 
+use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -7,6 +8,8 @@ use std::time::Duration;
 use fleet::program::{Difference, Program};
 use proto::edge::{Notice, notice};
 use proto::store;
+use proto::uid::Uid;
+use state::inventory::{Columns, Row};
 use state::partition::{is_affected, is_due, liveness, millis, room};
 
 use super::{GRANT_LIFE, LEASE, LEASE_OVER, Partition, chain};
@@ -15,6 +18,9 @@ use crate::runtime::Instant;
 
 /// Agents that are named in one message: a quarter of a MiB.
 const NOTICES_PER_BATCH: usize = 10_000;
+
+/// Rows that are read under one lock. Applying an entry needs that lock, and every report waits for its entry.
+const ROWS_PER_LOCK: usize = 1024;
 
 /// A program lease: when the read was sent that confirmed it, on the partition's monotonic clock; 0: there was none.
 #[derive(Clone, Copy, Debug)]
@@ -137,24 +143,39 @@ impl Partition {
         let kind = notice::Kind::Pending.into();
         let re_offering = self.re_offering.load_full();
         let (age_max_ms, timeout_ms) = (self.offer_age_max_ms(), millis(self.config.offer_timeout));
-        let notices: Vec<Notice> = {
-            let columns = self.index.read();
-            let rows = columns.rows.values();
-            let rows = rows.filter(|row| is_affected(&columns, difference, row));
-            let due = rows.filter(|row| is_due(&columns, program, &re_offering, row));
-            let late = liveness::late(&columns, now_ms(), age_max_ms, u64::MAX, timeout_ms);
-            let named = due.map(|row| row.uid).chain(late.asked);
-            named
-                .map(|uid| Notice {
-                    instance_uid: uid.as_bytes().to_vec().into(),
-                    kind,
-                    ..Notice::default()
-                })
-                .collect()
+        let mut pending = self.select_rows(|columns, row| {
+            is_affected(columns, difference, row) && is_due(columns, program, &re_offering, row)
+        });
+        let late = liveness::late(
+            &self.index.read(),
+            now_ms(),
+            age_max_ms,
+            u64::MAX,
+            timeout_ms,
+        );
+        pending.extend(late.asked);
+        let notice = |uid: &Uid| Notice {
+            instance_uid: uid.as_bytes().to_vec().into(),
+            kind,
+            ..Notice::default()
         };
-        for some in notices.chunks(NOTICES_PER_BATCH) {
-            self.notify(some.to_vec());
+        for batch in pending.chunks(NOTICES_PER_BATCH) {
+            self.notify(batch.iter().map(notice).collect());
         }
+    }
+
+    /// Scans every row, and lets entries be applied meanwhile.
+    fn select_rows(&self, is_wanted: impl Fn(&Columns, &Row) -> bool) -> Vec<Uid> {
+        let (mut selected, mut next) = (Vec::new(), Some(Unbounded));
+        while let Some(start) = next.take() {
+            let columns = self.index.read();
+            let rows = columns.rows.range((start, Unbounded));
+            for (uid, row) in rows.take(crate::runtime::batch(ROWS_PER_LOCK)) {
+                selected.extend(is_wanted(&columns, row).then_some(*uid));
+                next = Some(Excluded(*uid));
+            }
+        }
+        selected
     }
 
     /// Renews the lease after a linearizable read of the control group that was sent at `sent`.

@@ -1,5 +1,6 @@
 //! Bodies that many agents share: content-addressed, compressed, without what only one agent has.
 
+use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -231,13 +232,16 @@ pub fn effective_file(
 }
 
 /// The text as every agent of its kind reports it; none: it has such placeholders already, and cannot be told.
-fn without(text: &str, own: &[&str]) -> Option<String> {
+fn without<'t>(text: &'t str, own: &[&str]) -> Option<Cow<'t, str>> {
     if memmem::find(text.as_bytes(), PLACEHOLDER.as_bytes()).is_some() {
         return None;
     }
     let long = own.iter().enumerate().filter(|(_, own)| is_own(own));
-    Some(long.fold(text.to_owned(), |text, (i, own)| {
-        replace(&text, own, &placeholder(own, i))
+    Some(long.fold(Cow::Borrowed(text), |text, (i, own)| {
+        match memmem::find(text.as_bytes(), own.as_bytes()) {
+            Some(_) => replace(&text, own, &placeholder(own, i)).into(),
+            None => text,
+        }
     }))
 }
 

@@ -4,6 +4,7 @@ use fleet::consistency::Consistency;
 use fleet::drift::content;
 use fleet::family::{ConfigMap, delivery_hash};
 use fleet::value::Value;
+use memchr::memmem;
 use proto::opamp::AgentConfigMap;
 use proto::store::{self, Match};
 
@@ -19,7 +20,10 @@ impl Turn<'_> {
             return Match::Unknown;
         };
         // A config that spells out one agent's host name agrees with that agent's report, and not with a similar one.
-        let is_sent = |own: &String| sent.values().any(|file| file.body.contains(own));
+        let is_sent = |own: &String| {
+            let mut bodies = sent.values().map(|file| file.body.as_bytes());
+            bodies.any(|body| memmem::find(body, own.as_bytes()).is_some())
+        };
         match fingerprint.digest {
             Some(digest) if !fingerprint.own.iter().any(is_sent) => {
                 let remembered = self.ctx.remembered;
