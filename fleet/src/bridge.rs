@@ -19,7 +19,7 @@ const REPORTING_LABEL: &str = "opentelemetry.io/opamp-reporting";
 const NAMED_MAX: usize = 5;
 
 /// The collectors that a bridge may delete.
-#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub struct Managed {
     /// Created by the family that owns the bridge.
     pub created: Vec<String>,

@@ -11,7 +11,7 @@ use crate::restored::Doubt;
 
 /// Where an offer stands.
 #[derive(
-    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize,
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
 )]
 pub enum State {
     /// Written, or about to be; not answered.
@@ -31,7 +31,7 @@ pub enum State {
 }
 
 /// What an agent says about a config.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub enum Reported {
     /// Nothing yet.
     Unset,
@@ -261,7 +261,7 @@ fn may_be_repeated(last: &Offer) -> bool {
 
 /// The failure kinds by which a rollout stops.
 #[derive(
-    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize,
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
 )]
 pub enum Failure {
     /// The agent refused the config.

@@ -12,6 +12,7 @@ mod approvals;
 mod decision;
 mod deliveries;
 mod difference;
+mod fact_tests;
 mod families;
 mod family;
 pub mod overrides;
@@ -24,6 +25,7 @@ pub use decision::{Condition, Desired, Reason};
 pub use deliveries::{Deliveries, Rows, key};
 pub use desired::{desired, desired_borrowed, desired_for_member};
 pub use difference::Difference;
+pub use fact_tests::FactTests;
 pub use families::Families;
 pub use family::{
     Claim, OwnerChange, ProgramFamily, ProgramRole, RoleMatch, RolledBackRollout, matching,

@@ -7,6 +7,7 @@
 //! The catalog is derived. It catches up from the rows before each query, and can be dropped at any time.
 
 mod fold;
+mod peers;
 mod positions;
 mod select;
 mod status;
@@ -31,8 +32,7 @@ pub use texts::Texts;
 
 use self::positions::{Position, Positions};
 use crate::Rising;
-use crate::inventory::{Index, Row, Shape};
-use crate::partition::is_affected;
+use crate::inventory::{Index, Profile, Row, Shape};
 
 /// Rows that are read under one lock, so that a rebuild does not hold up writes.
 const BATCH: usize = 1024;
@@ -41,7 +41,7 @@ const BATCH: usize = 1024;
 const SLACK: usize = 1024;
 
 /// A status, and whether the agent has been silent for too long for its last report to count.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Class(u32);
 
 /// The agents of one class.
@@ -66,8 +66,17 @@ struct Known {
 /// What the statuses were computed from.
 struct Basis {
     program: Arc<Program>,
-    builds_told: u64,
+    lists_changed: u64,
     changes: u64,
+}
+
+impl Basis {
+    /// Whether an agent can have another status although its row is the same.
+    fn is_outdated_by(&self, newer: &Basis) -> bool {
+        let (old, new) = (&self.program, &newer.program);
+        self.lists_changed != newer.lists_changed
+            || !Arc::ptr_eq(old, new) && !Difference::between(old, new).is_empty()
+    }
 }
 
 #[derive(Default)]
@@ -81,6 +90,7 @@ pub struct Catalog {
     /// Each value of [`Row::effective`] that was seen, and its index.
     configs: Vec<Arc<str>>,
     config_numbers: HashMap<Arc<str>, u32>,
+    profiles: HashMap<Profile, u32>,
     /// When a status changes by time alone.
     expiries: BTreeSet<(u64, Uid)>,
     basis: Option<Basis>,
@@ -118,11 +128,12 @@ impl Catalog {
             .filter(|known| known.agents == [0, 0])
             .count();
         let limit = self.positions.uids.len() + SLACK;
-        if self.vacant + unused > limit || self.configs.len() > 2 * limit {
+        if self.vacant + unused > limit || self.configs.len().max(self.profiles.len()) > 2 * limit {
             *self = Catalog::default();
         }
         let (mut added, mut removed) = (Vec::new(), Vec::new());
-        for batch in self.outdated(index, program, now_ms).chunks(BATCH) {
+        let (changed, before) = self.advance(index, program);
+        for batch in self.with_expired(changed, now_ms).chunks(BATCH) {
             let columns = index.read();
             let mut rows = Rising::of(&columns.rows);
             for (uid, facts_may_differ) in batch {
@@ -135,6 +146,10 @@ impl Catalog {
                 };
                 let status = Status::of(row, &columns, program, now_ms);
                 let at = self.update(row, status, before, *facts_may_differ);
+                let next = self.profiles.len() as u32;
+                let profile = self.profiles.entry(Profile::of(row, now_ms));
+                self.tables[at.table as usize].profiles[at.slot as usize] =
+                    *profile.or_insert(next);
                 match known {
                     Some(index) => self.positions.at[index] = at,
                     None => added.push((*uid, at)),
@@ -145,6 +160,12 @@ impl Catalog {
         }
         self.positions.remove(&removed);
         self.positions.insert(&added);
+        if before
+            .zip(self.basis.as_ref())
+            .is_some_and(|(old, new)| old.is_outdated_by(new))
+        {
+            self.reevaluate(index, program, now_ms);
+        }
     }
 
     /// The desired state that the statuses were last computed from.
@@ -152,36 +173,28 @@ impl Catalog {
         self.basis.as_ref().map(|it| it.program.clone())
     }
 
-    /// The agents to read again, in rising order, each with whether its facts may have changed.
-    fn outdated(&mut self, index: &Index, program: &Arc<Program>, now_ms: u64) -> Vec<(Uid, bool)> {
+    /// Moves the basis to the present, and returns the agents that have changed and the basis before. If the changes
+    /// are not known, it returns all agents and no basis.
+    fn advance(&mut self, index: &Index, program: &Arc<Program>) -> (Vec<Uid>, Option<Basis>) {
         let columns = index.read();
         let before = self.basis.replace(Basis {
             program: program.clone(),
-            builds_told: columns.builds_told,
+            lists_changed: columns.lists_changed,
             changes: columns.changes.position(),
         });
-        let changed = before
-            .as_ref()
-            .and_then(|before| columns.changes.since(before.changes));
-        let changed: Option<Vec<_>> =
-            changed.map(|changed| changed.map(|uid| (uid, true)).collect());
-        let is_incremental = changed.is_some();
-        let mut outdated =
-            changed.unwrap_or_else(|| columns.rows.keys().map(|uid| (*uid, true)).collect());
-        let before = before.filter(|it| is_incremental && it.builds_told == columns.builds_told);
-        drop(columns);
-        if !is_incremental {
-            self.presence_ms = None;
+        if let Some(before) = before
+            && let Some(changed) = columns.changes.since(before.changes)
+        {
+            return (changed.collect(), Some(before));
         }
-        let uids = &self.positions.uids;
-        match before {
-            Some(before) if Arc::ptr_eq(&before.program, program) => {}
-            Some(before) => {
-                let difference = Difference::between(&before.program, program);
-                outdated.extend(affected(index, &difference, uids).map(|uid| (uid, false)));
-            }
-            None => outdated.extend(uids.iter().map(|uid| (*uid, false))),
-        }
+        self.presence_ms = None;
+        let all = columns.rows.keys().chain(&self.positions.uids);
+        (all.copied().collect(), None)
+    }
+
+    /// The agents to read again, in rising order, each with whether its facts may have changed.
+    fn with_expired(&mut self, changed: Vec<Uid>, now_ms: u64) -> Vec<(Uid, bool)> {
+        let mut outdated: Vec<_> = changed.into_iter().map(|uid| (uid, true)).collect();
         while let Some(&(_, uid)) = self.expiries.first().filter(|(at_ms, _)| *at_ms <= now_ms) {
             self.expiries.pop_first();
             outdated.push((uid, false));
@@ -330,18 +343,6 @@ impl Catalog {
             .map(|cohort| cohort.map(&mut of).unwrap_or_default())
             .collect()
     }
-}
-
-/// Those of these agents, which are in rising order, that a change of the desired state can affect.
-fn affected(index: &Index, difference: &Difference, uids: &[Uid]) -> impl Iterator<Item = Uid> {
-    let uids = if difference.is_empty() { &[] } else { uids };
-    uids.chunks(BATCH).flat_map(|batch| {
-        let columns = index.read();
-        let mut rows = Rising::of(&columns.rows);
-        let found = batch.iter().filter_map(|uid| rows.find(uid));
-        let affected = found.filter(|row| is_affected(&columns, difference, row));
-        affected.map(|row| row.uid).collect::<Vec<_>>()
-    })
 }
 
 /// The agents whose entry in one sorted list is not in another.

@@ -21,6 +21,8 @@ pub struct Table {
     pub(super) versions: Vec<u64>,
     /// Indexes into the catalog's effective configs.
     pub(super) configs: Vec<u32>,
+    /// Equal for agents with the same [`crate::inventory::Profile`].
+    pub(super) profiles: Vec<u32>,
 }
 
 pub struct Column {
@@ -51,6 +53,7 @@ impl Table {
             absent_since_ms: Vec::new(),
             versions: Vec::new(),
             configs: Vec::new(),
+            profiles: Vec::new(),
         }
     }
 
@@ -64,6 +67,7 @@ impl Table {
         self.absent_since_ms.push(u64::MAX);
         self.versions.push(row.version);
         self.configs.push(0);
+        self.profiles.push(0);
         self.uids.len() as u32 - 1
     }
 

@@ -6,6 +6,7 @@ mod changes;
 mod facts;
 mod list;
 mod matched;
+mod profile;
 mod record;
 mod row;
 mod watched;
@@ -24,6 +25,7 @@ pub use build::{Build, Told};
 pub use changes::Changes;
 pub use list::{List, Walk};
 pub use matched::Question;
+pub(crate) use profile::Profile;
 pub use record::{
     RecordFacts, Said, is_healthy, old_key, owner, reported, resolved, reverted, state, state_word,
     state_word_stored, store_key, stored_state, whose, word,
@@ -79,7 +81,7 @@ pub struct Columns {
     pub lists_changed: u64,
     /// The moment in which a component list was read last; 0: none was.
     pub builds_told: u64,
-    /// Agents whose record or place in a member list changed.
+    /// Agents whose record changed.
     pub changes: Changes,
     pub watched: Watched,
 }
@@ -345,7 +347,6 @@ impl Columns {
                         continue;
                     }
                     list.insert(uid, entry, self.moment);
-                    self.changes.push(uid);
                     let listed = self.listed.entry(uid).or_default();
                     if !listed.contains(&id) {
                         listed.push(Arc::clone(&id));
@@ -359,7 +360,6 @@ impl Columns {
                 self.absent.remove(&rollout);
                 let list = self.lists.remove(&rollout).unwrap_or_default();
                 for (uid, _) in list.iter() {
-                    self.changes.push(*uid);
                     if let Some(listed) = self.listed.get_mut(uid) {
                         listed.retain(|id| **id != *rollout);
                         if listed.is_empty() {

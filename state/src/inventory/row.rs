@@ -87,7 +87,7 @@ impl Interner {
 }
 
 /// An agent's last authorised offer.
-#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub struct Delivery {
     /// Delivery hash.
     pub hash: Digest,
@@ -141,18 +141,18 @@ pub struct RowFields {
     pub version: u64,
     /// Labels and attributes in one, labels winning.
     #[serde(with = "crate::wire")]
-    shape: Shape,
+    pub(super) shape: Shape,
     /// One for each key of the shape.
-    values: Values,
+    pub(super) values: Values,
     /// What selectors have said of the facts.
     #[serde(skip)]
     pub(super) matched: Answer,
     /// What a count has found of it: see [`crate::partition::occupancy::kept`].
     #[serde(skip)]
     pub(crate) counted: Answer,
-    many_collectors: bool,
+    pub(super) many_collectors: bool,
     #[serde(default)]
-    sdk: bool,
+    pub(super) sdk: bool,
     /// Enrolment token.
     #[serde(with = "crate::wire")]
     pub token: Arc<str>,
@@ -190,11 +190,11 @@ pub struct RowFields {
     /// Hashes it is not offered again.
     pub refused: Box<[Digest]>,
     /// None for most agents.
-    exceptions: Option<Box<Exceptions>>,
+    pub(super) exceptions: Option<Box<Exceptions>>,
     /// Two agents, one uid.
     pub duplicate: bool,
     /// See [`Word::heard_in`].
-    heard_in: u16,
+    pub(super) heard_in: u16,
     /// It runs what it had applied before its last delivery again: see [`fleet::drift::reverted`].
     pub reverted: bool,
     /// Whom a person has resolved its owner to.
@@ -221,8 +221,8 @@ pub struct RowFields {
 }
 
 /// What few agents have, kept out of the row to keep it small.
-#[derive(Clone, Debug, Default, PartialEq, serde::Serialize, serde::Deserialize)]
-struct Exceptions {
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
+pub(super) struct Exceptions {
     /// For each refused hash: the epoch in which it was offered, and how it failed.
     refusals: Vec<(Epoch, Failure)>,
     conflict: Option<Digest>,

@@ -13,40 +13,40 @@ use proto::store::{self, Link};
 
 use crate::inventory::Member;
 
-pub(super) const ID: &str = "ro-1";
-pub(super) const OTHER_ID: &str = "ro-2";
-pub(super) const NOW_MS: u64 = 1_000_000;
-pub(super) const ROLES: [&str; 2] = ["agent", "gateway"];
+pub(crate) const ID: &str = "ro-1";
+pub(crate) const OTHER_ID: &str = "ro-2";
+pub(crate) const NOW_MS: u64 = 1_000_000;
+pub(crate) const ROLES: [&str; 2] = ["agent", "gateway"];
 
 /// Numbers as if drawn, the same in each run.
-pub(super) struct Draw(pub(super) u64);
+pub(crate) struct Draw(pub(crate) u64);
 
 impl Draw {
-    pub(super) fn below(&mut self, end: u64) -> u64 {
+    pub(crate) fn below(&mut self, end: u64) -> u64 {
         self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005);
         self.0 = self.0.wrapping_add(1_442_695_040_888_963_407);
         (self.0 >> 33) % end
     }
 
-    pub(super) fn one_in(&mut self, many: u64) -> bool {
+    pub(crate) fn one_in(&mut self, many: u64) -> bool {
         self.below(many) == 0
     }
 
-    pub(super) fn of<T: Copy>(&mut self, some: &[T]) -> T {
+    pub(crate) fn of<T: Copy>(&mut self, some: &[T]) -> T {
         some[self.below(some.len() as u64) as usize]
     }
 }
 
-pub(super) fn hash(family: &str, role: &str, revision: u64) -> Digest {
+pub(crate) fn hash(family: &str, role: &str, revision: u64) -> Digest {
     let revision = revision.to_le_bytes();
     Digest::of("test", &[family.as_bytes(), role.as_bytes(), &revision])
 }
 
-pub(super) fn selector(text: &str) -> Selector {
+pub(crate) fn selector(text: &str) -> Selector {
     Selector::parse(text).expect("a selector")
 }
 
-pub(super) fn family(draw: &mut Draw, name: &str, precedence: i64) -> ProgramFamily {
+pub(crate) fn family(draw: &mut Draw, name: &str, precedence: i64) -> ProgramFamily {
     let selectors = [
         "role = agent",
         "role = gateway",
@@ -82,7 +82,7 @@ fn some_role(draw: &mut Draw) -> impl Iterator<Item = String> {
     role.into_iter()
 }
 
-pub(super) fn rollout_of(draw: &mut Draw, id: &str) -> ProgramRollout {
+pub(crate) fn rollout_of(draw: &mut Draw, id: &str) -> ProgramRollout {
     let going_back = draw.one_in(3);
     let returning = going_back && !draw.one_in(3);
     ProgramRollout {
@@ -116,7 +116,7 @@ pub(super) fn rollout_of(draw: &mut Draw, id: &str) -> ProgramRollout {
     }
 }
 
-pub(super) fn program(draw: &mut Draw) -> Program {
+pub(crate) fn program(draw: &mut Draw) -> Program {
     let (mut web, mut db) = (family(draw, "web", 2), family(draw, "db", 1));
     web.rollout = (!draw.one_in(8)).then(|| rollout_of(draw, ID));
     db.rollout = draw.one_in(2).then(|| rollout_of(draw, OTHER_ID));
@@ -144,7 +144,7 @@ pub(super) fn program(draw: &mut Draw) -> Program {
     }
 }
 
-pub(super) fn agent(draw: &mut Draw) -> store::Agent {
+pub(crate) fn agent(draw: &mut Draw) -> store::Agent {
     let mut labels = BTreeMap::new();
     for (key, values) in [
         ("role", ["agent", "gateway", ""]),
@@ -233,7 +233,7 @@ pub(super) fn agent(draw: &mut Draw) -> store::Agent {
     }
 }
 
-pub(super) fn member(draw: &mut Draw) -> Member {
+pub(crate) fn member(draw: &mut Draw) -> Member {
     Member {
         // One role that the target does not have.
         role: draw.of(&[0, 0, 1, 1, 2]),

@@ -9,7 +9,7 @@ pub mod config;
 pub mod conversation;
 pub mod counting;
 #[cfg(test)]
-mod drawn;
+pub(crate) mod drawn;
 pub mod due;
 pub mod evaluate;
 pub mod expiry;

@@ -1,0 +1,103 @@
+//! What an agent's status can depend on in its row, apart from its facts, its uid and its error texts.
+
+use std::sync::Arc;
+
+use fleet::bucket::UNHEALTHY_AFTER_MS;
+use fleet::digest::Digest;
+use fleet::offer::Reported;
+use proto::store::Link;
+
+use super::row::Exceptions;
+use super::{Delivery, Owner, Row, RowFields};
+
+/// Times are reduced to whether they have passed, so most agents share a few profiles.
+#[derive(PartialEq, Eq, Hash)]
+pub(crate) struct Profile {
+    flags: [bool; 9],
+    capabilities: u64,
+    link: Link,
+    health_status: Arc<str>,
+    reported: Option<(Digest, Reported)>,
+    delivery: Option<Delivery>,
+    refused: Box<[Digest]>,
+    exceptions: Option<Box<Exceptions>>,
+    heard_in: u16,
+    granted: Option<Owner>,
+    resolved: u64,
+    build: Option<Box<[u8]>>,
+}
+
+impl Profile {
+    pub(crate) fn of(row: &Row, now_ms: u64) -> Self {
+        // No `..`: a new field does not compile until it is taken or left out here.
+        let RowFields {
+            many_collectors,
+            sdk,
+            capabilities,
+            link,
+            healthy,
+            health_since_ms,
+            health_status,
+            reported,
+            delivery,
+            refused,
+            exceptions,
+            duplicate,
+            heard_in,
+            reverted,
+            granted,
+            resolved,
+            stopped,
+            restart_pending,
+            websocket,
+            build,
+            uid: _,
+            version: _,
+            shape: _,
+            values: _,
+            matched: _,
+            counted: _,
+            token: _,
+            link_since_ms: _,
+            first_seen_ms: _,
+            inheritable: _,
+            inherited: _,
+            health_error: _,
+            started_ms: _,
+            config_error: _,
+            last_seen_ms: _,
+            alias: _,
+            effective: _,
+        } = &**row;
+        let has_failed = !healthy && now_ms.saturating_sub(*health_since_ms) >= UNHEALTHY_AFTER_MS;
+        Profile {
+            flags: [
+                *many_collectors,
+                *sdk,
+                *healthy,
+                has_failed,
+                *duplicate,
+                *reverted,
+                *stopped,
+                *restart_pending,
+                *websocket,
+            ],
+            capabilities: *capabilities,
+            link: *link,
+            health_status: health_status.clone(),
+            reported: *reported,
+            delivery: delivery.as_deref().map(|delivery| Delivery {
+                offered_ms: 0,
+                loops_until_ms: u64::from(delivery.loops_until_ms > now_ms),
+                converged_ms: u64::from(delivery.converged_ms != 0),
+                ..delivery.clone()
+            }),
+            refused: refused.clone(),
+            exceptions: exceptions.clone(),
+            heard_in: *heard_in,
+            granted: granted.clone(),
+            resolved: *resolved,
+            build: build.as_ref().map(|build| build.hash().into()),
+        }
+    }
+}
