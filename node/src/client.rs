@@ -3,6 +3,7 @@
 mod group;
 mod remote;
 mod routes;
+mod summaries;
 mod transport;
 
 pub(crate) use group::export;

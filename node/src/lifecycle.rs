@@ -95,6 +95,7 @@ impl Node {
             cluster: config.cluster.clone(),
             routes: Arc::default(),
             control: control.clone(),
+            pusher: Arc::default(),
         });
         let partitions = Partitions::new(control, peers.clone());
         let context = Context::new(partitions, Arc::new(control_ledger.clone()), config.ask);

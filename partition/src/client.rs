@@ -9,6 +9,7 @@ mod command;
 mod leaders;
 mod missed;
 pub mod rollouts;
+mod summaries;
 mod transport;
 pub mod wire;
 
@@ -27,6 +28,7 @@ pub use crate::register;
 pub use command::{Failure, run_command};
 pub use leaders::Uncounted;
 pub use missed::{Missed, Unreadable, track};
+pub use summaries::SUMMARY_INTERVAL;
 pub use transport::{Pending, Reply, Request, Transport};
 pub use wire::{Named, REQUEST_BYTES_MAX, StoreError};
 
@@ -41,6 +43,7 @@ pub struct Partitions {
     pub control: Control,
     transport: Arc<dyn Transport>,
     program: Arc<ArcSwap<Program>>,
+    summaries: Arc<summaries::Summaries>,
     /// See [`Partitions::without`].
     left_out: Arc<BTreeSet<usize>>,
 }
@@ -131,6 +134,7 @@ impl Partitions {
             control,
             transport,
             program: Arc::default(),
+            summaries: Arc::default(),
             left_out: Arc::default(),
         }
     }

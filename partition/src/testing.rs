@@ -258,6 +258,8 @@ impl Transport for Standalone {
 
     fn send(&self, _: Request) {}
 
+    fn push_summaries(&self, _: Vec<proto::cluster::PartitionSummary>) {}
+
     fn change(&self, _: usize, _: Bytes) -> BoxFuture<'_, Result<Reply, Failure>> {
         ready(Err(Failure::NotLeader)).boxed()
     }

@@ -206,6 +206,8 @@ impl Transport for SimTransport {
     /// Routes here follow from the cluster's state, so there is nothing to learn.
     fn send(&self, _: Request) {}
 
+    fn push_summaries(&self, _: Vec<proto::cluster::PartitionSummary>) {}
+
     fn change(&self, partition: usize, body: Bytes) -> BoxFuture<'_, Result<Reply, Failure>> {
         Box::pin(async move {
             let until_ms = now_ms() + ELECTION_MS;

@@ -213,3 +213,22 @@ async fn reads_name_lost_partitions_and_nothing_starts_without_them() {
     assert_eq!(crowd.api.list("").await.len(), AGENTS);
     crowd.fleet.stop().await;
 }
+
+/// The idle control leader does not poll, so it learns of the label and of the successor from summaries alone.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_successor_inherits_while_the_cluster_is_idle() {
+    let (_cluster, crowd) = start().await;
+    // Odd agents use WebSocket, and say goodbye.
+    let predecessor = crowd.fleet.agent(1);
+    let uid = predecessor.uid().to_string();
+    crowd.cli.ok(&["agents", "label", &uid, "team=db"]);
+    tokio::time::sleep(std::time::Duration::from_secs(2)).await;
+    predecessor.stop().await;
+    let successor = crowd.fleet.agent(crowd.fleet.spawn_pod("agent", Some(1)));
+    eventually(SOON, "the inherited label", async || {
+        let labelled = crowd.api.list("team = db").await;
+        let uid = successor.uid().to_string();
+        holds(labelled.iter().any(|agent| agent.uid == uid), labelled)
+    })
+    .await;
+}

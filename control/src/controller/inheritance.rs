@@ -2,13 +2,17 @@
 //!
 //! Every node indexes the agents that have something to pass on, in the regions that it has replicas in, so that its
 //! partition leaders can hold back a wrong first offer. The control leader indexes all regions, and writes the changes.
+//!
+//! While no new agent may be a successor, a node asks another node's partition only when its summary shows a change.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use fleet::digest::Digest;
 use fleet::program::PinTarget;
 
+use proto::cluster::PartitionSummary;
 use proto::edge::notice;
 use proto::store::{self, Link};
 use proto::uid::Uid;
@@ -90,33 +94,72 @@ fn scan(cx: &Context, bequests: &mut Bequeathed) -> Vec<(Located, Located)> {
         leads || region.partitions.clone().any(|at| cx.client(at).is_local())
     };
     let regions = layout.regions().iter().filter(is_wanted);
-    let queries: Vec<_> = regions
-        .flat_map(|region| region.partitions.clone())
-        .map(|at| (at, Bequests))
-        .collect();
-    let replies = queries.iter().zip(cx.scatter(&queries));
-    let kept = replies
-        .filter_map(|((at, _), reply)| Some((*at, reply.or_else(|| bequests.remove(at))?)))
-        .collect();
-    *bequests = kept;
+    let wanted: Vec<usize> = regions.flat_map(|it| it.partitions.clone()).collect();
+    let local = |client: &PartitionClient<'_>| Some((client.index, client.local()?));
+    let replicas: Vec<_> = cx.clients().iter().filter_map(local).collect();
+    let mut with_newcomers = BTreeSet::new();
+    for (at, partition) in &replicas {
+        each_newcomer(partition, &partition.predecessors.load_full(), |_| {
+            with_newcomers.insert(*at);
+        });
+    }
+    let may_have_newcomers = |client: &PartitionClient<'_>| {
+        !client.is_local() && client.summary().is_none_or(|it| it.has_newcomers)
+    };
+    // Summaries do not cover when an agent was last seen, which matters only to its possible successors.
+    let has_newcomers =
+        !with_newcomers.is_empty() || leads && cx.live_clients().iter().any(may_have_newcomers);
+    refresh(cx, bequests, &wanted, has_newcomers);
 
-    let predecessors = Arc::new(index(cx, bequests));
-    for partition in cx.clients().iter().filter_map(PartitionClient::local) {
+    let (predecessors, mut summaries) = (Arc::new(index(cx, bequests)), Vec::new());
+    for (at, partition) in &replicas {
         let before = partition.predecessors.swap(predecessors.clone());
-        if before.is_empty() {
-            continue;
-        }
-        each_newcomer(&partition, &before, |row| {
+        each_newcomer(partition, &before, |row| {
             if row.delivery.is_none() {
                 // Its wait may be over, and an agent without heartbeats would not ask again.
                 partition.tell(row.uid, notice::Kind::Pending);
             }
         });
+        let is_confirmed = partition.leads() && partition.has_lease();
+        let rows = bequests.get(at).filter(|_| is_confirmed);
+        summaries.extend(rows.map(|rows| PartitionSummary {
+            partition: *at as u32,
+            term: partition.ledger.leadership().term,
+            bequests: digest(rows).as_bytes().to_vec().into(),
+            has_newcomers: with_newcomers.contains(at),
+        }));
     }
-    match leads && !predecessors.is_empty() {
+    cx.push_summaries(summaries);
+    match leads && has_newcomers && !predecessors.is_empty() {
         true => pair(cx, &predecessors, bequests),
         false => vec![],
     }
+}
+
+/// Asks the `wanted` partitions for their bequests: `all` of them, or those that may have changed.
+fn refresh(cx: &Context, bequests: &mut Bequeathed, wanted: &[usize], all: bool) {
+    bequests.retain(|at, _| wanted.contains(at));
+    let is_unchanged = |at: usize| {
+        let known = cx.client(at).summary().zip(bequests.get(&at));
+        !cx.client(at).is_local()
+            && known
+                .is_some_and(|(summary, rows)| summary.bequests[..] == digest(rows).as_bytes()[..])
+    };
+    let outdated = wanted.iter().filter(|at| all || !is_unchanged(**at));
+    let queries: Vec<_> = outdated.map(|at| (*at, Bequests)).collect();
+    for ((at, _), reply) in queries.iter().zip(cx.scatter(&queries)) {
+        bequests.extend(reply.map(|rows| (*at, rows)));
+    }
+}
+
+/// Changes when an agent joins or leaves the list, and when its record is written.
+fn digest(bequests: &[(Row, u64)]) -> Digest {
+    let mut versions = Vec::new();
+    for (row, _) in bequests {
+        versions.extend_from_slice(row.uid.as_bytes());
+        versions.extend_from_slice(&row.version.to_be_bytes());
+    }
+    Digest::of("muster.bequests.v1", &[&versions])
 }
 
 /// The agents from which a pin was inherited, and those that have one now.
@@ -181,21 +224,19 @@ fn newcomer(row: &Row) -> Newcomer<'_> {
 
 /// Visits the new agents that share their identity with one of these predecessors.
 fn each_newcomer(partition: &Partition, predecessors: &Predecessors, visit: impl FnMut(&Row)) {
-    let now_ms = now_ms();
+    let (now_ms, limit_ms) = (now_ms(), partition.hold_ms() + LATE_MS);
+    let is_recent = |first_seen_ms: u64| now_ms.saturating_sub(first_seen_ms) < limit_ms;
     let is_new = |row: &&Row| {
         row.link == Link::Connected
             && !row.alias
             && !row.inherited
-            && now_ms.saturating_sub(row.first_seen_ms) < partition.hold_ms() + LATE_MS
+            && is_recent(row.first_seen_ms)
             && predecessors.concerns(&newcomer(row))
     };
-    partition
-        .index()
-        .read()
-        .rows
-        .values()
-        .filter(is_new)
-        .for_each(visit);
+    let columns = partition.index().read();
+    if !predecessors.is_empty() && is_recent(columns.watched.newest_ms) {
+        columns.rows.values().filter(is_new).for_each(visit);
+    }
 }
 
 /// The agents that may be successors, and how long a silent agent takes to be lost.

@@ -38,6 +38,7 @@ use memory::Memory;
 use partition::client::track;
 use partition::control::{Doc, rollout_state};
 use partition::ledger::{ProposeError, act, entry, now_ms, put, table};
+use partition::room::Limits;
 use partition::runtime::Instant;
 use partition::{chain, millis};
 use state::layout::Region;
@@ -98,20 +99,36 @@ impl Controller {
             if let Err(error) = expire_pins(&self.cx).await {
                 tracing::warn!(error = %chain(&error), "could not end an expired pin; retrying");
             }
-            let unread = self.cx.sync_all().await;
-            quotas::divide(&self.cx, &mut self.divider, &unread, began).await;
             self.gates = tally::Gates::default();
-            let unavailable = regions::of_partitions(&self.cx, &unread);
-            for id in self.open() {
-                if let Err(error) = self.step(&id, &unavailable).await {
-                    self.cx.tally.failed();
-                    tracing::warn!(rollout = id, error = %chain(&error), "could not advance the rollout; retrying");
-                }
-            }
+            let unread = if self.is_idle() {
+                *self.cx.waiting.rooms() = board::Rooms::default();
+                self.cx.sync_unsummarized().await
+            } else {
+                self.reconcile(began).await
+            };
             let took = began.elapsed();
             self.cx.tally.looked(took, &unread, self.gates);
             pause = rest(took);
         }
+    }
+
+    /// With no open rollout and no budget, nothing is decided from the partitions' data.
+    fn is_idle(&mut self) -> bool {
+        self.open().is_empty() && Limits::of(&self.cx.control.read()).is_empty()
+    }
+
+    /// Divides the quotas and advances each open rollout. Returns the partitions that could not be read.
+    async fn reconcile(&mut self, began: Instant) -> Vec<String> {
+        let unread = self.cx.sync_all().await;
+        quotas::divide(&self.cx, &mut self.divider, &unread, began).await;
+        let unavailable = regions::of_partitions(&self.cx, &unread);
+        for id in self.open() {
+            if let Err(error) = self.step(&id, &unavailable).await {
+                self.cx.tally.failed();
+                tracing::warn!(rollout = id, error = %chain(&error), "could not advance the rollout; retrying");
+            }
+        }
+        unread
     }
 
     fn open(&mut self) -> Vec<String> {

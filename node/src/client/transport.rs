@@ -9,13 +9,14 @@ use partition::client::{Failure, Pending, Reply, Request, Transport, Uncounted};
 use partition::control::Control;
 use partition::room::Lane;
 use partition::{Count, Counted, Partition};
-use proto::cluster::OpenRoomsRequest;
+use proto::cluster::{OpenRoomsRequest, PartitionSummary};
 use raft::NodeId;
 use state::layout::{Layout, partition_name};
 use tonic::Code;
 
 use super::Routes;
 use super::remote::{Call, Method, Remote};
+use super::summaries::Pusher;
 use crate::ledger::Replica;
 use crate::peers::{Cluster, quotas};
 use crate::replicas::Replicas;
@@ -28,6 +29,7 @@ pub(crate) struct Peers {
     pub cluster: Option<Arc<Cluster>>,
     pub routes: Arc<Routes>,
     pub control: Control,
+    pub pusher: Arc<Pusher>,
 }
 
 impl Peers {
@@ -92,6 +94,12 @@ impl Transport for Peers {
     fn send(&self, request: Request) {
         if let Some(remote) = self.remote() {
             tokio::spawn(remote.query(request.into()));
+        }
+    }
+
+    fn push_summaries(&self, summaries: Vec<PartitionSummary>) {
+        if let Some(cluster) = self.cluster.as_ref().filter(|_| !summaries.is_empty()) {
+            self.pusher.push(cluster, &summaries);
         }
     }
 

@@ -13,9 +13,10 @@ use proto::cluster::peer_server::{Peer, PeerServer};
 use proto::cluster::{
     ArrivedReply, ArrivedRequest, Caller, ChangeReply, ChangeRequest, DescribeRequest, DigestReply,
     DigestRequest, Held, HelloReply, HelloRequest, HoldRoomsRequest, NodeDescription,
-    OpenRoomsReply, OpenRoomsRequest, PartitionRequest, ProposeReply, ProposeRequest, RaftAnswer,
-    RaftMessage, RaiseFloorReply, RaiseFloorRequest, ReadIndexReply, ReadIndexRequest,
-    RegisterReply, RegisterRequest, SnapshotPart,
+    OpenRoomsReply, OpenRoomsRequest, PartitionRequest, ProposeReply, ProposeRequest,
+    PushSummariesReply, PushSummariesRequest, RaftAnswer, RaftMessage, RaiseFloorReply,
+    RaiseFloorRequest, ReadIndexReply, ReadIndexRequest, RegisterReply, RegisterRequest,
+    SnapshotPart,
 };
 use proto::cluster_id::{self, ClusterId, Foreign};
 use proto::protocol::{self, Spoken};
@@ -452,6 +453,16 @@ impl Peer for PeerService {
         let partition = self.led(&from, request.caller.as_ref(), request.group)?;
         partition.open_rooms(request.count, &quotas::lanes(request.quotas));
         Ok(Response::new(OpenRoomsReply {}))
+    }
+
+    async fn push_summaries(
+        &self,
+        request: Request<PushSummariesRequest>,
+    ) -> Result<Response<PushSummariesReply>, Status> {
+        let (from, request) = (Shown::of(&request), request.into_inner());
+        let node = self.running(&from, request.caller.as_ref())?;
+        node.receive_summaries(request.summaries);
+        Ok(Response::new(PushSummariesReply {}))
     }
 }
 

@@ -10,8 +10,8 @@ use partition::ledger::ReadMark;
 use proto::cluster::peer_client::PeerClient;
 use proto::cluster::{
     ChangeRequest, DescribeRequest, DigestRequest, Held, HelloReply, HelloRequest,
-    HoldRoomsRequest, NodeDescription, OpenRoomsRequest, ProposeRequest, RaiseFloorRequest,
-    ReadIndexRequest,
+    HoldRoomsRequest, NodeDescription, OpenRoomsRequest, PartitionSummary, ProposeRequest,
+    PushSummariesRequest, RaiseFloorRequest, ReadIndexRequest,
 };
 use raft::{GroupId, NodeId, ReadError};
 use tonic::transport::Channel;
@@ -142,6 +142,20 @@ impl Cluster {
             .open_rooms(with_timeout(QUOTA_TIMEOUT, request))
             .await
             .map(|_| ())
+    }
+
+    pub(crate) async fn push_summaries(
+        &self,
+        to: NodeId,
+        summaries: Vec<PartitionSummary>,
+    ) -> Result<(), Status> {
+        let mut client = self.client(to).ok_or_else(|| unreachable(to))?;
+        let request = PushSummariesRequest {
+            caller: self.caller(to),
+            summaries,
+        };
+        let pushed = client.push_summaries(with_timeout(READ_TIMEOUT, request));
+        pushed.await.map(drop)
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use proto::cluster::PartitionSummary;
 use serde::de::DeserializeOwned;
 use state::layout::Layout;
 
@@ -26,6 +27,8 @@ pub trait Transport: Send + Sync {
     fn start(&self, request: Request) -> Pending;
     /// As [`Transport::query`], in the background. The transport learns from the reply.
     fn send(&self, request: Request);
+    /// Hands these to [`super::Partitions::receive_summaries`] on the other nodes, in the background. They may be lost.
+    fn push_summaries(&self, summaries: Vec<PartitionSummary>);
     /// Has the leader call [`super::run_command`], at most once.
     fn change(&self, partition: usize, body: Bytes) -> BoxFuture<'_, Result<Reply, Failure>>;
 

@@ -7,9 +7,9 @@ use proto::cluster::peer_server::{Peer, PeerServer};
 use proto::cluster::{
     ArrivedReply, ArrivedRequest, ChangeReply, ChangeRequest, DescribeRequest, DigestReply,
     DigestRequest, Held, HelloReply, HelloRequest, HoldRoomsRequest, NodeDescription,
-    OpenRoomsReply, OpenRoomsRequest, ProposeReply, ProposeRequest, RaftAnswer, RaftMessage,
-    RaiseFloorReply, RaiseFloorRequest, ReadIndexReply, ReadIndexRequest, RegisterReply,
-    RegisterRequest,
+    OpenRoomsReply, OpenRoomsRequest, ProposeReply, ProposeRequest, PushSummariesReply,
+    PushSummariesRequest, RaftAnswer, RaftMessage, RaiseFloorReply, RaiseFloorRequest,
+    ReadIndexReply, ReadIndexRequest, RegisterReply, RegisterRequest,
 };
 use raft::{NodeId, PeerError, Peers, StoreConfig};
 use tempfile::TempDir;
@@ -284,6 +284,9 @@ impl Peer for Receiver {
         unasked()
     }
     async fn open_rooms(&self, _: Request<OpenRoomsRequest>) -> Answer<OpenRoomsReply> {
+        unasked()
+    }
+    async fn push_summaries(&self, _: Request<PushSummariesRequest>) -> Answer<PushSummariesReply> {
         unasked()
     }
 }
