@@ -6,6 +6,7 @@ import http.client
 import json
 import os
 import re
+import secrets
 import shutil
 import subprocess
 import time
@@ -132,15 +133,13 @@ def serve(
 def cluster(programs: Programs, interval: str, *options: str, nodes: int = 3, gateways: int = 1) -> Iterator[Cluster]:
     """A cluster with tokens, and with replicas and leaders spread evenly. `options` go to each node."""
     data = programs.path("cluster")
+    token_file = programs.write("admin.token", secrets.token_hex(32))
+    options = ("--require-tokens", f"--admin-token-file={token_file}", f"--agent-interval={interval}", *options)
     command = [programs.muster, "local-cluster", f"--nodes={nodes}", f"--gateways={gateways}", f"--data-dir={data}"]
-    command += [f"--node-arg={option}" for option in ("--require-tokens", f"--agent-interval={interval}", *options)]
+    command += [f"--node-arg={option}" for option in options]
     with running([*command, "--gateway-arg=--require-tokens"], programs.path("cluster.log")) as process:
-        wait_for(
-            "the cluster",
-            lambda: is_alive(process) and (data / "cluster.json").exists() and any(data.glob("node-*/admin.token")),
-        )
+        wait_for("the cluster", lambda: is_alive(process) and (data / "cluster.json").exists())
         edges = json.loads((data / "cluster.json").read_text())["gateways"]
-        token_file = max(data.glob("node-*/admin.token"), key=os.path.getmtime)
         urls = [f"http://{edge['opamp']}" for edge in edges]
         started = Cluster(programs, urls, process, programs.muster, data, edges[0]["api"], token_file)
         started.balance()
