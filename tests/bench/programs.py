@@ -2,6 +2,7 @@
 
 import contextlib
 import functools
+import itertools
 import json
 import os
 import shlex
@@ -84,12 +85,11 @@ class Programs:
         else:
             built = cargo("build", *PACKAGES)
         self.muster, self.loadtest = (Path(shutil.copy2(built[name], work)) for name in ("muster", "muster-loadtest"))
-        self._names = 0
+        self._names = itertools.count(1)
 
     def path(self, name: str) -> Path:
         """A path in `work` that has not been used yet."""
-        self._names += 1
-        return self.work / f"{self._names}-{name}"
+        return self.work / f"{next(self._names)}-{name}"
 
     def write(self, name: str, text: str) -> Path:
         path = self.path(name)

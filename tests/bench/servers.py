@@ -158,5 +158,5 @@ def bare(programs: Programs, *options: object) -> Iterator[Listener]:
 
 def is_alive(process: subprocess.Popen[bytes]) -> bool:
     if process.poll() is not None:
-        raise SystemExit(f"the server ended with exit code {process.returncode}")
+        raise SystemExit(f"a process ended with exit code {process.returncode}")
     return True

@@ -2,6 +2,7 @@
 
 import shlex
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -40,12 +41,12 @@ def wave(programs: Programs) -> Iterator[Figure]:
 
 def logged(programs: Programs) -> Iterator[Figure]:
     """Bytes written to the log for each agent of a wave, against the baseline release"""
-    # The figure does not depend on the size of the wave, so a small and quick one will do.
-    fleet = load.Fleet(scaled(3000, least=100), interval_s=3, apply_s=1)
-    old, new = (
-        [on_muster(programs, fleet, binary).logged_per_agent for _ in range(ROUNDS)]
-        for binary in (programs.baseline, programs.muster)
-    )
+    # The figure does not depend on the size of the wave or on timing, so the waves are small and run side by side.
+    fleet = load.Fleet(scaled(1000, least=100), interval_s=3, apply_s=1, connections=256)
+    binaries = [programs.baseline, programs.muster] * ROUNDS
+    with ThreadPoolExecutor(len(binaries)) as pool:
+        sizes = list(pool.map(lambda binary: on_muster(programs, fleet, binary).logged_per_agent, binaries))
+    old, new = sizes[::2], sizes[1::2]
     yield Figure(f"{BASELINE}, bytes per agent", old)
     yield Figure("bytes per agent", new)
     yield Figure(f"against {BASELINE}", ratios(new, old), at_most=0.5)
@@ -73,7 +74,12 @@ def on_muster(programs: Programs, fleet: load.Fleet, binary: Path) -> Wave:
         ):
             scenario.wait_for_warm_up()
             completed = 'muster_rollouts{state="completed"}'
-            wait_for("the rollout to complete", lambda: server.metric(completed), every_s=2, within_s=400)
+            wait_for(
+                "the rollout to complete",
+                lambda: servers.is_alive(scenario.process) and server.metric(completed),
+                every_s=2,
+                within_s=400,
+            )
             results = scenario.interrupt()
         opened = server.json("audit", "list", "--action=wave.open")["entries"]
     return measure(fleet, scenario, results, recording, opened=max(int(entry["at_ms"]) for entry in opened) / 1000)
