@@ -68,9 +68,11 @@ def on_muster(programs: Programs, fleet: load.Fleet, binary: Path) -> Wave:
     with servers.serve(programs, fleet.interval, binary) as server, readings.logged_bytes(server.data) as logged:
         server.apply(manifests.CANARY_FIRST + manifests.family("logs", CONFIG))
         start = server.command("rollout", "start", "logs", "--plan=canary-first", "--yes", f"--reach={fleet.agents}")
+        # The start is refused until every agent has registered, and one that the server has shed waits up to a minute.
+        retried = f"for _ in $(seq 15); do {shlex.join(start)} && exit; sleep 5; done; exit 1"
         with (
             readings.Recording({"cpu": readings.cpu(server.process.pid), "logged": logged}) as recording,
-            load.scenario(server, "rollout", fleet, 400, f"--start-command={shlex.join(start)}") as scenario,
+            load.scenario(server, "rollout", fleet, 400, f"--start-command={retried}") as scenario,
         ):
             scenario.wait_for_warm_up()
             completed = 'muster_rollouts{state="completed"}'

@@ -25,6 +25,13 @@ fn older() -> PathBuf {
         .into()
 }
 
+/// The first release has none.
+fn has_certificates(program: &Path) -> bool {
+    let mut help = std::process::Command::new(program);
+    let help = help.args(["rollout", "certificate", "--help"]).output();
+    help.unwrap().status.success()
+}
+
 /// Goes on for as long as it takes to restart everything.
 fn slowly() -> String {
     let waves = [
@@ -49,6 +56,13 @@ async fn walk(name: &str, program: &Path) -> (u64, ByHand) {
     let file = cluster.path("slowly.yaml");
     std::fs::write(&file, slowly()).unwrap();
     crowd.cli.apply(&file);
+    let mut certified = Vec::new();
+    if has_certificates(program) {
+        crowd.store(&cluster.path("edge.yaml"), "zero").await;
+        let id = crowd.api.start("edge", "quick").await.unwrap().id;
+        crowd.completes(&id).await;
+        certified.push(id);
+    }
     let one = crowd.store(&cluster.path("edge.yaml"), "one").await;
     let id = crowd.api.start("edge", "slowly").await.unwrap().id;
     crowd.converge(&id, 2).await;
@@ -92,6 +106,10 @@ async fn walk(name: &str, program: &Path) -> (u64, ByHand) {
     }
     crowd.cluster_is_whole().await;
     crowd.assert_nobody_was_lost().await;
+    for id in certified.iter().chain([&id]) {
+        // The command verifies what it exports.
+        crowd.cli.ok(&["rollout", "certificate", id]);
+    }
     crowd.assert_audit_verifies();
     let not_retried = crowd.not_retried();
     crowd.fleet.stop().await;
