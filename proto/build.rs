@@ -5,7 +5,7 @@ use prost_types::field_descriptor_proto::{Label, Type};
 use prost_types::{DescriptorProto, FileDescriptorSet};
 use tonic_prost_build::Builder;
 
-const FILES: [&str; 24] = [
+const FILES: [&str; 25] = [
     "opamp/v1/opamp.proto",
     "muster/edge/v1/edge.proto",
     "muster/cluster/v1/cluster.proto",
@@ -30,6 +30,7 @@ const FILES: [&str; 24] = [
     "muster/v1/notifications.proto",
     "muster/v1/overlays.proto",
     "muster/v1/authoring.proto",
+    "muster/v1/upgrades.proto",
 ];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -49,6 +50,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         // Rarely set or large, in messages that are moved often.
         .boxed(".muster.edge.v1.Report.message")
         .boxed(".muster.store.v1.Agent.bridge")
+        .boxed(".muster.store.v1.Agent.package")
+        .boxed(".muster.store.v1.Delivery.package")
         // `-o json` prints what the API answers.
         .type_attribute(".muster.v1", "#[derive(serde::Serialize)]");
     prepare_api(builder, &mut descriptors).compile_fds(descriptors)?;

@@ -127,7 +127,7 @@ impl Totals {
         let mut used = size.text_bytes;
         for (key, text) in documents.iter().flat_map(string_fields) {
             match key {
-                "configFile" | "baselineFile" => {
+                "configFile" | "baselineFile" | "signatureFile" => {
                     used += sent.files.get(text).map_or(0, String::len)
                 }
                 "selector" | "where" => self.add_selector(text)?,

@@ -11,6 +11,8 @@ pub(super) static APPLIES: Semaphore = Semaphore::const_new(2);
 pub(super) static DIFFS: Semaphore = Semaphore::const_new(1);
 /// Limits concurrent diffs of manifests, each of which previews many rollouts. Any viewer can ask for one.
 pub(super) static REVIEWS: Semaphore = Semaphore::const_new(1);
+/// Limits concurrent upgrade checks, so that viewers cannot take every collector run from an apply.
+pub(super) static UPGRADE_CHECKS: Semaphore = Semaphore::const_new(1);
 
 /// Limits concurrent fleet scans to half of the cores, leaving the rest to serve agents.
 static SCANS: LazyLock<Semaphore> = LazyLock::new(|| {

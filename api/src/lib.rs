@@ -25,6 +25,7 @@ mod proof;
 mod rollouts;
 mod secrets;
 pub mod teams;
+mod upgrades;
 mod usage;
 mod watch;
 
@@ -47,6 +48,7 @@ use proto::api::notification_service_server::NotificationServiceServer;
 use proto::api::overlay_service_server::OverlayServiceServer;
 use proto::api::proof_service_server::ProofServiceServer;
 use proto::api::rollout_service_server::RolloutServiceServer;
+use proto::api::upgrade_service_server::UpgradeServiceServer;
 use proto::api::usage_service_server::UsageServiceServer;
 use proto::store;
 use tonic::{Request, Response, Status};
@@ -61,7 +63,7 @@ pub struct Api {
 }
 
 /// Full names of the services, for health checks.
-pub const SERVICES: [&str; 12] = [
+pub const SERVICES: [&str; 13] = [
     "muster.v1.AgentService",
     "muster.v1.FamilyService",
     "muster.v1.RolloutService",
@@ -74,6 +76,7 @@ pub const SERVICES: [&str; 12] = [
     "muster.v1.NotificationService",
     "muster.v1.OverlayService",
     "muster.v1.AuthoringService",
+    "muster.v1.UpgradeService",
 ];
 
 /// Applies, diffs and host lists carry whole files, so their services accept larger requests.
@@ -105,6 +108,7 @@ impl Api {
                 AuthoringServiceServer::new(self.clone())
                     .max_decoding_message_size(REQUEST_BYTES_MAX),
             )
+            .add_service(UpgradeServiceServer::new(self.clone()))
             .add_service(ProofServiceServer::new(self.clone()))
             .add_service(NotificationServiceServer::new(self.clone()));
         routes.routes()

@@ -198,6 +198,7 @@ impl Api {
             roles,
             total: Some(total),
             errors: errors(stored, &members),
+            packages: control::packages::progress(&self.node, stored),
             failed,
             ..api::Rollout::default()
         }

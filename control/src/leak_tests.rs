@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use fleet::family::{ConfigMap, delivery_hash};
 use fleet::leak_test::LeakTest;
 use fleet::overlay::qualified;
-use fleet::selector::Selector;
+use fleet::selector::{Selector, Version};
 use fleet::variables::{Variables, row_name};
 use futures::future::{BoxFuture, join_all};
 use partition::Partition;
@@ -24,6 +24,9 @@ const ROWS_TESTED_MAX: usize = 50;
 /// Begins the detail of a result that a row of the variables caused.
 const IN_ROW: &str = "With ";
 
+/// The distributions that a role's agents run, and the version that the role names.
+pub type Collectors<'a> = (&'a BTreeSet<String>, Option<&'a Version>);
+
 /// Runs leak tests on collector binaries.
 pub trait LeakTester: Send + Sync {
     /// Whether the choice of binaries depends on the distributions that agents run.
@@ -32,7 +35,7 @@ pub trait LeakTester: Send + Sync {
     /// For each binary that stands for one of the distributions, the results in the order of `tests`.
     fn run<'a>(
         &'a self,
-        distributions: &'a BTreeSet<String>,
+        collectors: Collectors<'a>,
         config: &'a ConfigMap,
         tests: &'a [LeakTest],
     ) -> BoxFuture<'a, Vec<Vec<LeakTestResult>>>;
@@ -82,7 +85,7 @@ pub async fn run(
 }
 
 /// Each test with its origin.
-fn tests_of(
+pub(crate) fn tests_of(
     documents: &Documents,
     revision: &store::Revision,
     role: &str,
@@ -125,9 +128,10 @@ async fn run_role(
         let selector = selector.filter(|_| tester.needs_distributions());
         let distributions = selector.map(|it| distributions(cx, it)).unwrap_or_default();
         let variables = variables::of(revision);
+        let collector = state::control::collector(role);
         runs = run_rows(
             &**tester,
-            &distributions,
+            (&distributions, collector.as_ref().map(|it| &it.version)),
             (&config, variables.as_ref()),
             &tests,
         )
@@ -160,7 +164,7 @@ async fn run_role(
 /// Tests each config whose processors or pipelines differ, and keeps the worst result of each test and binary.
 async fn run_rows(
     tester: &dyn LeakTester,
-    distributions: &BTreeSet<String>,
+    collectors: Collectors<'_>,
     (config, variables): (&ConfigMap, Option<&Variables>),
     tests: &[LeakTest],
 ) -> Vec<Vec<LeakTestResult>> {
@@ -170,7 +174,7 @@ async fn run_rows(
     renderings.truncate(ROWS_TESTED_MAX);
     let runs = renderings
         .iter()
-        .map(|it| tester.run(distributions, &it.config, tests));
+        .map(|it| tester.run(collectors, &it.config, tests));
     let rank = |result: &LeakTestResult| match result.outcome() {
         TestOutcome::Passed => 0,
         TestOutcome::Failed => 2,
@@ -287,7 +291,7 @@ mod tests {
 
         fn run<'a>(
             &'a self,
-            _: &'a BTreeSet<String>,
+            _: Collectors<'a>,
             _: &'a ConfigMap,
             tests: &'a [LeakTest],
         ) -> BoxFuture<'a, Vec<Vec<LeakTestResult>>> {

@@ -14,11 +14,13 @@ pub mod leak_tests;
 pub mod masks;
 pub mod ops;
 pub mod overlays;
+pub mod packages;
 pub mod preview;
 pub mod preview_quota;
 pub mod regions;
 pub mod survey;
 pub mod typed;
+pub mod upgrades;
 
 use std::sync::Arc;
 
@@ -43,6 +45,7 @@ pub struct Context {
     pub evidence: Evidence,
     /// `None` if the server has no collector binary.
     tester: Option<Arc<dyn leak_tests::LeakTester>>,
+    package_hosts: Arc<[ask::Host]>,
 }
 
 impl Context {
@@ -55,11 +58,18 @@ impl Context {
             asker: ask::Asker::new(ask),
             evidence: Evidence::default(),
             tester: None,
+            package_hosts: Arc::default(),
         }
     }
 
     pub fn with_tester(self, tester: Option<Arc<dyn leak_tests::LeakTester>>) -> Self {
         Context { tester, ..self }
+    }
+
+    /// Allows packages whose URLs name these hosts.
+    pub fn with_package_hosts(mut self, hosts: Vec<ask::Host>) -> Self {
+        self.package_hosts = hosts.into();
+        self
     }
 
     /// For reading as if these documents were stored. Propose nothing that was decided on it.

@@ -13,6 +13,7 @@ mod settings;
 mod summary;
 mod takeovers;
 mod telemetry;
+mod upgrades;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -154,6 +155,7 @@ fn compute(cx: &Context, request: &api::PreviewRequest, plan: PlanSpec) -> Resul
     inputs.summarise(&plan, &assignment, &mut shown);
     (shown.groups, shown.effects) = Comparer::new(cx).groups(revision, candidates)?;
 
+    inputs.describe_upgrades(&mut shown);
     let takeovers = inputs.takeovers();
     inputs.describe_takeovers(&takeovers, &mut shown);
     shown.findings.extend(inputs.unmatched_agents());

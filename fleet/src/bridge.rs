@@ -67,6 +67,14 @@ pub fn is_reporting(resource: &Value) -> bool {
         .is_some_and(|label| label.eq_ignore_ascii_case("true"))
 }
 
+/// An image's repository, and its tag with any digest.
+pub fn split_tag(image: &str) -> Option<(&str, &str)> {
+    // A registry's port has a colon too.
+    let name_at = image.rfind('/').unwrap_or(0);
+    let tag_at = name_at + image[name_at..].find(':')?;
+    Some((&image[..tag_at], &image[tag_at + 1..]))
+}
+
 /// The resources' specs by key, or `None` for an ordinary config map. Collectors that connect through a bridge's proxy add
 /// entries of their own, which are left out.
 pub fn specs(bodies: &BTreeMap<String, Value>) -> Option<Value> {

@@ -49,7 +49,7 @@ pub enum Bucket {
     Returned,
     /// Held at another revision by a pin.
     Pinned,
-    /// Applied, and what it runs contradicts what it was sent: its host overrides it, say.
+    /// Applied, and what it runs contradicts what it was sent: its host overrides it, say, or it could not be upgraded.
     Drifted,
 }
 
@@ -143,6 +143,8 @@ pub struct Sighting<'a> {
     pub was_healthy: bool,
     /// The effective config contradicts what was sent.
     pub contradicts: bool,
+    /// The rollout changes its role's collector version, and it reports another one.
+    pub is_not_upgraded: bool,
     /// How long ago its last offer was made.
     pub offer_age_ms: u64,
     /// The effective config proves what was sent.
@@ -257,6 +259,7 @@ fn applied(s: &Sighting<'_>) -> Bucket {
     let names_it =
         s.reported.map(|(hash, status)| (Some(hash), status)) == Some((s.goal, Reported::Applied));
     match (names_it && s.fresh, s.contradicts) {
+        (true, _) if s.is_not_upgraded => Bucket::Drifted,
         (true, false) => Bucket::Converged,
         (true, true) if s.offer_age_ms >= DRIFTED_AFTER_MS => Bucket::Drifted,
         _ => Bucket::Soaking,

@@ -99,6 +99,13 @@ pub fn too_old(used: &Used, agent: &impl Facts) -> Option<String> {
         .then(|| format!("support for `telemetry` (collector {major}.{minor} or newer)"))
 }
 
+/// The name under which a build lists a type that a config calls by its deprecated one.
+pub fn new_name<'a>(kind: Kind, used: &str, available: &'a Available) -> Option<&'a str> {
+    let listed = available.of(kind).filter(|it| !it.contains(used))?;
+    let renamed = listed.iter().find(|name| is_renamed(kind, used, name));
+    renamed.map(String::as_str)
+}
+
 /// True if both are names of one component type, deprecated or not.
 pub fn is_same_type(kind: Kind, one: &str, other: &str) -> bool {
     canonical(kind, one) == canonical(kind, other)

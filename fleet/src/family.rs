@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
+use crate::collector::Collector;
 use crate::digest::Digest;
 use crate::selector::Selector;
 
@@ -34,6 +35,9 @@ pub struct Role {
     pub config: ConfigMap,
     /// What a rollback delivers where there is nothing to go back to; empty: [`default_baseline`].
     pub baseline: ConfigMap,
+    /// If set, `config` has its marker.
+    #[serde(default)]
+    pub collector: Option<Collector>,
 }
 
 /// What is wrong with a family as written.
@@ -173,7 +177,12 @@ pub fn check(family: &str, roles: &[Role]) -> Vec<Error> {
                 role: role.name.clone(),
             });
         }
-        if role.config.values().all(|file| file.body.trim().is_empty()) {
+        let marker = role.collector.as_ref().map(Collector::marker);
+        let mut authored = role
+            .config
+            .values()
+            .filter(|it| Some(*it) != marker.as_ref());
+        if authored.all(|file| file.body.trim().is_empty()) {
             errors.push(Error::EmptyConfig {
                 family: family.to_owned(),
                 role: role.name.clone(),

@@ -12,6 +12,7 @@ pub mod wording;
 
 pub mod bridge;
 pub mod census;
+pub mod collector;
 pub mod components;
 pub mod consistency;
 pub mod diff;

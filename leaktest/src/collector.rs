@@ -6,6 +6,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use fleet::redact::redact_text;
+use fleet::selector::Version;
 use proto::api::TestedBinary;
 use ring::digest;
 use tempfile::TempDir;
@@ -31,7 +32,7 @@ const READY: &str = "Everything is ready";
 /// A binary that can run tests.
 #[derive(Clone, Debug)]
 pub struct Collector {
-    path: PathBuf,
+    pub(crate) path: PathBuf,
     pub identity: TestedBinary,
 }
 
@@ -69,6 +70,11 @@ impl Collector {
             sha256: sha256.await??,
         };
         Ok(Collector { path, identity })
+    }
+
+    /// From output such as `otelcol-contrib version 0.160.0`.
+    pub fn version(&self) -> Option<Version> {
+        self.identity.version.rsplit(' ').find_map(Version::parse)
     }
 
     /// Returns once the collector is ready. If it exits instead, the inner error quotes its log.

@@ -1,4 +1,4 @@
-//! Runs leak tests and sample data on a real collector, for the server and for `muster test`.
+//! Runs validation, leak tests and sample data on a real collector, for the server and the client.
 //!
 //! [`Rig`] rewrites a config so that nothing in it reaches outside the process or buffers data. The runner then sends one
 //! request per field. Whatever the exporters receive before the response came from that field, wherever processors have
@@ -10,6 +10,7 @@ mod case;
 mod collector;
 mod loopback;
 mod otlp;
+mod readiness;
 mod records;
 mod references;
 mod report;
@@ -17,11 +18,14 @@ mod rig;
 mod run;
 mod sample;
 mod session;
+mod validate;
 
 pub use case::{Case, Problem, is_case_file, parse_cases};
 pub use collector::Collector;
 pub use otlp::{Input, is_otlp_json};
+pub use readiness::{Candidate, Outcome};
 pub use report::inconclusive;
 pub use rig::Rig;
 pub use run::{Run, run};
 pub use sample::{Sample, SampleError, run as run_sample};
+pub use validate::{Verdict, validate};

@@ -5,13 +5,17 @@
 
 use std::collections::BTreeSet;
 
+use fleet::collector::Collector;
 use fleet::diff::{Change, Kind};
+use fleet::digest::Digest;
 use fleet::family::delivery_hash;
 use fleet::redact::redact_changes;
 use fleet::value::{Map, Path, Segment, Value};
 
 use super::write::document;
-use super::{FamilySpec, Manifest, drift_word, missing_word, owner_change_word, variables};
+use super::{
+    FamilySpec, Manifest, collector, drift_word, missing_word, owner_change_word, variables,
+};
 
 /// Hex digits shown of a config's hash.
 const HASH_DIGITS: usize = 12;
@@ -121,7 +125,11 @@ fn roles_by_name(family: &FamilySpec, exported: Option<&Value>) -> Map {
     for (role, fields) in family.roles.iter().zip(exported) {
         let mut fields = fields.as_map().cloned().unwrap_or_default();
         fields.remove("name");
-        for (key, config) in [("config", &role.config), ("baseline", &role.baseline)] {
+        if let Some(collector) = &role.collector {
+            fields.insert("collector".to_owned(), without_signatures(collector));
+        }
+        let config = collector::unmarked(role);
+        for (key, config) in [("config", &config), ("baseline", &role.baseline)] {
             if let Some(body) = fields.get_mut(key) {
                 *body = format!("hash {}", &delivery_hash(config).to_hex()[..HASH_DIGITS]).into();
             }
@@ -129,6 +137,17 @@ fn roles_by_name(family: &FamilySpec, exported: Option<&Value>) -> Map {
         roles.insert(role.name.clone(), Value::Map(fields));
     }
     roles
+}
+
+/// Signatures are long, so they appear as their hashes too.
+fn without_signatures(collector: &Collector) -> Value {
+    let mut shown = collector.clone();
+    for signature in shown.packages.iter_mut().map(|it| &mut it.signature) {
+        if !signature.is_empty() {
+            *signature = format!("hash {}", Digest::of("signature", &[signature.as_bytes()]));
+        }
+    }
+    collector::write(&shown)
 }
 
 /// Roles that `after` does not order go as they are written.

@@ -12,7 +12,7 @@ use fleet::{components, drift, versions};
 
 use super::reader::{Reader, join};
 use super::scalar::{integer, selector};
-use super::{ConfigPaths, FamilySpec, telemetry, variables};
+use super::{ConfigPaths, FamilySpec, collector, telemetry, variables};
 use state::control::Settings;
 
 /// Most approvals that a family may ask for: more people than that do not look.
@@ -230,7 +230,7 @@ fn versions(family: &str, spec: &Map, reader: &mut Reader) -> Option<versions::P
     Some(policy)
 }
 
-fn version(map: &Map, at: &str, key: &str, reader: &mut Reader) -> Option<Version> {
+pub(super) fn version(map: &Map, at: &str, key: &str, reader: &mut Reader) -> Option<Version> {
     if let Some(Value::Float(_)) = map.get(key) {
         reader.mistake(format!(
             "{} is a number, so 0.150 and 0.15 are the same: write the version in quotes",
@@ -264,6 +264,7 @@ fn role(
         "configFile",
         "baseline",
         "baselineFile",
+        "collector",
     ];
     reader.known(map, at, &keys);
     let name = reader.text(map, at, "name");
@@ -280,13 +281,17 @@ fn role(
             "{at} has no config: give `config` (inline text) or `configFile` (a relative path)"
         ));
     }
-    Some(Role {
+    let collector = collector::read(map, at, files, reader);
+    let mut role = Role {
         name: name?,
         selector: selector?,
         after,
         config: config?,
         baseline: baseline.unwrap_or_default(),
-    })
+        collector,
+    };
+    collector::add_marker(&mut role, at, reader);
+    Some(role)
 }
 
 /// `config: |` text, `config: {name: text}`, or `configFile: path`.

@@ -3,6 +3,7 @@
 mod budget;
 mod changes;
 pub mod checks;
+mod collector;
 mod family;
 mod hash;
 mod inline;
@@ -169,7 +170,7 @@ impl Mistake {
     }
 }
 
-/// Reads all documents of a file. `files` are the contents that `configFile`, `baselineFile` and `valuesFile` name.
+/// Reads all documents of a file. `files` are the contents that keys such as `configFile` name.
 pub fn parse(
     path: &str,
     yaml: &str,

@@ -69,7 +69,7 @@ pub(super) fn read(spec: &Map, reader: &mut Reader) -> Option<Telemetry> {
 }
 
 /// A malformed URL makes a collector crash at every start.
-fn is_endpoint(text: &str) -> bool {
+pub(super) fn is_endpoint(text: &str) -> bool {
     let plain = |c: char| c.is_ascii_alphanumeric() || "-._~:/[]".contains(c);
     let Ok(url) = text.parse::<http::Uri>() else {
         return false;

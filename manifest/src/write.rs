@@ -178,9 +178,11 @@ fn role(family: &str, role: &Role, mut files: Beside<'_>) -> Value {
         name,
         selector,
         after,
-        config,
+        config: _,
         baseline,
+        collector,
     } = role;
+    let config = &super::collector::unmarked(role);
     let mut fields = map([
         ("name", text(name)),
         ("selector", text(&selector.to_string())),
@@ -188,6 +190,9 @@ fn role(family: &str, role: &Role, mut files: Beside<'_>) -> Value {
     if !after.is_empty() {
         let after = after.iter().map(|role| text(role)).collect();
         fields.insert("after".to_owned(), Value::List(after));
+    }
+    if let Some(collector) = collector {
+        fields.insert("collector".to_owned(), super::collector::write(collector));
     }
     for (key, config) in [("config", config), ("baseline", baseline)] {
         fields.extend(body(

@@ -50,6 +50,10 @@ pub struct Config {
     pub ask: ask::Config,
     /// Collector binaries with which configs are validated before they are stored.
     pub otelcol: Vec<otelcol::Binary>,
+    /// Collector binaries of versions that the fleet may move to.
+    pub otelcol_candidates: Vec<otelcol::Binary>,
+    /// The hosts from which agents may be told to download packages.
+    pub package_hosts: Vec<ask::Host>,
     /// `None` for a single server.
     pub cluster: Option<Arc<Cluster>>,
     /// Git commit of this build, or empty. The binary passes it in, so that a new commit rebuilds no library.
@@ -66,6 +70,8 @@ impl Node {
             group: GroupConfig::default(),
             ask: ask::Config::default(),
             otelcol: vec![],
+            otelcol_candidates: vec![],
+            package_hosts: vec![],
             keep_absent: None,
             commit: "",
         };
@@ -99,11 +105,14 @@ impl Node {
         });
         let partitions = Partitions::new(control, peers.clone());
         let context = Context::new(partitions, Arc::new(control_ledger.clone()), config.ask);
-        let context = context.with_tester(otelcol::Tester::of(&config.otelcol));
+        let tester = otelcol::Tester::of(&config.otelcol, &config.otelcol_candidates);
+        let context = context
+            .with_tester(tester)
+            .with_package_hosts(config.package_hosts);
         let node = Arc::new(Node {
             store: std::sync::Mutex::new(Some(store.clone())),
             context,
-            otelcol: Otelcol::new(config.otelcol),
+            otelcol: Otelcol::new(config.otelcol, config.otelcol_candidates),
             denials: Default::default(),
             denied: Default::default(),
             keep_absent: config.keep_absent,

@@ -97,6 +97,7 @@ pub mod text;
 pub mod timing;
 pub mod token;
 pub mod uid;
+mod upgrades;
 pub mod wire;
 pub mod yaml;
 

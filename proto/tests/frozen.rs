@@ -184,6 +184,8 @@ fn delivery() -> store::Delivery {
         connection: 0,
         repeats: 0,
         repeated_elsewhere: false,
+        collector_version: String::new(),
+        package: None,
     }
 }
 
@@ -264,6 +266,7 @@ fn agent() -> store::Agent {
         successor: vec![],
         bridge: None,
         attributes_dropped: 0,
+        package: None,
     }
 }
 
@@ -563,6 +566,7 @@ fn role() -> store::Role {
             (text("b.yaml"), file("exporters: {}")),
         ]),
         baseline: BTreeMap::from([(text(""), file("service: {}"))]),
+        collector: None,
     }
 }
 

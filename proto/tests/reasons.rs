@@ -161,6 +161,8 @@ fn conditions() -> Vec<Reason> {
         LocalConfig { detail: "receivers.filelog" };
         TooManyAttributes { limit: 128, dropped: 2 };
         UnvalidatedVersion { revision: 2 };
+        Upgrading { name: "0.160.0", detail: "downloading (40%)" };
+        NotUpgraded { name: "0.160.0", detail: "it reports 0.158.0 and does not accept packages" };
     }
 }
 

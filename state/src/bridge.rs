@@ -1,5 +1,6 @@
 //! Which collectors an opamp-bridge has, which of them its family owns, and whether a config may be sent to it.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use fleet::bridge::{Managed, Obstacle, SERVICE, Sender, holds_specs, is_key, is_reporting};
@@ -7,7 +8,7 @@ use fleet::digest::Digest;
 use fleet::family::ConfigMap;
 use fleet::program::{Desired, Program, ProgramRole, Reason};
 use fleet::selector::Facts;
-use proto::opamp::{AgentCapabilities, AgentConfigObject, AgentToServer};
+use proto::opamp::{AgentCapabilities, AgentConfigObject, AgentToServer, ComponentHealth};
 use proto::store;
 
 use crate::inventory::{RecordFacts, Row, owner};
@@ -23,6 +24,9 @@ const KEY_BYTES_MAX: usize = 63 + 1 + 253;
 /// A bridge sends its resources only when asked, or when it has applied a config. With its default heartbeat, asking at
 /// every fourth message notices an edit within 90 s.
 const REFRESH_EVERY: u64 = 4;
+
+/// A pod that is pending for longer than this is stuck, usually because its image cannot be pulled.
+const PENDING_NS_MAX: u64 = 120_000_000_000;
 
 /// The keys of a config map that consists of resources.
 pub fn resource_keys(config: &ConfigMap) -> Option<BTreeSet<String>> {
@@ -57,6 +61,33 @@ pub(crate) fn note_report(agent: &mut store::Agent, message: &AgentToServer) {
             .collect();
     }
     release_removed(bridge);
+}
+
+/// A bridge's health, made bad by a stuck pod of a collector that its family configures. The bridge itself stays healthy
+/// whatever its pods do. Its own verdict on a collector is bad during every rolling update, so that is not used.
+pub(crate) fn with_pod_health<'h>(
+    agent: &store::Agent,
+    health: &'h ComponentHealth,
+) -> Cow<'h, ComponentHealth> {
+    let is_stuck = |pod: &ComponentHealth| {
+        let age_ns = pod
+            .status_time_unix_nano
+            .saturating_sub(pod.start_time_unix_nano);
+        pod.status == "Pending" && pod.start_time_unix_nano != 0 && age_ns > PENDING_NS_MAX
+    };
+    let mut named = agent.bridge.iter().flat_map(|bridge| &bridge.named);
+    let stuck = named.find(|key| {
+        let collector = health.component_health_map.get(*key);
+        collector.is_some_and(|it| it.component_health_map.values().any(is_stuck))
+    });
+    match stuck.filter(|_| health.healthy) {
+        None => Cow::Borrowed(health),
+        Some(key) => Cow::Owned(ComponentHealth {
+            healthy: false,
+            last_error: format!("a pod of {key} has been pending for more than 2 minutes"),
+            ..health.clone()
+        }),
+    }
 }
 
 /// A collector that the family no longer names is not its own once it is gone, or has been handed over as reporting.
@@ -183,8 +214,6 @@ fn sender<S: AsRef<str>>(owner: Option<(&str, &str)>, desired: &Desired<S>) -> S
 
 #[cfg(test)]
 mod tests {
-    use proto::opamp::ComponentHealth;
-
     use super::*;
 
     fn reports(agent: &mut store::Agent, healthy: bool, keys: &[&str]) {
@@ -244,6 +273,34 @@ mod tests {
         let managed = managed(agent).unwrap();
         assert_eq!(managed.created, ["a/x"]);
         assert_eq!(managed.foreign, ["a/y"]);
+    }
+
+    #[test]
+    fn only_a_stuck_pod_of_its_familys_collectors_makes_a_bridge_unhealthy() {
+        let agent = &mut bridge();
+        reports(agent, true, &["a/ours", "a/theirs"]);
+        is_offered(agent, &["a/ours"]);
+        for (key, phase, age_ns, healthy) in [
+            ("a/ours", "Pending", PENDING_NS_MAX + 1, false),
+            ("a/ours", "Pending", PENDING_NS_MAX, true),
+            ("a/ours", "Running", PENDING_NS_MAX + 1, true),
+            ("a/theirs", "Pending", PENDING_NS_MAX + 1, true),
+        ] {
+            let pod = ComponentHealth {
+                status: phase.into(),
+                start_time_unix_nano: 1,
+                status_time_unix_nano: 1 + age_ns,
+                ..ComponentHealth::default()
+            };
+            let parent = |key: &str, child| ComponentHealth {
+                healthy: true,
+                component_health_map: [(key.to_owned(), child)].into(),
+                ..ComponentHealth::default()
+            };
+            let health = parent(key, parent("a/pod", pod));
+            let judged = with_pod_health(agent, &health);
+            assert_eq!(judged.healthy, healthy, "{key} {phase} {age_ns}");
+        }
     }
 
     #[test]

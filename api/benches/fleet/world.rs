@@ -37,6 +37,8 @@ pub async fn start(dir: &std::path::Path) -> Arc<Node> {
         group: raft::GroupConfig::default(),
         ask: ::control::controller::ask::Config::default(),
         otelcol: vec![],
+        otelcol_candidates: vec![],
+        package_hosts: vec![],
         keep_absent: None,
     };
     Node::start(config).await.expect("a node")
@@ -168,6 +170,7 @@ pub async fn family(node: &Node) {
         after: after.iter().map(|after| (*after).to_owned()).collect(),
         config: config(name, revision),
         baseline: BTreeMap::new(),
+        collector: None,
     };
     let revision = |number: u64| store::Revision {
         family: FAMILY.into(),

@@ -89,6 +89,7 @@ fn conditions(
         .chain(flags.into_iter().flatten())
         .chain(claims.into_iter().map(AgentCondition::from))
         .chain(doubt_condition(row, program))
+        .chain(control::packages::condition(row))
         .chain(place.and_then(|place| excluded_condition(row, program, &place, desired)))
         .chain(withheld.map(|detail| AgentCondition::ConfigWithheld { detail }))
         .collect()

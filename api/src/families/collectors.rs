@@ -6,12 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use control::checks;
 use control::leak_tests::Distributions;
-use control::ops::validation::Findings;
+use control::ops::validation::{Findings, not_checked};
+use fleet::collector::Collector;
 use fleet::digest::Digest;
 use fleet::family::{ConfigMap, Role, delivery_hash};
 use fleet::variables::row_name;
 use manifest::FamilySpec;
-use node::otelcol::{Binary, Verdict};
+use node::otelcol::{Binary, Verdict, Versions};
 use partition::control::Documents;
 use state::control::config_map;
 use state::control::variables::{self, Rendering, renderings};
@@ -50,7 +51,8 @@ impl Api {
             .iter()
             .map(|it| (it.name.clone(), secrets::warnings(it)));
         let mut findings = heavy::run(|| secrets.collect());
-        let trials = heavy::run(|| self.trials(&families, &mut findings));
+        let versions = self.versions_for(&families).await;
+        let trials = heavy::run(|| self.trials(&families, &versions, &mut findings));
         let distinct: BTreeMap<_, _> = trials.iter().map(|trial| (trial.key(), trial)).collect();
         let runs = distinct.into_iter().map(async |(key, trial)| {
             let verdict = self
@@ -65,8 +67,22 @@ impl Api {
         findings
     }
 
-    /// Pairs each config with the binaries of the distributions that its agents run.
-    fn trials<'a>(&self, families: &'a [FamilySpec], findings: &mut Findings) -> Vec<Trial<'a>> {
+    /// Starts no binary unless a role names a version.
+    async fn versions_for(&self, families: &[FamilySpec]) -> Versions {
+        let mut roles = families.iter().flat_map(|family| &family.roles);
+        match roles.any(|role| role.collector.is_some()) {
+            true => self.node.otelcol.versions().await,
+            false => Versions(vec![]),
+        }
+    }
+
+    /// Pairs each config with the binaries of the distributions that its agents run, in the version that it names.
+    fn trials<'a>(
+        &self,
+        families: &'a [FamilySpec],
+        versions: &Versions,
+        findings: &mut Findings,
+    ) -> Vec<Trial<'a>> {
         if self.node.otelcol.is_empty() {
             return vec![];
         }
@@ -91,7 +107,16 @@ impl Api {
         for (at, (family, role)) in roles.into_iter().enumerate() {
             let names = replies.iter().filter_map(|reply| reply.get(at)).flatten();
             let names = names.cloned().collect();
-            let binaries = self.node.otelcol.of(&names);
+            let mut binaries = self.node.otelcol.of(&names);
+            if let Some(Collector { version, .. }) = &role.collector {
+                match versions.of(version, &names) {
+                    named if !named.is_empty() => binaries = named,
+                    _ => findings.entry(family.name.clone()).or_default().push(not_checked(format!(
+                        "Validation by collector {version}: the server has no such binary for role {}",
+                        role.name
+                    ))),
+                }
+            }
             if binaries.is_empty() {
                 continue;
             }

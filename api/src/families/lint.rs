@@ -46,7 +46,7 @@ impl Api {
                 let name = &role.name;
                 let why = if state::bridge::resource_keys(&role.config).is_some() {
                     format!("role {name} is for an opamp-bridge, whose collectors are unknown")
-                } else if has_default || has_binary(role) {
+                } else if has_default || role.collector.is_some() || has_binary(role) {
                     continue;
                 } else {
                     format!("the server has no binary of the distribution that role {name} runs")

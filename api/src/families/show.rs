@@ -97,6 +97,7 @@ impl Api {
                 config: r.config.iter().map(file).collect(),
                 delivery_hash: delivery_hash(&config).to_hex(),
                 matched,
+                collector: r.collector.as_ref().map(control::packages::view),
             }
         });
         let policies = stored.policies.iter().filter_map(policy);

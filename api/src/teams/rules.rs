@@ -161,6 +161,8 @@ fn of_agent_method(method: &str) -> Option<(Act, Rule)> {
         "ListCompletions" => (Read, selects!(ListCompletionsRequest)),
         "ListErrors" => (Read, selects!(ListErrorsRequest)),
         "ListTopAgents" => (Read, selects!(ListTopAgentsRequest)),
+        "GetUpgradeReadiness" => (Read, selects!(GetUpgradeReadinessRequest)),
+        "ListStableConfigs" => (ReadSecrets, Rule::FleetOnly),
         "ListOutliers" => (Read, selects!(ListOutliersRequest)),
         "BatchGetAgentUsage" => (Read, rule!(Selection, BatchGetAgentUsageRequest, |s, r| s.agents(&mut r.uids))),
         "GetAgent" => (Read, rule!(Object, GetAgentRequest, |s, r| s.explained_agent(r))),

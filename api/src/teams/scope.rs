@@ -194,6 +194,11 @@ pub(crate) fn check_apply(
                 team_term([owner.as_str()])
             )));
         }
+        if control::packages::changes(documents, family) {
+            return Err(outside(format!(
+                "this changes the collector packages of family {name}: ask an operator whose role is not limited to a team"
+            )));
+        }
     }
     Ok(())
 }

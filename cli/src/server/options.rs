@@ -86,6 +86,15 @@ pub struct Fleet {
     /// selects agents by service.name; a bare PATH covers all others
     #[arg(long, value_name = "[DISTRIBUTION=]PATH")]
     pub otelcol: Vec<otelcol::Binary>,
+
+    /// Collector binary of a version that you may upgrade to (repeatable). It is used for upgrade checks, and for roles
+    /// that name its version
+    #[arg(long, value_name = "[DISTRIBUTION=]PATH")]
+    pub otelcol_candidate: Vec<otelcol::Binary>,
+
+    /// Comma-separated allowlist of hosts (HOST or HOST:PORT) from which agents may download collector packages
+    #[arg(long, value_delimiter = ',', value_name = "HOST")]
+    pub package_hosts: Vec<control::controller::ask::Host>,
 }
 
 /// The timers that nodes and gateways share.
@@ -268,6 +277,8 @@ impl State {
             group: self.group(),
             ask: fleet.gates.config(),
             otelcol: fleet.otelcol.clone(),
+            otelcol_candidates: fleet.otelcol_candidate.clone(),
+            package_hosts: fleet.package_hosts.clone(),
             cluster,
             commit: env!("MUSTER_BUILD_COMMIT"),
         }

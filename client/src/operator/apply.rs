@@ -18,7 +18,7 @@ use crate::render::text::{clean, plural};
 const EXAMPLES: &str = "\
 For a directory, the *.yaml, *.yml and *.json files are read in sorted order. Subdirectories are not
 read. Files that are not manifests, such as kustomization.yaml, are skipped with a note.
-Files that a manifest references (configFile, baselineFile, valuesFile) must be in or below its
+Files that a manifest references (such as configFile) must be in or below its
 directory.
 
 The command fails if a revision fails validation. With --draft, the revision is stored as a draft

@@ -19,6 +19,7 @@ use proto::api::notification_service_client::NotificationServiceClient;
 use proto::api::overlay_service_client::OverlayServiceClient;
 use proto::api::proof_service_client::ProofServiceClient;
 use proto::api::rollout_service_client::RolloutServiceClient;
+use proto::api::upgrade_service_client::UpgradeServiceClient;
 use proto::api::usage_service_client::UsageServiceClient;
 use sso::device::Session;
 use token::{Bearer, Source, bearer};
@@ -83,6 +84,7 @@ services! {
     Overlays = OverlayServiceClient,
     Proof = ProofServiceClient,
     Rollouts = RolloutServiceClient,
+    Upgrades = UpgradeServiceClient,
     Usage = UsageServiceClient,
 }
 

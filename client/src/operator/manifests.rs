@@ -16,7 +16,7 @@ use crate::render::text::{clean, clean_lines};
 /// About a hundred times the size of a typical collector config.
 const FILE_BYTES_MAX: u64 = 4 << 20;
 /// The manifest keys whose values are file paths.
-const REFERENCES: [&str; 3] = ["configFile", "baselineFile", VALUES_FILE];
+const REFERENCES: [&str; 4] = ["configFile", "baselineFile", "signatureFile", VALUES_FILE];
 const VALUES_FILE: &str = "valuesFile";
 /// Inline configs, labels and variables may use any key, so they are not searched for references.
 const FREE_FORM: [&str; 5] = ["config", "baseline", "metadata", "values", "default"];

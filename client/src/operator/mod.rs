@@ -47,6 +47,7 @@ pub mod start;
 pub mod supervisor;
 pub mod test;
 pub mod tokens;
+pub mod upgrade;
 pub mod version;
 pub mod watch;
 
@@ -115,6 +116,13 @@ pub enum Operator {
     Adopt(sources::AdoptArgs),
     /// Run leak tests and test cases on a collector, without a server
     Test(test::TestArgs),
+    /// Find the configs that a new collector version would break
+    #[command(
+        subcommand,
+        visible_alias = "upgrades",
+        after_help = "Example:\n  muster upgrade check --otelcol ./otelcol-contrib"
+    )]
+    Upgrade(upgrade::Command),
     /// Show which agents a rollout would change, and how
     Preview(preview::PreviewArgs),
     /// Approve another operator's revision for rollout with a given plan
@@ -238,6 +246,7 @@ pub async fn run(
         Overlays(command) => overlays::run(command, &connect().await?, out).await,
         Policies(command) => policies::run(command, &connect().await?, out).await,
         Compliance(args) => compliance::run(args, &connect().await?, out).await,
+        Upgrade(command) => upgrade::run(command, &connect().await?, out).await,
         Plans(command) => plans::run(command, &connect().await?, out).await,
         Budget(command) => budget::run(command, &connect().await?, out).await,
         Sources(command) => sources::run(command, &connect().await?, out).await,

@@ -231,6 +231,9 @@ fn role_section(role: &api::Role, with_config: bool) -> String {
         agents_match(role.matched),
         clean(&role.selector)
     );
+    if let Some(collector) = &role.collector {
+        text += &indent(&super::upgrade::collector(collector), 4);
+    }
     for file in role.config.iter().filter(|_| with_config) {
         text += &format!(
             "    # {}\n{}",

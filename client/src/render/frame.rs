@@ -8,7 +8,7 @@ use crate::render::beside::{account, checks, evidence, origin};
 use crate::render::counts::{Kind, bar, sum, words};
 use crate::render::rollout::{change, error, rollback_scope};
 use crate::render::text::{age, clean, indent, plural, thousands, timestamp};
-use crate::render::{Style, Tone, leak_tests, overlays};
+use crate::render::{Style, Tone, leak_tests, overlays, upgrade};
 
 const BAR: usize = 24;
 /// The server sorts error groups by frequency, so the most common ones are shown.
@@ -36,6 +36,7 @@ pub fn frame(rollout: &Rollout, style: &Style) -> String {
     } else {
         lines.extend(figures(rollout, &waits, style));
     }
+    lines.extend(rollout.packages.map(|it| below(upgrade::progress(&it))));
     let outside_waves = waits.iter().filter(|reason| reason.wave == 0);
     lines.extend(outside_waves.map(|reason| below(clean(&reason.sentence()))));
     lines.extend(commands(rollout).into_iter().map(below));

@@ -41,6 +41,7 @@ pub mod sources;
 pub mod table;
 pub mod text;
 pub mod unreadable;
+pub mod upgrade;
 
 use clap::builder::styling::{self, AnsiColor};
 use comfy_table::{Attribute, Cell, Color};

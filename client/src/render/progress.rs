@@ -8,7 +8,7 @@ use crate::render::beside::window;
 use crate::render::counts::words;
 use crate::render::rollout::{change, error, rollback_scope, state_and_cause};
 use crate::render::text::{age, clean, plural};
-use crate::render::{Style, overlays};
+use crate::render::{Style, overlays, upgrade};
 
 /// What changed since `before`, or the whole status without it.
 pub fn lines(before: Option<&Rollout>, now: &Rollout, style: &Style) -> Vec<String> {
@@ -38,6 +38,9 @@ pub fn lines(before: Option<&Rollout>, now: &Rollout, style: &Style) -> Vec<Stri
         {
             lines.push(figures(&role.role, wave));
         }
+    }
+    if before.is_none_or(|before| before.packages != now.packages) {
+        lines.extend(now.packages.as_ref().map(upgrade::progress));
     }
     // A reason whose numbers changed is not new, and the waves' lines already show ordinary progress.
     let key = |it: &Reason| (it.kind, it.role.clone(), it.wave, it.name.clone());

@@ -256,6 +256,10 @@ impl Query for Evidence {
         let concerned = partition.concerned(&self.rollout.family, roles);
         let columns = partition.index().read();
         let mut lines = Vec::with_capacity(members.len());
+        // The certificate of an overlay is about the overlay alone.
+        let is_not_upgraded = |row: Option<&Row>| {
+            self.rollout.parent.is_empty() && row.is_some_and(Row::runs_other_version)
+        };
         for member in members {
             let (row, role) = (
                 columns.rows.get(&member.uid),
@@ -268,6 +272,9 @@ impl Query for Evidence {
             };
             let (kind, status) = match member.bucket {
                 Bucket::Unchanged if !still_runs() => (Kind::Exception, NOT_APPLIED),
+                Bucket::Converged | Bucket::Unchanged | Bucket::Drifted if is_not_upgraded(row) => {
+                    (Kind::Exception, NOT_UPGRADED)
+                }
                 Bucket::Converged | Bucket::Unchanged => (Kind::Member, member.bucket.name()),
                 other => (Kind::Exception, other.name()),
             };
@@ -299,6 +306,7 @@ impl Query for Evidence {
                 None => Kind::LeftOut,
             };
             let status = match has_applied(row, role) {
+                true if is_not_upgraded(Some(row)) => NOT_UPGRADED,
                 true => "applied",
                 false => NOT_APPLIED,
             };
@@ -328,6 +336,9 @@ fn certified_role(role: &ProgramRole) -> Role {
         selector: role.selector.to_string(),
     }
 }
+
+/// The status of an agent that runs the config on another collector version than its role names.
+const NOT_UPGRADED: &str = "not upgraded";
 
 fn has_applied(row: &Row, role: &ProgramRole) -> bool {
     matches!(row.reported, Some((hash, Reported::Applied)) if role.delivers(hash))

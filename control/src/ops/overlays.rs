@@ -22,7 +22,7 @@ use crate::overlays::revisions::with_version;
 use crate::preview::Preview;
 use crate::{Context, checks};
 
-/// The first release that knows overlays, policies, leak tests, variables, waves by group and weekly freezes.
+/// The first release that knows overlays, policies, leak tests, variables, packages, waves by group and weekly freezes.
 const FIRST_RELEASE: &str = "0.2.0";
 
 /// An older leader would ignore them, and drop them from the documents that it rewrites.
@@ -32,7 +32,10 @@ pub(super) fn check_supported(
 ) -> Result<(), Refused> {
     let is_new = |manifest: &Manifest| match manifest {
         Manifest::Overlay { .. } | Manifest::Policy(_) => true,
-        Manifest::Family(family) => !family.tests.is_empty() || family.variables.is_some(),
+        Manifest::Family(family) => {
+            let has_collector = family.roles.iter().any(|role| role.collector.is_some());
+            !family.tests.is_empty() || family.variables.is_some() || has_collector
+        }
         Manifest::Plan { spec, .. } => spec.group_by().is_some(),
         Manifest::Budget(_) => false,
     };

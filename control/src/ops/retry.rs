@@ -1,6 +1,8 @@
 //! Lets an agent be offered a config that it failed with.
 
 use proto::store;
+use state::inventory::RecordFacts;
+use state::inventory::upgrade::{Upgrade, accepts_packages};
 
 /// Clears whatever keeps a config from being offered to the agent again. Returns whether there was anything to clear.
 pub fn clear_failures(agent: &mut store::Agent) -> bool {
@@ -18,9 +20,15 @@ pub fn clear_failures(agent: &mut store::Agent) -> bool {
         let silent = agent.link() != store::Link::Connected;
         matches!(d.state(), Failed | RolledBackByAgent) || d.state() == NoAnswer && !silent
     });
-    if let Some(delivery) = agent.delivery.as_mut().filter(|_| has_failed || conflict) {
+    // Its Supervisor has come to accept packages, or something else has replaced its collector.
+    let can_upgrade = accepts_packages(agent.capabilities)
+        && agent.delivery.as_ref().map(store::Delivery::state)
+            == Some(store::DeliveryState::Applied)
+        && Upgrade::of(agent, &RecordFacts(agent)).is_some();
+    let is_due = has_failed || conflict || can_upgrade;
+    if let Some(delivery) = agent.delivery.as_mut().filter(|_| is_due) {
         delivery.state = store::DeliveryState::Withdrawn.into();
         delivery.offers = 0;
     }
-    refusals > 0 || has_failed || conflict
+    refusals > 0 || is_due
 }

@@ -24,7 +24,7 @@ use super::{lookup, objects};
 use crate::checks::{self, Precedences};
 use crate::controller::ask;
 use crate::overlays::revisions::{self, compose_spec};
-use crate::{Context, leak_tests};
+use crate::{Context, leak_tests, packages};
 
 /// By family.
 pub type Findings = BTreeMap<String, Vec<Finding>>;
@@ -270,6 +270,12 @@ fn against_agents(cx: &Context, documents: &Documents, family: &FamilySpec) -> V
         let census = checks::census(cx, &family.roles, &family.policies);
         let mut findings = checks::overlaps(&family.name, &census);
         findings.extend(checks::conditional(&family.roles, &census, variables));
+        findings.extend(packages::forbidden_hosts(
+            cx,
+            documents,
+            &family.name,
+            &family.roles,
+        ));
         findings.extend(checks::incomplete(cx, &family.roles, variables));
         findings.extend(checks::fleet_policies(
             cx,

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use fleet::collector::Need;
 use fleet::family::order;
 use fleet::redact::redact_text;
 use fleet::rollout::{Direction, HeldByPins, OutOfStep, PlanSpec, Role, Rollout, State, WaveSpec};
@@ -114,12 +115,14 @@ fn place(
     let mut roles = Vec::new();
     let mut continue_at = Vec::new();
     let in_order = |role| {
-        waves::order(
-            changed(candidates, role)
-                .map(Candidate::for_waves)
-                .collect(),
-            &seed,
-        )
+        // A canary that installs nothing would leave the package untested.
+        let installs = |c: &Candidate| c.need == Some(Need::Package);
+        let is_upgrade = changed(candidates, role).any(installs);
+        let for_waves = |c: &Candidate| waves::Candidate {
+            sound: c.sound && (installs(c) || !is_upgrade),
+            ..c.for_waves()
+        };
+        waves::order(changed(candidates, role).map(for_waves).collect(), &seed)
     };
     let by_role: Vec<_> = (0..revision.roles.len()).map(in_order).collect();
     check_groups(candidates, plan, &groups).map_err(Unassignable::Nobody)?;
@@ -339,6 +342,8 @@ mod tests {
             pinned: false,
             taken_from: None,
             row: None,
+            need: None,
+            has_earlier_package: false,
         }
     }
 

@@ -17,7 +17,7 @@ use proto::uid::Uid;
 
 use super::{Inputs, settings, telemetry};
 use crate::checks::{self, warning};
-use crate::{drift, typed};
+use crate::{drift, packages, typed};
 
 impl Inputs<'_> {
     /// Adds the changed settings, the members' collector versions, and warnings about both and about the plan.
@@ -55,6 +55,13 @@ impl Inputs<'_> {
         let variables = variables::of(&self.revision);
         let variables = variables.as_ref();
         let mut findings = checks::fleet_policies(self.cx, &self.documents, &self.roles, variables);
+        let family = &self.request.family;
+        findings.extend(packages::forbidden_hosts(
+            self.cx,
+            &self.documents,
+            family,
+            &self.roles,
+        ));
         if !conditional.is_empty() {
             let census = checks::census(self.cx, &self.roles, &conditional);
             findings.extend(checks::conditional(&self.roles, &census, variables));

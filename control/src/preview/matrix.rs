@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use fleet::collector::Need;
 use fleet::components::{self, Used};
 use fleet::family::delivery_hash;
 use proto::store;
@@ -64,6 +65,10 @@ fn leave_out(
         let Some(role) = candidate.role else {
             continue;
         };
+        // The package replaces its build.
+        if candidate.need == Some(Need::Package) {
+            continue;
+        }
         let Some(used) = used.get(role as usize) else {
             continue;
         };

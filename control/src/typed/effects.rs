@@ -9,9 +9,9 @@ use proto::api;
 
 const EFFECTS_MAX: usize = 100;
 
-/// Where there are more than [`EFFECTS_MAX`], each of the API's six kinds keeps this many and one line for the rest.
+/// Where there are more than [`EFFECTS_MAX`], each of the API's seven kinds keeps this many and one line for the rest.
 /// A thousand new destinations must not hide that TLS is turned off.
-const PER_KIND_MAX: usize = 15;
+const PER_KIND_MAX: usize = 13;
 
 /// Kind, role, subject and signals.
 type Key = (EffectKind, String, String, BTreeSet<String>);
@@ -68,6 +68,7 @@ fn more(kind: api::EffectKind) -> &'static str {
         api::EffectKind::NewFilePath => "more new file path",
         api::EffectKind::NewListener => "more new listening port",
         api::EffectKind::PipelineRemoved => "more removed pipeline",
+        api::EffectKind::CollectorVersion => "more new collector version",
         api::EffectKind::Unspecified => "more effect",
     }
 }
@@ -81,6 +82,7 @@ fn convert(((kind, role, subject, signals), (path, agents)): (Key, (String, u64)
         [most @ .., last] => format!("{} and {last}", most.join(", ")),
     };
     let (kind, what) = match kind {
+        EffectKind::CollectorVersion => (Api::CollectorVersion, format!("run collector {subject}")),
         EffectKind::NewDestination => (
             Api::NewDestination,
             format!("send {data} to a new destination, {subject}"),
@@ -179,7 +181,7 @@ mod tests {
         assert_eq!(
             messages[PER_KIND_MAX..],
             [
-                "Not listed: 985 more new destinations",
+                "Not listed: 987 more new destinations",
                 "2 agents would no longer run the pipeline logs/audit"
             ]
         );

@@ -29,6 +29,7 @@ fn converged() -> Sighting<'static> {
         contradicts: false,
         offer_age_ms: DRIFTED_AFTER_MS,
         proves: true,
+        is_not_upgraded: false,
     }
 }
 

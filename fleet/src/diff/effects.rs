@@ -9,6 +9,7 @@ mod usage;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::bridge;
 use crate::components::{Kind, type_of};
 use crate::redact::{REDACTED, redact_path, redact_text};
 use crate::search::destinations::{self, IMPLIED};
@@ -23,6 +24,7 @@ const SUBJECT_CHARS_MAX: usize = 300;
 /// Most important first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum EffectKind {
+    CollectorVersion,
     NewDestination,
     /// A destination that got other signals before.
     NewSignal,
@@ -38,7 +40,7 @@ pub enum EffectKind {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Effect {
     pub kind: EffectKind,
-    /// The destination, component, reference, file path, address or pipeline.
+    /// The destination, component, reference, file path, address, pipeline or version.
     pub subject: String,
     /// For a destination, only the signals that it did not get before.
     pub signals: BTreeSet<String>,
@@ -64,6 +66,7 @@ pub fn masked_effects(before: &Value, after: &Value, mask: &Mask) -> Vec<Effect>
         previous(it).is_none_or(|old| (old.settings, &old.signals) != (it.settings, &it.signals))
     };
     let mut found = removed_pipelines(before, after);
+    found.extend(new_images(before, after));
     let mut known: Option<Known> = None;
     for component in new.iter().filter(is_changed) {
         let mut facts = facts(after, component);
@@ -337,6 +340,27 @@ fn lost_tls(old: &Component, new: &Component) -> Vec<Effect> {
         .iter()
         .map(|path| fact(EffectKind::VerificationOff, path));
     shown(new, plain.chain(unverified).collect())
+}
+
+/// The collectors behind a bridge whose `spec.image` changes. Without one, the Operator chooses the image.
+fn new_images(before: &Value, after: &Value) -> Vec<Effect> {
+    let specs = after.as_map().filter(|_| bridge::holds_specs(after));
+    let effect = |key: &String| {
+        before.at(&[key])?;
+        let [old, new] = [before, after].map(|it| it.at(&[key, "image"]).and_then(Value::as_str));
+        let [from, to] = match [old, new].map(|it| it.and_then(bridge::split_tag)) {
+            [Some((one, from)), Some((other, to))] if one == other => [from, to],
+            _ => [old, new].map(|it| it.unwrap_or("the Operator's default image")),
+        };
+        (old != new).then(|| Effect {
+            kind: EffectKind::CollectorVersion,
+            subject: format!("{to} instead of {from} in {key}"),
+            signals: BTreeSet::new(),
+            path: Path::of([key, "image"]),
+        })
+    };
+    let keys = specs.into_iter().flat_map(|it| it.keys());
+    keys.filter_map(effect).collect()
 }
 
 fn removed_pipelines(before: &Value, after: &Value) -> Vec<Effect> {

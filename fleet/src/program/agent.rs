@@ -1,6 +1,7 @@
 //! What the rules know about an agent.
 
 use super::{Condition, Epoch, Owner, Place, ProgramRole, ProgramRollout, RevisionNumber};
+use crate::collector::Need;
 use crate::components::{Available, unmet};
 use crate::digest::Digest;
 use crate::family::stop_delivery;
@@ -34,6 +35,7 @@ pub struct Subject<'a, F> {
     pub stopped: bool,
     /// The components in its collector build, if it reports them.
     pub components: Option<&'a Available>,
+    pub accepts_packages: bool,
     /// Its assignment in a rollout, as chosen by [`super::Program::effective_assignment`].
     pub place: Option<Place<'a>>,
 }
@@ -84,9 +86,10 @@ impl<'a, F: Facts> Subject<'a, F> {
     }
 
     /// The reason to withhold a role's config from a build that cannot run it. A stopped agent is exempt, because
-    /// withholding the config would leave it stopped.
+    /// withholding the config would leave it stopped. So is one whose build the role's package replaces.
     pub(super) fn missing_components(&self, family: &str, role: &ProgramRole) -> Option<Condition> {
-        if self.runs(role) || self.was_stopped() {
+        let is_replaced = || role.need(self.facts, self.accepts_packages) == Some(Need::Package);
+        if self.runs(role) || self.was_stopped() || is_replaced() {
             return None;
         }
         let components = unmet(&role.needs, self.components, self.facts)?;

@@ -6,13 +6,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{PinTarget, Program, Rows};
+use crate::collector::{ARCH_KEY, OS_KEY, platform_name};
 use crate::selector::Term;
 
-/// The selector terms and variable tables that read one key.
+/// The selector terms, variable tables and packages that read one key.
 #[derive(Default)]
 pub struct FactTests<'p> {
     terms: BTreeSet<&'p Term>,
     tables: Vec<&'p Rows>,
+    platforms: BTreeSet<&'p str>,
 }
 
 impl FactTests<'_> {
@@ -22,7 +24,10 @@ impl FactTests<'_> {
             .terms
             .iter()
             .map(|it| it.holds(Some(value)).then_some(0));
-        terms.chain(self.tables.iter().map(|rows| rows.position_of(value)))
+        let rows = self.tables.iter().map(|rows| rows.position_of(value));
+        let mut platforms = self.platforms.iter();
+        let platform = platforms.position(|it| *it == platform_name(value));
+        terms.chain(rows).chain([platform])
     }
 }
 
@@ -45,6 +50,12 @@ impl Program {
         for rows in roles.iter().filter_map(|role| role.rows()) {
             let key = rows.by().strip_prefix("label:").unwrap_or(rows.by());
             tests.entry(key).or_default().tables.push(rows);
+        }
+        let collectors = roles.iter().filter_map(|role| role.collector.as_deref());
+        for package in collectors.flat_map(|it| &it.packages) {
+            for (key, name) in [(OS_KEY, &package.os), (ARCH_KEY, &package.arch)] {
+                tests.entry(key).or_default().platforms.insert(name);
+            }
         }
         tests
     }

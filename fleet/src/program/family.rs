@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{Approvals, Condition, Deliveries, Epoch, Owner, ProgramRollout, RevisionNumber, Rows};
+use crate::collector::{Collector, Need};
 use crate::components::Used;
 use crate::digest::Digest;
 use crate::selector::{Facts, Selector};
@@ -40,6 +41,7 @@ pub struct ProgramRole {
     pub baseline: Digest,
     /// The collector components that the config uses.
     pub needs: Arc<Used>,
+    pub collector: Option<Arc<Collector>>,
 }
 
 /// What happens when an agent comes to match another family or role than its owner.
@@ -101,6 +103,11 @@ impl ProgramRole {
         }
     }
 
+    /// `None` if the role names no collector version.
+    pub fn need(&self, agent: &impl Facts, accepts_packages: bool) -> Option<Need> {
+        Some(self.collector.as_ref()?.need(agent, accepts_packages))
+    }
+
     /// `None` if the role uses no variable.
     pub fn rows(&self) -> Option<&Rows> {
         match &self.delivery {
@@ -118,6 +125,12 @@ impl ProgramFamily {
 
     pub fn role(&self, revision: RevisionNumber, name: &str) -> Option<&ProgramRole> {
         self.roles(revision).iter().find(|role| role.name == name)
+    }
+
+    /// The collector that goes with a delivery. Its hash covers that, so any role with this delivery has the same.
+    pub fn collector_of(&self, delivery: Digest) -> Option<&Arc<Collector>> {
+        let mut roles = self.revisions.values().flatten();
+        roles.find_map(|role| role.collector.as_ref().filter(|_| role.delivers(delivery)))
     }
 
     /// Every version of a role, newest first.

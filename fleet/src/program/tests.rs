@@ -28,6 +28,7 @@ fn role(name: &str, selector: &str, delivery: &str) -> ProgramRole {
         delivery: hash(delivery).into(),
         baseline: hash("baseline"),
         needs: Arc::default(),
+        collector: None,
     }
 }
 
@@ -104,6 +105,7 @@ fn subject<'a>(facts: &'a Labels, owner: Option<&'a str>) -> Subject<'a, Labels>
         stopped: false,
         components: None,
         place: None,
+        accepts_packages: false,
     }
 }
 

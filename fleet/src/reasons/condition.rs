@@ -47,6 +47,10 @@ pub enum AgentCondition {
     TooManyAttributes { limit: u64, dropped: u64 },
     #[error("unvalidated version: no agent ran this build when revision {revision} was validated")]
     UnvalidatedVersion { revision: u64 },
+    #[error("upgrading: the package of collector {name} is {detail}")]
+    Upgrading { name: String, detail: String },
+    #[error("not upgraded: its role names collector {name}, but {detail}")]
+    NotUpgraded { name: String, detail: String },
 }
 
 impl From<Condition> for AgentCondition {

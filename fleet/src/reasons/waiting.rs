@@ -147,7 +147,7 @@ fn status_text(status: Bucket) -> &'static str {
         Bucket::NotReached => "unreachable",
         Bucket::Pinned => "pinned to another revision",
         Bucket::Refused => "refusing the config after an earlier failure",
-        Bucket::Drifted => "running a config that differs from the one sent",
+        Bucket::Drifted => "running another config or version than the one sent",
         Bucket::Unverifiable => "not reporting a config status",
         Bucket::WasUnhealthy => "unhealthy since before the update",
         Bucket::Left => "shut down",

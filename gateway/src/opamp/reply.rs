@@ -11,8 +11,8 @@ use proto::opamp::server_error_response::Details;
 use proto::opamp::{RetryInfo, ServerErrorResponse, ServerErrorResponseType, ServerToAgent};
 use proto::uid::Uid;
 
-/// AcceptsStatus, OffersRemoteConfig, AcceptsEffectiveConfig: what this server does, and nothing else.
-pub const CAPABILITIES: u64 = 0x7;
+/// AcceptsStatus, OffersRemoteConfig, AcceptsEffectiveConfig, OffersPackages and AcceptsPackagesStatus.
+pub const CAPABILITIES: u64 = 0x1f;
 /// The flags that the specification defines.
 const FLAGS: u64 = 0x3;
 /// A uid that is echoed though it is none; longer ones are not repeated.
@@ -102,11 +102,11 @@ impl Reply {
         bytes.push(0);
         answer.encode_raw(&mut bytes);
         let offer = || {
-            let config = answer.remote_config.as_ref();
+            let config = answer.remote_config.as_ref().map(|it| &it.config_hash);
+            let packages = answer.packages_available.as_ref();
+            let delivery = config.or(packages.map(|it| &it.all_packages_hash));
             Box::new(Unsent {
-                config_hash: config
-                    .map(|config| config.config_hash.clone().into())
-                    .unwrap_or_default(),
+                config_hash: delivery.cloned().unwrap_or_default().into(),
                 restart: answer.command.is_some(),
             })
         };
@@ -175,7 +175,7 @@ mod tests {
             ..ServerToAgent::default()
         };
         let sent = ServerToAgent::decode(Reply::of(&uid, wild).into_body()).unwrap();
-        assert_eq!((sent.flags, sent.capabilities), (3, 7));
+        assert_eq!((sent.flags, sent.capabilities), (3, 0x1f));
     }
 
     #[test]

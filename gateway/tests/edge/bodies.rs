@@ -163,7 +163,7 @@ async fn an_answer_over_the_limit_is_not_sent_but_counted_and_the_status_is_ackn
         },
     );
     let message = post(running.address, &described(1, 0)).await.message();
-    assert_eq!((message.remote_config, message.capabilities), (None, 7));
+    assert_eq!((message.remote_config, message.capabilities), (None, 0x1f));
     assert_eq!(running.metrics.oversized_answers.get(), 1);
 }
 

@@ -107,7 +107,7 @@ async fn every_reply_names_exactly_the_capabilities_of_this_server_and_no_undefi
     let mut client = Http::connect(running.address).await;
     let first = client.post(&described(1, 0)).await.message();
     assert_eq!((first.capabilities, first.flags), (7, 3));
-    assert_eq!(client.post(&bare(1, 1)).await.message().capabilities, 7);
+    assert_eq!(client.post(&bare(1, 1)).await.message().capabilities, 0x1f);
 }
 
 // H1, H8, I1, S3

@@ -1,9 +1,8 @@
 //! Runs leak tests with this server's collectors, and remembers the results.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use control::leak_tests::LeakTester;
+use control::leak_tests::{Collectors, LeakTester};
 use fleet::digest::Digest;
 use fleet::family::ConfigMap;
 use fleet::leak_test::LeakTest;
@@ -13,34 +12,24 @@ use prost::Message;
 use proto::api::LeakTestResult;
 use tokio::sync::Mutex;
 
+use super::cache::Cache;
 use super::{Binary, Otelcol};
-
-/// Room for some ten thousand passed tests.
-const CACHE_BYTES_MAX: usize = 4 << 20;
 
 pub struct Tester {
     /// Its concurrency limit is separate from validation's, so that a large preview does not hold up an apply.
     otelcol: Otelcol,
-    cache: Mutex<Cache>,
-}
-
-/// Results by binary, rig and tests. The oldest are evicted first.
-#[derive(Default)]
-struct Cache {
-    results: BTreeMap<Digest, Vec<LeakTestResult>>,
-    /// Keys with the size of their results.
-    order: VecDeque<(Digest, usize)>,
-    bytes: usize,
+    /// Results by binary, rig and tests.
+    cache: Mutex<Cache<Vec<LeakTestResult>>>,
 }
 
 impl Tester {
     /// `None` without binaries.
-    pub fn of(binaries: &[Binary]) -> Option<Arc<dyn LeakTester>> {
+    pub fn of(binaries: &[Binary], candidates: &[Binary]) -> Option<Arc<dyn LeakTester>> {
         let tester = Tester {
-            otelcol: Otelcol::new(binaries.to_vec()),
+            otelcol: Otelcol::new(binaries.to_vec(), candidates.to_vec()),
             cache: Mutex::default(),
         };
-        (!binaries.is_empty()).then(|| Arc::new(tester) as _)
+        (!tester.otelcol.is_empty()).then(|| Arc::new(tester) as _)
     }
 
     async fn test(
@@ -65,76 +54,49 @@ impl Tester {
         }
         let run = leaktest::run(&collector, &rig, tests).await;
         if run.is_repeatable {
-            self.cache.lock().await.insert(key, run.results.clone());
+            let bytes = run.results.iter().map(Message::encoded_len).sum();
+            let mut cache = self.cache.lock().await;
+            cache.insert(key, run.results.clone(), bytes);
         }
         Ok(run.results)
     }
 
     async fn cached(&self, key: &Digest) -> Option<Vec<LeakTestResult>> {
-        self.cache.lock().await.results.get(key).cloned()
+        self.cache.lock().await.get(key).cloned()
     }
 }
 
 impl LeakTester for Tester {
     fn needs_distributions(&self) -> bool {
-        self.otelcol
-            .binaries
-            .iter()
-            .any(|it| it.distribution.is_some())
+        let mut all = self.otelcol.binaries.iter().chain(&self.otelcol.candidates);
+        all.any(|it| it.distribution.is_some())
     }
 
     fn run<'a>(
         &'a self,
-        distributions: &'a BTreeSet<String>,
+        (distributions, version): Collectors<'a>,
         config: &'a ConfigMap,
         tests: &'a [LeakTest],
     ) -> BoxFuture<'a, Vec<Vec<LeakTestResult>>> {
         Box::pin(async move {
+            let mut binaries: Vec<Binary> = self
+                .otelcol
+                .of(distributions)
+                .into_iter()
+                .cloned()
+                .collect();
+            // The others stay, since agents that cannot be upgraded get the config too.
+            if let Some(version) = version {
+                for binary in self.otelcol.versions().await.of(version, distributions) {
+                    binaries.extend((!binaries.contains(binary)).then(|| binary.clone()));
+                }
+            }
             let mut runs = vec![];
-            for binary in self.otelcol.of(distributions) {
+            for binary in &binaries {
                 let results = self.test(binary, config, tests).await;
                 runs.push(results.unwrap_or_else(|why| leaktest::inconclusive(tests, &why)));
             }
             runs
         })
-    }
-}
-
-impl Cache {
-    fn insert(&mut self, key: Digest, results: Vec<LeakTestResult>) {
-        let bytes = results.iter().map(Message::encoded_len).sum();
-        if self.results.insert(key, results).is_none() {
-            self.order.push_back((key, bytes));
-            self.bytes += bytes;
-        }
-        while self.bytes > CACHE_BYTES_MAX
-            && let Some((oldest, bytes)) = self.order.pop_front()
-        {
-            self.results.remove(&oldest);
-            self.bytes -= bytes;
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_cache_evicts_the_oldest_results() {
-        let mut cache = Cache::default();
-        let key = |n: u8| Digest::of("test", &[&[n]]);
-        for n in [0, 1, 1, 2] {
-            let detail = "x".repeat(CACHE_BYTES_MAX / 3);
-            cache.insert(
-                key(n),
-                vec![LeakTestResult {
-                    detail,
-                    ..Default::default()
-                }],
-            );
-        }
-        let kept = [0, 1, 2].map(|n| cache.results.contains_key(&key(n)));
-        assert_eq!(kept, [false, true, true]);
     }
 }

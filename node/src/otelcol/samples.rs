@@ -75,7 +75,7 @@ mod tests {
     #[tokio::test]
     async fn a_sample_is_refused_while_others_run() {
         let binary: Binary = "/no/otelcol".parse().unwrap();
-        let otelcol = Otelcol::new(vec![binary.clone()]);
+        let otelcol = Otelcol::new(vec![binary.clone()], vec![]);
         let sample = async || {
             otelcol
                 .sample(&binary, ConfigMap::new(), "{}".into())

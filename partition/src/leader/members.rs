@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use fleet::bucket::{Bucket, Counts};
 use fleet::churn::Turnover;
+use fleet::collector::Need;
 use fleet::digest::Digest;
 use fleet::governance::pin;
 use fleet::membership::enlist::{Applicant, LeftOut, enlist};
@@ -82,6 +83,12 @@ pub struct Candidate {
     pub pinned: bool,
     /// Family and role that it would be taken from: another family's, or another role's of this one.
     pub taken_from: Option<(String, String)>,
+    /// `None` if its role names no collector version.
+    #[serde(default)]
+    pub need: Option<Need>,
+    /// What it runs now comes with a package for its platform, which a rollback can offer.
+    #[serde(default)]
+    pub has_earlier_package: bool,
 }
 
 /// A partition's part of a rollout's counts.
@@ -449,6 +456,13 @@ fn candidate(
         ahead: false,
         pinned: false,
         taken_from: None,
+        need: None,
+        has_earlier_package: delivery.is_some_and(|d| {
+            let collector = program
+                .family(&d.family)
+                .and_then(|it| it.collector_of(d.hash));
+            collector.is_some_and(|it| it.package_for(row).is_some())
+        }),
     };
     let target = roles.iter().find(|role| names == [role.name.as_str()]);
     let obstacle = target.and_then(|role| bridge::unfit(row, program, family, role));
@@ -484,7 +498,16 @@ fn candidate(
                 }
             };
             candidate.role = u32::try_from(at).ok();
-            candidate.refuses = row.refusal(target).is_some();
+            candidate.need = roles[at].need(row, row.accepts_packages());
+            let collector = roles[at]
+                .collector
+                .as_ref()
+                .filter(|_| candidate.need == Some(Need::Package));
+            let package = collector.and_then(|it| Some(it.package_for(row)?.id()));
+            candidate.refuses = package
+                .into_iter()
+                .chain([target])
+                .any(|hash| row.refusal(hash).is_some());
             candidate.sound &= !candidate.refuses;
             let taken_from = came_from(row, last).or(listed.taken_from);
             let runs = delivery.is_some_and(|d| d.hash == target && d.state == State::Applied);
@@ -594,6 +617,7 @@ mod tests {
             delivery: Digest::of("test", &[b"target"]).into(),
             baseline: Digest::of("test", &[b"baseline"]),
             needs: Arc::default(),
+            collector: None,
         }
     }
 

@@ -57,6 +57,7 @@ fn program(selector: &str, delivery: &str) -> Arc<Program> {
         delivery: config(delivery).into(),
         baseline: config("baseline"),
         needs: Arc::default(),
+        collector: None,
     };
     let family = ProgramFamily {
         name: "web".into(),

@@ -1,6 +1,7 @@
 //! Stored forms of the control group to domain types and back. Destructured, so that a new field is a compile error.
 
 use fleet::budget::Budget;
+use fleet::collector::{Collector, Package};
 use fleet::digest::Digest;
 use fleet::family::{ConfigFile, ConfigMap, Role};
 use fleet::governance::approval::Approval;
@@ -87,6 +88,7 @@ pub fn role(stored: &store::Role) -> Option<Role> {
         after,
         config,
         baseline,
+        collector: _,
     } = stored;
     Some(Role {
         name: name.clone(),
@@ -94,6 +96,7 @@ pub fn role(stored: &store::Role) -> Option<Role> {
         after: after.clone(),
         config: config_map(config),
         baseline: config_map(baseline),
+        collector: collector(stored),
     })
 }
 
@@ -105,6 +108,7 @@ pub fn role_to_store(role: &Role) -> store::Role {
         after,
         config,
         baseline,
+        collector,
     } = role;
     store::Role {
         name: name.clone(),
@@ -112,6 +116,39 @@ pub fn role_to_store(role: &Role) -> store::Role {
         after: after.clone(),
         config: config_map_to_store(config),
         baseline: config_map_to_store(baseline),
+        collector: collector.as_ref().map(collector_to_store),
+    }
+}
+
+/// The collector that a stored role names.
+pub fn collector(role: &store::Role) -> Option<Collector> {
+    let package = |it: &store::Package| {
+        Some(Package {
+            os: it.os.clone(),
+            arch: it.arch.clone(),
+            url: it.url.clone(),
+            sha256: it.sha256.as_slice().try_into().ok()?,
+            signature: it.signature.clone(),
+        })
+    };
+    let stored = role.collector.as_ref()?;
+    Some(Collector {
+        version: fleet::selector::Version::parse(&stored.version)?,
+        packages: stored.packages.iter().filter_map(package).collect(),
+    })
+}
+
+fn collector_to_store(collector: &Collector) -> store::Collector {
+    let package = |it: Package| store::Package {
+        os: it.os,
+        arch: it.arch,
+        url: it.url,
+        sha256: it.sha256.to_vec(),
+        signature: it.signature,
+    };
+    store::Collector {
+        version: collector.version.to_string(),
+        packages: collector.packages.iter().cloned().map(package).collect(),
     }
 }
 

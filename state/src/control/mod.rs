@@ -18,10 +18,10 @@ use proto::cluster_id::ClusterId;
 use proto::store::{self, RevisionState};
 
 pub use convert::{
-    BUDGET_KEY, BUILT_IN_PLANS, Settings, approval, budget_to_store, built_in_plan, config_map,
-    digest, forgive, order, outlines, pin, plan_spec, plan_to_store, policy, policy_to_store,
-    revision_settings, role, role_to_store, rollout, rollout_state, settings, settings_in_force,
-    settings_to_store, stored_rollout_state,
+    BUDGET_KEY, BUILT_IN_PLANS, Settings, approval, budget_to_store, built_in_plan, collector,
+    config_map, digest, forgive, order, outlines, pin, plan_spec, plan_to_store, policy,
+    policy_to_store, revision_settings, role, role_to_store, rollout, rollout_state, settings,
+    settings_in_force, settings_to_store, stored_rollout_state,
 };
 pub use program::{bridge_resources, failures_since, first_epoch, needs, program_roles};
 

@@ -241,6 +241,7 @@ pub fn program_roles(revision: &store::Revision) -> Vec<ProgramRole> {
             baseline: delivery_hash(&role.baseline()),
             // Variables cannot be used in keys, so all rows define the same components.
             needs: needs(written, &role.config),
+            collector: role.collector.map(Arc::new),
             name: role.name,
             selector: role.selector,
         })

@@ -299,6 +299,7 @@ mod tests {
                 after: vec![],
                 config: config(&[("", body)]),
                 baseline: ConfigMap::new(),
+                collector: None,
             })
         };
         let revision = store::Revision {

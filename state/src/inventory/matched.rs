@@ -127,6 +127,7 @@ mod tests {
             delivery: hash.into(),
             baseline: hash,
             needs: std::sync::Arc::default(),
+            collector: None,
         };
         selectors.iter().map(role).collect()
     }

@@ -9,6 +9,7 @@ mod matched;
 mod profile;
 mod record;
 mod row;
+pub mod upgrade;
 mod watched;
 
 use std::collections::btree_map::Entry;

@@ -70,6 +70,10 @@ impl Profile {
             effective: _,
         } = &**row;
         let has_failed = !healthy && now_ms.saturating_sub(*health_since_ms) >= UNHEALTHY_AFTER_MS;
+        let mut exceptions = exceptions.clone();
+        if let Some(upgrade) = exceptions.as_mut().and_then(|it| it.upgrade.as_mut()) {
+            upgrade.since_ms = 0;
+        }
         Profile {
             flags: [
                 *many_collectors,
@@ -93,7 +97,7 @@ impl Profile {
                 ..delivery.clone()
             }),
             refused: refused.clone(),
-            exceptions: exceptions.clone(),
+            exceptions,
             heard_in: *heard_in,
             granted: granted.clone(),
             resolved: *resolved,

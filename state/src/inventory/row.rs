@@ -20,6 +20,7 @@ use super::answer::Answer;
 use super::build::Build;
 use super::facts::{self, Fact, Merged, Values};
 use super::record::{is_healthy, old_key, reported, resolved, reverted, state, word};
+use super::upgrade::{Upgrade, accepts_packages};
 
 /// The first of these attributes that an agent has is its name.
 pub const NAME_KEYS: [&str; 3] = ["host.name", "k8s.pod.name", "service.instance.id"];
@@ -233,6 +234,8 @@ pub(super) struct Exceptions {
     dropped_attributes: bool,
     #[serde(default)]
     old_key: Option<(String, String)>,
+    #[serde(default)]
+    pub(super) upgrade: Option<Upgrade>,
 }
 
 // === impl Row ===
@@ -283,6 +286,7 @@ impl Row {
             managed: crate::bridge::managed(agent),
             dropped_attributes: agent.attributes_dropped > 0,
             old_key: old_key(agent, &Merged(facts)).map(|(by, key)| (by.into(), key.into())),
+            upgrade: Upgrade::of(agent, &Merged(facts)),
         };
         Row(Box::new(RowFields {
             uid,
@@ -345,6 +349,19 @@ impl Row {
     pub fn old_key(&self) -> Option<(&str, &str)> {
         let (by, key) = self.exceptions.as_ref()?.old_key.as_ref()?;
         Some((by, key))
+    }
+
+    pub fn upgrade(&self) -> Option<&Upgrade> {
+        self.exceptions.as_ref()?.upgrade.as_ref()
+    }
+
+    /// Whether it reports another collector version than its delivery names.
+    pub fn runs_other_version(&self) -> bool {
+        self.upgrade().is_some_and(|it| it.is_behind)
+    }
+
+    pub fn accepts_packages(&self) -> bool {
+        accepts_packages(self.capabilities)
     }
 
     /// The families that claimed it when an operator let it keep its owner.
@@ -435,7 +452,7 @@ impl Row {
             hash: d.hash,
             state: d.state,
             grants: d.offers,
-            age_ms: now_ms.abs_diff(d.offered_ms),
+            age_ms: now_ms.abs_diff(self.upgrade().map_or(d.offered_ms, |it| it.since_ms)),
         })
     }
 

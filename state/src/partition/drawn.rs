@@ -61,6 +61,7 @@ pub(crate) fn family(draw: &mut Draw, name: &str, precedence: i64) -> ProgramFam
             delivery: hash(name, role, revision).into(),
             baseline: hash(name, role, 0),
             needs: std::sync::Arc::default(),
+            collector: None,
         };
         (RevisionNumber(revision), ROLES.iter().map(role).collect())
     };

@@ -148,6 +148,7 @@ pub(super) fn subject_of<'a>(row: &'a Row, place: Option<Place<'a>>) -> Subject<
         old_key: row.old_key(),
         stopped: row.stopped,
         components: row.build.as_ref().and_then(|build| build.available()),
+        accepts_packages: row.accepts_packages(),
         facts: row,
         owner: whose.owner,
         delivery: row.delivery.as_ref().map(|d| d.hash),
@@ -247,7 +248,7 @@ pub fn state_of(row: &Row, desired: &Desired, beside: Beside) -> &'static str {
         State::RolledBackByAgent => "rolled back",
         State::NoAnswer => "no answer",
         State::Applied if delivery.effective == store::Match::No => "drifted",
-        State::Applied if runs_another => "drifted",
+        State::Applied if runs_another || row.runs_other_version() => "drifted",
         State::Applied if is_kept_behind(desired) => "drifted",
         // Also who is to start again, and has nothing to run.
         State::Applied if delivery.hash == stop_delivery() => "stopped",

@@ -34,6 +34,10 @@ pub struct Merged {
     pub status: bool,
     /// The message carried an effective config, and the agent has a delivery to compare it with.
     pub effective: Option<Fingerprint>,
+    /// The message carried package statuses.
+    pub package: bool,
+    /// They differ from the last ones.
+    pub package_progress: bool,
     /// The agent said goodbye.
     pub goodbye: bool,
     /// The collector process started anew.
@@ -64,9 +68,10 @@ pub fn merge(
         describe(agent, description, now_ms, &mut merged);
     }
     if let Some(health) = &message.health {
+        let health = crate::bridge::with_pod_health(agent, health);
         feel(
             agent,
-            health,
+            &health,
             is_fresh(message),
             remembered,
             now_ms,
@@ -75,6 +80,12 @@ pub fn merge(
     }
     if let Some(status) = &message.remote_config_status {
         status_of(agent, status, now_ms, &mut merged);
+    }
+    if let Some(statuses) = &message.package_statuses {
+        let status = super::packages::status(statuses).map(Box::new);
+        merged.package = true;
+        merged.package_progress = status != agent.package;
+        agent.package = status;
     }
     if let Some(effective) = message
         .effective_config
@@ -476,6 +487,6 @@ pub fn cut(text: &str, bytes_max: usize) -> String {
     text[..text.floor_char_boundary(bytes_max)].to_owned()
 }
 
-fn cut_bytes(hash: &[u8]) -> Vec<u8> {
+pub(super) fn cut_bytes(hash: &[u8]) -> Vec<u8> {
     hash[..hash.len().min(64)].to_vec()
 }

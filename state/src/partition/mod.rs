@@ -17,6 +17,7 @@ pub mod listing;
 pub mod liveness;
 pub mod merge;
 pub mod occupancy;
+mod packages;
 pub mod place;
 pub mod presence;
 pub mod quotas;

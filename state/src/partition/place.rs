@@ -119,6 +119,7 @@ mod tests {
             delivery: Digest::of("test", &[name.as_bytes()]).into(),
             baseline: Digest::of("test", &[b"baseline"]),
             needs: std::sync::Arc::default(),
+            collector: None,
         };
         ProgramFamily {
             name: name.into(),

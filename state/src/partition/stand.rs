@@ -77,6 +77,20 @@ impl<'a> Stand<'a> {
         }
     }
 
+    /// Whether the rollout changes the collector version of the member's role. Otherwise an agent that could not be
+    /// upgraded earlier counts by its config, so that it holds up no later change.
+    fn changes_version(&self, member: &Member) -> bool {
+        let Some(family) = self.program.family(&self.rollout.family) else {
+            return false;
+        };
+        let target = family.roles(RevisionNumber(self.rollout.to));
+        target.get(member.role as usize).is_some_and(|new| {
+            let old = family.role(RevisionNumber(self.rollout.from), &new.name);
+            let [old, new] = [old, Some(new)].map(|it| Some(&it?.collector.as_ref()?.version));
+            old != new
+        })
+    }
+
     /// A member as seen now, but for whether it was heard lately.
     fn sighting<'m>(&mut self, row: &'m Row, member: &'m Member) -> Sighting<'m>
     where
@@ -189,6 +203,7 @@ impl<'a> Stand<'a> {
             stopping_for_ms: row.may_be_stopping().then_some(self.stopping_for_ms),
             was_healthy: delivery.is_some_and(|d| d.was_healthy),
             contradicts: delivery.is_some_and(|d| d.effective == Match::No),
+            is_not_upgraded: row.runs_other_version() && self.changes_version(member),
             offer_age_ms: delivery.map_or(0, |d| self.now_ms.saturating_sub(d.offered_ms)),
             proves: delivery.is_some_and(|d| matches!(d.effective, Match::Yes | Match::More)),
         }

@@ -53,6 +53,7 @@ pub(super) fn never_offered(delivery: &mut store::Delivery) {
 pub fn without_offer(mut evaluation: Evaluation) -> Evaluation {
     for reply in &mut evaluation.replies {
         reply.remote_config = None;
+        reply.packages_available = None;
     }
     evaluation.offers = false;
     evaluation.pending = true;

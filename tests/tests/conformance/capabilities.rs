@@ -22,8 +22,8 @@ async fn only_what_is_implemented_is_offered_in_capabilities_and_flags() {
     }
     for reply in replies {
         assert_eq!(
-            reply.capabilities, 0x7,
-            "AcceptsStatus, OffersRemoteConfig, AcceptsEffectiveConfig"
+            reply.capabilities, 0x1f,
+            "AcceptsStatus, OffersRemoteConfig, AcceptsEffectiveConfig, OffersPackages, AcceptsPackagesStatus"
         );
         assert_eq!(reply.flags & !0x3, 0);
         assert_eq!(reply.connection_settings, None);

@@ -31,7 +31,7 @@ const EXPECTED: [(&str, Reach, &str); 12] = [
         Reach::Filtered,
         "GetCaller ListAgents GroupAgents ListAttributeKeys ListErrors ListTopAgents ListOutliers ListFamilies ListPlans \
          ListRollouts WatchRollouts ListFreezes ListPins GetSigningKey ListOverlays GetOverlay ListPolicies GetCompliance \
-         ListCompletions",
+         ListCompletions GetUpgradeReadiness",
     ),
     (
         ALL,
@@ -62,7 +62,11 @@ const EXPECTED: [(&str, Reach, &str); 12] = [
         Reach::Own,
         "Approve ApproveDeletion Reject ReviewRollout SetFreeze EndFreeze",
     ),
-    ("editor approver admin", Reach::Nothing, "SkipFamilies"),
+    (
+        "editor approver admin",
+        Reach::Nothing,
+        "SkipFamilies ListStableConfigs",
+    ),
     ("admin", Reach::Own, "StopCollectors"),
     (
         "admin",

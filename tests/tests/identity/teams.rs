@@ -61,6 +61,15 @@ async fn a_team_changes_its_own_agents_and_families_and_cannot_claim_others() {
     );
     editor.is_denied(APPLY, &as_source, "source `git`");
 
+    // A package is code.
+    let package = format!(
+        "{{os: linux, arch: amd64, url: 'https://a.example/b', sha256: '{}'}}",
+        "a".repeat(64)
+    );
+    let collector = format!("      collector: {{version: 1.0.0, packages: [{package}]}}\n");
+    let upgrade = apply(&(manifest("alpha", "alpha", 9, "label:team = alpha") + &collector));
+    editor.is_denied(APPLY, &upgrade, "collector packages");
+
     // A wide revision that another operator wrote for the team is not the team's to start.
     admin.ok(APPLY, &apply(&manifest("alpha", "alpha", 10, "*")));
     let start = "RolloutService/StartRollout";

@@ -155,6 +155,7 @@ fn alone(overlay: &Overlay) -> Result<Subject, Failure> {
         after: vec![],
         config: [("minimal.yaml".to_owned(), file)].into(),
         baseline: ConfigMap::new(),
+        collector: None,
     };
     let roles = manifest::compose("minimal", &[role], &[(overlay, &[])]).map_err(failed)?;
     Ok(Subject {

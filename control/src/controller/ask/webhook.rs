@@ -20,7 +20,7 @@ use super::{Asker, Wave};
 /// Of an answer: a word and a reason.
 const ANSWER_BYTES_MAX: usize = 64 << 10;
 
-/// A host that webhooks may be on; with a port, only that port of it.
+/// A host that webhooks or packages may be on; with a port, only that port of it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Host(Authority);
 
@@ -151,7 +151,7 @@ fn read(status: StatusCode, body: &[u8]) -> Result<Answer, String> {
 // === impl Host ===
 
 impl Host {
-    pub(super) fn is_of(&self, uri: &Uri) -> bool {
+    pub(crate) fn is_of(&self, uri: &Uri) -> bool {
         let same_port = self.0.port_u16().is_none_or(|allowed| allowed == port(uri));
         let same_host = uri
             .host()

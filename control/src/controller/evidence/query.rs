@@ -151,6 +151,7 @@ impl Query for Read {
                         (None, _) => running,
                         (Some(wave), _) if wave != member.wave => Progress::Gone,
                         (_, Bucket::Converged | Bucket::Soaking) => running,
+                        (_, Bucket::Drifted) if row.runs_other_version() => running,
                         (_, Bucket::Waiting | Bucket::PendingPickup | Bucket::Applying) => {
                             Progress::Pending
                         }

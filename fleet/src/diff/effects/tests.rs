@@ -165,3 +165,27 @@ fn no_secret_is_shown_and_a_rotation_is_no_new_destination() {
     assert!(!format!("{found:?}").contains(&one), "{found:?}");
     assert_eq!(lines(&with(&one), &with(&other)), [""; 0]);
 }
+
+#[test]
+fn a_new_image_behind_a_bridge_is_a_version_change() {
+    let specs = |image: &str| format!("{{ns/agent: {{{image} config: {BASE}}}}}");
+    let before = specs("image: r.example:5000/otelcol:0.158.0,");
+    for (image, subject) in [
+        (
+            "image: r.example:5000/otelcol:0.160.0,",
+            "0.160.0 instead of 0.158.0",
+        ),
+        (
+            "image: other:0.158.0,",
+            "other:0.158.0 instead of r.example:5000/otelcol:0.158.0",
+        ),
+        (
+            "",
+            "the Operator's default image instead of r.example:5000/otelcol:0.158.0",
+        ),
+    ] {
+        let expected = format!("CollectorVersion {subject} in ns/agent []");
+        assert_eq!(lines(&before, &specs(image)), [expected]);
+    }
+    assert_eq!(lines(&before, &before), [""; 0]);
+}

@@ -11,6 +11,7 @@ use proto::store::{self, Link};
 use super::Turn;
 use crate::drift::{self, Last, Seen};
 use crate::inventory::build::available;
+use crate::inventory::upgrade::accepts_packages;
 use crate::inventory::{
     RecordFacts, is_healthy, old_key, owner, reported, reverted, store_key, whose,
 };
@@ -73,6 +74,7 @@ impl Turn<'_> {
             old_key: old_key(&self.agent, &facts),
             stopped: self.agent.stopped,
             components: told.as_ref().or(kept),
+            accepts_packages: accepts_packages(self.agent.capabilities),
             facts: &facts,
             owner: whose.owner,
             delivery: delivery.and_then(|d| Digest::from_slice(&d.hash)),
@@ -84,7 +86,7 @@ impl Turn<'_> {
     }
 
     /// The program for an agent that would otherwise have no config until the region is reconnected.
-    fn fallback(&self) -> Option<&Program> {
+    pub(super) fn fallback(&self) -> Option<&Program> {
         self.ctx.isolated.filter(|_| self.reported_hash().is_none())
     }
 
@@ -98,6 +100,18 @@ impl Turn<'_> {
             store_key(&mut self.agent, by);
         }
         let desired = self.desired();
+        let mut lacks_package = false;
+        if let (Some((family, _)), Some(hash)) = (&desired.owner, desired.delivery) {
+            if self.is_installing_another(hash) {
+                return desired.offerable;
+            }
+            if let Some(package) = self.missing_package(family, hash) {
+                lacks_package = true;
+                if desired.offerable {
+                    self.inherit_refusal(&package, hash);
+                }
+            }
+        }
         let refused: Vec<Digest> = self
             .agent
             .refused
@@ -111,7 +125,8 @@ impl Turn<'_> {
             desired: desired.delivery,
             offerable: desired.offerable,
             last,
-            reported: reported_now,
+            // An agent that runs the config on another collector does not have the delivery.
+            reported: reported_now.filter(|_| !lacks_package),
             refused: &refused,
             accepts: self.agent.capabilities & AgentCapabilities::AcceptsRemoteConfig as u64 != 0,
             many_collectors: crate::bridge::withholds(&self.agent, self.ctx.program, &desired),
@@ -146,7 +161,9 @@ impl Turn<'_> {
             Decision::Offer(_) if self.names_a_new_build() => true,
             Decision::Offer(hash) => {
                 let sick = self.agent.health.as_ref().is_some_and(|h| !h.healthy);
-                if !(self.ctx.has_room)(&desired, &RecordFacts(&self.agent), sick) {
+                if !self.has_just_installed(hash)
+                    && !(self.ctx.has_room)(&desired, &RecordFacts(&self.agent), sick)
+                {
                     return true;
                 }
                 // Never an empty map: that is an order to stop the collector, and only a person gives it.

@@ -10,6 +10,7 @@ use proto::store::{self, DeliveryState, Match};
 
 use super::Turn;
 use crate::control::digest;
+use crate::inventory::upgrade::{awaits_package, waiting_since_ms};
 use crate::inventory::{is_healthy, reported, state, state_word, state_word_stored, stored_state};
 use crate::partition::liveness::receipt_of;
 use crate::partition::merge::{cut, transition};
@@ -48,8 +49,13 @@ impl Turn<'_> {
             delivery.effective = self.match_of(&delivery, effective).into();
             self.note_drift(&delivery, before);
         }
+        // Until the config is sent, a config status is about the delivery before.
+        let is_before_config = delivery
+            .package
+            .as_ref()
+            .is_some_and(|it| it.phase() != store::PackagePhase::Configuring);
         self.agent.delivery = Some(delivery);
-        if !self.merged.status {
+        if !self.merged.status || is_before_config {
             return;
         }
         let Some((hash, status)) = self.agent.status.as_ref().and_then(reported) else {
@@ -91,7 +97,7 @@ impl Turn<'_> {
 
     pub(super) fn last_offer(&self) -> Option<offer::Offer> {
         let d = self.agent.delivery.as_ref()?;
-        let age_ms = self.ctx.now_ms.abs_diff(d.offered_ms);
+        let age_ms = self.ctx.now_ms.abs_diff(waiting_since_ms(d));
         Some(offer::Offer {
             hash: Digest::from_slice(&d.hash)?,
             state: state(d.state())?,
@@ -106,10 +112,14 @@ impl Turn<'_> {
         let Some(delivery) = &self.agent.delivery else {
             return false;
         };
+        if awaits_package(delivery) {
+            let status = self.agent.package.as_ref();
+            return self.full && status.is_none_or(|status| status.offer != delivery.hash);
+        }
         let status = self.agent.status.as_ref();
         let names_another = status.is_some_and(|status| status.hash != delivery.hash);
         let started_ms = self.agent.started_ms;
-        self.full && names_another && started_ms != 0 && started_ms < delivery.offered_ms
+        self.full && names_another && started_ms != 0 && started_ms < waiting_since_ms(delivery)
     }
 
     /// What is known of whether the last offer was received.
@@ -269,7 +279,11 @@ impl Turn<'_> {
             converged_ms: same.as_ref().map_or(0, |b| b.converged_ms),
             previous: match same.as_ref().filter(|_| self.again) {
                 Some(again) => again.previous.clone(),
-                None => before.map(|b| b.hash).or(foreign).unwrap_or_default(),
+                None => before
+                    .as_ref()
+                    .map(|b| b.hash.clone())
+                    .or(foreign)
+                    .unwrap_or_default(),
             },
             earlier,
             number: self.agent.number,
@@ -284,7 +298,10 @@ impl Turn<'_> {
             restarted_ms: vec![],
             key,
             reoffered: self.again || same.is_some_and(|b| b.reoffered),
+            collector_version: String::new(),
+            package: None,
         });
+        self.add_package(before.as_ref());
     }
 
     /// Writes down when the delivery was first applied by a healthy agent. What comes later does not unsay it.

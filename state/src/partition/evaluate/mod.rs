@@ -20,6 +20,7 @@ mod decide;
 mod delivery;
 mod doubt;
 mod effective;
+mod package;
 mod restart;
 mod said;
 
@@ -35,8 +36,8 @@ use crate::control::digest;
 use crate::inventory::{Build, reported};
 use crate::ledger::act;
 
-/// AcceptsStatus, OffersRemoteConfig, AcceptsEffectiveConfig: what is really served.
-pub const SERVER_CAPABILITIES: u64 = 0x7;
+/// AcceptsStatus, OffersRemoteConfig, AcceptsEffectiveConfig, OffersPackages and AcceptsPackagesStatus.
+pub const SERVER_CAPABILITIES: u64 = 0x1f;
 
 /// Full state is asked for at most so often by one agent's losses.
 pub const FULL_STATE_PAUSE_MS: u64 = 30_000;
@@ -377,6 +378,7 @@ impl<'a> Turn<'a> {
         }
         self.judge_record(reported_before);
         self.note_start(message);
+        self.judge_package(message);
         self.judge_delivery();
     }
 
@@ -411,6 +413,10 @@ impl<'a> Turn<'a> {
             && says(
                 AgentCapabilities::ReportsEffectiveConfig,
                 message.effective_config.is_some(),
+            )
+            && says(
+                AgentCapabilities::ReportsPackageStatuses,
+                message.package_statuses.is_some(),
             );
         message.agent_description.is_some() && (asked || is_fresh(message) || whole)
     }

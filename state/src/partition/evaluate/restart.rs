@@ -12,6 +12,7 @@ use proto::store::{self, DeliveryState, Match};
 use super::Turn;
 use super::delivery::count_restart;
 use crate::control::digest;
+use crate::inventory::upgrade::awaits_package;
 use crate::partition::merge::transition;
 
 impl Turn<'_> {
@@ -40,7 +41,7 @@ impl Turn<'_> {
             .agent
             .delivery
             .as_ref()
-            .filter(|_| self.offer.is_none() && self.can_restore())
+            .filter(|it| self.offer.is_none() && self.can_restore() && !awaits_package(it))
         else {
             return false;
         };
@@ -116,8 +117,9 @@ impl Turn<'_> {
             connection: self.report.connection,
             repeats: 0,
             repeated_elsewhere: false,
-            ..last
+            ..last.clone()
         });
+        self.add_package(Some(&last));
         self.offer = Some((hash, config));
         false
     }
@@ -174,7 +176,7 @@ impl Turn<'_> {
     }
 
     /// Clients count from 0 or from 1. Number 1 after number 0 continues a session.
-    fn starts(&self, message: &AgentToServer) -> bool {
+    pub(super) fn starts(&self, message: &AgentToServer) -> bool {
         // The record alone does not tell: it is not written for a message that changes nothing.
         let last = [
             self.report.session.as_ref().map(|session| session.number),

@@ -7,6 +7,7 @@ use proto::store::{self, Link};
 use proto::uid::Uid;
 
 use super::{Evaluation, SERVER_CAPABILITIES, Turn};
+use crate::inventory::upgrade::awaits_package;
 use crate::ledger::{entry, put, put_any, table};
 use crate::partition::merge::{link_word, transition};
 
@@ -52,17 +53,20 @@ impl Turn<'_> {
         let identification = self.new_uid.map(|uid| proto::opamp::AgentIdentification {
             new_instance_uid: uid.as_bytes().to_vec(),
         });
-        let offers = self.offer.is_some();
-        let remote_config = self
-            .offer
-            .take()
-            .map(|(hash, config)| remote_config(hash, &config));
-        let says_something = flags != 0 || identification.is_some() || remote_config.is_some();
+        let is_package = self.agent.delivery.as_ref().is_some_and(awaits_package);
+        let (remote_config, packages_available) = match self.offer.take() {
+            None => (None, None),
+            Some(_) if is_package => (None, self.packages_available()),
+            Some((hash, config)) => (Some(remote_config(hash, &config)), None),
+        };
+        let offers = remote_config.is_some() || packages_available.is_some();
+        let says_something = flags != 0 || identification.is_some() || offers;
         if !self.restart || says_something {
             replies.push(ServerToAgent {
                 flags,
                 agent_identification: identification,
                 remote_config,
+                packages_available,
                 ..base
             });
         }
@@ -75,6 +79,7 @@ impl Turn<'_> {
             && !self.asks_full
             && !self.full
             && !self.merged.status
+            && !self.merged.package_progress
             && !self.merged.goodbye
             && self.new_uid.is_none()
             && self.acts.is_empty();

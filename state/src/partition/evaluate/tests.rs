@@ -37,6 +37,7 @@ fn program(incarnation: u16, needs: &Arc<Used>) -> Program {
         delivery: delivery_hash(&config()).into(),
         baseline: Digest::of("test", &[b"baseline"]),
         needs: Arc::clone(needs),
+        collector: None,
     };
     let family = ProgramFamily {
         name: "web".into(),

@@ -147,6 +147,7 @@ fn plainly(
         contradicts: delivery.is_some_and(|d| d.effective == Match::No),
         offer_age_ms: delivery.map_or(0, |d| NOW_MS.saturating_sub(d.offered_ms)),
         proves: delivery.is_some_and(|d| matches!(d.effective, Match::Yes | Match::More)),
+        is_not_upgraded: false,
     })
 }
 
@@ -206,6 +207,7 @@ fn who_has_gone_to_another_role_of_its_family_is_excluded_and_not_waited_for() {
         delivery: hash("web", name, 2).into(),
         baseline: hash("web", name, 0),
         needs: Arc::default(),
+        collector: None,
     };
     let to = RevisionNumber(2);
     let mut program = program(&mut Draw(1));
@@ -310,6 +312,7 @@ fn families(names: &[&str], owner_change: OwnerChange) -> Program {
                 delivery: hash(name, "agent", 2).into(),
                 baseline: hash(name, "agent", 0),
                 needs: Arc::default(),
+                collector: None,
             }],
         )]
         .into(),
@@ -645,6 +648,7 @@ fn a_member_whose_build_lacks_what_its_role_needs_is_excluded_as_soon_as_its_lis
         delivery: Digest::of("test", &[b"redacts"]).into(),
         baseline: Digest::of("test", &[b"baseline"]),
         needs: Arc::new(needs),
+        collector: None,
     };
     let target = fleet::program::RevisionNumber(1);
     let family = fleet::program::ProgramFamily {

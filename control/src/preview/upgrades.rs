@@ -1,0 +1,84 @@
+//! What a preview says about collector versions: who gets a package, who cannot, and what a rollback leaves behind.
+
+use std::collections::BTreeMap;
+
+use fleet::collector::Need;
+use fleet::redact::redact_text;
+use fleet::wording::plural;
+use partition::client::Located;
+use partition::client::agents::GetRow;
+use proto::api::{Effect, EffectKind, PreviewResponse};
+
+use super::{EXAMPLES, Inputs, located};
+use crate::checks::warning;
+
+/// Agents choose the names of their platforms, so there can be any number of them.
+const WARNINGS_MAX: usize = 10;
+
+impl Inputs<'_> {
+    pub(super) fn describe_upgrades(&self, shown: &mut PreviewResponse) {
+        for (index, role) in self.roles.iter().enumerate() {
+            let Some(version) = role.collector.as_ref().map(|it| &it.version) else {
+                continue;
+            };
+            let mut by_need: BTreeMap<&Need, Vec<Located>> = BTreeMap::new();
+            let mut without_rollback = vec![];
+            for (at, member) in located(&self.candidates, index) {
+                let need = member.need.as_ref().unwrap_or(&Need::Nothing);
+                if *need == Need::Package && (member.unchanged || member.pinned) {
+                    continue;
+                }
+                by_need.entry(need).or_default().push((at, member.uid));
+                if *need == Need::Package && !member.has_earlier_package {
+                    without_rollback.push((at, member.uid));
+                }
+            }
+            let mut warn = |message| shown.findings.push(warning(&role.name, message));
+            if !without_rollback.is_empty() {
+                warn(format!(
+                    "no earlier package is known for {}: a rollback restores the config, but leaves collector {version}",
+                    self.named(&without_rollback)
+                ));
+            }
+            for (need, agents) in by_need.iter().take(WARNINGS_MAX) {
+                let why = match need {
+                    Need::Nothing | Need::Package => continue,
+                    Need::NotAccepted => "they do not accept packages".to_owned(),
+                    Need::NoPackage(platform) => {
+                        format!("there is no package for {}", redact_text(platform))
+                    }
+                };
+                warn(format!(
+                    "{} will get the config without collector {version}: {why}",
+                    self.named(agents)
+                ));
+            }
+            if let Some(agents) = by_need.get(&Need::Package).map(|it| it.len() as u64) {
+                let effect = Effect {
+                    kind: EffectKind::CollectorVersion.into(),
+                    role: role.name.clone(),
+                    subject: version.to_string(),
+                    agents,
+                    message: format!(
+                        "{} would download and run collector {version}",
+                        plural(agents, "agent")
+                    ),
+                    ..Effect::default()
+                };
+                shown.effects.insert(0, effect);
+            }
+        }
+    }
+
+    /// Such as `12 agents (web-1, web-2, web-3, …)`.
+    fn named(&self, agents: &[Located]) -> String {
+        let name = |(at, uid): &Located| {
+            let row = self.cx.client(*at).query(&GetRow(*uid)).ok().flatten();
+            row.map_or_else(|| uid.to_string(), |row| row.name())
+        };
+        let mut names: Vec<String> = agents.iter().take(EXAMPLES).map(name).collect();
+        names.extend((agents.len() > EXAMPLES).then(|| "…".to_owned()));
+        let count = plural(agents.len() as u64, "agent");
+        format!("{count} ({})", names.join(", "))
+    }
+}

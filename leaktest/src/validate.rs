@@ -1,0 +1,428 @@
+//! Runs a collector's own `validate` command on a config.
+//!
+//! That starts no component, but it runs the build's factories on what an editor wrote. So the collector gets an empty
+//! environment, and every reference (`${env:X}`, `${file:/x}`) is replaced by a stand-in. A refusal counts only if it
+//! does not depend on the stand-in's value.
+
+use std::collections::BTreeSet;
+use std::io::Write;
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::time::Duration;
+
+use fleet::family::ConfigMap;
+use fleet::merge;
+use fleet::redact::redact_text;
+use fleet::value::Value;
+use tempfile::TempDir;
+use tokio::io::{AsyncRead, AsyncReadExt};
+use tokio::process::Command;
+
+const TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Of each of the collector's output streams. The contrib distribution lists its components in about 100 KiB.
+const OUTPUT_BYTES_MAX: u64 = 1 << 20;
+
+/// Of the output in a verdict. One response may hold several.
+const QUOTE_BYTES_MAX: usize = 1_000;
+
+/// How many references a message names.
+const NAMED_MAX: usize = 3;
+
+/// The variables that replace a reference that is a whole value, and one that is part of a value.
+const WHOLE: &str = "MUSTER_WHOLE";
+const PART: &str = "MUSTER_PART";
+
+/// Never set, so that a reference's default applies.
+const UNSET: &str = "MUSTER_UNSET";
+
+/// The values of [`WHOLE`] and [`PART`] in the first run and in the second: an address or text, then a number.
+const STAND_INS: [(&str, &str); 2] = [("localhost:4317", "1"), ("1", "2")];
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    Sound,
+    /// With the collector's output, redacted.
+    Refused(String),
+    /// With the reason why the collector could not decide.
+    NotValidated(String),
+}
+
+/// A config in a private temporary directory.
+struct Files {
+    dir: TempDir,
+    /// In the order in which a Supervisor merges them.
+    paths: Vec<PathBuf>,
+    /// Those that were replaced by stand-ins.
+    references: BTreeSet<String>,
+}
+
+/// `binary` must be an absolute path, because it runs in another directory.
+pub async fn validate(binary: &Path, config: &ConfigMap) -> Verdict {
+    let files = match Files::write(config) {
+        Ok(files) => files,
+        Err(why) => return Verdict::NotValidated(format!("its files cannot be written: {why}")),
+    };
+    let [first, second] = STAND_INS;
+    let error = match run(binary, &files, first).await {
+        Verdict::Refused(error) if !files.references.is_empty() => error,
+        verdict => return verdict,
+    };
+    match run(binary, &files, second).await {
+        Verdict::Refused(again) if same(&error, &again) => Verdict::Refused(error),
+        Verdict::Refused(_) => Verdict::NotValidated(format!(
+            "{} refuses the stand-in for {}: {error}",
+            binary.display(),
+            files.references()
+        )),
+        verdict => verdict,
+    }
+}
+
+/// The output of the `components` command. `None` if the build lacks that command.
+pub(crate) async fn components(binary: &Path) -> Option<Value> {
+    let mut command = command(binary);
+    let listed = tokio::time::timeout(TIMEOUT, output(command.arg("components"))).await;
+    let (code, stdout, _) = listed.ok()?.ok()?;
+    proto::yaml::parse(&stdout).ok().filter(|_| code == Some(0))
+}
+
+async fn run(binary: &Path, files: &Files, (whole, part): (&str, &str)) -> Verdict {
+    let mut command = command(binary);
+    command.arg("validate").current_dir(files.dir.path());
+    command.env(WHOLE, whole).env(PART, part);
+    for path in &files.paths {
+        command.arg("--config").arg(path);
+    }
+    let binary = binary.display();
+    match tokio::time::timeout(TIMEOUT, output(&mut command)).await {
+        Err(_) => Verdict::NotValidated(format!(
+            "{binary} did not answer within {} s",
+            TIMEOUT.as_secs()
+        )),
+        Ok(Err(why)) => Verdict::NotValidated(format!("{binary} does not start: {why}")),
+        Ok(Ok((Some(0), ..))) => Verdict::Sound,
+        Ok(Ok((Some(_), stdout, stderr))) => {
+            let error = Some(stderr).filter(|it| !it.trim().is_empty());
+            Verdict::Refused(one_line(&error.unwrap_or(stdout), files.dir.path()))
+        }
+        Ok(Ok((None, ..))) => Verdict::NotValidated(format!("{binary} was killed")),
+    }
+}
+
+fn command(binary: &Path) -> Command {
+    let mut command = Command::new(binary);
+    command.env_clear().kill_on_drop(true);
+    for name in ["PATH", "HOME"] {
+        command.envs(std::env::var_os(name).map(|value| (name, value)));
+    }
+    command
+}
+
+/// The exit code, which is `None` after a signal, then stdout and stderr.
+async fn output(command: &mut Command) -> std::io::Result<(Option<i32>, String, String)> {
+    let piped = command.stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = piped.stdin(Stdio::null()).spawn()?;
+    let (out, err) = (child.stdout.take(), child.stderr.take());
+    let (out, err, status) = tokio::join!(head(out), head(err), child.wait());
+    Ok((status?.code(), out, err))
+}
+
+/// The start of a stream. The rest is read too, since a full pipe would block the collector.
+async fn head(stream: Option<impl AsyncRead + Unpin>) -> String {
+    let Some(mut stream) = stream else {
+        return String::new();
+    };
+    let mut kept = Vec::new();
+    let _cut_short = (&mut stream)
+        .take(OUTPUT_BYTES_MAX)
+        .read_to_end(&mut kept)
+        .await;
+    let _cut_short = tokio::io::copy(&mut stream, &mut tokio::io::sink()).await;
+    String::from_utf8_lossy(&kept).into_owned()
+}
+
+/// The collector repeats this before each error in a config.
+const PREFACE: &str = "decoding failed due to the following error(s): ";
+
+/// The output on one line, without secrets and this host's paths. A long one keeps its end, where the cause is.
+fn one_line(words: &str, dir: &Path) -> String {
+    let words = words.replace(&format!("{}/", dir.display()), "");
+    let words = redact_text(words.trim());
+    let words: Vec<&str> = words.split_whitespace().collect();
+    let words = words.join(" ").replace(PREFACE, "");
+    match words.len().checked_sub(QUOTE_BYTES_MAX) {
+        None | Some(0) => words,
+        Some(over) => format!("…{}", &words[words.ceil_char_boundary(over)..]),
+    }
+}
+
+/// Whether two outputs differ only in their timestamps.
+fn same(one: &str, other: &str) -> bool {
+    let is_time = |word: &&str| {
+        let of_time = |c: char| c.is_ascii_digit() || "/:.,-+TZ".contains(c);
+        word.len() >= 8
+            && word.starts_with(|c: char| c.is_ascii_digit())
+            && word.chars().all(of_time)
+    };
+    let words = |text| str::split_whitespace(text).filter(|word| !is_time(word));
+    words(one).eq(words(other))
+}
+
+impl Files {
+    fn write(config: &ConfigMap) -> std::io::Result<Files> {
+        let dir = tempfile::Builder::new()
+            .prefix("muster-validate-")
+            .permissions(std::fs::Permissions::from_mode(0o700))
+            .tempdir()?;
+        let mut files = Files {
+            dir,
+            paths: Vec::new(),
+            references: BTreeSet::new(),
+        };
+        for (i, name) in merge::order(config.keys().map(String::as_str))
+            .into_iter()
+            .enumerate()
+        {
+            // Serialised again, because a tag or an escape in the author's text could hide a reference.
+            let value = proto::yaml::parse(&config[name].body)
+                .map_err(|error| std::io::Error::other(error.to_string()))?;
+            let value = without_references(&value, &mut files.references);
+            let path = files.dir.path().join(format!("{i:02}.yaml"));
+            let mut file = std::fs::OpenOptions::new()
+                .write(true)
+                .create_new(true)
+                .mode(0o600)
+                .open(&path)?;
+            file.write_all(proto::yaml::to_yaml(&value).as_bytes())?;
+            files.paths.push(path);
+        }
+        Ok(files)
+    }
+
+    fn references(&self) -> String {
+        let mut named: Vec<String> = self
+            .references
+            .iter()
+            .take(NAMED_MAX)
+            .map(|name| format!("${{{name}}}"))
+            .collect();
+        if self.references.len() > NAMED_MAX {
+            named.push("others".to_owned());
+        }
+        named.join(", ")
+    }
+}
+
+fn without_references(value: &Value, references: &mut BTreeSet<String>) -> Value {
+    match value {
+        Value::String(text) if text.contains('$') => Value::String(stand_in(text, references)),
+        Value::List(list) => {
+            let list = list.iter();
+            Value::List(list.map(|v| without_references(v, references)).collect())
+        }
+        Value::Map(map) => {
+            let map = map.iter();
+            let map = map.map(|(k, v)| (k.replace('$', "S"), without_references(v, references)));
+            Value::Map(map.collect())
+        }
+        other => other.clone(),
+    }
+}
+
+/// The text with our own variables for its references. Any other dollar becomes a letter, so that no version of a
+/// collector finds a reference that this does not.
+fn stand_in(text: &str, references: &mut BTreeSet<String>) -> String {
+    let mut out = String::new();
+    let mut rest = text;
+    while let Some(at) = rest.find('$') {
+        out.push_str(&rest[..at]);
+        let after = &rest[at + 1..];
+        let escaped = after.starts_with('$');
+        let reference = after.strip_prefix('{').and_then(closed);
+        match reference {
+            Some(inner) => {
+                let is_whole = at == 0 && out.is_empty() && after.len() == inner.len() + 2;
+                out.push_str(&variable(inner, is_whole, references));
+                rest = &after[inner.len() + 2..];
+            }
+            None => {
+                out.push('S');
+                rest = &after[usize::from(escaped)..];
+            }
+        }
+    }
+    out.push_str(rest);
+    out
+}
+
+/// The text up to the brace that closes an open one.
+fn closed(text: &str) -> Option<&str> {
+    let mut depth = 1;
+    let end = text.char_indices().find(|(_, c)| {
+        match c {
+            '{' => depth += 1,
+            '}' => depth -= 1,
+            _ => {}
+        }
+        depth == 0
+    });
+    end.map(|(at, _)| &text[..at])
+}
+
+fn variable(inner: &str, is_whole: bool, references: &mut BTreeSet<String>) -> String {
+    // The collector parses a default as YAML, where an escape or a tag could spell a reference.
+    if let Some((_, default)) = inner.split_once(":-")
+        && !default.contains(['$', '{', '}', '\\', '!'])
+    {
+        return format!("${{env:{UNSET}:-{default}}}");
+    }
+    references.insert(inner.to_owned());
+    let name = if is_whole { WHOLE } else { PART };
+    format!("${{env:{name}}}")
+}
+
+#[cfg(test)]
+mod tests {
+    use fleet::family::ConfigFile;
+
+    use super::*;
+
+    fn config(bodies: &[(&str, &str)]) -> ConfigMap {
+        let file = |body: &str| ConfigFile {
+            body: body.to_owned(),
+            content_type: "text/yaml".to_owned(),
+        };
+        let bodies = bodies.iter();
+        bodies
+            .map(|(name, body)| ((*name).to_owned(), file(body)))
+            .collect()
+    }
+
+    /// An executable that does this with `validate --config FILE…`.
+    fn script(dir: &Path, name: &str, body: &str) -> PathBuf {
+        let path = dir.join(name);
+        std::fs::write(&path, format!("#!/bin/sh\n{body}\n")).unwrap();
+        std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o700)).unwrap();
+        path
+    }
+
+    #[test]
+    fn nothing_of_this_host_is_left_to_be_read() {
+        let mut references = BTreeSet::new();
+        let mut text = |text: &str| stand_in(text, &mut references);
+        assert_eq!(text("${env:KEY}"), "${env:MUSTER_WHOLE}");
+        assert_eq!(
+            text("https://${env:HOST}:${PORT}/x"),
+            "https://${env:MUSTER_PART}:${env:MUSTER_PART}/x"
+        );
+        assert_eq!(text("${env:A:-5s}"), "${env:MUSTER_UNSET:-5s}");
+        assert_eq!(text("${file:/etc/passwd}"), "${env:MUSTER_WHOLE}");
+        assert_eq!(text("${env:${file:/x}}"), "${env:MUSTER_WHOLE}");
+        assert_eq!(text("${env:A:-${file:/x}}"), "${env:MUSTER_WHOLE}");
+        assert_eq!(text("$${file:/x}"), "S{file:/x}");
+        assert_eq!(text("$$${file:/x}"), "S${env:MUSTER_PART}");
+        assert_eq!(text("^a$"), "^aS");
+        assert_eq!(text("${open"), "S{open");
+        assert!(references.contains("file:/etc/passwd") && !references.contains("env:A:-5s"));
+    }
+
+    #[test]
+    fn an_escape_hides_no_reference() {
+        let hidden = config(&[("a", "x: \"\\x24{file:/etc/passwd}\"\n")]);
+        let files = Files::write(&hidden).unwrap();
+        let written = std::fs::read_to_string(&files.paths[0]).unwrap();
+        assert!(
+            written.contains(WHOLE) && !written.contains("passwd"),
+            "{written}"
+        );
+        let mode = std::fs::metadata(&files.paths[0]).unwrap().permissions();
+        assert_eq!(mode.mode() & 0o777, 0o600);
+        let mode = std::fs::metadata(files.dir.path()).unwrap().permissions();
+        assert_eq!(mode.mode() & 0o777, 0o700);
+    }
+
+    #[test]
+    fn only_the_time_may_differ_between_two_runs() {
+        assert!(same(
+            "2026/01/02 15:04:05 bad: x",
+            "2026/01/02 15:04:06 bad: x"
+        ));
+        assert!(!same(
+            "invalid duration \"localhost:4317\"",
+            "invalid duration \"1\""
+        ));
+        assert!(!same("port 1", "port 2"));
+    }
+
+    /// One test, so that no script is written while another one is started.
+    #[tokio::test]
+    async fn a_collector_takes_a_config_or_says_why_not() {
+        let dir = tempfile::tempdir().unwrap();
+        let sound = script(dir.path(), "sound", "exit 0");
+        let order = script(
+            dir.path(),
+            "order",
+            "shift; while [ $# -gt 0 ]; do cat \"$2\" >&2; shift 2; done; exit 1",
+        );
+        let refuses = script(
+            dir.path(),
+            "refuses",
+            "echo \"Error: $3: unknown type, password=hunter2hunter2\" >&2; exit 1",
+        );
+        let values = script(
+            dir.path(),
+            "values",
+            "echo \"bad $MUSTER_WHOLE\" >&2; exit 1",
+        );
+        let number = script(
+            dir.path(),
+            "number",
+            "[ \"$MUSTER_WHOLE\" = 1 ] && exit 0; echo 'no number' >&2; exit 1",
+        );
+        let bare = script(dir.path(), "bare", "env | cut -d= -f1 >&2; exit 1");
+        let loud = script(
+            dir.path(),
+            "loud",
+            "head -c 1000000 /dev/zero | tr '\\0' x; exit 1",
+        );
+        let plain = config(&[("", "c: 3\n"), ("b", "b: 2\n"), ("a", "a: 1\n")]);
+        let with = config(&[("a", "a: ${env:KEY}\n")]);
+        let words = async |binary: &Path, config: &ConfigMap| match validate(binary, config).await {
+            Verdict::Refused(words) => words,
+            other => panic!("{binary:?}: {other:?}"),
+        };
+
+        assert_eq!(validate(&sound, &plain).await, Verdict::Sound);
+        assert_eq!(words(&order, &plain).await, "a: 1 b: 2 c: 3");
+        let refused = words(&refuses, &plain).await;
+        assert!(
+            refused.starts_with("Error: 00.yaml: unknown type"),
+            "{refused}"
+        );
+        assert!(!refused.contains("hunter2"), "{refused}");
+        assert_eq!(words(&refuses, &with).await, refused);
+        let bare = words(&bare, &plain).await;
+        let known = ["PATH", "HOME", "PWD", "OLDPWD", "SHLVL", "_", WHOLE, PART];
+        assert!(
+            bare.split_whitespace().all(|name| known.contains(&name)),
+            "{bare}"
+        );
+        assert!(words(&loud, &plain).await.len() <= QUOTE_BYTES_MAX + 4);
+
+        assert_eq!(validate(&number, &with).await, Verdict::Sound);
+        let Verdict::NotValidated(why) = validate(&values, &with).await else {
+            panic!("what stands in is nobody's mistake");
+        };
+        assert!(
+            why.contains("refuses the stand-in for ${env:KEY}: bad localhost:4317"),
+            "{why}"
+        );
+        let nowhere = PathBuf::from("/nowhere/otelcol");
+        let Verdict::NotValidated(why) = validate(&nowhere, &plain).await else {
+            panic!("what does not start refuses nothing");
+        };
+        assert!(why.starts_with("/nowhere/otelcol does not start"), "{why}");
+    }
+}

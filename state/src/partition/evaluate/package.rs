@@ -1,0 +1,230 @@
+//! The package that goes before a delivery's config.
+//!
+//! An offer sends the package first, and the agent's package statuses move the delivery as its config statuses do
+//! later. Once the package is installed the delivery is due again, and that second offer sends the config. Both offers
+//! pass the same lease, fence and rollout checks.
+
+use std::sync::Arc;
+
+use fleet::collector::{self, Collector, Package};
+use fleet::digest::Digest;
+use fleet::offer::State;
+use proto::opamp::{self, AgentToServer};
+use proto::store::{self, DeliveryState, PackagePhase, PackageState};
+
+use super::Turn;
+use crate::control::digest;
+use crate::inventory::RecordFacts;
+use crate::inventory::upgrade::{accepts_packages, awaits_package, status_of_offer};
+use crate::partition::merge::{cut, transition};
+
+/// An interrupted install is offered again once, so that a package which restarts its Supervisor cannot loop.
+const OFFERS_MAX: u32 = 2;
+
+impl Turn<'_> {
+    fn collector_of(&self, family: &str, delivery: Digest) -> Option<Arc<Collector>> {
+        let program = self.fallback().unwrap_or(self.ctx.program);
+        program.family(family)?.collector_of(delivery).cloned()
+    }
+
+    /// The package that the agent must install before it gets this delivery's config.
+    pub(super) fn missing_package(&self, family: &str, delivery: Digest) -> Option<Package> {
+        if !accepts_packages(self.agent.capabilities) {
+            return None;
+        }
+        let collector = self.collector_of(family, delivery)?;
+        let facts = RecordFacts(&self.agent);
+        let package = collector.package_for(&facts)?;
+        // A collector of the right version that another tool installed has no hash, and is left alone.
+        let is_same_build = self.agent.package.as_deref().is_none_or(|status| {
+            status.installed_sha256.is_empty()
+                || status.installed_sha256 == package.sha256
+                || status.state() == PackageState::Installed
+                    && status.offered_sha256 == package.sha256
+        });
+        let has_it = is_same_build && collector::runs(&collector.version, &facts);
+        (!has_it).then(|| package.clone())
+    }
+
+    /// Whether another delivery's package may still be installed. Until then the agent's version says nothing.
+    pub(super) fn is_installing_another(&self, delivery: Digest) -> bool {
+        let Some(last) = self.agent.delivery.as_ref() else {
+            return false;
+        };
+        awaits_package(last)
+            && last.hash != delivery.as_bytes()
+            && matches!(
+                last.state(),
+                DeliveryState::Offered | DeliveryState::Applying
+            )
+    }
+
+    /// Refuses a delivery whose package has failed on this agent as part of another one.
+    pub(super) fn inherit_refusal(&mut self, package: &Package, delivery: Digest) {
+        let refused = &mut self.agent.refused;
+        let find = |hash: Digest| refused.iter().find(|it| it.hash == hash.as_bytes());
+        if let (Some(refusal), None) = (find(package.id()).cloned(), find(delivery)) {
+            let hash = delivery.as_bytes().to_vec();
+            refused.push(store::Refusal { hash, ..refusal });
+        }
+    }
+
+    /// Whether this report completed the package of a delivery, which therefore still has its place in the budget.
+    pub(super) fn has_just_installed(&self, delivery: Digest) -> bool {
+        let before = self.before.and_then(|it| it.delivery.as_ref());
+        let was_in_flight = before.is_some_and(|it| {
+            awaits_package(it)
+                && matches!(it.state(), DeliveryState::Offered | DeliveryState::Applying)
+        });
+        let now = self.agent.delivery.as_ref();
+        was_in_flight && now.is_some_and(|it| is_between_offers(it, delivery))
+    }
+
+    /// Completes the delivery that was just recorded in place of `before`.
+    pub(super) fn add_package(&mut self, before: Option<&store::Delivery>) {
+        let Some(mut delivery) = self.agent.delivery.take() else {
+            return;
+        };
+        let hash = digest(&delivery.hash);
+        let collector = self.collector_of(&delivery.family, hash);
+        let version = collector.map(|it| it.version.to_string());
+        delivery.collector_version = version.unwrap_or_default();
+        delivery.package = None;
+        if let Some(package) = self.missing_package(&delivery.family, hash) {
+            delivery.package = Some(Box::new(store::PackageOffer {
+                id: package.id().as_bytes().to_vec(),
+                sha256: package.sha256.to_vec(),
+                phase: PackagePhase::Sent.into(),
+                progress_ms: self.ctx.now_ms,
+            }));
+            let detail = format!("{} from {}", delivery.collector_version, package.url);
+            self.note_package("package.offer", "package offered", detail);
+        } else if let Some(first) = before.filter(|it| is_between_offers(it, hash)) {
+            // Gates judge the package and the config as one change.
+            delivery.offered_ms = first.offered_ms;
+            delivery.was_healthy = first.was_healthy;
+            delivery.previous.clone_from(&first.previous);
+            delivery.package.clone_from(&first.package);
+            if let Some(package) = &mut delivery.package {
+                package.set_phase(PackagePhase::Configuring);
+                package.progress_ms = self.ctx.now_ms;
+            }
+        }
+        self.agent.delivery = Some(delivery);
+    }
+
+    /// The message for a delivery that waits for its package. The delivery hash identifies the offer.
+    pub(super) fn packages_available(&self) -> Option<opamp::PackagesAvailable> {
+        let delivery = self.agent.delivery.as_ref()?;
+        let collector = self.collector_of(&delivery.family, digest(&delivery.hash))?;
+        let id = &delivery.package.as_ref()?.id;
+        let mut packages = collector.packages.iter();
+        let package = packages.find(|it| it.id().as_bytes() == id.as_slice())?;
+        let top_level = opamp::PackageAvailable {
+            r#type: opamp::PackageType::TopLevel.into(),
+            version: collector.version.to_string(),
+            hash: package.sha256.to_vec(),
+            file: Some(opamp::DownloadableFile {
+                download_url: package.url.clone(),
+                content_hash: package.sha256.to_vec(),
+                signature: package.signature.clone().into_bytes(),
+                headers: None,
+            }),
+        };
+        Some(opamp::PackagesAvailable {
+            packages: [(String::new(), top_level)].into(),
+            all_packages_hash: delivery.hash.clone(),
+        })
+    }
+
+    /// Moves the last offer by what the agent said about its package and its version.
+    pub(super) fn judge_package(&mut self, message: &AgentToServer) {
+        let delivery = self.agent.delivery.as_ref();
+        let Some(delivery) = delivery.filter(|it| it.package.is_some()).cloned() else {
+            return;
+        };
+        let status = status_of_offer(&self.agent).cloned();
+        let reported = status.as_ref().map(store::PackageStatus::state);
+        let is_awaited = awaits_package(&delivery);
+        match delivery.state() {
+            DeliveryState::Failed | DeliveryState::RolledBackByAgent => return,
+            // After a retry nothing has been sent yet, so the agent repeats its earlier status.
+            DeliveryState::Withdrawn if is_awaited && delivery.offers == 0 => return,
+            _ => {}
+        }
+        if reported == Some(PackageState::Failed) && self.merged.package {
+            return self.fail_package(&delivery, &status.unwrap_or_default().error);
+        }
+        if !is_awaited {
+            return;
+        }
+        let is_done = matches!(reported, None | Some(PackageState::Installed));
+        let missing = self.missing_package(&delivery.family, digest(&delivery.hash));
+        if is_done && missing.is_none() && self.knows_collector(&delivery) {
+            self.finish_package(&delivery);
+        } else if self.starts(message) && !is_done && delivery.offers < OFFERS_MAX {
+            // opamp-go restores its last status after a restart, but does not resume the download.
+            self.set_delivery_state(State::Withdrawn, "");
+        } else if status.is_some() && self.merged.package_progress {
+            self.set_delivery_state(State::Applying, "");
+            self.update_package(|it, now_ms| it.progress_ms = now_ms);
+        }
+    }
+
+    /// False once the delivery's revision has left the desired state.
+    fn knows_collector(&self, delivery: &store::Delivery) -> bool {
+        self.collector_of(&delivery.family, digest(&delivery.hash))
+            .is_some()
+    }
+
+    fn finish_package(&mut self, delivery: &store::Delivery) {
+        self.update_package(|it, _| it.set_phase(PackagePhase::Installed));
+        if let Some(delivery) = &mut self.agent.delivery {
+            delivery.set_state(DeliveryState::Withdrawn);
+            delivery.offers = 0;
+        }
+        let version = delivery.collector_version.clone();
+        if accepts_packages(self.agent.capabilities) {
+            self.note_package("package.installed", "package installed", version);
+        }
+    }
+
+    fn fail_package(&mut self, delivery: &store::Delivery, error: &str) {
+        let why = format!(
+            "cannot install collector {}: {error}",
+            delivery.collector_version
+        );
+        // Config statuses say nothing about this failure.
+        self.update_package(|it, _| it.set_phase(PackagePhase::Sent));
+        self.set_delivery_state(State::Failed, &why);
+        let id = delivery.package.iter().flat_map(|it| it.id.clone());
+        let refusal = store::Refusal {
+            hash: id.collect(),
+            why: cut(&why, 512),
+            at_ms: self.ctx.now_ms,
+            epoch: self.ctx.program.epoch.0,
+        };
+        if !self.agent.refused.iter().any(|it| it.hash == refusal.hash) {
+            self.agent.refused.push(refusal);
+        }
+    }
+
+    fn update_package(&mut self, update: impl FnOnce(&mut store::PackageOffer, u64)) {
+        let delivery = self.agent.delivery.as_mut();
+        if let Some(package) = delivery.and_then(|it| it.package.as_deref_mut()) {
+            update(package, self.ctx.now_ms);
+        }
+    }
+
+    fn note_package(&mut self, action: &str, kind: &str, detail: String) {
+        let event = transition(self.ctx.now_ms, kind, "", "", &detail);
+        self.merged.transitions.push(event);
+        self.act("partition", action, detail);
+    }
+}
+
+/// Whether the package of this delivery is installed and its config has not been offered.
+fn is_between_offers(delivery: &store::Delivery, hash: Digest) -> bool {
+    let phase = delivery.package.as_ref().map(|it| it.phase());
+    delivery.hash == hash.as_bytes() && phase == Some(PackagePhase::Installed)
+}
