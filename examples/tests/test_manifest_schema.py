@@ -34,7 +34,7 @@ BASES: dict[str, dict[str, Any]] = {
             "versions": {},
             "telemetry": {},
             "variables": {"by": "role", "values": {"a": {"host": "a.example.com"}}},
-            "roles": [ROLE],
+            "roles": [{**ROLE, "collector": {"version": "0.160.0"}}],
             "policies": [
                 {"require": {"pipeline": "logs", "processor": "batch"}},
                 {"forbid": {"kind": "exporter", "component": "debug"}},

@@ -10,6 +10,7 @@
 mod client;
 mod disk;
 mod event;
+mod install;
 mod options;
 mod receive;
 mod supervise;
@@ -159,7 +160,11 @@ impl SimAgent {
         } else {
             0
         };
-        self.options.capabilities & !status
+        let packages = match self.script.install_time() {
+            Some(_) => capability::PACKAGES,
+            None => 0,
+        };
+        self.options.capabilities & !status | packages
     }
 
     fn has(&self, bit: u64) -> bool {
@@ -191,6 +196,7 @@ impl SimAgent {
             Timer::Poll => self.client.due.poll = true,
             Timer::Retry => self.retry(out),
             Timer::Apply => self.apply_timeout(now, out),
+            Timer::Install => self.finish_install(now, out),
             Timer::CollectorUp => self.collector_up(),
             Timer::CollectorExit => self.collector_exit(1, now, out),
             Timer::CollectorFails => {

@@ -77,6 +77,7 @@ impl RunResult {
                     self.repeated_offers
                 ),
             ),
+            ("package offers", totals.package_offers.to_string()),
             (
                 "config statuses",
                 format!(

@@ -59,6 +59,13 @@ pub enum Behaviour {
     BlockedExporter,
     /// Stays healthy while its processors drop everything.
     DropsData,
+    /// Accepts collector packages, and reports the offered version this long after an offer.
+    InstallsPackages {
+        #[serde(with = "duration")]
+        after: Duration,
+    },
+    /// With `installs_packages`: the install fails at once with this text. `bad_when` looks at the package's URL.
+    InstallFails { error: String },
 }
 
 fn one() -> u32 {
@@ -172,6 +179,21 @@ impl Script {
             } else {
                 None
             }
+        })
+    }
+
+    /// `None` if it does not accept packages.
+    pub fn install_time(&self) -> Option<Duration> {
+        self.does.iter().find_map(|b| match b {
+            Behaviour::InstallsPackages { after } => Some(*after),
+            _ => None,
+        })
+    }
+
+    pub fn install_error(&self) -> Option<&str> {
+        self.does.iter().find_map(|b| match b {
+            Behaviour::InstallFails { error } => Some(error.as_str()),
+            _ => None,
         })
     }
 

@@ -22,7 +22,7 @@ const SHARDS: usize = 16;
 /// Latencies above this count as this.
 const LATENCY_MAX_MICROS: u64 = 600_000_000;
 
-/// A remote config that reached an agent.
+/// A remote config or package that reached an agent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Offer {
     pub agent: usize,
@@ -67,6 +67,7 @@ pub struct Snapshot {
     pub messages_sent: u64,
     pub bytes_sent: u64,
     pub offers: u64,
+    pub package_offers: u64,
     pub statuses_applying: u64,
     pub statuses_applied: u64,
     pub statuses_failed: u64,
@@ -105,6 +106,7 @@ counters!(
     messages_sent,
     bytes_sent,
     offers,
+    package_offers,
     statuses_applying,
     statuses_applied,
     statuses_failed,
@@ -133,6 +135,7 @@ pub struct Record {
     shards: Vec<Mutex<Histogram<u64>>>,
     total: Mutex<Histogram<u64>>,
     offers: Mutex<Vec<Offer>>,
+    package_offers: Mutex<Vec<Offer>>,
     reports: Mutex<Vec<Report>>,
     outcomes: Mutex<Vec<Outcome>>,
 }
@@ -150,6 +153,7 @@ impl Record {
             shards: (0..SHARDS).map(|_| Mutex::new(histogram())).collect(),
             total: Mutex::new(histogram()),
             offers: Mutex::default(),
+            package_offers: Mutex::default(),
             reports: Mutex::default(),
             outcomes: Mutex::default(),
         }
@@ -173,6 +177,7 @@ impl Record {
     pub(crate) fn drain_events(&self) -> (Vec<Offer>, Vec<Outcome>) {
         held(&self.reports).clear();
         let outcomes = std::mem::take(&mut *held(&self.outcomes));
+        held(&self.package_offers).clear();
         (std::mem::take(&mut *held(&self.offers)), outcomes)
     }
 
@@ -198,9 +203,13 @@ impl Record {
             counter.fetch_add(1, Relaxed);
         };
         match note {
-            Note::Offered { hash } => {
-                add(&self.counters.offers);
-                held(&self.offers).push(Offer {
+            Note::Offered { hash } | Note::PackageOffered { hash } => {
+                let (counter, offers) = match note {
+                    Note::Offered { .. } => (&self.counters.offers, &self.offers),
+                    _ => (&self.counters.package_offers, &self.package_offers),
+                };
+                add(counter);
+                held(offers).push(Offer {
                     agent,
                     uid,
                     hash: hash.clone(),
@@ -258,6 +267,10 @@ impl Record {
     /// Each offer, in the order of arrival.
     pub fn offers(&self) -> Vec<Offer> {
         held(&self.offers).clone()
+    }
+
+    pub fn package_offers(&self) -> Vec<Offer> {
+        held(&self.package_offers).clone()
     }
 
     /// Each status, in the order of sending; a status repeated in a full report counts again.

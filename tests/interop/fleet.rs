@@ -24,6 +24,9 @@ pub const FAMILY: &str = "pii-redaction";
 /// The version in collector.yaml.
 pub const COLLECTOR: &str = "0.158.0";
 
+/// The version in candidate.yaml.
+pub const CANDIDATE: &str = "0.160.0";
+
 /// Held by the fleet that starts. Tests run side by side, and each supervisor starts its collector twice before it
 /// connects: all at once would exceed its `bootstrap_timeout` on a small machine.
 pub static STARTING: Mutex<()> = Mutex::new(());

@@ -21,7 +21,7 @@ use crate::peers::{Home, Setup, Supervisor};
 const APPLY_TIMEOUT: &str = "--apply-timeout=10s";
 
 /// The author's own reader, on a port that differs between the collectors of one machine.
-const OWN_READER: &str = "{metrics: {readers: [{pull: {exporter: {prometheus: {host: 127.0.0.1, port: '${env:METRICS_PORT}'}}}}]}}";
+pub const OWN_READER: &str = "{metrics: {readers: [{pull: {exporter: {prometheus: {host: 127.0.0.1, port: '${env:METRICS_PORT}'}}}}]}}";
 
 /// A server that requires tokens, and agents that each receive ten log records a second.
 struct Site {
@@ -150,15 +150,19 @@ service:
         self.cli.json(&["agents", "usage", &agent.name])["usage"].clone()
     }
 
-    /// Waits until the agent's last three intervals show data leaving.
     fn flows(&self, agent: &Supervisor) {
-        eventually_blocking(ROLLOUT, &format!("data to leave {}", agent.name), || {
-            let usage = self.usage(agent);
-            let history = usage["history"].as_array().unwrap().iter().rev();
-            let sending = history.take_while(|interval| interval["sent"].as_f64().unwrap() > 1.0);
-            holds(sending.count() >= 3, &usage)
-        });
+        flows(&self.cli, &agent.name);
     }
+}
+
+/// Waits until the agent's last three intervals show data leaving.
+pub fn flows(cli: &Cli, agent: &str) {
+    eventually_blocking(ROLLOUT, &format!("data to leave {agent}"), || {
+        let usage = cli.json(&["agents", "usage", agent])["usage"].take();
+        let history = usage["history"].as_array().unwrap().iter().rev();
+        let sending = history.take_while(|interval| interval["sent"].as_f64().unwrap() > 1.0);
+        holds(sending.count() >= 3, &usage)
+    });
 }
 
 impl Drop for Site {
@@ -168,7 +172,7 @@ impl Drop for Site {
 }
 
 /// An OTLP backend that gives every request the same status. It ends with the test's process.
-fn backend(status: u16) -> SocketAddr {
+pub fn backend(status: u16) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     let answer = move |stream: TcpStream| -> std::io::Result<()> {

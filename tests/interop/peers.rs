@@ -15,6 +15,7 @@ use system_tests::server::{binary, free_address};
 use system_tests::wait::{eventually_blocking, holds};
 
 use crate::fleet::COLLECTOR;
+use crate::site::Site;
 
 /// The `supervisor-config` option for tests that roll out many times.
 pub const QUICK: &str = "--apply-timeout=5s";
@@ -335,6 +336,50 @@ impl Supervisor {
             panic!("{} runs no collector", self.name);
         };
         assert!(signal(collector, Signal::KILL), "the collector is gone");
+    }
+}
+
+/// The program in `packageagent`, which starts on the older collector.
+pub struct PackageAgent {
+    pub name: String,
+    pub otlp: SocketAddr,
+    process: Group,
+}
+
+// === impl PackageAgent ===
+
+impl PackageAgent {
+    pub fn start(name: &str, site: &Site) -> Self {
+        let (storage, otlp) = (site.home.directory(name), free_address());
+        let mut command = Command::new("env");
+        command
+            .arg("--default-signal=INT")
+            .arg(programs().join("packageagent"))
+            .args(["-name", name, "-endpoint", &site.ws_url(), "-collector"])
+            .arg(programs().join("otelcol-test"))
+            .arg("-storage")
+            .arg(&storage)
+            .env("AGENT_OTLP_ENDPOINT", otlp.to_string())
+            .env("METRICS_PORT", free_address().port().to_string())
+            .env(
+                "MUSTER_METRICS_ENDPOINT",
+                site.http_url().replace("/v1/opamp", "/v1/metrics"),
+            )
+            .stdin(Stdio::null())
+            .stderr(File::create(storage.join("output.log")).unwrap());
+        PackageAgent {
+            name: name.to_owned(),
+            otlp,
+            process: Group::spawn(&mut command),
+        }
+    }
+
+    /// The version of the executable that its collector process runs.
+    pub fn running_version(&self) -> String {
+        let collector = children(self.process.0.id())[0];
+        let mut command = Command::new(format!("/proc/{collector}/exe"));
+        let printed = String::from_utf8(command.arg("--version").output().unwrap().stdout).unwrap();
+        printed.split_whitespace().last().unwrap().to_owned()
     }
 }
 

@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 use system_tests::cli::{Cli, Output};
+use system_tests::manifest::plan;
 use system_tests::server::Server;
 use system_tests::wait::{eventually_blocking, holds};
 
@@ -35,13 +36,19 @@ impl Site {
             home: Home::new(),
             server,
         };
-        let plan = "{apiVersion: muster/v1, kind: Plan, metadata: {name: all}, spec: {waves: [{size: 100%, soak: 1s}]}}";
-        site.cli.ok(&["apply", "-f", &site.file("plan.yaml", plan)]);
+        let waves = ["size: 1, soak: 1s", "size: 100%, soak: 1s"];
+        let plans = [plan("all", &waves[1..], ""), plan("canary", &waves, "")].join("---\n");
+        site.cli
+            .ok(&["apply", "-f", &site.file("plan.yaml", &plans)]);
         site
     }
 
     pub fn http_url(&self) -> String {
         self.server.http_url()
+    }
+
+    pub fn ws_url(&self) -> String {
+        self.server.ws_url()
     }
 
     /// Writes a file and returns its path.
@@ -87,7 +94,16 @@ impl Site {
             .collect();
         let role =
             json!({"name": "agent", "selector": format!("host.name = {name}"), "config": config});
-        let spec = json!({"precedence": precedence, "roles": [role]});
+        self.try_store(name, &json!({"precedence": precedence, "roles": [role]}))
+    }
+
+    /// Applies a family with this spec.
+    pub fn store(&self, name: &str, spec: &Value) {
+        let applied = self.try_store(name, spec);
+        assert_eq!(applied.code, 0, "{applied:#?}");
+    }
+
+    pub fn try_store(&self, name: &str, spec: &Value) -> Output {
         let family = json!({"apiVersion": "muster/v1", "kind": "Family", "metadata": {"name": name}, "spec": spec});
         self.cli.run(&[
             "apply",

@@ -32,6 +32,7 @@ mod outages;
 mod overlays;
 mod overload;
 mod ownership;
+mod packages;
 mod placement;
 mod proof;
 mod pull_requests;

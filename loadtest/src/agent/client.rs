@@ -23,6 +23,7 @@ pub(super) struct Due {
     pub health: bool,
     pub effective: bool,
     pub status: bool,
+    pub packages: bool,
     pub components_hash: bool,
     pub components: bool,
 }
@@ -56,6 +57,7 @@ impl Due {
         health: true,
         effective: true,
         status: true,
+        packages: true,
         components_hash: true,
         components: false,
     };
@@ -161,6 +163,8 @@ impl SimAgent {
                 .then(|| effective(self.effective_config())),
             remote_config_status: capable(due.status, capability::REPORTS_REMOTE_CONFIG)
                 .then(|| self.disk.report()),
+            package_statuses: capable(due.packages, capability::PACKAGES)
+                .then(|| self.disk.packages.as_deref().cloned().unwrap_or_default()),
             available_components: capable(
                 due.components || due.components_hash,
                 capability::REPORTS_AVAILABLE_COMPONENTS,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use proto::opamp::{RemoteConfigStatus, RemoteConfigStatuses};
+use proto::opamp::{PackageStatuses, RemoteConfigStatus, RemoteConfigStatuses};
 use proto::uid::Uid;
 
 use crate::collector::Composed;
@@ -27,6 +27,8 @@ pub struct Disk {
     pub(super) received: Option<Arc<Composed>>,
     /// What a rollback goes back to.
     pub(super) working: Option<(Vec<u8>, Arc<Composed>)>,
+    /// `None` before the first package offer.
+    pub(super) packages: Option<Box<PackageStatuses>>,
 }
 
 // === impl Disk ===
@@ -39,6 +41,7 @@ impl Disk {
             status: None,
             received: None,
             working: None,
+            packages: None,
         }
     }
 
@@ -54,6 +57,7 @@ impl Disk {
             status: Some(status),
             received: Some(config.clone()),
             working: Some((hash, config)),
+            packages: None,
         }
     }
 

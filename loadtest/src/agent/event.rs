@@ -74,6 +74,8 @@ pub enum Timer {
     Wake,
     /// The shell ends the agent without a goodbye.
     PodDies,
+    /// A package has been downloaded and installed.
+    Install,
 }
 
 /// Where a client connects after a settings offer, and with what.
@@ -107,6 +109,10 @@ pub enum Effect {
 pub enum Note {
     /// A remote config arrived.
     Offered {
+        hash: Vec<u8>,
+    },
+    /// A package arrived, whether or not the agent accepts packages.
+    PackageOffered {
         hash: Vec<u8>,
     },
     /// A message with this config status was handed to the transport.
@@ -145,7 +151,7 @@ pub enum Note {
 
 impl Timer {
     /// How many kinds there are.
-    pub const COUNT: usize = 10;
+    pub const COUNT: usize = 11;
 
     pub const ALL: [Timer; Timer::COUNT] = [
         Timer::Poll,
@@ -158,5 +164,6 @@ impl Timer {
         Timer::Sleep,
         Timer::Wake,
         Timer::PodDies,
+        Timer::Install,
     ];
 }

@@ -14,6 +14,8 @@ pub mod capability {
     pub const REPORTS_REMOTE_CONFIG: u64 = Bit::ReportsRemoteConfig as u64;
     pub const REPORTS_HEARTBEAT: u64 = Bit::ReportsHeartbeat as u64;
     pub const REPORTS_AVAILABLE_COMPONENTS: u64 = Bit::ReportsAvailableComponents as u64;
+    /// Accepting packages and reporting on them.
+    pub const PACKAGES: u64 = Bit::AcceptsPackages as u64 | Bit::ReportsPackageStatuses as u64;
 
     /// A managed supervisor: 0x7c07. Own telemetry and connection settings are not among them.
     pub const MANAGED: u64 = Bit::ReportsStatus as u64

@@ -40,8 +40,12 @@ impl SimAgent {
         if let Some(identification) = reply.agent_identification {
             self.identified(&identification.new_instance_uid, now, out);
         }
-        if reply.packages_available.is_some() {
-            out.push(Effect::Log(Note::Ignored("packages_available")));
+        if let Some(offer) = reply.packages_available {
+            let hash = offer.all_packages_hash.clone();
+            out.push(Effect::Log(Note::PackageOffered { hash }));
+            if self.gate(capability::PACKAGES, "packages_available", out) {
+                self.package_offered(offer, out);
+            }
         }
         if let Some(offers) = reply.connection_settings {
             self.settings_offered(offers, now, out);

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 
 use proto::edge::{Answer, Report, Session, Transport};
 use proto::opamp::{
-    AgentCapabilities, AgentDescription, AgentDisconnect, AgentRemoteConfig, AgentToServer,
-    AnyValue, ComponentHealth, KeyValue, RemoteConfigStatus, RemoteConfigStatuses as Status,
-    ServerToAgentFlags, any_value,
+    AgentCapabilities, AgentDescription, AgentDisconnect, AgentToServer, AnyValue, ComponentHealth,
+    KeyValue, PackageStatus, PackageStatusEnum, PackageStatuses, PackagesAvailable,
+    RemoteConfigStatus, RemoteConfigStatuses as Status, ServerToAgent, ServerToAgentFlags,
+    any_value,
 };
 use proto::uid::Uid;
 use sim::time::{now_ms, wall_ms};
@@ -25,6 +26,13 @@ const CAPABILITIES: u64 = AgentCapabilities::ReportsStatus as u64
     | AgentCapabilities::ReportsHealth as u64
     | AgentCapabilities::ReportsHeartbeat as u64;
 
+/// From a package offer to its outcome: longer than the server waits for a first answer.
+const INSTALL_MS: u64 = 70_000;
+
+/// Those of a host with the label `packages=yes`.
+const PACKAGE_CAPABILITIES: u64 =
+    AgentCapabilities::AcceptsPackages as u64 | AgentCapabilities::ReportsPackageStatuses as u64;
+
 /// How an agent fails with a config.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reaction {
@@ -37,6 +45,8 @@ pub enum Reaction {
     /// Reports a failure, then returns to its previous config.
     FallBack,
     RestartLoop,
+    /// Cannot install the package, and keeps its collector.
+    FailInstall,
 }
 
 #[derive(Default)]
@@ -53,10 +63,15 @@ pub struct Agent {
     /// The hash that it is applying, how that will end, and since when.
     applying: Option<(Vec<u8>, Option<Reaction>, u64)>,
     restarts: bool,
+    packages: PackageStatuses,
+    /// Whether its install will fail, and when it began.
+    installing: Option<(bool, u64)>,
     sequence: u64,
     session: Option<Session>,
     /// What the server already knows. None: the next message has the full state.
     sent: Option<(ComponentHealth, RemoteConfigStatus)>,
+    has_new_version: bool,
+    has_new_package_status: bool,
 }
 
 pub fn host(id: Id) -> String {
@@ -91,6 +106,7 @@ impl Agent {
     /// Its next message, as a gateway forwards it.
     pub fn report(&mut self) -> Report {
         self.finish_applying();
+        self.continue_installing();
         if self.restarts {
             self.health.start_time_unix_nano = wall_ms() * 1_000_000;
         }
@@ -103,8 +119,17 @@ impl Agent {
         let message = AgentToServer {
             instance_uid: uid(self.id).as_bytes().to_vec().into(),
             sequence_num: self.sequence,
-            capabilities: CAPABILITIES,
-            agent_description: health.is_none().then(|| self.description()),
+            capabilities: CAPABILITIES
+                | if self.accepts_packages() {
+                    PACKAGE_CAPABILITIES
+                } else {
+                    0
+                },
+            agent_description: (std::mem::take(&mut self.has_new_version) || health.is_none())
+                .then(|| self.description()),
+            package_statuses: (std::mem::take(&mut self.has_new_package_status)
+                || health.is_none() && self.accepts_packages())
+            .then(|| self.packages.clone()),
             health: Some(self.health.clone()).filter(|now| Some(now) != health.as_ref()),
             remote_config_status: Some(self.status.clone())
                 .filter(|now| Some(now) != status.as_ref()),
@@ -123,14 +148,73 @@ impl Agent {
         }
     }
 
-    /// Returns the offer in the response, if it has one.
-    pub fn receive(&mut self, answer: Answer) -> Option<AgentRemoteConfig> {
+    /// Returns the response if it offers a config or a package.
+    pub fn receive(&mut self, answer: Answer) -> Option<ServerToAgent> {
         self.session = answer.session;
         let reply = answer.replies.into_iter().next()?;
         if reply.flags & ServerToAgentFlags::ReportFullState as u64 != 0 {
             self.sent = None;
         }
-        reply.remote_config
+        (reply.remote_config.is_some() || reply.packages_available.is_some()).then_some(reply)
+    }
+
+    pub fn accepts_packages(&self) -> bool {
+        self.labels.get("packages").is_some_and(|it| it == "yes")
+    }
+
+    pub fn version(&self) -> &str {
+        self.labels
+            .get("service.version")
+            .map_or("", String::as_str)
+    }
+
+    pub fn is_installing(&self) -> bool {
+        self.installing.is_some()
+    }
+
+    pub fn begin_install(&mut self, offer: &PackagesAvailable, reaction: Option<Reaction>) {
+        let package = &offer.packages[""];
+        let status = self.packages.packages.entry(String::new()).or_default();
+        status.server_offered_version.clone_from(&package.version);
+        status.server_offered_hash.clone_from(&package.hash);
+        self.packages
+            .server_provided_all_packages_hash
+            .clone_from(&offer.all_packages_hash);
+        self.installing = Some((reaction == Some(Reaction::FailInstall), now_ms()));
+    }
+
+    fn continue_installing(&mut self) {
+        let (Some((fails, since)), Some(status)) =
+            (self.installing, self.packages.packages.get_mut(""))
+        else {
+            return;
+        };
+        self.has_new_package_status = true;
+        let percent = (now_ms() - since) * 100 / INSTALL_MS;
+        if percent < 100 {
+            status.set_status(PackageStatusEnum::Downloading);
+            status
+                .download_details
+                .get_or_insert_default()
+                .download_percent = percent as f64;
+            return;
+        }
+        self.installing = None;
+        if fails {
+            status.set_status(PackageStatusEnum::InstallFailed);
+            status.error_message = "the download has another SHA-256".to_owned();
+            return;
+        }
+        let PackageStatus {
+            server_offered_version: version,
+            server_offered_hash: hash,
+            ..
+        } = status.clone();
+        status.set_status(PackageStatusEnum::Installed);
+        status.agent_has_hash = hash;
+        self.labels.insert("service.version".to_owned(), version);
+        self.has_new_version = true;
+        self.health.start_time_unix_nano = wall_ms() * 1_000_000;
     }
 
     pub fn begin(&mut self, hash: Vec<u8>, reaction: Option<Reaction>) {

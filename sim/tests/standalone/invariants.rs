@@ -35,6 +35,8 @@ pub struct Checker {
     withdrawn: BTreeSet<(String, u64)>,
     /// The hashes that each agent has failed with since its last retry.
     failed: BTreeSet<(Id, Vec<u8>)>,
+    /// The delivery whose package was each agent's last offer.
+    installs: BTreeMap<Id, Vec<u8>>,
     /// Since the last operator action.
     offers: BTreeMap<Id, u32>,
     /// By rollout and role: the newest open wave, and when it opened.
@@ -60,6 +62,26 @@ struct Context<'a> {
     id: Id,
     previous: Option<&'a Delivery>,
     delivery: &'a Delivery,
+}
+
+/// A package goes only to an agent that can take it, and before the config. Nothing is offered during an install.
+fn check_package(world: &World, offer: &Offer) -> Result<(), Violation> {
+    let (agent, version) = (
+        &world.agents[&offer.agent],
+        &offer.delivery.collector_version,
+    );
+    ensure!(!offer.interrupts, "it is still installing a package");
+    let has_package = !version.is_empty()
+        && agent
+            .labels
+            .get("host.arch")
+            .is_some_and(|it| it == "amd64");
+    let needs_package = has_package && agent.accepts_packages() && agent.version() != version;
+    ensure!(
+        offer.is_package == needs_package,
+        "whether it needs a package is {needs_package}"
+    );
+    Ok(())
 }
 
 // === impl Checker ===
@@ -101,6 +123,7 @@ impl Checker {
             agent: id,
             previous,
             delivery,
+            ..
         } = offer;
         let cx = Context {
             world,
@@ -115,7 +138,18 @@ impl Checker {
                 it.family, it.role, it.revision, it.rollout
             )
         };
-        let checked = self.check_offer(&cx);
+        // The config after a package has the same cause, which was checked with the package.
+        let follows_package = self
+            .installs
+            .remove(id)
+            .is_some_and(|it| it == delivery.hash)
+            && !offer.is_package;
+        self.installs
+            .extend(offer.is_package.then(|| (*id, delivery.hash.clone())));
+        let checked = check_package(world, offer).and_then(|()| match follows_package {
+            true => self.check_not_withdrawn(&cx),
+            false => self.check_offer(&cx),
+        });
         checked.map_err(|why| {
             format!(
                 "{} got {} after {:?}: {why}",

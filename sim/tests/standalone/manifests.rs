@@ -1,5 +1,7 @@
 //! Expands the short forms of scenarios into manifests.
 
+pub const PACKAGE_HOST: &str = "packages.example";
+
 fn manifest(kind: &str, name: &str, spec: &str) -> String {
     format!("apiVersion: muster/v1\nkind: {kind}\nmetadata: {{name: {name}}}\nspec: {spec}\n")
 }
@@ -8,11 +10,13 @@ fn manifest(kind: &str, name: &str, spec: &str) -> String {
 ///
 /// Each revision changes every role's config, except that a role named `gateway` changes only in even ones. If the
 /// definition ends with rows such as `rows a=1 b=2`, each config is instead that version for the agents with that `site`.
+/// A selector that ends with ` runs 2.0.0` gives its role that collector, with a package for linux/amd64.
 pub fn family(name: &str, definition: &str, revision: u64) -> String {
     let (definition, rows) = definition.split_once(" rows ").unwrap_or((definition, ""));
     let (precedence, roles) = definition.split_once(": ").expect("a precedence and roles");
     let role = |text: &str| {
         let (head, selector) = text.split_once(" <- ").expect("a selector");
+        let (selector, version) = selector.split_once(" runs ").unwrap_or((selector, ""));
         let (role, after) = head.split_once(" after ").unwrap_or((head, ""));
         let after = after.replace(' ', ", ");
         let endpoint = match role {
@@ -24,7 +28,10 @@ pub fn family(name: &str, definition: &str, revision: u64) -> String {
             "receivers: {{nop: {{}}}}\nexporters: {{otlp: {{endpoint: {endpoint}}}}}\n\
              service: {{pipelines: {{logs: {{receivers: [nop], exporters: [otlp]}}}}}}\n"
         );
-        format!("{{name: {role}, after: [{after}], selector: {selector:?}, config: {config:?}}}")
+        format!(
+            "{{name: {role}, after: [{after}], selector: {selector:?}, config: {config:?}, {}}}",
+            collector(version)
+        )
     };
     let roles: Vec<_> = roles.split("; ").map(role).collect();
     let rows = rows.split(' ').filter_map(|row| row.split_once('='));
@@ -42,6 +49,19 @@ pub fn family(name: &str, definition: &str, revision: u64) -> String {
             "{{precedence: {precedence}, roles: [{}]{variables}}}",
             roles.join(", ")
         ),
+    )
+}
+
+fn collector(version: &str) -> String {
+    if version.is_empty() {
+        return String::new();
+    }
+    let (url, sha256) = (
+        format!("https://{PACKAGE_HOST}/{version}"),
+        version.replace('.', "a"),
+    );
+    format!(
+        "collector: {{version: {version}, packages: [{{os: linux, arch: amd64, url: '{url}', sha256: '{sha256:0>64}'}}]}}"
     )
 }
 

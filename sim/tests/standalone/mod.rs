@@ -30,11 +30,14 @@ pub struct World {
     reactions: BTreeMap<(Id, String, u64), Reaction>,
 }
 
-/// A config that an agent has just received.
+/// A config or package that an agent has just received.
 pub struct Offer {
     agent: Id,
     previous: Option<Delivery>,
     delivery: Delivery,
+    is_package: bool,
+    /// The agent was still installing an earlier package.
+    interrupts: bool,
 }
 
 /// Runs `test` against an empty server.
@@ -60,7 +63,7 @@ impl World {
         let previous = self.server.delivery(id);
         let report = self.agent(id).report();
         let answer = self.server.report(id, &report).await;
-        self.agent(id).receive(answer)?;
+        let reply = self.agent(id).receive(answer)?;
         let delivery = self
             .server
             .delivery(id)
@@ -69,11 +72,17 @@ impl World {
             .reactions
             .get(&(id, delivery.family.clone(), delivery.revision))
             .copied();
-        self.agent(id).begin(delivery.hash.clone(), reaction);
+        let interrupts = self.agent(id).is_installing();
+        match &reply.packages_available {
+            Some(offer) => self.agent(id).begin_install(offer, reaction),
+            None => self.agent(id).begin(delivery.hash.clone(), reaction),
+        }
         Some(Offer {
             agent: id,
             previous,
             delivery,
+            is_package: reply.packages_available.is_some(),
+            interrupts,
         })
     }
 }

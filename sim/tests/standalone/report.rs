@@ -118,6 +118,18 @@ pub fn revisions(world: &World) -> String {
     lines.collect::<Vec<_>>().join("\n")
 }
 
+/// How many agents run each collector version.
+pub fn versions(world: &World) -> String {
+    let mut agents: BTreeMap<&str, u32> = BTreeMap::new();
+    for agent in world.agents.values() {
+        *agents.entry(agent.version()).or_default() += 1;
+    }
+    let lines = agents
+        .iter()
+        .map(|(version, agents)| format!("{version}: {agents}"));
+    lines.collect::<Vec<_>>().join("\n")
+}
+
 pub fn offers(offers: &BTreeMap<Id, u32>) -> String {
     match offers.values().max() {
         Some(most) => format!(

@@ -78,6 +78,7 @@ impl Script {
                     .join("\n")
             }
             "runs" => report::revisions(&self.world),
+            "versions" => report::versions(&self.world),
             "offers" => report::offers(&std::mem::take(&mut self.offers)),
             _ => {
                 self.checker.operator_acts();
@@ -428,6 +429,7 @@ fn reaction(words: &str) -> Reaction {
         Some("ignore") => Reaction::Ignore,
         Some("fall-back") => Reaction::FallBack,
         Some("loop") => Reaction::RestartLoop,
+        Some("install") => Reaction::FailInstall,
         _ => panic!("`{words}` names no failure"),
     }
 }

@@ -18,6 +18,7 @@ use state::inventory::Index;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::agent::{GATEWAY, Id, POLL_SECONDS, uid};
+use super::manifests::PACKAGE_HOST;
 
 pub struct Server {
     pub cx: Context,
@@ -38,7 +39,8 @@ impl Server {
         let control_log = Arc::new(MemoryLog::new(control.mirror()));
         let clients = standalone(control, layout, partitions.clone());
         let mut server = Server {
-            cx: Context::new(clients, control_log.clone(), Default::default()),
+            cx: Context::new(clients, control_log.clone(), Default::default())
+                .with_package_hosts(vec![PACKAGE_HOST.parse().expect("a host")]),
             control_log,
             partitions,
             controller: None,
