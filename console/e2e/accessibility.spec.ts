@@ -57,6 +57,7 @@ test('no page has a serious accessibility finding in either theme', async ({ pag
     [`/previews/${overlayPreview.id}`]: 'Leak tests',
     '/compliance': 'agent-000002',
     '/compliance/policies/redact/edit': 'No problems found',
+    '/versions': 'No config was tried',
     '/rollouts': completed,
     [`/rollouts/${halted.id}`]: 'invalid exporter',
     '/plans': 'No budget',

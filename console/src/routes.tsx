@@ -38,6 +38,7 @@ export const router = createBrowserRouter([
           page('/agents/:uid', () => import('./pages/agent/AgentPage')),
           page('/usage', () => import('./pages/usage/UsagePage')),
           page('/coverage', () => import('./pages/coverage/CoveragePage')),
+          page('/versions', () => import('./pages/VersionsPage')),
           page('/history', () => import('./pages/history/HistoryPage')),
           page('/families', () => import('./pages/families/FamiliesPage')),
           page('/families/_new', () => import('./pages/editor/NewFamilyPage')),

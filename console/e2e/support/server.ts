@@ -63,8 +63,9 @@ export class Server {
     return [this.process, ...this.others].map((child) => child?.output()).join('\n')
   }
 
-  /** `sso` is the content of `--sso-config`. A cluster has one node behind one gateway. */
-  async start({ sso, clustered = false }: { sso?: object; clustered?: boolean } = {}) {
+  /** `sso` is the content of `--sso-config`. A cluster has one node behind one gateway. `candidate` is a script
+   * that stands for a newer collector. */
+  async start({ sso, clustered = false, candidate }: { sso?: object; clustered?: boolean; candidate?: string } = {}) {
     const data = join(this.directory, 'data')
     const tokens = this.requireTokens ? ['--require-tokens'] : []
     // No agent counts as lost during a test, however slow the machine is.
@@ -74,6 +75,11 @@ export class Server {
       const file = join(this.directory, 'sso.json')
       await writeFile(file, JSON.stringify(sso))
       edge.push(`--sso-config=${file}`)
+    }
+    if (candidate) {
+      const file = join(this.directory, 'otelcol')
+      await writeFile(file, candidate, { mode: 0o700 })
+      state.push(`--otelcol-candidate=${file}`, '--package-hosts=127.0.0.1')
     }
     let command = ['serve', ...state]
     if (clustered) {

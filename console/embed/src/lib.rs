@@ -21,10 +21,11 @@ static COMPRESSED: [OnceLock<Option<Vec<u8>>>; FILES.len()] =
     [const { OnceLock::new() }; FILES.len()];
 
 /// The console's top-level routes. The browser resolves what is below them.
-const SECTIONS: [&str; 18] = [
+const SECTIONS: [&str; 19] = [
     "agents",
     "usage",
     "coverage",
+    "versions",
     "history",
     "families",
     "overlays",

@@ -32,7 +32,7 @@ export function Effects({ effects }: { effects: Effect[] }) {
               <Message text={capitalize(message)} />
               <small className="block">
                 {role && `Role ${role}: `}
-                <code>{path}</code>
+                <code>{path || 'collector'}</code>
               </small>
             </div>
           </li>

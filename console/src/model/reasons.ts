@@ -28,7 +28,7 @@ const STATUSES: Record<Exclude<MemberStatus, MemberStatus.UNSPECIFIED>, string> 
   [MemberStatus.EXCLUDED]: 'excluded',
   [MemberStatus.RETURNED]: 'rolled back',
   [MemberStatus.PINNED]: 'pinned to another revision',
-  [MemberStatus.DRIFTED]: 'running a config that differs from the one sent',
+  [MemberStatus.DRIFTED]: 'running another config or version than the one sent',
 }
 
 function rollbackFinished({ agents: returned, unreachable, failed }: Reason): string {
@@ -150,6 +150,8 @@ const SENTENCES: Record<Exclude<Kind, Kind.UNSPECIFIED>, (reason: Reason, status
   [Kind.TOO_MANY_ATTRIBUTES]: (r) =>
     `Selectors cannot match ${plural(r.dropped, 'attribute')} beyond the first ${count(r.limit)}`,
   [Kind.UNVALIDATED_VERSION]: (r) => `Its collector version was not validated with ${revision(r.revision)}`,
+  [Kind.UPGRADING]: (r) => `The package of collector ${r.name} is ${r.detail}`,
+  [Kind.NOT_UPGRADED]: (r) => `Its role names collector ${r.name}, but ${r.detail}`,
 }
 
 /** The server's sentence stands in for a reason of a newer release, and for text that an older one stored. */

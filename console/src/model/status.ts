@@ -11,6 +11,7 @@ import {
   WaveState,
   WindowState,
 } from '../gen/muster/v1/types_pb'
+import { Readiness } from '../gen/muster/v1/upgrades_pb'
 
 export type Tone = 'ok' | 'info' | 'warn' | 'bad' | 'muted'
 export interface Status {
@@ -46,6 +47,16 @@ export const agentStatus = statusOf<AgentState>(AgentState, {
   warn: [AgentState.DRIFTED, AgentState.PINNED, AgentState.STOPPED],
   bad: [AgentState.FAILED, AgentState.ROLLED_BACK, AgentState.REFUSED, AgentState.NO_ANSWER],
 })
+
+const triedStatus = statusOf<Readiness>(Readiness, {
+  ok: [Readiness.READY],
+  info: [Readiness.PENDING],
+  warn: [Readiness.UNKNOWN],
+  bad: [Readiness.BLOCKED],
+})
+
+export const readinessStatus = (readiness: Readiness): Status =>
+  readiness === Readiness.UNSPECIFIED ? { label: 'not tried', tone: 'muted' } : triedStatus(readiness)
 
 export function healthStatus(agent: { connection: Connection; healthy: boolean }): Status {
   if (agent.connection !== Connection.CONNECTED)

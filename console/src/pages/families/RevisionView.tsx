@@ -4,11 +4,12 @@ import { ConfigFiles } from '../../components/ConfigFiles'
 import { Findings } from '../../components/Findings'
 import { OverlayLinks, RevisionLink } from '../../components/links'
 import type { ConfigFile } from '../../gen/muster/v1/agents_pb'
-import type { Family, Revision } from '../../gen/muster/v1/families_pb'
+import type { Family, Revision, RoleCollector } from '../../gen/muster/v1/families_pb'
 import { Permission, RevisionState } from '../../gen/muster/v1/types_pb'
 import { duration, plural, revision as revisionLabel, shortHash, timestamp } from '../../model/format'
 import { GENERATED_FILE, version } from '../../model/overlay'
 import { revisionBadge } from '../../model/revisions'
+import { COLLECTOR_FILE } from '../../model/versions'
 import { paths } from '../../paths'
 import { Action } from '../../ui/Action'
 import { Badge } from '../../ui/Badge'
@@ -85,7 +86,7 @@ export function RevisionView({ family, revision }: { family: Family; revision: R
         />
       </Card>
       {revision.variables && <VariablesCard variables={revision.variables} />}
-      {revision.roles.map(({ name: role, selector, after, matched, config }) => (
+      {revision.roles.map(({ name: role, selector, after, matched, config, collector }) => (
         <Card
           key={role}
           title={`Role ${role}`}
@@ -98,9 +99,25 @@ export function RevisionView({ family, revision }: { family: Family; revision: R
             </>
           }
         >
-          <ConfigFiles label={`Config of role ${role}`} files={config.map(withOrigin)} />
+          {collector && <Collector collector={collector} />}
+          <ConfigFiles
+            label={`Config of role ${role}`}
+            files={config.filter((file) => !collector || file.name !== COLLECTOR_FILE).map(withOrigin)}
+          />
         </Card>
       ))}
     </>
+  )
+}
+
+function Collector({ collector }: { collector: RoleCollector }) {
+  const packages = collector.packages.map(({ os, arch, url, sha256, signed }): [string, string] => [
+    `${os}/${arch}`,
+    `${url} (SHA-256 ${shortHash(sha256)}, ${signed ? 'signed' : 'not signed'})`,
+  ])
+  return (
+    <div className="card-body">
+      <Facts facts={{ Collector: collector.version, ...Object.fromEntries(packages) }} />
+    </div>
   )
 }

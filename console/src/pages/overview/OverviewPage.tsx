@@ -158,7 +158,12 @@ function Distributions({ fleet }: { fleet: FleetSummary }) {
       </Card>
       <Card
         title="Collector versions"
-        aside={<Link to={paths.agents({ view: 'groups', by: 'version' })}>{allVersions}</Link>}
+        aside={
+          <>
+            <Link to="/versions">Upgrade</Link>
+            <Link to={paths.agents({ view: 'groups', by: 'version' })}>{allVersions}</Link>
+          </>
+        }
       >
         <BarList
           segments={fleet.versions.slice(0, VERSIONS_SHOWN).map(({ version, agents }) => ({

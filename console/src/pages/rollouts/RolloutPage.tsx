@@ -5,6 +5,7 @@ import { RolloutState } from '../../gen/muster/v1/types_pb'
 import { count, duration, percent, plural } from '../../model/format'
 import { onStopLabel } from '../../model/plan'
 import { buckets, done, isOpen, rolloutTitle } from '../../model/rollout'
+import { describeInstalls } from '../../model/versions'
 import { paths } from '../../paths'
 import { Loaded } from '../../ui/Loaded'
 import { Legend, Meter } from '../../ui/Meter'
@@ -102,6 +103,7 @@ function Progress({ rollout }: { rollout: Rollout }) {
       </div>
       <Meter segments={segments} />
       <Legend segments={segments} />
+      {rollout.packages && <span className="muted">Packages: {describeInstalls(rollout.packages)}</span>}
     </section>
   )
 }
