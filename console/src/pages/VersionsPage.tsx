@@ -1,7 +1,7 @@
 import { Link } from 'react-router'
 import { rpc } from '../api/client'
 import { POLL, useApi } from '../api/query'
-import { Owner } from '../components/links'
+import { FamilyLink } from '../components/links'
 import { SelectorFilter } from '../components/SelectorFilter'
 import { Unreadable } from '../components/Unreadable'
 import type { RoleReadiness, UpgradeReadiness } from '../gen/muster/v1/upgrades_pb'
@@ -32,16 +32,18 @@ interface Issue {
 const ofCollectors = (role: RoleReadiness, agents: bigint) => (role.bridge ? '–' : count(agents))
 
 const ROLE_COLUMNS: Column<RoleReadiness>[] = [
-  { header: 'Role', cell: ({ family, role }) => <Owner family={family} role={role} /> },
+  { header: 'Family', cell: ({ family }) => <FamilyLink name={family} /> },
+  { header: 'Role', cell: ({ role }) => role },
   { header: 'Result', cell: ({ readiness }) => <Badge {...readinessStatus(readiness)} /> },
-  { header: 'Names version', cell: ({ collectorVersion }) => collectorVersion || '–' },
+  { header: 'Named version', cell: ({ collectorVersion }) => collectorVersion || '–' },
   { header: 'Running', layout: 'wrap', cell: (role) => <Running role={role} /> },
   { header: 'Behind', layout: 'number', cell: (role) => ofCollectors(role, role.behind) },
   { header: 'Accept packages', layout: 'number', cell: (role) => ofCollectors(role, role.acceptPackages) },
 ]
 
 const ISSUE_COLUMNS: Column<Issue>[] = [
-  { header: 'Role', cell: ({ role }) => <Owner family={role.family} role={role.role} /> },
+  { header: 'Family', cell: ({ role }) => <FamilyLink name={role.family} /> },
+  { header: 'Role', cell: ({ role }) => role.role },
   { header: 'Result', cell: ({ status }) => <Badge {...status} /> },
   { header: 'Agents', layout: 'number', cell: ({ agents }) => count(agents) },
   {
