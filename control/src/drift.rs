@@ -166,7 +166,11 @@ pub fn unvalidated(documents: &Documents, agent: &api::Agent) -> Option<AgentCon
         .revision(&agent.family, agent.revision)
         .filter(|_| agent.revision != 0)?
         .value;
-    let validated: BTreeSet<String> = revision.versions.iter().cloned().collect();
+    let mut validated: BTreeSet<String> = revision.versions.iter().cloned().collect();
+    // The version that its role names was chosen for this revision, although no agent ran it before the upgrade.
+    let role = revision.roles.iter().find(|role| role.name == agent.role);
+    let named = role.and_then(|role| role.collector.as_ref());
+    validated.extend(named.map(|collector| collector.version.clone()));
     let revision = revision.number;
     versions::is_unvalidated(&agent.version, &validated)
         .then_some(AgentCondition::UnvalidatedVersion { revision })

@@ -48,12 +48,20 @@ fn forbidden_host(cx: &Context, url: &str) -> Option<String> {
     (!url.parse().is_ok_and(is_allowed)).then(|| host.to_owned())
 }
 
-/// Whether a manifest has other packages than the family's latest revision. Moving them between roles is no change.
-pub fn changes(documents: &Documents, family: &FamilySpec) -> bool {
+/// Whether a manifest has other packages than both the stable and the latest revision. Moving them between roles is no
+/// change.
+pub fn differ_in_manifest(documents: &Documents, family: &FamilySpec) -> bool {
     let latest = documents.revision(&family.name, 0).map(|it| &*it.value);
     let roles = family.roles.iter();
     let packages = roles.flat_map(|role| with_version(role.collector.clone()));
-    of_revision(latest) != packages.collect()
+    let known = [latest, documents.stable_revision(&family.name)].map(of_revision);
+    !known.contains(&packages.collect())
+}
+
+/// Whether a revision has other packages than the stable one. Revision 0 is the latest.
+pub fn differ_from_stable(documents: &Documents, family: &str, number: u64) -> bool {
+    let revision = documents.revision(family, number).map(|it| &*it.value);
+    of_revision(revision) != of_revision(documents.stable_revision(family))
 }
 
 fn of_revision(revision: Option<&store::Revision>) -> BTreeSet<(Version, Package)> {

@@ -24,6 +24,7 @@ exporters: {nop: {}}
 service: {pipelines: {logs: {receivers: [otlp], processors: [batch], exporters: [nop]}}}
 """
 ROLE = {"name": "agent", "selector": "role = schema-test", "config": CONFIG}
+PACKAGE = {"os": "linux", "arch": "amd64", "url": "https://127.0.0.1/otelcol", "sha256": "a" * 64}
 
 # Valid manifests with a map at every level. Each case below changes one value.
 BASES: dict[str, dict[str, Any]] = {
@@ -34,7 +35,7 @@ BASES: dict[str, dict[str, Any]] = {
             "versions": {},
             "telemetry": {},
             "variables": {"by": "role", "values": {"a": {"host": "a.example.com"}}},
-            "roles": [{**ROLE, "collector": {"version": "0.160.0"}}],
+            "roles": [{**ROLE, "collector": {"version": "0.160.0", "packages": [PACKAGE]}}],
             "policies": [
                 {"require": {"pipeline": "logs", "processor": "batch"}},
                 {"forbid": {"kind": "exporter", "component": "debug"}},
@@ -90,6 +91,10 @@ CASES: list[tuple[str, list[object], list[object]]] = [
     ("Family.spec.roles.0.config", [{"main.yaml": CONFIG}], [{"receivers": {"otlp": {}}}, ABSENT]),
     ("Family.spec.roles.0.configFile", [], ["collector.yaml"]),
     ("Family.spec.roles.0.baseline", [CONFIG], [[CONFIG]]),
+    ("Family.spec.roles.0.collector.version", ["v0.160.0"], [0.16, ABSENT]),
+    ("Family.spec.roles.0.collector.packages", [[], ABSENT], [PACKAGE]),
+    ("Family.spec.roles.0.collector.packages.0.url", [], ["file:///bin/sh", ABSENT]),
+    ("Family.spec.roles.0.collector.packages.0.sha256", ["sha256:" + "A" * 64], ["abc", ABSENT]),
     ("Family.spec.policies.0", [], [{}]),
     ("Family.spec.policies.0.where", ["env = prod"], [["env"]]),
     ("Family.spec.policies.0.forbid", [], [{"kind": "exporter", "component": "debug"}]),
@@ -148,6 +153,8 @@ LEVELS = {
     "ownedMetadata": "Family.metadata",
     "family": "Family.spec",
     "role": "Family.spec.roles.0",
+    "collector": "Family.spec.roles.0.collector",
+    "package": "Family.spec.roles.0.collector.packages.0",
     "policy": "Family.spec.policies.0",
     "require": "Family.spec.policies.0.require",
     "forbid": "Family.spec.policies.1.forbid",

@@ -116,6 +116,7 @@ impl Predecessors {
                         .iter()
                         .any(|role| offer.is_some_and(|hash| role.delivers(hash)))
                 }) || offer.is_some_and(|hash| old.row.refused.contains(&hash))
+                    || old.has_labels_for_another_row(new, program)
                     || program.claims(&old.row)
                         != program.claims(&Labelled(&BTreeMap::new(), new.facts))
             })
@@ -140,6 +141,20 @@ impl Predecessors {
 }
 
 impl Predecessor {
+    /// Would this agent's labels give the newcomer another row of the variables? An agent keeps the row of its first offer.
+    fn has_labels_for_another_row(&self, new: &Newcomer<'_>, program: &Program) -> bool {
+        let labelled = Labelled(&self.labels, new.facts);
+        let own = self
+            .row
+            .owner()
+            .and_then(|(family, _)| program.family(family));
+        let roles = own
+            .into_iter()
+            .flat_map(|it| it.revisions.values().flatten());
+        let mut tables = roles.filter_map(|role| role.rows());
+        tables.any(|rows| rows.position(&labelled) != rows.position(new.facts))
+    }
+
     /// Would the newcomer, with this agent's labels, match the same roles? Before a family's first rollout has completed,
     /// only its target has any.
     fn has_role_of(&self, new: &Newcomer<'_>, program: &Program) -> bool {

@@ -79,7 +79,7 @@ async fn a_failover_during_the_install_offers_no_package_twice_and_none_without_
     assert_eq!(offered, Vec::from_iter(WITHOUT..WITHOUT + WITH));
     crowd.assert_offered_once_to_everybody(&offers[0].hash);
     reaches("upgraded agents", WITH, |it| {
-        it.version == "0.170.0" && it.state == "converged"
+        it.version == "0.170.0" && it.state == "converged" && it.conditions.is_empty()
     })
     .await;
     reaches("the others to be named", WITHOUT, |it| {

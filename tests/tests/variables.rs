@@ -265,3 +265,21 @@ fn a_viewer_sees_no_secret_of_a_row_and_an_export_applies_unchanged() {
         "{applied}"
     );
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_successor_gets_the_row_of_the_label_that_it_inherits() {
+    let scene = Scene::of(2).await;
+    let variables = json!({"by": "label:site", "values": {"a": {"host": "a"}}, "default": {"host": "elsewhere"}});
+    let spec = json!({"precedence": 1, "variables": variables, "roles": [{"name": "agent", "selector": "role", "config": CONFIG}]});
+    let family = json!({"apiVersion": "muster/v1", "kind": "Family", "metadata": {"name": "edge"}, "spec": spec});
+    scene
+        .cli
+        .ok(&["agents", "label", "-l", "role = agent", "site=a", "--yes"]);
+    scene.apply(&format!("{family}\n---\n{}", plans().join("---\n")));
+    scene.complete("edge").await;
+
+    scene.fleet.agent(1).stop().await;
+    let successor = scene.fleet.spawn_pod("agent", Some(1));
+    until_runs(&scene, &[successor], "a:4317").await;
+    assert_eq!(scene.fleet.agent(successor).offers().len(), 1);
+}

@@ -5,6 +5,7 @@
 //! not reveal whether the object exists.
 
 use control::ops::lookup::is_open;
+use control::packages;
 use fleet::governance::actor::Act;
 use fleet::governance::grants::{TEAM_LABEL, Teams, is_confined, team_term};
 use fleet::rollout::State;
@@ -33,6 +34,12 @@ fn refusal(caller: &Actor, teams: &Teams, what: &str) -> Status {
         "{what} does not belong to team {}, to which this role of {} is limited",
         teams.join(" or "),
         caller.name
+    ))
+}
+
+fn changes_packages(family: &str) -> Status {
+    outside(format!(
+        "this changes the collector packages of family {family}: ask an operator whose role is not limited to a team"
     ))
 }
 
@@ -75,7 +82,7 @@ fn owns_revision(documents: &Documents, teams: &Teams, name: &str, number: u64) 
     })
 }
 
-/// Refuses the call if it is limited to teams that do not own this revision. Revision 0 means the latest.
+/// Refuses the call if it is limited to teams that may not roll out this revision. Revision 0 means the latest.
 pub(crate) fn check_revision(
     documents: &Documents,
     caller: &Actor,
@@ -88,6 +95,9 @@ pub(crate) fn check_revision(
             teams,
             &format!("this revision of family `{name}`"),
         )),
+        Some(_) if packages::differ_from_stable(documents, name, number) => {
+            Err(changes_packages(name))
+        }
         _ => Ok(()),
     }
 }
@@ -194,10 +204,8 @@ pub(crate) fn check_apply(
                 team_term([owner.as_str()])
             )));
         }
-        if control::packages::changes(documents, family) {
-            return Err(outside(format!(
-                "this changes the collector packages of family {name}: ask an operator whose role is not limited to a team"
-            )));
+        if packages::differ_in_manifest(documents, family) {
+            return Err(changes_packages(name));
         }
     }
     Ok(())
@@ -318,7 +326,11 @@ impl<'a> Scope<'a> {
     pub fn new_pin(&self, request: &mut api::SetPinRequest) -> Checked {
         match request.revision {
             0 => self.family(&request.family)?,
-            number => self.revision(&request.family, number)?,
+            number => {
+                self.family(&request.family)?;
+                let documents = self.api.node.control.read();
+                check_revision(&documents, self.caller, &request.family, number)?;
+            }
         }
         let name = &request.name;
         let replaces = self.api.node.control.read().pins.contains_key(name);

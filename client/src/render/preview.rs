@@ -197,12 +197,12 @@ pub fn group_heading(group: &api::DiffGroup, style: &Style) -> String {
     let rows = counted(group.rows, "row", &group.row_examples);
     let agents = format!("{agents} of role {}{rows}", clean(&group.role));
     let examples = style.names.examples(&group.examples);
-    let (be, get) = match group.agents {
-        1 => ("is", "gets"),
-        _ => ("are", "get"),
+    let (have, get) = match group.agents {
+        1 => ("has", "gets"),
+        _ => ("have", "get"),
     };
     if group.unchanged {
-        return format!("{agents} {be} unchanged{examples}\n");
+        return format!("{agents} {have} no config changes{examples}\n");
     }
     let against = prefixed(" against ", &group.against);
     format!("{agents} {get} this diff{against}{examples}\n")
@@ -296,7 +296,7 @@ Changes
   9,412 agents of role agent get this diff against r3, e.g. web-1
       -a: 1
       +a: 2
-  1 agent of role agent is unchanged
+  1 agent of role agent has no config changes
 
 Left out
   3 agents: lack `redactionprocessor`, e.g. db-1

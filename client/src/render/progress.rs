@@ -58,12 +58,8 @@ pub fn lines(before: Option<&Rollout>, now: &Rollout, style: &Style) -> Vec<Stri
     let known = before.map(commands).unwrap_or_default();
     lines.extend(commands(now).into_iter().filter(|it| !known.contains(it)));
     let known = |group: &ErrorGroup| {
-        before.is_some_and(|before| {
-            before
-                .errors
-                .iter()
-                .any(|old| (&old.kind, &old.error) == (&group.kind, &group.error))
-        })
+        let mut earlier = before.iter().flat_map(|before| &before.errors);
+        earlier.any(|old| (&old.kind, &old.error) == (&group.kind, &group.error))
     };
     lines.extend(
         now.errors

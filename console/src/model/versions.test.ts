@@ -12,7 +12,7 @@ const roles = [
 ].map((role) => create(RoleReadinessSchema, role))
 
 test('only agents that are behind in a role that passed are ready', () => {
-  expect(upgradeTotals(roles)).toEqual({ agents: 19n, behind: 16n, ready: 7n, blocked: 3n })
+  expect(upgradeTotals(roles)).toEqual({ agents: 19n, behind: 16n, ready: 7n, unknown: 5n, blocked: 3n })
 })
 
 test('blocked roles come first', () => {

@@ -8,11 +8,12 @@ export const COLLECTOR_FILE = 'muster-collector.yaml'
 /** Agents by what the candidate means for them. A bridge is no collector, so it is not counted. */
 export function upgradeTotals(roles: RoleReadiness[]) {
   const collectors = roles.filter(({ bridge }) => !bridge)
-  const ready = collectors.filter(({ readiness }) => readiness === Readiness.READY)
+  const behindIn = (result: Readiness) => sum(collectors.map((it) => (it.readiness === result ? it.behind : 0n)))
   return {
     agents: sum(collectors.map(({ agents }) => agents)),
     behind: sum(collectors.map(({ behind }) => behind)),
-    ready: sum(ready.map(({ behind }) => behind)),
+    ready: behindIn(Readiness.READY),
+    unknown: behindIn(Readiness.UNKNOWN),
     blocked: sum(collectors.map(({ blockedAgents }) => blockedAgents)),
   }
 }

@@ -87,7 +87,7 @@ export default function VersionsPage() {
 function Report({ report }: { report: UpgradeReadiness }) {
   const { version, candidate, pending } = report
   const roles = worstFirst(report.roles)
-  const { agents, behind, ready, blocked } = upgradeTotals(roles)
+  const { agents, behind, ready, unknown, blocked } = upgradeTotals(roles)
   const unassigned = sum(report.unassigned.map((it) => it.agents))
   const problems = roles.flatMap((role) =>
     role.problems.map((problem) => ({ ...problem, role, status: readinessStatus(problem.readiness) })),
@@ -111,6 +111,7 @@ function Report({ report }: { report: UpgradeReadiness }) {
         <Stat label="Behind" value={behind} tone="warn" note={`of ${plural(agents, 'connected agent')}`} />
         <Stat label="Ready to upgrade" value={candidate ? ready : '–'} tone="ok" note="their role's configs pass" />
         <Stat label="Blocked" value={candidate ? blocked : '–'} tone="bad" note="their config would break" />
+        <Stat label="Unknown" value={candidate ? unknown : '–'} tone="warn" note="cannot be judged" />
         <Stat label="Not checked" value={unassigned} note="without a stable role" />
       </div>
       <Issues title="What blocks the upgrade" issues={problems} />

@@ -43,7 +43,6 @@ pub async fn start(
     caller: &dyn Caller,
 ) -> Result<store::Rollout> {
     fill_from_preview(&cx.control.read(), &mut request)?;
-    caller.check_start(&cx.control.read(), &request.family, request.revision)?;
     let key = once("rollout.start", &request.family, &request.idempotency_key);
     if cx.control_ledger.has_done(&key)? {
         return started_with(&cx.control.read(), &request.family, &key);
@@ -51,6 +50,7 @@ pub async fn start(
     Invalid::check_length("reason", &request.break_glass)?;
     let supersede = parse_supersede(&request.supersede)?;
     let (wanted, plan) = resolve(&cx.control.read(), &request)?;
+    caller.check_start(&cx.control.read(), &wanted.family, wanted.revision)?;
     request.plan.clone_from(&wanted.plan);
     let preview = compute(cx, wanted.clone()).await?;
     let preview = match request.preview.is_empty() {
@@ -84,8 +84,8 @@ pub(super) async fn rehearse(
     request: &StartRolloutRequest,
     caller: &dyn Caller,
 ) -> Result<(api::PreviewResponse, Vec<Error>)> {
-    caller.check_start(&cx.control.read(), &request.family, request.revision)?;
     let (wanted, plan) = resolve(&cx.control.read(), request)?;
+    caller.check_start(&cx.control.read(), &wanted.family, wanted.revision)?;
     let preview = compute(cx, wanted.clone()).await?;
     let mut shown = described(cx, &wanted, &preview);
     shown.id.clear();

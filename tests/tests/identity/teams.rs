@@ -61,15 +61,6 @@ async fn a_team_changes_its_own_agents_and_families_and_cannot_claim_others() {
     );
     editor.is_denied(APPLY, &as_source, "source `git`");
 
-    // A package is code.
-    let package = format!(
-        "{{os: linux, arch: amd64, url: 'https://a.example/b', sha256: '{}'}}",
-        "a".repeat(64)
-    );
-    let collector = format!("      collector: {{version: 1.0.0, packages: [{package}]}}\n");
-    let upgrade = apply(&(manifest("alpha", "alpha", 9, "label:team = alpha") + &collector));
-    editor.is_denied(APPLY, &upgrade, "collector packages");
-
     // A wide revision that another operator wrote for the team is not the team's to start.
     admin.ok(APPLY, &apply(&manifest("alpha", "alpha", 10, "*")));
     let start = "RolloutService/StartRollout";
@@ -132,4 +123,37 @@ async fn a_team_sees_the_compliance_of_its_own_agents_only() {
     let names = [&first, &second].map(|page| &page["violations"][0]["name"]);
     assert_eq!(names, ["alpha", "omega"]);
     assert!(second["nextPageToken"].as_str().is_none_or(str::is_empty));
+}
+
+#[tokio::test]
+async fn a_team_can_change_its_config_but_not_which_packages_its_agents_get() {
+    let server = Server::start(&["--require-tokens", "--package-hosts=a.example"]);
+    let token = std::fs::read_to_string(server.data.join("admin.token")).unwrap();
+    let admin = Caller {
+        api: server.api,
+        token: token.trim().to_owned(),
+    };
+    Team::new(&admin, server.opamp, "alpha", 1).await;
+    let editor = admin.with_role("editor@alpha");
+    let plain = |precedence| manifest("alpha", "alpha", precedence, "label:team = alpha");
+    let package = format!(
+        "{{os: linux, arch: amd64, url: 'https://a.example/b', sha256: {}}}",
+        "a".repeat(64)
+    );
+    let upgrade = apply(&format!(
+        "{}      collector: {{version: 1.0.0, packages: [{package}]}}\n",
+        plain(1)
+    ));
+    let reason = "collector packages";
+    editor.is_denied(APPLY, &upgrade, reason);
+
+    admin.ok(APPLY, &upgrade);
+    editor.is_denied(
+        "RolloutService/StartRollout",
+        &json!({"family": "alpha", "plan": "all"}),
+        reason,
+    );
+    let pin = json!({"name": "ahead", "family": "alpha", "agent": "alpha", "revision": 2});
+    editor.is_denied("GovernanceService/SetPin", &pin, reason);
+    editor.ok(APPLY, &apply(&plain(2)));
 }
