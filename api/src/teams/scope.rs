@@ -327,9 +327,11 @@ impl<'a> Scope<'a> {
         match request.revision {
             0 => self.family(&request.family)?,
             number => {
-                self.family(&request.family)?;
+                self.revision(&request.family, number)?;
                 let documents = self.api.node.control.read();
-                check_revision(&documents, self.caller, &request.family, number)?;
+                if packages::differ_from_stable(&documents, &request.family, number) {
+                    return Err(changes_packages(&request.family));
+                }
             }
         }
         let name = &request.name;

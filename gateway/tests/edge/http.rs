@@ -106,7 +106,7 @@ async fn every_reply_names_exactly_the_capabilities_of_this_server_and_no_undefi
     let running = start(&link, Limits::default());
     let mut client = Http::connect(running.address).await;
     let first = client.post(&described(1, 0)).await.message();
-    assert_eq!((first.capabilities, first.flags), (7, 3));
+    assert_eq!((first.capabilities, first.flags), (0x1f, 3));
     assert_eq!(client.post(&bare(1, 1)).await.message().capabilities, 0x1f);
 }
 
@@ -125,7 +125,7 @@ async fn an_idle_poll_is_answered_with_the_smallest_ack_byte_by_byte() {
     );
     assert_eq!(
         answer.body,
-        [&[0x0a, 16][..], &[1; 16], &[0x38, 7]].concat()
+        [&[0x0a, 16][..], &[1; 16], &[0x38, 0x1f]].concat()
     );
     assert_eq!(link.reports(), 1);
     assert_eq!(
@@ -308,7 +308,7 @@ async fn http_takes_the_first_of_several_replies() {
     let message = post(running.address, &described(1, 0)).await.message();
     let expected = ServerToAgent {
         instance_uid: vec![1; 16],
-        capabilities: 7,
+        capabilities: 0x1f,
         command: Some(proto::opamp::ServerToAgentCommand::default()),
         ..ServerToAgent::default()
     };

@@ -212,7 +212,7 @@ async fn an_answer_over_the_limit_is_not_sent_in_part() {
     let mut ws = Ws::connect(running.address).await;
     let expected = ServerToAgent {
         instance_uid: vec![1; 16],
-        capabilities: 7,
+        capabilities: 0x1f,
         ..ServerToAgent::default()
     };
     assert_eq!(ws.ask(&described(1, 0)).await, expected);
