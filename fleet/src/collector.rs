@@ -1,7 +1,7 @@
 //! The collector version that a role names, and the packages that install it.
 //!
 //! A package is part of a delivery: [`Collector::marker`] puts it into the role's config map, and so into the delivery
-//! hash. Waves, refusals and rollbacks therefore need no rules of their own for it.
+//! hash. Waves and rollbacks therefore treat it like a config.
 
 use serde::{Deserialize, Serialize};
 
