@@ -210,8 +210,20 @@ impl Partition {
     }
 
     async fn link(&self, uid: Uid, link: Link, detail: &str) {
-        let is_past = |agent: &Agent| link == Link::Lost && !self.is_still_lost(uid, agent);
+        let is_past = |agent: &Agent| match link {
+            Link::Lost => !self.is_still_lost(uid, agent),
+            _ => self.was_heard_before_goodbye(uid, agent),
+        };
         self.link_unless(is_past, uid, link, detail).await;
+    }
+
+    /// Heartbeats arrive in batches, so a goodbye can overtake them. The time limit covers an agent that has restarted its
+    /// sequence numbers.
+    fn was_heard_before_goodbye(&self, uid: Uid, agent: &Agent) -> bool {
+        let heard = self.core().last(uid);
+        agent.link() == Link::Left
+            && heard.is_some_and(|(number, _)| number <= agent.number)
+            && now_ms().abs_diff(agent.link_since_ms) < self.lost_after_ms()
     }
 
     /// Presence learns of a report only after it is stored. Until then, only the record shows that the agent has just arrived.
@@ -346,6 +358,33 @@ mod tests {
         for (link, back) in [(Link::Left, 0), (Link::Lost, 1)] {
             partition.link_unless(|_| false, uid(), link, "").await;
             assert_eq!(partition.heard("g", &speaks(1, 1)).len(), back, "{link:?}");
+        }
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_heartbeat_that_a_goodbye_has_overtaken_does_not_reconnect_the_agent() {
+        let partition = testing::leader().await;
+        let link = || partition.agent(uid()).unwrap().unwrap().1.link();
+        for (sequence_num, agent_disconnect) in [(1, None), (3, Some(Default::default()))] {
+            let message = proto::opamp::AgentToServer {
+                sequence_num,
+                agent_disconnect,
+                ..Default::default()
+            };
+            let report = Report {
+                instance_uid: uid().as_bytes().to_vec().into(),
+                gateway: "g".to_owned(),
+                message: Some(message.into()),
+                ..Report::default()
+            };
+            partition.report(&report).await.unwrap();
+        }
+        assert_eq!(link(), Link::Left);
+        for (number, expected) in [(2, Link::Left), (3, Link::Left), (4, Link::Connected)] {
+            let signs = partition.heard("g", &speaks(number, 1));
+            assert_eq!(signs, [(uid(), Sign::Back)]);
+            partition.note(signs).await;
+            assert_eq!(link(), expected, "after message {number}");
         }
     }
 
