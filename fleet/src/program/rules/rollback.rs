@@ -146,7 +146,12 @@ impl<'a, F: Facts> Case<'_, 'a, F> {
             return None;
         }
         let other_family = taken_from.filter(|from| from.0 != owner.0);
-        let previous_owner = if agent.joined_since(undone.since) {
+        let role = family.role(undone.to, owner.1);
+        let stable_role = family.stable.and_then(|at| family.role(at, owner.1));
+        // The claims on a relabelled agent do not show where it came from, and relabelling must not move it.
+        let is_relabelled = (role.zip(stable_role))
+            .is_some_and(|(role, stable)| role.selector == stable.selector && !agent.matches(role));
+        let previous_owner = if agent.joined_since(undone.since) && !is_relabelled {
             other_family.or_else(|| self.winning_claim())
         } else if other_family.is_none() && family.stable == Some(undone.to) {
             return None; // The agent runs the stable revision, so there is nothing to undo.
@@ -160,7 +165,6 @@ impl<'a, F: Facts> Case<'_, 'a, F> {
             let role = role.or_else(|| family.only_role(revision, agent.facts))?;
             Destination::config(agent, family, revision, role)
         });
-        let role = family.role(undone.to, owner.1);
         let destination = config.or(role.map(|role| Destination::baseline(family, role)))?;
         (!destination.is_reached(agent)).then(|| destination.decision(agent.offered_by))
     }

@@ -537,6 +537,30 @@ fn a_member_that_missed_a_rollback_is_rolled_back_before_its_next_wave() {
     );
 }
 
+#[test]
+fn a_missed_rollback_does_not_move_a_relabelled_agent_to_another_family() {
+    let mut web = family("web", 1, "app = web");
+    web.undone = vec![RolledBackRollout {
+        rollout: "ro-1".into(),
+        to: RevisionNumber(2),
+        since: Epoch(5),
+    }];
+    let program = program(vec![family("db", 2, "app = db"), web]);
+    for (label, joined) in [("app=db", 4), ("app=db", 6), ("app=none", 6)] {
+        let facts = labels(label);
+        let offline = Subject {
+            delivery: Some(hash("web 2")),
+            revision: Some(RevisionNumber(2)),
+            offered_by: "ro-1",
+            owned_since: Some(Epoch(joined)),
+            ..subject(&facts, Some("web"))
+        };
+        let back = desired(&offline, &program);
+        assert_eq!(back.delivery, Some(hash("web 1")), "{label}, {joined}");
+        assert!(back.offerable);
+    }
+}
+
 /// Revision 1 has been replaced by one in which the role is called `node`.
 fn renamed(name: &str, precedence: i64, selector: &str) -> ProgramFamily {
     let mut family = family(name, precedence, selector);
