@@ -287,7 +287,7 @@ impl Conversation {
         let answers = self.answers.clone();
         let parent = trace::parent(&traceparent);
         tokio::spawn(async move {
-            let handled = partition.report(&report).with_context(parent);
+            let handled = partition.report(report.into()).with_context(parent);
             let result = match handled.await {
                 Ok(answer) => answered::Result::Answer(answer),
                 Err(error) => {

@@ -4,7 +4,7 @@ use std::any::Any;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, join_all};
 use prost::Message;
 use proto::store::{Act, Conflict, Entry, Outcome, StaleEpoch, outcome};
 
@@ -31,6 +31,12 @@ pub trait Log: Any + Send + Sync {
     fn propose(&self, entry: Entry) -> BoxFuture<'_, Result<u64, ProposeError>>;
     /// As [`Log::propose`], only if this node leads.
     fn propose_here(&self, entry: Entry) -> BoxFuture<'_, Result<u64, ProposeError>>;
+    /// As [`Log::propose_here`], for entries that succeed or fail separately. The results are in the same order.
+    fn propose_batch(&self, entries: Vec<Entry>) -> BoxFuture<'_, Vec<Result<u64, ProposeError>>> {
+        Box::pin(join_all(
+            entries.into_iter().map(|it| self.propose_here(it)),
+        ))
+    }
     /// Confirms with a quorum that this node leads, and applies everything committed before the call.
     fn linearize(&self) -> BoxFuture<'_, Result<(), ReadError>>;
     /// Waits until this replica has everything that was acknowledged before the call, wherever the leader is.

@@ -49,6 +49,11 @@ impl Instant {
         Instant::now().duration_since(self)
     }
 
+    /// The time until the next tick of this period. All callers in a process get the same ticks.
+    pub fn until_multiple_of(self, period: Duration) -> Duration {
+        period - Duration::from_nanos((self.0.as_nanos() % period.as_nanos()) as u64)
+    }
+
     /// Zero if `earlier` is later.
     pub fn duration_since(self, earlier: Instant) -> Duration {
         self.0.saturating_sub(earlier.0)

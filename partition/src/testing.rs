@@ -23,7 +23,7 @@ use crate::room::Lane;
 use crate::runtime::Instant;
 use crate::{Config, Count, Counted, Partition};
 
-/// An empty partition that leads and holds a lease. No background task runs.
+/// An empty partition that leads and holds a lease. Of its background tasks, only the writer runs.
 pub async fn leader() -> Arc<Partition> {
     leader_with(Config::default()).await
 }
@@ -36,7 +36,9 @@ pub async fn leader_with(config: Config) -> Arc<Partition> {
     let partition = Partition::new(0, log, index, Control::default(), config, notices, false);
     crate::tasks::take_lead(&partition, 1).await;
     partition.renew_lease(Instant::now()).await;
-    Arc::new(partition)
+    let partition = Arc::new(partition);
+    tokio::spawn(partition.clone().run_writer(Default::default()));
+    partition
 }
 
 /// A standalone process in which every partition is the same [`leader`].

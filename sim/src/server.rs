@@ -218,7 +218,7 @@ impl Server {
     pub async fn report(self: Arc<Self>, group: GroupId, report: Report) -> Option<Answer> {
         let uid = Uid::from_wire(&report.instance_uid).ok()?;
         let partition = self.partition(group)?;
-        let answer = partition.report(&report).await.ok()?;
+        let answer = partition.report(report.into()).await.ok()?;
         let columns = partition.index().read();
         let offer = columns.rows.get(&uid).and_then(|row| row.offer(wall_ms()));
         if offer

@@ -82,7 +82,7 @@ async fn fill(node: &Node, agents: usize) {
                 .chunks(BATCH)
                 .map(|part| entry(part.to_vec(), vec![])),
         );
-        for stored in partition.storage().propose_many(&entries).await {
+        for stored in partition.storage().propose_many(entries).await {
             stored.expect("agents");
         }
     }

@@ -51,10 +51,10 @@ impl Link for Embedded {
             .map_err(LinkError::Rejected)?;
         let unavailable = LinkError::Unavailable { retry_after: RETRY };
         let partition = self.replicas.of(uid).ok_or(unavailable)?;
-        let begun = Instant::now();
+        let (report, begun) = (Arc::new(report), Instant::now());
         loop {
             let attempt = Instant::now();
-            match partition.report(&report).await {
+            match partition.report(report.clone()).await {
                 Ok(mut answer) => {
                     // The gateway counts a grant from its call; what was held back here is added.
                     if answer.grant_ms > 0 {

@@ -138,8 +138,8 @@ impl<M: Mirror> Ledger<M> {
     }
 
     /// Stores many entries, each by itself, if this node leads the group; the answers in the same order.
-    pub async fn propose_many(&self, entries: &[Entry]) -> Vec<Result<u64, ProposeError>> {
-        let entries = entries.iter().map(|e| Bytes::from(e.encode_to_vec()));
+    pub async fn propose_many(&self, entries: Vec<Entry>) -> Vec<Result<u64, ProposeError>> {
+        let entries = entries.into_iter().map(|e| Bytes::from(e.encode_to_vec()));
         let answers = self.group.propose_many(entries.collect()).await;
         answers.into_iter().map(|a| self.outcome(a)).collect()
     }

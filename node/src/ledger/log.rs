@@ -69,6 +69,10 @@ impl<M: Mirror> Log for Ledger<M> {
         Ledger::propose_here(self, entry).boxed()
     }
 
+    fn propose_batch(&self, entries: Vec<Entry>) -> BoxFuture<'_, Vec<Result<u64, ProposeError>>> {
+        self.propose_many(entries).boxed()
+    }
+
     fn linearize(&self) -> BoxFuture<'_, Result<(), ReadError>> {
         let read = self.group().linearize();
         read.map_ok(drop).map_err(unconfirmed).boxed()

@@ -198,7 +198,7 @@ mod tests {
             message: Some(Box::new(message)),
             ..Report::default()
         };
-        partition.report(&report).await.unwrap();
+        partition.report(report.into()).await.unwrap();
     }
 
     fn assert_has_its_bodies(partition: &Partition, agent: u8) {

@@ -140,6 +140,10 @@ impl Partition {
     }
 
     fn notify_affected(&self, program: &Program, difference: &Difference) {
+        // At startup no gateway listens yet, and the scan would delay readiness.
+        if self.notices.receiver_count() == 0 {
+            return;
+        }
         let kind = notice::Kind::Pending.into();
         let re_offering = self.re_offering.load_full();
         let (age_max_ms, timeout_ms) = (self.offer_age_max_ms(), millis(self.config.offer_timeout));

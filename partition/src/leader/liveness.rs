@@ -5,14 +5,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use fleet::rollout::Load;
 use futures::StreamExt;
-use proto::edge::{Presence, Report, notice};
+use proto::edge::{Presence, notice};
 use proto::store::{Agent, Link};
 use proto::uid::Uid;
-use state::partition::conversation::Known;
 use state::partition::liveness::{self, Late};
 use state::partition::millis;
 
 use super::changes::Through;
+use super::evaluation::Request;
 use super::{Partition, chain};
 use crate::ledger::now_ms;
 use crate::runtime::Instant;
@@ -186,11 +186,7 @@ impl Partition {
     /// An offer's time has passed: it has no answer.
     async fn close_late(&self, uid: Uid) {
         let _lock = self.agent_locks.lock(uid).await;
-        let report = Report {
-            instance_uid: uid.as_bytes().to_vec().into(),
-            ..Report::default()
-        };
-        match self.evaluate(uid, &report, Known::default(), false).await {
+        match self.submit(Request::timeout(uid)).await {
             // As with liveness: whoever leads next sees it anew.
             Err(error) if error.is_leaderless() => {
                 tracing::debug!(%uid, "that an offer's time has passed was left to the next leader");
@@ -371,13 +367,13 @@ mod tests {
                 agent_disconnect,
                 ..Default::default()
             };
-            let report = Report {
+            let report = proto::edge::Report {
                 instance_uid: uid().as_bytes().to_vec().into(),
                 gateway: "g".to_owned(),
                 message: Some(message.into()),
-                ..Report::default()
+                ..Default::default()
             };
-            partition.report(&report).await.unwrap();
+            partition.report(report.into()).await.unwrap();
         }
         assert_eq!(link(), Link::Left);
         for (number, expected) in [(2, Link::Left), (3, Link::Left), (4, Link::Connected)] {

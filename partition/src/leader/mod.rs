@@ -9,6 +9,7 @@ mod catalog;
 mod changes;
 mod churn;
 mod components;
+mod evaluation;
 mod expiry;
 mod lead;
 mod liveness;
@@ -19,6 +20,7 @@ mod reports;
 pub mod tasks;
 mod upkeep;
 mod usage;
+mod writer;
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicBool, AtomicU64};
@@ -193,6 +195,7 @@ pub struct Partition {
     remote_scan_ms: AtomicU64,
     bodies: bodies::Cache,
     admission: admission::Admission,
+    writer: writer::Writer,
     rooms: room::Rooms,
     /// What the controller has found of members, by rollout. Never taken while another lock is held.
     verdicts: Mutex<HashMap<String, Verdicts>>,
@@ -265,6 +268,7 @@ impl Partition {
             remote_scan_ms: 0.into(),
             bodies: bodies::Cache::default(),
             admission: admission::Admission::default(),
+            writer: writer::Writer::default(),
             rooms: room::Rooms::default(),
             verdicts: Mutex::default(),
             catalog: Mutex::default(),

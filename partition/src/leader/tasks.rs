@@ -20,7 +20,7 @@ const SCAN: Duration = Duration::from_secs(1);
 const RETRY: Duration = Duration::from_millis(100);
 
 /// Tasks for the caller to spawn. They end after `stop`.
-pub fn of(partition: &Arc<Partition>, stop: &CancellationToken) -> [BoxFuture<'static, ()>; 4] {
+pub fn of(partition: &Arc<Partition>, stop: &CancellationToken) -> [BoxFuture<'static, ()>; 5] {
     // Separate from the tick, which hangs in a proposal while there is no quorum.
     let check_quorum = |partition: Arc<Partition>| async move { partition.check_quorum() };
     let tick = |partition: Arc<Partition>| async move {
@@ -34,6 +34,7 @@ pub fn of(partition: &Arc<Partition>, stop: &CancellationToken) -> [BoxFuture<'s
         every(SCAN, stop.clone(), partition.clone(), tick).boxed(),
         every(SCAN, stop.clone(), partition.clone(), learn).boxed(),
         follow_lead(partition.clone(), stop.clone()).boxed(),
+        partition.clone().run_writer(stop.clone()).boxed(),
     ]
 }
 

@@ -2,7 +2,7 @@
 //!
 //! Not the core's queue, which takes what it finds one by one. What is gathered is one append, one message to each
 //! follower, one fsync and one chunk to apply. Invariants: order is kept; a proposal that comes alone waits for nothing;
-//! none waits for those before it longer than [`GATHER`] and [`LINGER`], so that a commit that hangs holds up no answer.
+//! none waits for those before it longer than [`GATHER`], so that a commit that hangs holds up no answer.
 
 use std::time::Duration;
 
@@ -10,7 +10,6 @@ use bytes::Bytes;
 use futures::StreamExt;
 use openraft::Raft;
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::Instant;
 
 use super::{propose_error, stopped};
 use crate::types::{Proposal, TypeConfig};
@@ -20,10 +19,6 @@ use crate::{ProposeError, StateMachine};
 /// Longest wait for what is under way. Many times what a commit takes; where it takes longer than that, since the
 /// processors are busy, more is gathered meanwhile than a longer wait would save.
 const GATHER: Duration = Duration::from_millis(100);
-
-/// Longest pause after a batch of several entries. Each batch has a fixed cost, so the group waits twice as long as the
-/// commit took for the proposers that it just answered to join the next one.
-const LINGER: Duration = Duration::from_millis(100);
 
 /// Gathered at most: entries, and the size with which no more are added.
 const ENTRIES_MAX: usize = 4096;
@@ -61,8 +56,6 @@ pub(super) async fn run<M: StateMachine>(
             .into_iter()
             .map(|one| (Proposal(one.entry), one.answer))
             .unzip();
-        let lingers = (2..ENTRIES_MAX).contains(&entries.len()) && bytes < BYTES_MAX;
-        let began = Instant::now();
         // In this task, so that batches reach the core in their order.
         let written = raft.client_write_many(entries).await;
         let answered = tokio::spawn(async move {
@@ -85,8 +78,5 @@ pub(super) async fn run<M: StateMachine>(
             }
         });
         let _under_way = tokio::time::timeout(GATHER, answered).await;
-        if lingers {
-            tokio::time::sleep((2 * began.elapsed()).min(LINGER)).await;
-        }
     }
 }

@@ -80,7 +80,7 @@ impl Server {
     }
 
     pub async fn report(&self, id: Id, report: &Report) -> Answer {
-        Box::pin(self.partition(id).report(report))
+        Box::pin(self.partition(id).report(report.clone().into()))
             .await
             .expect("a leader responds")
     }
@@ -180,6 +180,8 @@ fn leader(number: usize, control: &Control) -> Arc<Partition> {
         false,
     ));
     partition.gateway_is_here(GATEWAY, true);
+    // Started apart from the other tasks, which `set_scanning` stops.
+    drop(spawn(partition.clone().run_writer(Default::default())));
     let renew =
         |partition: Arc<Partition>| async move { partition.renew_lease(Instant::now()).await };
     drop(spawn(every(

@@ -1,0 +1,317 @@
+//! Gathers what [`evaluate::evaluate`] needs for one report, and accounts for the outcome of its entry.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use fleet::digest::Digest;
+use fleet::program::{Desired, Program};
+use fleet::selector::Facts;
+use proto::edge::Report;
+use proto::store::{self, Entry};
+use proto::uid::Uid;
+use state::inventory::whose;
+use state::partition::conversation::Known;
+use state::partition::evaluate::{self, Evaluation};
+use state::partition::place::OwnedPlace;
+use state::partition::room::Outcome;
+use state::partition::{body, delivered_config, desired_config, millis, place_of, room};
+
+use super::bodies::Generation;
+use super::lead::Lease;
+use super::{Error, Partition};
+use crate::ledger::{ProposeError, now_ms, table};
+use crate::runtime::{self, Instant};
+
+/// A report to evaluate.
+pub(super) struct Request {
+    pub uid: Uid,
+    report: Arc<Report>,
+    /// Whether a response reaches the agent. If not, nothing is offered.
+    responds: bool,
+    /// The gateway knows of a gap in the agent's sequence numbers.
+    has_gap: bool,
+    /// Reading it changes presence, so a second attempt reuses it.
+    known: Option<Known>,
+}
+
+impl Request {
+    pub(super) fn from_gateway(uid: Uid, report: Arc<Report>, has_gap: bool) -> Self {
+        Request {
+            uid,
+            report,
+            responds: true,
+            has_gap,
+            known: None,
+        }
+    }
+
+    /// Only time has passed, which can end an open offer.
+    pub(super) fn timeout(uid: Uid) -> Self {
+        let report = Arc::new(Report {
+            instance_uid: uid.as_bytes().to_vec().into(),
+            ..Report::default()
+        });
+        Request {
+            uid,
+            report,
+            responds: false,
+            has_gap: false,
+            known: Some(Known::default()),
+        }
+    }
+}
+
+/// An evaluation whose changes are committed.
+pub(super) struct Evaluated {
+    pub evaluation: Evaluation,
+    /// When the evaluation began, and with it the grant of its offer.
+    pub began: Instant,
+    /// The lease expired during the commit, so the stored offer must be withdrawn instead of sent.
+    pub lease_expired: bool,
+}
+
+/// An evaluation whose entry is not committed yet.
+pub(super) struct Attempt<'a> {
+    evaluated: Evaluated,
+    /// The lease that its offer relies on.
+    lease: Option<Lease>,
+    bodies: Arc<Generation>,
+    new_bodies: Vec<Digest>,
+    quota: Reservation<'a>,
+}
+
+impl Attempt<'_> {
+    /// The result of an attempt that has no entry.
+    pub(super) fn unchanged(self) -> Evaluated {
+        self.evaluated
+    }
+}
+
+/// What one attempt relies on: see [`evaluate::Context`].
+struct Basis<'a> {
+    program: &'a Program,
+    isolated: Option<&'a Program>,
+    lease: bool,
+    responds: bool,
+    known: &'a Known,
+    remembered: &'a body::Remembered,
+}
+
+impl Partition {
+    /// Evaluates a report against the stored record. Returns the entry to commit, if anything has changed.
+    pub(super) fn evaluate(
+        &self,
+        request: &mut Request,
+    ) -> Result<(Attempt<'_>, Option<Entry>), Error> {
+        let (uid, report, responds) = (request.uid, &*request.report, request.responds);
+        self.check_leading(uid)?;
+        let (began, now) = (Instant::now(), self.monotonic_ms());
+        let known = || Known::of(&mut self.core(), uid, report, request.has_gap, now);
+        // Read before the desired state: a later lease may come with a state that has halted what this one offers.
+        let lease = self.lease();
+        let (program, bodies) = (self.program(), self.bodies.current());
+        let isolated = self
+            .isolated(&program)
+            .filter(|_| responds && !self.holds(lease));
+        let basis = Basis {
+            program: &program,
+            isolated: isolated.as_deref(),
+            lease: responds && self.holds(lease),
+            responds,
+            known: request.known.get_or_insert_with(known),
+            remembered: &bodies.remembered,
+        };
+        let (mut evaluation, mut quota) = self.evaluate_on(&basis, uid, report)?;
+        if evaluation.offers {
+            self.last_grant_ms
+                .fetch_max(self.monotonic_ms(), Ordering::SeqCst);
+        }
+        let is_within_budget = || !evaluation.can_wait || self.core().may_write(uid, now);
+        let mut entry = evaluation.entry.take().filter(|_| is_within_budget());
+        let mut new_bodies = Vec::new();
+        if let Some(entry) = &mut entry {
+            new_bodies.extend(body::kept_by(&entry.writes));
+            if report.message.as_deref().is_some_and(body::is_carried_by) {
+                entry.writes.push(bodies.fence());
+            }
+            quota.outcome = Outcome::Unknown;
+        }
+        let attempt = Attempt {
+            lease: (evaluation.offers && isolated.is_none()).then_some(lease),
+            evaluated: Evaluated {
+                evaluation,
+                began,
+                lease_expired: false,
+            },
+            bodies,
+            new_bodies,
+            quota,
+        };
+        Ok((attempt, entry))
+    }
+
+    /// Ends an attempt with the result of proposing its entry.
+    pub(super) fn conclude(
+        &self,
+        uid: Uid,
+        mut attempt: Attempt<'_>,
+        result: Result<u64, ProposeError>,
+    ) -> Result<Evaluated, ProposeError> {
+        attempt.quota.outcome = match &result {
+            Ok(_) => Outcome::Stored,
+            Err(error) if error.stored_nothing() => Outcome::Nothing,
+            Err(_) => Outcome::Unknown,
+        };
+        result?;
+        let (evaluation, remembered) = (&attempt.evaluated.evaluation, &attempt.bodies.remembered);
+        remembered.stored(attempt.new_bodies, &evaluation.learned);
+        if evaluation.can_wait {
+            self.core().wrote(uid);
+        }
+        Ok(Evaluated {
+            lease_expired: attempt.lease.is_some_and(|lease| !self.holds(lease)),
+            ..attempt.evaluated
+        })
+    }
+
+    fn evaluate_on(
+        &self,
+        basis: &Basis<'_>,
+        uid: Uid,
+        report: &Report,
+    ) -> Result<(Evaluation, Reservation<'_>), Error> {
+        let (program, known) = (basis.program, basis.known);
+        let re_offering = self.re_offering.load();
+        let stored = self.stored(uid)?;
+        let record = stored.as_ref().map(|(_, agent)| agent);
+        let (mut token_labels, mut tombstone) = (BTreeMap::new(), None);
+        if let Some(agent) = record {
+            check_token(uid, agent, report)?;
+        } else {
+            token_labels = self.token_labels(uid, &report.token)?;
+            self.label_region(&mut token_labels);
+            tombstone = self.document(uid, table::TOMBSTONE)?;
+        }
+        let ownership = record.map(whose).unwrap_or_default();
+        let assignment = place_of(&self.index.read(), program, uid, ownership).map(OwnedPlace::of);
+        self.expire_rooms();
+        let quota = RefCell::new(Reservation {
+            rooms: &self.rooms,
+            lane: None,
+            outcome: Outcome::Nothing,
+        });
+        let reserve = |desired: &Desired, facts: &dyn Facts, unhealthy: bool| {
+            let waits = self.awaits_inheritance(record, &report.token, facts, desired.delivery)
+                || self.awaits_move(record, report);
+            // Quotas come from the control leader, and an agent without a config has no traffic to disrupt.
+            !waits
+                && (basis.isolated.is_some() || quota.borrow_mut().take(desired, facts, unhealthy))
+        };
+        let config = |delivery: &store::Delivery| {
+            let store::Delivery { family, role, .. } = delivery;
+            let (documents, hash) = (self.control.read(), crate::control::digest(&delivery.hash));
+            delivered_config(
+                &documents,
+                family,
+                role,
+                delivery.revision,
+                &delivery.rollout,
+                hash,
+            )
+        };
+        let context = evaluate::Context {
+            program,
+            place: assignment.as_ref().map(OwnedPlace::borrow),
+            lease: basis.lease,
+            isolated: basis.isolated,
+            replies: basis.responds,
+            token_labels: &token_labels,
+            // A forgotten agent starts again, whatever its last sequence number was.
+            heard: known.heard.filter(|_| record.is_some()),
+            skipped: known.skipped,
+            full_asked_ms_ago: known.asked_ago,
+            has_lost: known.has_lost,
+            may_ask_full: &|| self.core().may_ask_full(self.monotonic_ms()),
+            config: &config,
+            desired_config: &|desired| desired_config(&self.control.read(), desired),
+            re_offers: &|family| re_offering.contains(family),
+            has_room: &reserve,
+            remembered: basis.remembered,
+            knows_components: &|hash| self.index.read().components.contains_key(hash),
+            build: &|hash| Some(self.index.read().components.get(hash)?.build.clone()),
+            offer_timeout_ms: millis(self.config.offer_timeout),
+            led_ms: self.led_ms(),
+            offer_age_max_ms: self.offer_age_max_ms(),
+            now_ms: now_ms(),
+            new_uid: new_uid(uid),
+            duplicate: known.duplicate,
+        };
+        let stored = stored.as_ref().map(|(version, agent)| (*version, agent));
+        let tombstone = tombstone.as_ref().map(|(_, agent)| agent);
+        let evaluation = evaluate::evaluate(uid, report, stored, tombstone, &context);
+        Ok((evaluation, quota.into_inner()))
+    }
+
+    /// The labels that a token binds to the agents that it enrols. If the token has not reached this node yet, the gateway
+    /// has to retry.
+    fn token_labels(&self, uid: Uid, token: &str) -> Result<BTreeMap<String, String>, Error> {
+        let documents = self.control.read();
+        let credential = proto::credential::Credential::named(token);
+        match documents
+            .tokens
+            .get(credential.map_or(token, |it| it.token))
+        {
+            Some(token) => Ok(token.value.labels.clone()),
+            None if token.is_empty() => Ok(BTreeMap::new()),
+            None => Err(Error::NotLeader { uid }),
+        }
+    }
+}
+
+fn check_token(uid: Uid, agent: &store::Agent, report: &Report) -> Result<(), Error> {
+    if agent.token == report.token || agent.token.is_empty() || report.message.is_none() {
+        return Ok(());
+    }
+    Err(Error::Token {
+        uid,
+        enrolled: agent.token.clone(),
+        token: report.token.clone(),
+    })
+}
+
+/// The quota that an offer uses until its entry's outcome is known: see [`Partition::learn_outcomes`].
+struct Reservation<'a> {
+    rooms: &'a room::Rooms,
+    lane: Option<room::Lane>,
+    outcome: Outcome,
+}
+
+impl Reservation<'_> {
+    /// False if the quota is used up.
+    fn take(&mut self, desired: &Desired, facts: &dyn Facts, unhealthy: bool) -> bool {
+        match self.rooms.take(desired, facts, unhealthy) {
+            room::Taken::Full => return false,
+            room::Taken::Unlimited => {}
+            room::Taken::In(lane) => self.lane = Some(lane),
+        }
+        true
+    }
+}
+
+impl Drop for Reservation<'_> {
+    fn drop(&mut self) {
+        if let Some(lane) = &self.lane {
+            self.rooms.settle(lane, self.outcome);
+        }
+    }
+}
+
+/// A new uid of version 7 in the slot of the old one, so that record, alias and retry answer are one entry.
+fn new_uid(old: Uid) -> Uid {
+    let mut bytes = runtime::new_uuid();
+    bytes[14] = (bytes[14] & !0x03) | (old.as_bytes()[14] & 0x03);
+    bytes[15] = old.as_bytes()[15];
+    Uid::from_wire(&bytes).unwrap_or(old)
+}
