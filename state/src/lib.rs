@@ -20,6 +20,7 @@ pub mod drift;
 pub mod freezes;
 pub mod retention;
 
+mod repack;
 mod rising;
 pub mod wire;
 

@@ -97,7 +97,8 @@ struct Session {
 /// The sessions of one shard.
 #[derive(Debug)]
 pub struct Table {
-    sessions: HashMap<Uid, Session, RandomState>,
+    /// Boxed, because up to half of the buckets are empty.
+    sessions: HashMap<Uid, Box<Session>, RandomState>,
     spoken: Vec<Uid>,
     sessions_max: usize,
     evicted: u64,
@@ -160,7 +161,7 @@ impl Table {
 
     /// What is known of an agent, for a report without a message.
     pub fn known(&self, uid: &Uid) -> Option<edge::Session> {
-        self.sessions.get(uid).map(Session::known)
+        self.sessions.get(uid).map(|session| session.known())
     }
 
     /// A leader answered. What it says of the session holds, except where a notice overtook it.
@@ -202,7 +203,7 @@ impl Table {
             self.spoken.push(uid);
         }
         self.make_room();
-        self.sessions.insert(uid, kept);
+        self.sessions.insert(uid, Box::new(kept));
     }
 
     /// The leader has something for the agent. Says whether the agent is known here.

@@ -29,11 +29,35 @@ pub struct Column {
     key: Arc<str>,
     pub(super) is_label: bool,
     /// For each slot, an index into `values`.
-    codes: Vec<u32>,
+    codes: Codes,
     values: Texts,
     shared: HashMap<Box<str>, u32>,
     /// For text search: the lower-case form of the values that have another, and their codes.
     lowered: (Texts, Vec<u32>),
+}
+
+/// Most columns have few values, so a code takes one byte until the first that does not fit.
+#[derive(Default)]
+struct Codes {
+    narrow: Vec<u8>,
+    wide: Vec<u32>,
+}
+
+impl Codes {
+    fn push(&mut self, code: u32) {
+        match u8::try_from(code) {
+            Ok(code) if self.wide.is_empty() => self.narrow.push(code),
+            _ => self.wide.push(code),
+        }
+    }
+
+    #[inline]
+    fn get(&self, slot: usize) -> usize {
+        match self.narrow.get(slot) {
+            Some(code) => usize::from(*code),
+            None => self.wide[slot - self.narrow.len()] as usize,
+        }
+    }
 }
 
 impl Table {
@@ -41,7 +65,7 @@ impl Table {
         let column = |(key, is_label): &(Arc<str>, bool)| Column {
             key: key.clone(),
             is_label: *is_label,
-            codes: Vec::new(),
+            codes: Codes::default(),
             values: Texts::default(),
             shared: HashMap::default(),
             lowered: Default::default(),
@@ -150,7 +174,7 @@ impl Column {
 
     #[inline]
     pub fn code(&self, slot: u32) -> usize {
-        self.codes[slot as usize] as usize
+        self.codes.get(slot as usize)
     }
 
     #[inline]
@@ -167,5 +191,17 @@ impl Column {
         let (lowered, codes) = &self.lowered;
         lowered.search(needle, |index| mark(codes[index] as usize));
         found
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn codes_keep_their_slots_when_they_outgrow_a_byte() {
+        let (pushed, mut codes) = ([0, 255, 3, 256, 3, 70_000], Codes::default());
+        pushed.into_iter().for_each(|code| codes.push(code));
+        assert_eq!(std::array::from_fn(|slot| codes.get(slot) as u32), pushed);
     }
 }

@@ -26,6 +26,21 @@ pub struct Told {
 
 // === impl Build ===
 
+/// The hash identifies a list, whether or not it has been read.
+impl PartialEq for Build {
+    fn eq(&self, other: &Self) -> bool {
+        self.hash == other.hash
+    }
+}
+
+impl Eq for Build {}
+
+impl std::hash::Hash for Build {
+    fn hash<H: std::hash::Hasher>(&self, state: &mut H) {
+        self.hash.hash(state);
+    }
+}
+
 impl Build {
     pub(super) fn new(hash: &[u8]) -> Self {
         Build {

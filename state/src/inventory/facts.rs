@@ -1,4 +1,4 @@
-//! An agent's attributes and labels: how they are read from its record, and how a row holds their values.
+//! Reads an agent's attributes and labels from its record.
 
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint};
 use prost::{DecodeError, Message};
@@ -27,62 +27,6 @@ const ATTRIBUTES: u32 = 3;
 const KEY: u32 = 1;
 const VALUE: u32 = 2;
 const IDENTIFYING: u32 = 3;
-
-/// Bytes of one offset in [`Values`]. Each holds seven bits, which keeps the whole valid UTF-8 and allows for 256 MiB.
-const OFFSET_BYTES: usize = 4;
-
-/// A list of strings in one allocation: where each starts, where the last ends, and then their text.
-///
-/// The values are not interned. A shared pointer is as large as a typical value, and interning costs a hash lookup for
-/// each value of each change on every replica.
-#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
-#[serde(from = "Vec<String>", into = "Vec<String>")]
-pub(super) struct Values(Box<str>);
-
-impl Values {
-    pub(super) fn new<'a>(values: impl ExactSizeIterator<Item = &'a str> + Clone) -> Self {
-        let mut offset = (values.len() + 1) * OFFSET_BYTES;
-        let mut packed =
-            String::with_capacity(offset + values.clone().map(str::len).sum::<usize>());
-        for length in values.clone().map(str::len).chain([0]) {
-            for digit in (0..OFFSET_BYTES).rev() {
-                packed.push(char::from((offset >> (7 * digit)) as u8 & 0x7f));
-            }
-            offset += length;
-        }
-        packed.extend(values);
-        Values(packed.into_boxed_str())
-    }
-
-    #[inline]
-    pub(super) fn get(&self, index: usize) -> &str {
-        &self.0[self.offset(index)..self.offset(index + 1)]
-    }
-
-    pub(super) fn iter(&self) -> impl ExactSizeIterator<Item = &str> {
-        (0..self.offset(0) / OFFSET_BYTES - 1).map(|index| self.get(index))
-    }
-
-    #[inline]
-    fn offset(&self, index: usize) -> usize {
-        let digits = &self.0.as_bytes()[index * OFFSET_BYTES..][..OFFSET_BYTES];
-        digits
-            .iter()
-            .fold(0, |offset, digit| offset << 7 | usize::from(*digit))
-    }
-}
-
-impl From<Vec<String>> for Values {
-    fn from(values: Vec<String>) -> Self {
-        Values::new(values.iter().map(String::as_str))
-    }
-}
-
-impl From<Values> for Vec<String> {
-    fn from(values: Values) -> Self {
-        values.iter().map(str::to_owned).collect()
-    }
-}
 
 /// A record's facts, sorted by key. An operator's label overrides a token's, which overrides an attribute.
 /// `borrowed` holds the attributes that [`decode`] left out of the record.
@@ -151,15 +95,6 @@ fn delimited(mut bytes: &[u8]) -> Option<(&[u8], &[u8])> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn values_come_back_as_they_went_in() {
-        let long = "é".repeat(70_000);
-        for values in [vec![], vec![""], vec!["a", "", &long, "日本", ""]] {
-            let packed = Values::new(values.iter().copied());
-            assert_eq!(packed.iter().collect::<Vec<_>>(), values);
-        }
-    }
 
     #[test]
     fn borrowed_decoding_agrees_with_the_generated_code_also_on_damaged_records() {

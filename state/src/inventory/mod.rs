@@ -4,12 +4,15 @@ mod answer;
 pub mod build;
 mod changes;
 mod facts;
+mod interner;
 mod list;
 mod matched;
 mod profile;
 mod record;
 mod row;
+mod row_wire;
 pub mod upgrade;
+mod values;
 mod watched;
 
 use std::collections::btree_map::Entry;
@@ -24,6 +27,7 @@ use proto::uid::Uid;
 
 pub use build::{Build, Told};
 pub use changes::Changes;
+pub use interner::Interner;
 pub use list::{List, Walk};
 pub use matched::Question;
 pub(crate) use profile::Profile;
@@ -31,10 +35,11 @@ pub use record::{
     RecordFacts, Said, is_healthy, old_key, owner, reported, resolved, reverted, state, state_word,
     state_word_stored, store_key, stored_state, whose, word,
 };
-pub use row::{Delivery, Interner, NAME_KEYS, Row, RowFields, Shape, effective_key};
+pub use row::{Delivery, NAME_KEYS, Row, RowFields, Shape, SharedFields, effective_key};
 pub use watched::Watched;
 
 use crate::ledger::{Mirror, table};
+use crate::repack::Repack;
 
 /// Unused texts are freed once this many rows, and half of all, have been replaced or removed. A sweep reads every row, so a
 /// fixed count would make each change cost more as the fleet grows.
@@ -98,6 +103,8 @@ pub struct IndexMirror {
     staged: Vec<Staged>,
     /// Rows that were replaced or removed since the last sweep.
     dropped: usize,
+    repack_rows: Repack,
+    repack_connected: Repack,
 }
 
 enum Staged {
@@ -150,6 +157,8 @@ impl Index {
             interner: Interner::default(),
             staged: Vec::new(),
             dropped: 0,
+            repack_rows: Repack::default(),
+            repack_connected: Repack::default(),
         }
     }
 }
@@ -237,6 +246,9 @@ impl Mirror for IndexMirror {
         for staged in staged {
             columns.take(staged);
         }
+        self.repack_rows.if_grown(&mut columns.rows);
+        self.repack_connected
+            .if_grown(&mut columns.watched.connected);
         self.dropped += before + changes - columns.rows.len();
         if self.dropped >= SWEEP_AFTER.max(columns.rows.len() / 2) {
             self.dropped = 0;

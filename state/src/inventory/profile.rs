@@ -8,7 +8,7 @@ use fleet::offer::Reported;
 use proto::store::Link;
 
 use super::row::Exceptions;
-use super::{Delivery, Owner, Row, RowFields};
+use super::{Delivery, Owner, Row, RowFields, SharedFields};
 
 /// Times are reduced to whether they have passed, so most agents share a few profiles.
 #[derive(PartialEq, Eq, Hash)]
@@ -31,44 +31,47 @@ impl Profile {
     pub(crate) fn of(row: &Row, now_ms: u64) -> Self {
         // No `..`: a new field does not compile until it is taken or left out here.
         let RowFields {
-            many_collectors,
-            sdk,
-            capabilities,
+            shared,
             link,
             healthy,
             health_since_ms,
+            delivery,
+            exceptions,
+            resolved,
+            uid: _,
+            version: _,
+            values: _,
+            matched: _,
+            counted: _,
+            link_since_ms: _,
+            first_seen_ms: _,
+            started_ms: _,
+            last_seen_ms: _,
+            alias: _,
+        } = &**row;
+        let SharedFields {
+            many_collectors,
+            sdk,
+            capabilities,
             health_status,
             reported,
-            delivery,
             refused,
-            exceptions,
             duplicate,
             heard_in,
             reverted,
             granted,
-            resolved,
             stopped,
             restart_pending,
             websocket,
             build,
-            uid: _,
-            version: _,
             shape: _,
-            values: _,
-            matched: _,
-            counted: _,
             token: _,
-            link_since_ms: _,
-            first_seen_ms: _,
             inheritable: _,
             inherited: _,
             health_error: _,
-            started_ms: _,
             config_error: _,
-            last_seen_ms: _,
-            alias: _,
             effective: _,
-        } = &**row;
+        } = &**shared;
         let has_failed = !healthy && now_ms.saturating_sub(*health_since_ms) >= UNHEALTHY_AFTER_MS;
         let mut exceptions = exceptions.clone();
         if let Some(upgrade) = exceptions.as_mut().and_then(|it| it.upgrade.as_mut()) {

@@ -11,81 +11,24 @@ use fleet::program::{Epoch, Ownership};
 use fleet::restored::Word;
 use fleet::rollout::loops_until;
 use fleet::selector::Facts;
-use foldhash::{HashMap, HashSet};
 use proto::opamp::AgentCapabilities;
 use proto::store::{self, Link};
 use proto::uid::Uid;
 
+use super::Interner;
 use super::answer::Answer;
 use super::build::Build;
-use super::facts::{self, Fact, Merged, Values};
+use super::facts::{self, Fact, Merged};
 use super::record::{is_healthy, old_key, reported, resolved, reverted, state, word};
+use super::row_wire::WireRow;
 use super::upgrade::{Upgrade, accepts_packages};
+use super::values::Values;
 
 /// The first of these attributes that an agent has is its name.
 pub const NAME_KEYS: [&str; 3] = ["host.name", "k8s.pod.name", "service.instance.id"];
 
 /// The keys of an agent's facts in order, each with whether it is a label. Most agents share a few of these.
 pub type Shape = Arc<[(Arc<str>, bool)]>;
-
-/// Texts, shapes and component lists that many agents share, kept once.
-#[derive(Default)]
-pub struct Interner {
-    texts: HashSet<Arc<str>>,
-    /// By their length-prefixed keys and label flags, which takes one lookup instead of one per key.
-    shapes: HashMap<Box<[u8]>, Shape>,
-    builds: HashMap<Box<[u8]>, Arc<Build>>,
-}
-
-impl Interner {
-    /// The shared copy of this text.
-    pub fn get(&mut self, text: &str) -> Arc<str> {
-        if let Some(shared) = self.texts.get(text) {
-            return Arc::clone(shared);
-        }
-        let shared: Arc<str> = text.into();
-        self.texts.insert(Arc::clone(&shared));
-        shared
-    }
-
-    fn shape(&mut self, facts: &[Fact<'_>]) -> Shape {
-        let mut id = Vec::with_capacity(512);
-        for (key, _, is_label) in facts {
-            id.extend_from_slice(&key.len().to_le_bytes());
-            id.extend_from_slice(key.as_bytes());
-            id.push(u8::from(*is_label));
-        }
-        if let Some(shared) = self.shapes.get(id.as_slice()) {
-            return Arc::clone(shared);
-        }
-        let keys = facts.iter();
-        let shared: Shape = keys
-            .map(|(key, _, is_label)| (self.get(key), *is_label))
-            .collect();
-        self.shapes.insert(id.into(), Arc::clone(&shared));
-        shared
-    }
-
-    /// The shared component list of this hash; none: an empty hash names none.
-    fn build(&mut self, hash: &[u8]) -> Option<Arc<Build>> {
-        if hash.is_empty() {
-            return None;
-        }
-        if let Some(shared) = self.builds.get(hash) {
-            return Some(Arc::clone(shared));
-        }
-        let shared = Arc::new(Build::new(hash));
-        self.builds.insert(hash.into(), Arc::clone(&shared));
-        Some(shared)
-    }
-
-    /// Forgets what no agent uses any more.
-    pub fn sweep(&mut self) {
-        self.shapes.retain(|_, shape| Arc::strong_count(shape) > 1);
-        self.texts.retain(|text| Arc::strong_count(text) > 1);
-        self.builds.retain(|_, build| Arc::strong_count(build) > 1);
-    }
-}
 
 /// An agent's last authorised offer.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
@@ -130,94 +73,89 @@ pub struct Delivery {
 
 /// One agent. It is boxed because uids mostly rise, which leaves the nodes of a B-tree half empty.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
-#[serde(transparent)]
-pub struct Row(Box<RowFields>);
+#[serde(from = "WireRow", into = "WireRow")]
+pub struct Row(pub(super) Box<RowFields>);
 
-/// The fields of a [`Row`].
-#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
+/// The fields of a [`Row`] that differ between agents. It dereferences to the others.
+#[derive(Clone, Debug)]
 pub struct RowFields {
     /// Identity.
     pub uid: Uid,
     /// Version of the record.
     pub version: u64,
-    /// Labels and attributes in one, labels winning.
-    #[serde(with = "crate::wire")]
-    pub(super) shape: Shape,
     /// One for each key of the shape.
     pub(super) values: Values,
-    /// What selectors have said of the facts.
-    #[serde(skip)]
+    /// Cached selector results.
     pub(super) matched: Answer,
-    /// What a count has found of it: see [`crate::partition::occupancy::kept`].
-    #[serde(skip)]
+    /// Cached quota usage: see [`crate::partition::occupancy::kept`].
     pub(crate) counted: Answer,
-    pub(super) many_collectors: bool,
-    #[serde(default)]
-    pub(super) sdk: bool,
-    /// Enrolment token.
-    #[serde(with = "crate::wire")]
-    pub token: Arc<str>,
-    /// Capability mask.
-    pub capabilities: u64,
-    /// Is it there?
+    /// Connected, lost or left.
     pub link: Link,
-    /// Since when, wall clock.
+    /// When `link` last changed, wall clock.
     pub link_since_ms: u64,
     /// When it registered, wall clock.
     pub first_seen_ms: u64,
+    /// Last reported health; agents that do not report health count as healthy.
+    pub healthy: bool,
+    /// When `healthy` last changed, wall clock.
+    pub health_since_ms: u64,
+    /// Start of the collector process, wall clock; 0 = not known.
+    pub started_ms: u64,
+    /// Last authorised offer.
+    pub delivery: Option<Box<Delivery>>,
+    /// None for most agents.
+    pub(super) exceptions: Option<Box<Exceptions>>,
+    /// The epoch of its last ownership override; 0 if it has none.
+    pub resolved: u64,
+    /// Last message that changed the record, wall clock.
+    pub last_seen_ms: u64,
+    /// This uid was replaced: a stub.
+    pub alias: bool,
+    pub(super) shared: Arc<SharedFields>,
+}
+
+/// The fields of a [`Row`] that are the same for agents of one kind in one state, and are kept once for all of them.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct SharedFields {
+    /// The keys of its labels and attributes. A label hides an attribute with the same key.
+    pub(super) shape: Shape,
+    pub(super) many_collectors: bool,
+    pub(super) sdk: bool,
+    /// Enrolment token.
+    pub token: Arc<str>,
+    /// Capability mask.
+    pub capabilities: u64,
     /// It has operator labels or refusals that no successor has inherited.
     pub inheritable: bool,
     /// It has inherited from a predecessor.
     pub inherited: bool,
-    /// Last reported health; agents that do not report health count as healthy.
-    pub healthy: bool,
-    /// Since when, wall clock.
-    pub health_since_ms: u64,
-    /// Agent-defined word.
-    #[serde(with = "crate::wire")]
+    /// The status text of its last health report.
     pub health_status: Arc<str>,
-    /// Why not.
-    #[serde(with = "crate::wire")]
+    /// The error of its last health report.
     pub health_error: Arc<str>,
-    /// Start of the collector process, wall clock; 0 = not known.
-    pub started_ms: u64,
     /// Last reported hash and status.
     pub reported: Option<(Digest, Reported)>,
     /// Error of the last status.
-    #[serde(with = "crate::wire")]
     pub config_error: Arc<str>,
-    /// Last authorised offer.
-    pub delivery: Option<Box<Delivery>>,
     /// Hashes it is not offered again.
     pub refused: Box<[Digest]>,
-    /// None for most agents.
-    pub(super) exceptions: Option<Box<Exceptions>>,
     /// Two agents, one uid.
     pub duplicate: bool,
     /// See [`Word::heard_in`].
     pub(super) heard_in: u16,
     /// It runs what it had applied before its last delivery again: see [`fleet::drift::reverted`].
     pub reverted: bool,
-    /// Whom a person has resolved its owner to.
-    #[serde(with = "crate::wire")]
+    /// The owner that an ownership override names.
     pub granted: Option<super::Owner>,
-    /// Program when a person last said whose it is; 0: nobody has.
-    pub resolved: u64,
-    /// A person has ordered its collector to be stopped.
+    /// An operator has stopped its collector.
     pub stopped: bool,
     /// A restart has been ordered and not sent.
     pub restart_pending: bool,
     /// Transport of the last record change.
     pub websocket: bool,
-    /// Last message that changed the record, wall clock.
-    pub last_seen_ms: u64,
     /// Its component list; none: it names none.
-    #[serde(skip)]
     pub build: Option<Arc<Build>>,
-    /// This uid was replaced: a stub.
-    pub alias: bool,
     /// Addresses of the bodies of its effective config, in hex and in order; agents that run the same share it.
-    #[serde(with = "crate::wire")]
     pub effective: Arc<str>,
 }
 
@@ -255,6 +193,21 @@ impl DerefMut for Row {
     }
 }
 
+impl Deref for RowFields {
+    type Target = SharedFields;
+
+    #[inline]
+    fn deref(&self) -> &SharedFields {
+        &self.shared
+    }
+}
+
+impl DerefMut for RowFields {
+    fn deref_mut(&mut self) -> &mut SharedFields {
+        Arc::make_mut(&mut self.shared)
+    }
+}
+
 impl Row {
     /// Connected and healthy. The last report of an absent agent says nothing about the present.
     pub fn counts_as_healthy(&self) -> bool {
@@ -288,52 +241,56 @@ impl Row {
             old_key: old_key(agent, &Merged(facts)).map(|(by, key)| (by.into(), key.into())),
             upgrade: Upgrade::of(agent, &Merged(facts)),
         };
-        Row(Box::new(RowFields {
-            uid,
-            version,
-            shape: interner.shape(facts),
-            values: Values::new(facts.iter().map(|(_, value, _)| *value)),
-            matched: Answer::default(),
-            counted: Answer::default(),
+        let (shape, template) = interner.shape(facts);
+        let shared = SharedFields {
+            shape,
             many_collectors,
             sdk: crate::bridge::is_sdk(agent, &Merged(facts)),
             token: interner.get(&agent.token),
             capabilities: agent.capabilities,
-            link: agent.link(),
-            link_since_ms: agent.link_since_ms,
-            first_seen_ms: agent.first_seen_ms,
             inheritable: agent.successor.is_empty()
                 && !(agent.operator_labels.is_empty() && agent.refused.is_empty()),
             inherited: !agent.predecessor.is_empty(),
-            healthy: is_healthy(agent),
-            health_since_ms: health.map_or(agent.first_seen_ms, |h| h.since_ms),
             health_status: interner.get(health.map_or("", |h| h.status.as_str())),
             health_error: interner.get(short(health.map_or("", |h| h.last_error.as_str()))),
-            started_ms: agent.started_ms,
             reported: status.and_then(reported),
             config_error: interner.get(short(status.map_or("", |s| s.error.as_str()))),
+            refused: refused(agent).map(|(hash, _)| hash).collect(),
+            duplicate: agent.duplicate,
+            heard_in,
+            reverted: reverted(agent).is_some(),
+            granted: owner(agent.granted.as_ref(), interner),
+            stopped: agent.stopped,
+            restart_pending: agent.restart_pending,
+            websocket: agent.transport == "websocket",
+            build: agent
+                .components
+                .as_ref()
+                .and_then(|c| interner.build(&c.hash)),
+            effective: interner.get(&effective_key(agent)),
+        };
+        Row(Box::new(RowFields {
+            uid,
+            version,
+            values: Values::new(facts.iter().map(|(_, value, _)| *value), template),
+            matched: Answer::default(),
+            counted: Answer::default(),
+            link: agent.link(),
+            link_since_ms: agent.link_since_ms,
+            first_seen_ms: agent.first_seen_ms,
+            healthy: is_healthy(agent),
+            health_since_ms: health.map_or(agent.first_seen_ms, |h| h.since_ms),
+            started_ms: agent.started_ms,
             delivery: agent
                 .delivery
                 .as_ref()
                 .and_then(|d| delivery(d, interner))
                 .map(Box::new),
-            refused: refused(agent).map(|(hash, _)| hash).collect(),
             exceptions: (exceptions != Exceptions::default()).then(|| Box::new(exceptions)),
-            duplicate: agent.duplicate,
-            heard_in,
-            reverted: reverted(agent).is_some(),
-            granted: owner(agent.granted.as_ref(), interner),
             resolved: agent.resolved_epoch,
-            stopped: agent.stopped,
-            restart_pending: agent.restart_pending,
-            websocket: agent.transport == "websocket",
             last_seen_ms: agent.last_seen_ms,
-            build: agent
-                .components
-                .as_ref()
-                .and_then(|c| interner.build(&c.hash)),
             alias: !agent.alias_of.is_empty(),
-            effective: interner.get(&effective_key(agent)),
+            shared: interner.fields(shared),
         }))
     }
 
@@ -565,9 +522,16 @@ pub fn effective_key(agent: &store::Agent) -> String {
         .effective
         .iter()
         .flat_map(|e| fleet::merge::in_effect(&e.files, |file| &file.name));
-    let bodies = files.filter(|file| !file.body.is_empty());
-    let addresses: Vec<String> = bodies.map(|file| hex::encode(&file.body)).collect();
-    addresses.join(",")
+    // `hex::encode` appends character by character, which slows down a restart.
+    let mut key = Vec::with_capacity(64);
+    for file in files.filter(|file| !file.body.is_empty()) {
+        key.extend((!key.is_empty()).then_some(b','));
+        let start = key.len();
+        key.resize(start + 2 * file.body.len(), 0);
+        hex::encode_to_slice(&file.body, &mut key[start..])
+            .expect("the slice has twice the length");
+    }
+    String::from_utf8(key).expect("hex is ASCII")
 }
 
 fn delivery(d: &store::Delivery, interner: &mut Interner) -> Option<Delivery> {
@@ -620,7 +584,7 @@ mod tests {
 
     #[test]
     fn a_row_and_its_delivery_fit_their_allocator_size_classes() {
-        assert!(size_of::<RowFields>() <= 320, "{}", size_of::<RowFields>());
+        assert!(size_of::<RowFields>() <= 160, "{}", size_of::<RowFields>());
         assert!(size_of::<Delivery>() <= 160, "{}", size_of::<Delivery>());
     }
 
@@ -657,9 +621,9 @@ mod tests {
         assert_ne!(first.shape, row(&["ab", "c"], &[], &[], interner).shape);
         assert_ne!(first.shape, row(&["a"], &["bc"], &[], interner).shape);
         interner.sweep();
-        assert_eq!(interner.shapes.len(), 1);
+        assert_eq!(interner.counts()[..2], [1, 1]);
         drop(first);
         interner.sweep();
-        assert_eq!((interner.shapes.len(), interner.texts.len()), (0, 0));
+        assert_eq!(interner.counts(), [0, 0, 0]);
     }
 }

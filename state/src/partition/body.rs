@@ -79,9 +79,11 @@ impl Remembered {
         bodies.redacted.extend(learned.iter().cloned());
     }
 
-    /// The write that keeps a body, unless it is known to be kept.
-    pub fn write(&self, bytes: &[u8]) -> Option<Write> {
-        (!self.lock().stored.contains(&address(bytes))).then(|| write(bytes))
+    /// A body's address, and the write that stores it unless it is known to be stored.
+    pub fn keep(&self, bytes: &[u8]) -> (Digest, Option<Write>) {
+        let address = address(bytes);
+        let is_stored = self.lock().stored.contains(&address);
+        (address, (!is_stored).then(|| write(bytes)))
     }
 
     /// How a delivery compares with an effective config, given the digest that the config has without own texts.
@@ -214,11 +216,8 @@ pub fn effective_file(
                 Err(_) => redact_text(text),
             };
             let (shared, own) = substitute(safe, own);
-            let redacted = Redacted {
-                address: address(shared.as_bytes()),
-                own,
-            };
-            (redacted, remembered.write(shared.as_bytes()))
+            let (address, write) = remembered.keep(shared.as_bytes());
+            (Redacted { address, own }, write)
         }
     };
     file.body = redacted.address.as_bytes().to_vec();

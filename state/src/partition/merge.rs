@@ -44,6 +44,19 @@ pub struct Merged {
     pub restarted: bool,
 }
 
+impl Merged {
+    /// Stores a message as a body, and returns its address. The address is empty if the message is too large.
+    fn keep(&mut self, message: &impl Message, remembered: &Remembered) -> Vec<u8> {
+        let bytes = message.encode_to_vec();
+        if bytes.len() > body::KEPT_BYTES_MAX {
+            return Vec::new();
+        }
+        let (address, write) = remembered.keep(&bytes);
+        self.bodies.extend(write);
+        address.as_bytes().to_vec()
+    }
+}
+
 /// What an effective config has in common with those of similar agents.
 pub struct Fingerprint {
     /// Of its files without `own`. `None`: a file could not be read.
@@ -277,25 +290,16 @@ fn feel(
     if merged.restarted || started == 0 {
         agent.started_ms = started_unix_nano / 1_000_000;
     }
-    let tree = if health.component_health_map.is_empty() {
-        Vec::new()
-    } else {
-        timeless(health).encode_to_vec()
+    let tree = match health.component_health_map.is_empty() {
+        true => Vec::new(),
+        false => merged.keep(&timeless(health), remembered),
     };
-    let kept = !tree.is_empty() && tree.len() <= body::KEPT_BYTES_MAX;
-    if kept {
-        merged.bodies.extend(remembered.write(&tree));
-    }
     agent.health = Some(store::HealthState {
         healthy: health.healthy,
         status: redact_text(&cut(&health.status, TEXT_BYTES_MAX)),
         last_error: error,
         started_unix_nano,
-        tree: if kept {
-            body::address(&tree).as_bytes().to_vec()
-        } else {
-            Vec::new()
-        },
+        tree,
         since_ms: if was == Some(health.healthy) {
             before.map_or(now_ms, |b| b.since_ms)
         } else {
@@ -432,11 +436,7 @@ fn list(
             list.body.clone_from(&before.body);
         }
     } else {
-        let bytes = components.encode_to_vec();
-        if bytes.len() <= body::KEPT_BYTES_MAX {
-            list.body = body::address(&bytes).as_bytes().to_vec();
-            merged.bodies.extend(remembered.write(&bytes));
-        }
+        list.body = merged.keep(components, remembered);
     }
     agent.components = Some(list);
 }

@@ -19,6 +19,7 @@ use self::full_state::FullAsks;
 use self::grace::Grace;
 use self::overload::Overload;
 use self::suspects::Suspects;
+use crate::repack::Repack;
 use crate::rising::Rising;
 
 pub use self::full_state::FULL_ASKS_PER_S;
@@ -42,10 +43,6 @@ struct Live {
     open: bool,
     /// Its end was told by itself, and may have overtaken what was said of its last messages.
     ended: bool,
-    full_asked_ms: Option<u64>,
-    /// Backward jumps from another connection, and when the first was.
-    backs: u8,
-    back_ms: u64,
 }
 
 /// What was said, and where it came in.
@@ -97,6 +94,11 @@ pub struct Core {
     timing: Timing,
     /// In order, so that all of it can be held against a list in one walk.
     live: BTreeMap<Uid, Live>,
+    repack: Repack,
+    /// When full state was requested, until it arrives. Few agents have this or the next, so [`Live`] does not hold them.
+    full_asked_ms: BTreeMap<Uid, u64>,
+    /// How often the sequence number went back on another connection, and when it first did.
+    jumps_back: BTreeMap<Uid, (u8, u64)>,
     budgets: Budgets,
     full_asks: FullAsks,
     led_from_ms: u64,
@@ -113,6 +115,9 @@ impl Core {
         Core {
             timing,
             live: BTreeMap::new(),
+            repack: Repack::default(),
+            full_asked_ms: BTreeMap::new(),
+            jumps_back: BTreeMap::new(),
             budgets: Budgets::default(),
             full_asks: FullAsks::default(),
             led_from_ms: now_ms,
@@ -223,8 +228,8 @@ impl Core {
 
     /// It is asked for full state in this answer.
     pub fn asked_full(&mut self, uid: Uid, now_ms: u64) {
-        if let Some(live) = self.live.get_mut(&uid) {
-            live.full_asked_ms = Some(now_ms);
+        if self.live.contains_key(&uid) {
+            self.full_asked_ms.insert(uid, now_ms);
         }
     }
 
@@ -239,6 +244,7 @@ impl Core {
             gateway,
             lost,
         } = said;
+        self.repack.if_grown(&mut self.live);
         let before = self.last(uid);
         let live = self.live.entry(uid).or_insert(Live {
             number,
@@ -249,9 +255,6 @@ impl Core {
             gateway,
             open,
             ended: false,
-            full_asked_ms: None,
-            backs: 0,
-            back_ms: 0,
         });
         let is_known = before == Some((number, digest));
         let same_connection = (live.gateway, live.connection) == (gateway, connection);
@@ -290,17 +293,18 @@ impl Core {
         now_ms: u64,
     ) -> bool {
         let window = DUPLICATE_INTERVALS * self.timing.interval_ms;
-        let Some(live) = self.live.get_mut(&uid) else {
+        let Some(live) = self.live.get(&uid) else {
             return false;
         };
         if fresh || connection == live.connection || number >= live.number {
             return false;
         }
-        if now_ms.saturating_sub(live.back_ms) > window {
-            (live.backs, live.back_ms) = (0, now_ms);
+        let (jumps, since_ms) = self.jumps_back.entry(uid).or_default();
+        if now_ms.saturating_sub(*since_ms) > window {
+            (*jumps, *since_ms) = (0, now_ms);
         }
-        live.backs = live.backs.saturating_add(1);
-        live.backs >= 2
+        *jumps = jumps.saturating_add(1);
+        *jumps >= 2
     }
 
     /// Last number and digest heard.
@@ -354,10 +358,7 @@ impl Core {
 
     /// How long ago full state was asked for.
     pub fn full_asked_ms_ago(&self, uid: Uid, now_ms: u64) -> Option<u64> {
-        self.live
-            .get(&uid)?
-            .full_asked_ms
-            .map(|at| now_ms.saturating_sub(at))
+        Some(now_ms.saturating_sub(*self.full_asked_ms.get(&uid)?))
     }
 
     /// How long ago the agent was heard; since this node leads if not yet.
@@ -447,9 +448,7 @@ impl Core {
 
     /// It has told everything: a loss from now on is a new one.
     pub fn told_full(&mut self, uid: Uid) {
-        if let Some(live) = self.live.get_mut(&uid) {
-            live.full_asked_ms = None;
-        }
+        self.full_asked_ms.remove(&uid);
     }
 
     /// Agents that are still to be asked for full state.
@@ -489,6 +488,8 @@ impl Core {
     /// The agent's record is gone.
     pub fn forget(&mut self, uid: Uid) {
         self.live.remove(&uid);
+        self.full_asked_ms.remove(&uid);
+        self.jumps_back.remove(&uid);
         self.budgets.forget(uid);
         self.full_asks.postpone(uid, false);
     }
