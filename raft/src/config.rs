@@ -27,11 +27,11 @@ pub struct StoreConfig {
     pub io_batch_ops: usize,
     /// Bytes waiting for the disk, all groups, before `append` waits. Default 64 MiB.
     pub io_queue_bytes: usize,
-    /// Memory of all memtables in bytes. Default 128 MiB.
+    /// Memory of all memtables in bytes. Default 64 MiB: a restart replays about as much, on one thread.
     pub memtable_bytes: usize,
-    /// Block cache in bytes, including indexes and filters. Default 128 MiB.
+    /// Block cache in bytes, including indexes and filters. Default 64 MiB: the system's page cache is behind it.
     pub cache_bytes: usize,
-    /// Write-ahead log that may be kept before memtables are flushed, in bytes. Default 256 MiB.
+    /// Write-ahead log that may be kept before memtables are flushed, in bytes. Default 64 MiB.
     pub wal_bytes: u64,
     /// Flush and compaction threads. Default 2.
     pub background_jobs: u32,
@@ -49,9 +49,9 @@ impl Default for StoreConfig {
             io_batch_bytes: 4 << 20,
             io_batch_ops: 8192,
             io_queue_bytes: 64 << 20,
-            memtable_bytes: 128 << 20,
-            cache_bytes: 128 << 20,
-            wal_bytes: 256 << 20,
+            memtable_bytes: 64 << 20,
+            cache_bytes: 64 << 20,
+            wal_bytes: 64 << 20,
             background_jobs: 2,
             background_bytes_per_second: 64 << 20,
         }

@@ -127,7 +127,10 @@ impl Iterator for Rows<'_> {
 
     fn next(&mut self) -> Option<Self::Item> {
         let row = self.names.next()?;
-        Some(row.map(|(name, value)| (name[1..].to_vec(), value)))
+        Some(row.map(|(mut name, value)| {
+            name.remove(0);
+            (name, value)
+        }))
     }
 }
 

@@ -34,18 +34,14 @@ def million(programs: Programs) -> Iterator[Figure]:
     ready_s, missing = restarts(programs, programs.muster, crashed)
     yield Figure("seconds until ready after kill -9", ready_s)
     yield never("agents missing after kill -9", missing)
+    # The storage format is the same, which saves registering another million.
+    old_ready_s, old_missing = restarts(programs, programs.baseline, crashed)
+    yield Figure(f"{BASELINE}, seconds until ready after kill -9", old_ready_s)
+    yield never(f"{BASELINE}, agents missing", old_missing)
+    yield Figure(f"time until ready against {BASELINE}", ratios(ready_s, old_ready_s), at_most=0.4)
     with servers.serve(programs, INTERVAL, data=crashed) as server:
         yield from first_page(server)
         yield from first_query_of_a_wave(server)
-
-    with servers.serve(programs, INTERVAL, programs.baseline) as server:
-        poll(server, 1)
-        yield Figure(f"{BASELINE}, GiB of memory", [readings.settled_kib(server.process.pid) / 2**20])
-        crashed = crash(server)
-    old_ready_s, _ = restarts(programs, programs.baseline, crashed)
-    shutil.rmtree(crashed)
-    yield Figure(f"{BASELINE}, seconds until ready after kill -9", old_ready_s)
-    yield Figure(f"time until ready against {BASELINE}", ratios(ready_s, old_ready_s), at_most=0.4)
 
 
 def cluster_page(programs: Programs) -> Iterator[Figure]:

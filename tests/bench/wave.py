@@ -35,13 +35,14 @@ def wave(programs: Programs) -> Iterator[Figure]:
     yield Figure("duration against the bare server", [it.seconds / base.seconds for base, it in rounds], at_most=1.1)
     cpu = [it.cpu_us_per_agent / base.cpu_us_per_agent for base, it in rounds]
     yield Figure("CPU against the bare server", cpu, at_most=2)
+    yield Figure("bytes logged per agent", [it.logged_per_agent for it in ours])
     yield Figure("failed or shed requests", [it.checks["errors"] for it in ours], at_most=0)
     yield never("repeated offers", [it.checks["further_offers"] for it in ours])
 
 
 def logged(programs: Programs) -> Iterator[Figure]:
     """Bytes written to the log for each agent of a wave, against the baseline release"""
-    # The figure does not depend on the size of the wave or on timing, so the waves are small and run side by side.
+    # Small waves can run side by side. They are also the harder case, since small batches compress less.
     fleet = load.Fleet(scaled(1000, least=100), interval_s=3, apply_s=1, connections=256)
     binaries = [programs.baseline, programs.muster] * ROUNDS
     with ThreadPoolExecutor(len(binaries)) as pool:

@@ -24,6 +24,8 @@ const INFO_LOG_FILES: usize = 4;
 const CACHE_SHARD_BITS: i32 = 3;
 /// Enough for 256 GiB of tables.
 const OPEN_FILES: i32 = 4096;
+/// Flushes before a compaction. Each spans all groups, so every compaction rewrites the whole next level.
+const FLUSHES_PER_COMPACTION: i32 = 10;
 
 /// One open database.
 pub(crate) struct Db {
@@ -170,6 +172,8 @@ fn options(config: &StoreConfig) -> Options {
     options.set_manual_wal_flush(false);
     options.set_enable_pipelined_write(true);
     options.set_unordered_write(false);
+    // The records of one batch are mostly alike. Every release can read a compressed log.
+    options.set_wal_compression_type(DBCompressionType::Zstd);
     options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
     options.set_track_and_verify_wals_in_manifest(true);
     options.set_recycle_log_file_num(0);
@@ -208,6 +212,7 @@ fn log_family(cache: &Cache) -> Options {
     table.set_block_size(64 << 10);
     options.set_block_based_table_factory(&table);
     options.set_compression_type(DBCompressionType::Lz4);
+    options.set_level_zero_file_num_compaction_trigger(FLUSHES_PER_COMPACTION);
     options.set_optimize_filters_for_hits(true);
     options
 }
@@ -220,6 +225,7 @@ fn state_family(cache: &Cache) -> Options {
     table.set_bloom_filter(10.0, false);
     options.set_block_based_table_factory(&table);
     options.set_compression_type(DBCompressionType::Lz4);
+    options.set_level_zero_file_num_compaction_trigger(FLUSHES_PER_COMPACTION);
     // Most reads of a registration are for keys that do not exist.
     options.set_memtable_prefix_bloom_ratio(0.02);
     options.set_memtable_whole_key_filtering(true);

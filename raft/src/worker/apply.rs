@@ -61,11 +61,13 @@ impl<M: StateMachine> Core<M> {
 
         let family = self.store.db.family(keys::STATE);
         let mut batch = WriteBatch::default();
+        let mut key = space.to_vec();
         for (name, value) in changes {
-            let key = keys::join(&space, &name);
+            key.truncate(space.len());
+            key.extend(name);
             match value {
-                Some(value) => batch.put_cf(family, key, value),
-                None => batch.delete_cf(family, key),
+                Some(value) => batch.put_cf(family, &key, value),
+                None => batch.delete_cf(family, &key),
             }
         }
         batch.put_cf(
