@@ -8,20 +8,21 @@
 
 use std::collections::VecDeque;
 use std::future::Future;
+use std::iter::Peekable;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, Waker};
 
 use rocksdb::Snapshot;
 
-use crate::store::{Db, keys};
+use crate::store::{Cursor, Db, keys};
 use crate::stored::Applied;
 use crate::types::SnapshotMeta;
 use crate::{Fatal, GroupId};
 
-/// Rows fetched at once, in rows and bytes.
-const PAGE_ROWS: usize = 4096;
-const PAGE_BYTES: usize = 1 << 20;
+/// Rows fetched at once, in rows and bytes. A page is read before it leaves the CPU's cache.
+const PAGE_ROWS: usize = 64;
+const PAGE_BYTES: usize = 64 << 10;
 
 /// A key, without its table, and its value.
 pub type Row = (Vec<u8>, Vec<u8>);
@@ -229,10 +230,12 @@ impl Reader {
 
 async fn serve(db: Arc<Db>, desk: Arc<Mutex<Desk>>) {
     let snapshot = db.engine.snapshot();
+    let mut scan = None;
     loop {
         let request = lock(&desk).request.take();
         if let Some(request) = request {
-            let reply = answer(&db, &snapshot, request).map_err(|fatal| db.unreadable(fatal));
+            let reply =
+                answer(&db, &snapshot, &mut scan, request).map_err(|fatal| db.unreadable(fatal));
             lock(&desk).reply = Some(reply);
         }
         let mut rested = false;
@@ -244,7 +247,19 @@ async fn serve(db: Arc<Db>, desk: Arc<Mutex<Desk>>) {
     }
 }
 
-fn answer(db: &Db, snapshot: &Snapshot<'_>, request: Request) -> Result<Reply, Fatal> {
+/// The scan that the last page was from. Resuming it saves a seek in every table.
+struct Scan<'a> {
+    rows: Peekable<Cursor<'a>>,
+    next: Vec<u8>,
+    end: Option<Vec<u8>>,
+}
+
+fn answer<'a>(
+    db: &'a Db,
+    snapshot: &'a Snapshot<'_>,
+    scan: &mut Option<Scan<'a>>,
+    request: Request,
+) -> Result<Reply, Fatal> {
     let get = |family, key: &[u8]| {
         let found = snapshot.get_cf(db.family(family), key);
         found.map_err(|error| Fatal::because(format!("read {family}"), error))
@@ -257,20 +272,33 @@ fn answer(db: &Db, snapshot: &Snapshot<'_>, request: Request) -> Result<Reply, F
             Ok(Reply::Applied(Box::new(applied.unwrap_or_default())))
         }
         Request::Page { space, first, end } => {
-            let mut rows = VecDeque::new();
-            let mut bytes = 0;
-            for row in db.iterate_state_at(snapshot, &space, &first, end.as_deref()) {
+            let mut cursor = match scan.take() {
+                Some(scan) if scan.next == first && scan.end == end => scan.rows,
+                _ => db
+                    .iterate_state_at(snapshot, &space, &first, end.as_deref())
+                    .peekable(),
+            };
+            let (mut rows, mut bytes) = (VecDeque::with_capacity(PAGE_ROWS), 0);
+            // An error is taken even by a full page, or it would look like the end of the scan.
+            while let Some(row) =
+                cursor.next_if(|row| row.is_err() || rows.len() < PAGE_ROWS && bytes < PAGE_BYTES)
+            {
                 let (name, value) = row?;
-                if rows.len() >= PAGE_ROWS || bytes >= PAGE_BYTES {
-                    return Ok(Reply::Page {
-                        rows,
-                        next: Some(name),
-                    });
-                }
                 bytes += name.len() + value.len();
                 rows.push_back((name, value));
             }
-            Ok(Reply::Page { rows, next: None })
+            let next = cursor
+                .peek()
+                .into_iter()
+                .flatten()
+                .next()
+                .map(|(name, _)| name.clone());
+            *scan = next.clone().map(|next| Scan {
+                rows: cursor,
+                next,
+                end,
+            });
+            Ok(Reply::Page { rows, next })
         }
     }
 }

@@ -305,6 +305,12 @@ async fn a_long_scan_crosses_pages() {
         .collect();
     assert_eq!(keys.len(), 9000);
     assert!(keys.is_sorted());
+    // Scans that take turns on one view keep their own positions and bounds.
+    let scan = |prefix| view.scan_prefix(TABLE, prefix).map(|row| row.unwrap().0);
+    let (mut all, mut first_hundred) = (scan(&b""[..]), scan(&b"000"[..]));
+    assert_eq!(all.next(), first_hundred.next());
+    assert_eq!(all.collect::<Vec<_>>(), keys[1..]);
+    assert_eq!(first_hundred.collect::<Vec<_>>(), keys[1..100]);
     assert_eq!(view.scan_from(TABLE, b"08990").count(), 10);
     assert_eq!(view.scan_prefix(TABLE, b"0899").count(), 10);
     assert_eq!(view.scan_prefix(TABLE + 1, b"").count(), 0);

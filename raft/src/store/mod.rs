@@ -21,7 +21,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-pub(crate) use db::Db;
+pub(crate) use db::{Cursor, Db};
 pub use erase::Holding;
 pub(crate) use erase::erased_at;
 pub(crate) use io::{Queue, Work};
