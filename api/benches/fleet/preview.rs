@@ -75,7 +75,7 @@ async fn fill(node: &Node, agents: usize) {
         agents_of[node.partition_index(uid)].push(write);
     }
     for (partition, agents) in node.hosted().iter().zip(agents_of) {
-        let bodies = bytes.iter().filter_map(|bytes| bodies.write(bytes));
+        let bodies = bytes.iter().filter_map(|bytes| bodies.keep(bytes).1);
         let mut entries = vec![entry(bodies.collect(), vec![])];
         entries.extend(
             agents
