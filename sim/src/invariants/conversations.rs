@@ -25,6 +25,9 @@ struct Answered {
 pub struct Conversations {
     /// The messages of each agent that were answered last.
     answered: BTreeMap<u32, Vec<Answered>>,
+    /// The gateway and time of each agent's last message. A gateway's restart removes its recent messages from `answered`,
+    /// but the nodes may have learned of them already.
+    last: BTreeMap<u32, (u32, u64)>,
     /// Since when a loss was not asked for.
     lost_ms: BTreeMap<u32, u64>,
     /// Who has not answered an offer in time.
@@ -96,9 +99,12 @@ impl Conversations {
                 restarted,
                 ..
             } => {
-                let last = self.answered.get(agent).and_then(|all| all.last());
-                if let Some(last) = last.filter(|last| *restarted && last.by != *gateway) {
-                    self.ambiguous_ms.insert(*agent, last.at_ms + DELAYED_MS);
+                let last = self.last.insert(*agent, (*gateway, now_ms));
+                // If the last message never reached the nodes, they go by an earlier one.
+                let known = self.answered.get(agent).and_then(|all| all.last());
+                let mut either = last.into_iter().chain(known.map(|one| (one.by, one.at_ms)));
+                if let Some((_, at_ms)) = either.find(|(by, _)| *restarted && by != gateway) {
+                    self.ambiguous_ms.insert(*agent, at_ms + DELAYED_MS);
                 }
                 self.answered(*agent, *gateway, *asked_ms, now_ms);
                 if *full {
@@ -177,5 +183,50 @@ impl Conversations {
                 self.unsure_ms.insert(*agent, u64::MAX);
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::GroupId;
+
+    /// An agent's last message is at 10 s. Its gateway restarts, it restarts at another one, and the leader changes.
+    fn may_be_asked_after_a_poll_at(poll_ms: u64) -> bool {
+        let answered = |at_ms, gateway, restarted| {
+            let fact = Fact::Answered {
+                agent: 7,
+                gateway,
+                asked_ms: at_ms,
+                full: restarted,
+                restarted,
+                status: None,
+            };
+            (at_ms, fact)
+        };
+        let new_leader = Fact::Leads {
+            node: 4,
+            group: GroupId(2),
+            term: 2,
+        };
+        let mut conversations = Conversations::default();
+        for (at_ms, fact) in [
+            answered(10_000, 1, false),
+            (10_500, Fact::Forgot { gateway: 1 }),
+            answered(11_000, 0, true),
+            (12_000, new_leader),
+            answered(poll_ms, 0, false),
+        ] {
+            assert!(conversations.check(at_ms, &fact).is_ok());
+        }
+        conversations
+            .check(poll_ms + 500, &Fact::Asked { agent: 7 })
+            .is_ok()
+    }
+
+    #[test]
+    fn a_gateways_restart_does_not_change_how_long_an_agents_restart_is_ambiguous() {
+        assert!(may_be_asked_after_a_poll_at(14_999));
+        assert!(!may_be_asked_after_a_poll_at(15_000));
     }
 }
