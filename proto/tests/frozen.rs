@@ -262,6 +262,7 @@ fn agent() -> store::Agent {
         kept_from: vec![],
         reassigned_hosts: vec![],
         reassigned_ms: 0,
+        starting_since_ms: 0,
         predecessor: vec![],
         successor: vec![],
         bridge: None,

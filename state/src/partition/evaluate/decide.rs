@@ -151,16 +151,11 @@ impl Turn<'_> {
                 self.deliver(&desired, hash, State::Applied);
                 false
             }
-            // A command travels alone over HTTP; what is offered now would not be sent.
-            Decision::Offer(_)
-                if !self.may_offer(&desired) || self.restarts_first() || self.is_silent() =>
-            {
-                true
-            }
-            // Its build may lack what the config needs: that is known with its next message.
-            Decision::Offer(_) if self.names_a_new_build() => true,
+            Decision::Offer(_) if !self.may_offer(&desired) || self.offer_must_wait() => true,
             Decision::Offer(hash) => {
-                let sick = self.agent.health.as_ref().is_some_and(|h| !h.healthy);
+                // The budget has counted a starting agent as unhealthy until this report.
+                let sick =
+                    self.was_starting() || self.agent.health.as_ref().is_some_and(|h| !h.healthy);
                 if !self.has_just_installed(hash)
                     && !(self.ctx.has_room)(&desired, &RecordFacts(&self.agent), sick)
                 {
@@ -196,20 +191,27 @@ impl Turn<'_> {
         hash.map_or(Decision::Nothing(Why::Settled), Decision::Offer)
     }
 
-    pub(super) fn restarts_first(&self) -> bool {
+    /// Whether the agent cannot take an offer in this response.
+    pub(super) fn offer_must_wait(&self) -> bool {
+        // A new build may lack components that the config needs, which its next message will show.
+        self.restarts_first() || self.is_silent() || self.names_a_new_build() || self.is_starting()
+    }
+
+    /// Over HTTP, a response with a restart command can carry nothing else.
+    fn restarts_first(&self) -> bool {
         self.agent.restart_pending
             && self.accepts_restart()
             && self.report.transport() != Transport::Websocket
     }
 
     /// Is its component list asked for in this answer, and was it not before? Who does not tell it is offered all the same.
-    pub(super) fn names_a_new_build(&self) -> bool {
+    fn names_a_new_build(&self) -> bool {
         let hash = |agent: &store::Agent| agent.components.as_ref().map(|list| list.hash.clone());
         self.asks_components() && self.before.and_then(hash) != hash(&self.agent)
     }
 
     /// Nothing was heard of it for long: what is pushed now it may never read, and it would count as vanished.
-    pub(super) fn is_silent(&self) -> bool {
+    fn is_silent(&self) -> bool {
         self.report.message.is_none() && self.agent.link() != Link::Connected
     }
 

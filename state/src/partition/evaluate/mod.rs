@@ -23,6 +23,7 @@ mod effective;
 mod package;
 mod restart;
 mod said;
+mod startup;
 
 pub(super) use decide::changes_owner;
 pub use said::history_key;
@@ -377,6 +378,7 @@ impl<'a> Turn<'a> {
             self.tell_apart();
         }
         self.judge_record(reported_before);
+        self.track_startup(message);
         self.note_start(message);
         self.judge_package(message);
         self.judge_delivery();
@@ -496,7 +498,9 @@ impl<'a> Turn<'a> {
             self.ask_full();
         }
         self.converge();
-        if self.agent.restart_pending
+        if self.is_starting() {
+            pending |= self.agent.restart_pending;
+        } else if self.agent.restart_pending
             && self.accepts_restart()
             && self.ctx.replies
             && !self.merged.goodbye

@@ -63,12 +63,7 @@ impl Turn<'_> {
         let Some(config) = config else {
             return false;
         };
-        if !self.ctx.lease
-            || !self.ctx.replies
-            || self.restarts_first()
-            || self.is_silent()
-            || self.names_a_new_build()
-        {
+        if !self.ctx.lease || !self.ctx.replies || self.offer_must_wait() {
             return true;
         }
         let now_ms = self.ctx.now_ms;
@@ -139,11 +134,10 @@ impl Turn<'_> {
             DeliveryState::Withdrawn => delivery.converged_ms != 0,
             // Within a session, an agent without a hash may just not have answered yet.
             DeliveryState::Offered | DeliveryState::NoAnswer => {
-                self.report
-                    .message
-                    .as_ref()
-                    .is_some_and(|message| self.starts(message))
-                    && self.may_repeat(delivery)
+                let message = self.report.message.as_ref();
+                let has_restarted =
+                    self.was_starting() || message.is_some_and(|it| self.starts(it));
+                has_restarted && self.may_repeat(delivery)
             }
             _ => false,
         }

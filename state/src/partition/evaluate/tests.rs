@@ -4,6 +4,7 @@ mod isolation;
 mod losses;
 mod restarts;
 mod restored;
+mod startup;
 
 use fleet::components::{Available, Used};
 use fleet::family::{ConfigFile, delivery_hash};

@@ -1,0 +1,94 @@
+//! A Supervisor that has connected, but has not composed its initial config yet.
+
+use super::super::startup::STARTUP_TIMEOUT_MS;
+use super::*;
+
+fn starting() -> AgentToServer {
+    AgentToServer {
+        capabilities: full().capabilities
+            | AgentCapabilities::ReportsHeartbeat as u64
+            | AgentCapabilities::AcceptsRestartCommand as u64,
+        health: Some(Default::default()),
+        effective_config: runs("").effective_config,
+        ..full()
+    }
+}
+
+#[test]
+fn the_offer_waits_for_a_report_on_the_collector() {
+    let crashed = AgentToServer {
+        health: Some(opamp::ComponentHealth {
+            last_error: "exit code 1".into(),
+            ..Default::default()
+        }),
+        ..Default::default()
+    };
+    for effective_config in [runs("").effective_config, None] {
+        for report in [runs(EDITED), healthy(true), crashed.clone()] {
+            let mut world = World::new();
+            let first = world.says(AgentToServer {
+                effective_config: effective_config.clone(),
+                ..starting()
+            });
+            assert!(first.pending && !first.offers);
+            assert!(!world.is_asked(1).offers);
+            assert!(!world.says(starting()).offers, "a full-state report");
+            assert!(world.says(report).offers);
+        }
+    }
+}
+
+#[test]
+fn a_heartbeat_ends_the_wait_after_the_timeout() {
+    for (elapsed_ms, offers) in [(STARTUP_TIMEOUT_MS - 1, false), (STARTUP_TIMEOUT_MS, true)] {
+        let mut world = World::new();
+        world.says(starting());
+        // Each message advances the clock by a second.
+        world.now_ms += elapsed_ms - 1000;
+        assert_eq!(world.says(AgentToServer::default()).offers, offers);
+    }
+}
+
+#[test]
+fn an_agent_with_a_config_or_without_heartbeats_does_not_wait() {
+    let composed = AgentToServer {
+        effective_config: runs(EDITED).effective_config,
+        ..starting()
+    };
+    let quiet = AgentToServer {
+        capabilities: full().capabilities,
+        ..starting()
+    };
+    for first in [composed, quiet] {
+        assert!(World::new().says(first).offers);
+    }
+}
+
+#[test]
+fn lost_storage_brings_one_offer_after_the_wait() {
+    for before_restart in [applied(), healthy(true)] {
+        let mut world = World::offered(false);
+        world.says(before_restart);
+        world.number = 0;
+        let first = world.says(starting());
+        assert!(first.pending && !first.offers);
+        assert!(world.says(runs(EDITED)).offers);
+        assert!(!world.says(healthy(true)).offers);
+        assert_eq!(world.delivery().restarted_ms.len(), 1);
+    }
+}
+
+#[test]
+fn a_restart_command_waits_too() {
+    let restarts = |it: &Evaluation| it.replies.iter().any(|reply| reply.command.is_some());
+    let mut world = World::offered(false);
+    world.says(applied());
+    world.stored.as_mut().unwrap().1.restart_pending = true;
+    world.number = 0;
+    let first = world.says(AgentToServer {
+        remote_config_status: applied().remote_config_status,
+        ..starting()
+    });
+    assert!(first.pending && !restarts(&first));
+    assert!(restarts(&world.says(healthy(true))));
+}
