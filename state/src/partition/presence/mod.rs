@@ -181,15 +181,15 @@ impl Core {
             };
             let digest = presence.digest.as_ref().try_into().unwrap_or_default();
             let seen_ms = now_ms.saturating_sub(presence.age_ms.into());
-            // What a gateway says of an agent that another one serves by now is news only if it goes further. How long ago
-            // it was cannot be told exactly enough, as it has been under way. Far behind, it is a client that began anew, of
-            // which a leader would know. Much later it is the truth, whatever was believed: the agent is answered there.
+            // Presence from the agent's previous gateway may be delayed, and its age does not include that delay. A nearby
+            // number is stale unless it is higher. A distant one is from the other side of a restart, and a leader would
+            // have handled a newer restart itself. After `UNDER_WAY_MS`, any presence is believed.
             let elsewhere = |live: &&Live| {
-                live.gateway != gateway
-                    && live.number >= presence.number
-                    && seen_ms < live.seen_ms + UNDER_WAY_MS
-                    && (live.number - presence.number <= UNDER_WAY_MAX
-                        || leads && live.seen_ms >= led_from_ms)
+                let is_stale = match live.number.abs_diff(presence.number) <= UNDER_WAY_MAX {
+                    true => presence.number <= live.number,
+                    false => leads && live.seen_ms >= led_from_ms,
+                };
+                live.gateway != gateway && seen_ms < live.seen_ms + UNDER_WAY_MS && is_stale
             };
             if let Some(live) = self.live.get(&uid).filter(elsewhere).copied() {
                 // The same message, repeated elsewhere: whoever serves the agent, it was there.

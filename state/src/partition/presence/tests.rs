@@ -235,6 +235,20 @@ fn an_agent_that_repeats_a_message_elsewhere_was_there() {
 }
 
 #[test]
+fn a_leader_ignores_delayed_presence_from_before_a_restart() {
+    let mut core = Core::new(TIMING, 0);
+    core.handled(uid(1), 1, [1; 16], ("b", 2), 1_000);
+    // Gateway `a` was frozen with this update in its queue.
+    core.heard("a", &[said(25, 0)], true, 4_000);
+    core.heard("b", &[said(2, 0)], true, 4_500);
+    assert_eq!(last(&core), Some(2));
+    assert_eq!(core.holder(uid(1), "b"), None);
+
+    core.heard("a", &[said(26, 0)], true, 4_500 + UNDER_WAY_MS);
+    assert_eq!(last(&core), Some(26), "too late to be a delayed update");
+}
+
+#[test]
 fn a_client_that_began_anew_at_another_gateway_is_heard_by_replicas_that_do_not_lead() {
     let mut core = Core::new(TIMING, 0);
     core.heard("a", &[said(400, 0)], false, 1_000);
@@ -282,7 +296,8 @@ fn and_at_once_where_its_number_is_too_low_to_be_late() {
 fn a_leader_that_has_believed_a_late_word_of_a_clients_earlier_life_hears_the_client_again() {
     let mut core = Core::new(TIMING, 0);
     core.handled(uid(1), 1, [1; 16], ("b", 2), 2_000);
-    core.heard("a", &[said(500, 0)], true, 3_000);
+    core.heard("a", &[said(500, 0)], true, 2_000 + UNDER_WAY_MS);
+    assert_eq!(last(&core), Some(500));
     core.heard("b", &[said(2, 0)], true, 32_000);
     assert_eq!(last(&core), Some(2));
     assert!(!core.is_lost(uid(1), 121_999));
