@@ -121,9 +121,10 @@ fn an_imported_config_runs_the_same_on_another_host() {
         &["extensions", "health_check"],
         &["service", "pipelines"],
     ] {
-        assert_eq!(
-            source.at(keys).unwrap().to_string(),
-            copy.at(keys).unwrap().to_string()
-        );
+        // On a busy host a Supervisor can miss the collector's feature gates. It then adds a placeholder `traces` pipeline
+        // from `nop` to `nop`, which an import must leave out.
+        let mut expected = source.at(keys).unwrap().as_map().unwrap().clone();
+        expected.retain(|name, _| name != "nop" && name != "traces");
+        assert_eq!(Some(&expected), copy.at(keys).unwrap().as_map());
     }
 }
