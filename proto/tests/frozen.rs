@@ -331,6 +331,15 @@ fn crashes_that_were_resumed_in_spite_of_are_frozen() {
 }
 
 #[test]
+fn a_starting_agent_is_frozen() {
+    let agent = store::Agent {
+        starting_since_ms: 7,
+        ..store::Agent::default()
+    };
+    frozen("agent-starting", &agent);
+}
+
+#[test]
 fn restarts_of_a_collector_are_frozen() {
     let delivery = store::Delivery {
         hash: vec![3; 32],

@@ -28,7 +28,8 @@ impl Turn<'_> {
     }
 
     pub(super) fn is_starting(&self) -> bool {
-        self.agent.starting_since_ms != 0
+        // Reports under a duplicate uid are ignored, so none would end the wait.
+        self.agent.starting_since_ms != 0 && !self.agent.duplicate
     }
 
     /// Whether the agent was starting before this report. If so, it has had no offer in this session.

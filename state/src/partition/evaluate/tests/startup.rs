@@ -92,3 +92,14 @@ fn a_restart_command_waits_too() {
     assert!(first.pending && !restarts(&first));
     assert!(restarts(&world.says(healthy(true))));
 }
+
+#[test]
+fn a_duplicate_uid_does_not_hold_a_restart_command_forever() {
+    let mut world = World::new();
+    world.says(starting());
+    let agent = &mut world.stored.as_mut().unwrap().1;
+    (agent.duplicate, agent.restart_pending) = (true, true);
+    let evaluation = world.says(healthy(true));
+    assert!(evaluation.replies.iter().any(|it| it.command.is_some()));
+    assert!(!evaluation.offers);
+}
