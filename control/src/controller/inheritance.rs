@@ -51,7 +51,7 @@ pub async fn run(cx: Context, stop: CancellationToken) {
 }
 
 async fn follow_successors(cx: Context, stop: CancellationToken) {
-    let mut pause = Duration::ZERO;
+    let (mut pause, mut schedule) = (Duration::ZERO, Schedule::default());
     let mut bequests = Bequeathed::new();
     while stop
         .run_until_cancelled(partition::runtime::sleep(pause))
@@ -62,7 +62,7 @@ async fn follow_successors(cx: Context, stop: CancellationToken) {
         let scanned = aside(move || (scan(&shared, &mut bequests), bequests));
         let pairs;
         (pairs, bequests) = scanned.await.unwrap_or_default();
-        pause = PAUSE.max(began.elapsed() * REST);
+        pause = schedule.pause_after(began.elapsed());
 
         for agent in returned(&cx, &bequests) {
             if let Some(Err(error)) = stop.run_until_cancelled(give_back(&cx, agent)).await {
@@ -81,6 +81,20 @@ async fn follow_successors(cx: Context, stop: CancellationToken) {
                 tracing::warn!(error = %chain(&error), "could not store what a successor inherits; retrying");
             }
         }
+    }
+}
+
+#[derive(Default)]
+struct Schedule {
+    last_scan: Duration,
+}
+
+impl Schedule {
+    /// Uses the faster of the last two scans. One slow scan means a stall or a timeout, not a large fleet, and first
+    /// offers are checked against a stale index for the whole pause.
+    fn pause_after(&mut self, scan: Duration) -> Duration {
+        let previous = std::mem::replace(&mut self.last_scan, scan);
+        PAUSE.max(scan.min(previous) * REST)
     }
 }
 
@@ -412,4 +426,17 @@ fn move_pins(
     });
     let (writes, acts) = changes.unzip();
     entry(writes, acts)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_consecutive_slow_scans_lengthen_the_pause() {
+        let mut schedule = Schedule::default();
+        let scans = [200, 1, 2_000, 1, 100, 100, 1].map(Duration::from_millis);
+        let pauses = scans.map(|scan| schedule.pause_after(scan).as_millis());
+        assert_eq!(pauses, [500, 500, 500, 500, 500, 3_000, 500]);
+    }
 }
