@@ -4,10 +4,9 @@
 use std::collections::BTreeMap;
 
 use fleet::churn::Identity;
-use fleet::digest::Digest;
 use fleet::family::stop_delivery;
 use fleet::governance::pin;
-use fleet::program::{Program, matching};
+use fleet::program::{Desired, Program, ProgramFamily, matching};
 use fleet::selector::Facts;
 use proto::store::{self, DeliveryState, Link};
 use proto::uid::Uid;
@@ -97,16 +96,19 @@ impl Predecessors {
         self.twins(new).next().is_some()
     }
 
-    /// Must the first `offer` to this newcomer wait? It must if a likely predecessor's pin, refusal or labels would
+    /// Must the first offer to this newcomer wait? It must if a likely predecessor's pin, refusal or labels would
     /// change the offer. The wait ends when that agent is seen again, or the newcomer has inherited.
-    pub fn holds_back(&self, new: &Newcomer<'_>, offer: Option<Digest>, program: &Program) -> bool {
+    pub fn holds_back(&self, new: &Newcomer<'_>, desired: &Desired, program: &Program) -> bool {
+        let offer = desired.delivery;
+        // The predecessor may have had another owner, or none, when it left or was indexed.
+        let offering = desired.owner.as_ref().map_or("", |(family, _)| family);
         let likely = self
             .twins(new)
             .filter(|old| old.row.link != Link::Connected || old.seen_ms <= new.arrived_ms);
         likely
             .filter(|old| old.has_role_of(new, program))
             .any(|old| {
-                let family = old.row.owner().map_or("", |(family, _)| family);
+                let family = old.row.owner().map_or(offering, |(family, _)| family);
                 let pin = pin::of(&program.pins, family, old.row.uid.as_bytes(), &old.row);
                 let pinned = pin
                     .zip(program.family(family))
@@ -116,7 +118,9 @@ impl Predecessors {
                         .iter()
                         .any(|role| offer.is_some_and(|hash| role.delivers(hash)))
                 }) || offer.is_some_and(|hash| old.row.refused.contains(&hash))
-                    || old.has_labels_for_another_row(new, program)
+                    || program
+                        .family(offering)
+                        .is_some_and(|family| old.has_labels_for_another_row(new, family))
                     || program.claims(&old.row)
                         != program.claims(&Labelled(&BTreeMap::new(), new.facts))
             })
@@ -142,15 +146,9 @@ impl Predecessors {
 
 impl Predecessor {
     /// Would this agent's labels give the newcomer another row of the variables? An agent keeps the row of its first offer.
-    fn has_labels_for_another_row(&self, new: &Newcomer<'_>, program: &Program) -> bool {
+    fn has_labels_for_another_row(&self, new: &Newcomer<'_>, family: &ProgramFamily) -> bool {
         let labelled = Labelled(&self.labels, new.facts);
-        let own = self
-            .row
-            .owner()
-            .and_then(|(family, _)| program.family(family));
-        let roles = own
-            .into_iter()
-            .flat_map(|it| it.revisions.values().flatten());
+        let roles = family.revisions.values().flatten();
         let mut tables = roles.filter_map(|role| role.rows());
         tables.any(|rows| rows.position(&labelled) != rows.position(new.facts))
     }

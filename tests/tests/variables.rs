@@ -266,8 +266,8 @@ fn a_viewer_sees_no_secret_of_a_row_and_an_export_applies_unchanged() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_successor_gets_the_row_of_the_label_that_it_inherits() {
+/// Two agents labelled `site=a`, and a family with a row for that label. Nothing is rolled out yet.
+async fn labelled_scene() -> Scene {
     let scene = Scene::of(2).await;
     let variables = json!({"by": "label:site", "values": {"a": {"host": "a"}}, "default": {"host": "elsewhere"}});
     let spec = json!({"precedence": 1, "variables": variables, "roles": [{"name": "agent", "selector": "role", "config": CONFIG}]});
@@ -276,6 +276,23 @@ async fn a_successor_gets_the_row_of_the_label_that_it_inherits() {
         .cli
         .ok(&["agents", "label", "-l", "role = agent", "site=a", "--yes"]);
     scene.apply(&format!("{family}\n---\n{}", plans().join("---\n")));
+    scene
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_successor_inherits_its_row_from_an_agent_that_left_before_the_first_rollout() {
+    let scene = labelled_scene().await;
+    scene.fleet.agent(1).stop().await;
+    scene.complete("edge").await;
+
+    let successor = scene.fleet.spawn_pod("agent", Some(1));
+    until_runs(&scene, &[successor], "a:4317").await;
+    assert_eq!(scene.fleet.agent(successor).offers().len(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_successor_gets_the_row_of_the_label_that_it_inherits() {
+    let scene = labelled_scene().await;
     scene.complete("edge").await;
 
     scene.fleet.agent(1).stop().await;

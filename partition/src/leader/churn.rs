@@ -4,6 +4,7 @@ use fleet::bucket::Bucket;
 use fleet::churn::{Agent, Identity};
 use fleet::digest::Digest;
 use fleet::offer::State;
+use fleet::program::Desired;
 use fleet::selector::Facts;
 use proto::edge::{Notice, notice};
 use proto::store::{self, Link, MemberChunk};
@@ -55,7 +56,7 @@ impl Partition {
         record: Option<&store::Agent>,
         token: &str,
         facts: &dyn Facts,
-        offer: Option<Digest>,
+        desired: &Desired,
     ) -> bool {
         if record.is_some_and(|agent| agent.delivery.is_some() || !agent.predecessor.is_empty()) {
             return false;
@@ -72,7 +73,7 @@ impl Partition {
             && self
                 .predecessors
                 .load()
-                .holds_back(&new, offer, &self.program())
+                .holds_back(&new, desired, &self.program())
     }
 
     /// When each of these agents, in rising order, was last seen, wall clock. An open connection without heartbeats counts

@@ -203,7 +203,7 @@ impl Partition {
             outcome: Outcome::Nothing,
         });
         let reserve = |desired: &Desired, facts: &dyn Facts, unhealthy: bool| {
-            let waits = self.awaits_inheritance(record, &report.token, facts, desired.delivery)
+            let waits = self.awaits_inheritance(record, &report.token, facts, desired)
                 || self.awaits_move(record, report);
             // Quotas come from the control leader, and an agent without a config has no traffic to disrupt.
             !waits
