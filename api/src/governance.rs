@@ -1,9 +1,9 @@
 //! Handlers for approvals, freezes and pins.
 
 use control::ops::{approval, deletion, freezes, pins};
+use fleet::desired_state::PinTarget;
 use fleet::governance::actor::Act;
 use fleet::governance::freeze::NO_END_MS;
-use fleet::program::PinTarget;
 use partition::ledger::now_ms;
 use proto::api::governance_service_server::GovernanceService;
 use proto::{api, store};

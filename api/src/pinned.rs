@@ -1,7 +1,7 @@
 //! Pins as the API shows them, with the number of agents that each holds.
 
 use control::ops::pins;
-use fleet::program::{PinTarget, RevisionNumber};
+use fleet::desired_state::{PinTarget, RevisionNumber};
 use partition::Partition;
 use partition::client::{Located, Query};
 use proto::uid::Uid;
@@ -75,8 +75,8 @@ impl Query for Pinned {
             PinTarget::Agent(uid) => row.uid.as_bytes() == uid,
             PinTarget::Selected(selector) => selector.matches(*row),
         };
-        let program = partition.program();
-        let family = program.family(&stored.family);
+        let snapshot = partition.snapshot();
+        let family = snapshot.family(&stored.family);
         let is_current = |d: &Delivery| {
             let role = family.and_then(|f| f.role(RevisionNumber(stored.revision), &d.role));
             d.revision == stored.revision || role.is_some_and(|r| r.delivers(d.hash))

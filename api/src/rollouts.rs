@@ -26,7 +26,7 @@ use tonic::{Request, Response, Status};
 use waves::{counts_view, role_view};
 
 use crate::cursor::Cursor;
-use crate::families::on_stop_word;
+use crate::families::on_stop_name;
 use crate::operations::status;
 use crate::watch::Watch;
 use crate::{Api, heavy, teams};
@@ -125,7 +125,7 @@ impl Api {
             started_ms: stored.started_ms,
             ended_ms: stored.ended_ms,
             rolling_back: going_back.map(back_text).unwrap_or_default(),
-            on_stop: on_stop_word(domain.plan.on_stop).to_owned(),
+            on_stop: on_stop_name(domain.plan.on_stop).to_owned(),
             window: (stored.prepared && !is_parent).then(|| window::view(&self.node, stored)),
             back: stored.back,
             absent: stored.absent,

@@ -238,7 +238,7 @@ impl Query for CountByRole {
     type Reply = Vec<((String, String), Agents)>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
-        let program = partition.program();
+        let snapshot = partition.snapshot();
         let columns = partition.index().read();
         let mut groups = BTreeMap::<_, u64>::new();
         for row in columns.rows.values() {
@@ -247,7 +247,7 @@ impl Query for CountByRole {
                 continue;
             }
             let (family, role) = row.owner().unwrap_or_default();
-            let stable = program
+            let stable = snapshot
                 .family(family)
                 .and_then(|it| it.role(it.stable?, role));
             let version = row.get("service.version").unwrap_or_default();

@@ -1,9 +1,9 @@
 //! Where a member of a rollout stands. Every member is in exactly one bucket, so that the figures add up.
 
+use crate::desired_state::Epoch;
 use crate::digest::Digest;
 use crate::membership::Exclusion;
 use crate::offer::{Failure, Reported, State, failure_of};
-use crate::program::Epoch;
 
 /// An agent that was healthy before its offer has so long to become healthy again before it counts as failed.
 pub const UNHEALTHY_AFTER_MS: u64 = 30_000;

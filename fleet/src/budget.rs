@@ -9,7 +9,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::program::Reason;
+use crate::desired_state::Reason;
 use crate::waves::{Size, WHOLE};
 
 /// Of how many agents of a domain may be in work or broken at once.

@@ -31,8 +31,8 @@ pub mod value;
 pub mod variables;
 
 pub mod baseline;
+pub mod desired_state;
 pub mod offer;
-pub mod program;
 pub mod restored;
 
 pub mod governance;

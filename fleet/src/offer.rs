@@ -61,7 +61,7 @@ pub struct Offer {
 pub struct Situation<'a> {
     /// What the agent should run; none: leave it.
     pub desired: Option<Digest>,
-    /// May it be sent now? See [`crate::program::Desired::offerable`].
+    /// May it be sent now? See [`crate::desired_state::Desired::offerable`].
     pub offerable: bool,
     /// Is there room in the quota of its failure domain? True for what needs none: see [`crate::budget::needs_room`].
     pub has_room: bool,

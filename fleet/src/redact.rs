@@ -136,13 +136,13 @@ fn walk(node: &Value, place: &Place) -> Value {
 
 fn walk_list(list: &[Value], place: &Place) -> Value {
     let mut redacted: Vec<Value> = Vec::with_capacity(list.len());
-    let mut program = false;
+    let mut snapshot = false;
     for item in list {
         let flag = redacted.last().and_then(Value::as_str).unwrap_or_default();
-        program |= arguments::takes_password(flag);
+        snapshot |= arguments::takes_password(flag);
         if let Some((flag, secret)) = item
             .as_str()
-            .and_then(|word| arguments::attached(word, program))
+            .and_then(|word| arguments::attached(word, snapshot))
         {
             redacted.push(Value::String(format!("{flag}{}", hide::hide(secret))));
             continue;

@@ -20,7 +20,7 @@ pub enum Doubt {
 
 /// What stands in an agent's record about it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub struct Word {
+pub struct LastFullReport {
     /// Incarnation of the cluster in which it last said in full what it runs; 0: the first, or never.
     pub heard_in: u16,
     /// The hash that was found then to be a conflict.
@@ -44,7 +44,7 @@ pub fn is_conflict(
 
 // === impl Word ===
 
-impl Word {
+impl LastFullReport {
     /// What is left open in this incarnation.
     pub fn doubt(&self, incarnation: u16) -> Doubt {
         match self.conflict {
@@ -82,19 +82,19 @@ mod tests {
 
     #[test]
     fn in_a_cluster_that_was_never_restored_nothing_is_in_doubt() {
-        assert_eq!(Word::default().doubt(0), Doubt::None);
+        assert_eq!(LastFullReport::default().doubt(0), Doubt::None);
     }
 
     #[test]
     fn after_each_restore_an_agent_is_in_doubt_until_it_is_heard() {
-        let heard = Word {
+        let heard = LastFullReport {
             heard_in: 1,
             conflict: None,
         };
-        assert_eq!(Word::default().doubt(1), Doubt::Unheard);
+        assert_eq!(LastFullReport::default().doubt(1), Doubt::Unheard);
         assert_eq!(heard.doubt(1), Doubt::None);
         assert_eq!(heard.doubt(2), Doubt::Unheard);
-        let conflict = Word {
+        let conflict = LastFullReport {
             conflict: Some(hash("lost")),
             ..heard
         };

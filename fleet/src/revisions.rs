@@ -1,6 +1,6 @@
 //! A revision's life, and the way back to an earlier one.
 
-use crate::program::RevisionNumber;
+use crate::desired_state::RevisionNumber;
 use crate::rollout::{Direction, PlanSpec, rollback_plan};
 
 /// Where a revision is.
@@ -22,7 +22,7 @@ pub enum Life {
 
 /// A way back that was found.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct WayBack {
+pub struct RollbackTarget {
     /// Where to.
     pub to: RevisionNumber,
     /// Roles go against their order.
@@ -33,7 +33,7 @@ pub struct WayBack {
 
 /// Why there is no way back.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NoWayBack {
+pub enum NoRollbackTarget {
     /// No such revision.
     #[error("family {family} has no revision {to}: list them with `muster families get {family}`")]
     Unknown {
@@ -173,34 +173,34 @@ impl Life {
 /// The way from the stable revision back to an earlier one. Takes its selectors back, too; allowed in a freeze; needs no
 /// approval, since that revision had it. `last`: what the family has brought its agents to; of one that was deactivated,
 /// so that it has no stable revision, what was stable then. It goes back to that, too, but not beyond.
-pub fn way_back(
+pub fn rollback_target(
     family: &str,
     stable: Option<RevisionNumber>,
     last: Option<RevisionNumber>,
     to: RevisionNumber,
     life: Option<Life>,
-) -> Result<WayBack, NoWayBack> {
+) -> Result<RollbackTarget, NoRollbackTarget> {
     let family = || family.to_owned();
     match life {
-        None => Err(NoWayBack::Unknown {
+        None => Err(NoRollbackTarget::Unknown {
             family: family(),
             to: to.0,
         }),
-        _ if last.is_some_and(|last| to > last) => Err(NoWayBack::Newer {
+        _ if last.is_some_and(|last| to > last) => Err(NoRollbackTarget::Newer {
             family: family(),
             to: to.0,
         }),
         // To the stable one, too: a rollout that was replaced may have left agents elsewhere. See [`check_moves`].
-        Some(Life::Superseded | Life::Active) => Ok(WayBack {
+        Some(Life::Superseded | Life::Active) => Ok(RollbackTarget {
             to,
             direction: Direction::Back,
             plan: rollback_plan(),
         }),
-        Some(_) if stable.is_none() => Err(NoWayBack::NothingStable {
+        Some(_) if stable.is_none() => Err(NoRollbackTarget::NothingStable {
             family: family(),
             to: to.0,
         }),
-        Some(life) => Err(NoWayBack::NeverRan {
+        Some(life) => Err(NoRollbackTarget::NeverRan {
             family: family(),
             to: to.0,
             state: life.name(),
@@ -219,16 +219,16 @@ pub fn check_further(
     led: Option<RevisionNumber>,
     open: Option<&str>,
     to: RevisionNumber,
-) -> Result<(), NoWayBack> {
+) -> Result<(), NoRollbackTarget> {
     let family = family.to_owned();
     match (led.filter(|led| *led < to), open) {
         (None, _) => Ok(()),
-        (Some(led), Some(rollout)) => Err(NoWayBack::Further {
+        (Some(led), Some(rollout)) => Err(NoRollbackTarget::Further {
             family,
             rollout: rollout.to_owned(),
             open: led.0,
         }),
-        (Some(led), None) => Err(NoWayBack::Forward {
+        (Some(led), None) => Err(NoRollbackTarget::Forward {
             family,
             to: to.0,
             led: led.0,
@@ -274,9 +274,9 @@ pub fn check_moves(
     stable: Option<RevisionNumber>,
     to: RevisionNumber,
     changed: u64,
-) -> Result<(), NoWayBack> {
+) -> Result<(), NoRollbackTarget> {
     match stable == Some(to) && changed == 0 {
-        true => Err(NoWayBack::IsStable {
+        true => Err(NoRollbackTarget::IsStable {
             family: family.to_owned(),
             to: to.0,
         }),
@@ -302,7 +302,7 @@ mod tests {
     fn the_way_back_goes_to_any_earlier_revision_that_ran() {
         let to = |n, life| {
             let stable = Some(RevisionNumber(5));
-            way_back("web", stable, stable, RevisionNumber(n), life)
+            rollback_target("web", stable, stable, RevisionNumber(n), life)
         };
         let back = to(2, Some(Life::Superseded)).unwrap();
         assert_eq!(
@@ -346,7 +346,7 @@ mod tests {
             );
             assert_eq!(said(4, Some(life)), expected);
         }
-        let none = way_back("web", None, None, RevisionNumber(1), Some(Life::Draft));
+        let none = rollback_target("web", None, None, RevisionNumber(1), Some(Life::Draft));
         assert_eq!(
             none.unwrap_err().to_string(),
             "family web has no stable revision, and revision 1 never ran: start a rollout with `muster rollout start`, or roll an open one back with `muster rollout rollback web`"
@@ -356,14 +356,14 @@ mod tests {
     #[test]
     fn a_family_that_was_deactivated_goes_back_to_what_it_had_and_not_forward() {
         let last = Some(RevisionNumber(5));
-        let to = |n, life| way_back("web", None, last, RevisionNumber(n), life);
+        let to = |n, life| rollback_target("web", None, last, RevisionNumber(n), life);
         for n in [4, 5] {
             let back = to(n, Some(Life::Superseded));
             assert_eq!(back.unwrap().to, RevisionNumber(n));
         }
         // It had been active before the family went back to 5: forward is a rollout as any.
         let newer = to(6, Some(Life::Superseded)).unwrap_err();
-        assert!(matches!(newer, NoWayBack::Newer { .. }), "{newer}");
+        assert!(matches!(newer, NoRollbackTarget::Newer { .. }), "{newer}");
         let unknown = to(9, None).unwrap_err();
         assert!(
             unknown.to_string().contains("has no revision 9"),

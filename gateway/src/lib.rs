@@ -37,8 +37,8 @@ pub mod fuzzing;
 #[doc(hidden)]
 pub mod sessions {
     pub use crate::opamp::reply::Reply;
+    pub use crate::session::agent_locks::AgentLocks;
     pub use crate::session::table::{Decision, Heard, Noticed, Settled, Table};
-    pub use crate::session::turns::Turns;
 }
 
 pub use ::tls::Files as TlsFiles;

@@ -14,7 +14,7 @@ use fleet::value::{Map, Path, Segment, Value};
 
 use super::write::document;
 use super::{
-    FamilySpec, Manifest, collector, drift_word, missing_word, owner_change_word, variables,
+    FamilySpec, Manifest, collector, drift_name, missing_name, owner_change_name, variables,
 };
 
 /// Hex digits shown of a config's hash.
@@ -75,11 +75,11 @@ fn settings(manifest: &Manifest) -> Value {
             ("approvals", Value::Int(0)),
             ("policies", Value::List(vec![])),
             ("telemetry", Value::Bool(false)),
-            ("drift", drift_word(settings.drift).into()),
-            ("missingComponents", missing_word(settings.missing).into()),
+            ("drift", drift_name(settings.drift).into()),
+            ("missingComponents", missing_name(settings.missing).into()),
             (
                 "ownerChange",
-                owner_change_word(settings.owner_change).into(),
+                owner_change_name(settings.owner_change).into(),
             ),
         ] {
             spec.entry(key.to_owned()).or_insert(default);

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use fleet::census::Census;
+use fleet::desired_state::OwnerChange;
 use fleet::family::{ConfigMap, Role};
 use fleet::policy::{FleetPolicy, check_destinations};
-use fleet::program::OwnerChange;
 use fleet::search::Allowlist;
 use fleet::validate::{self, Policy, Severity, check_policies};
 use fleet::value::Value;

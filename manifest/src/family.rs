@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use fleet::churn::IDENTITY_KEYS_MAX;
+use fleet::desired_state::OwnerChange;
 use fleet::family::{self, ConfigFile, ConfigMap, Role};
-use fleet::program::OwnerChange;
 use fleet::selector::Version;
 use fleet::validate::{Policy, Rule};
 use fleet::value::{Map, Value};

@@ -6,9 +6,9 @@
 //! canonical syntax, which is also how they are stored.
 
 use fleet::components::{self, Kind};
+use fleet::desired_state::OwnerChange;
 use fleet::digest::Digest;
 use fleet::leak_test::LeakTest;
-use fleet::program::OwnerChange;
 use fleet::telemetry::Telemetry;
 use fleet::validate::{Policy, Rule};
 use fleet::variables::{Values, Variables};

@@ -40,7 +40,7 @@ pub use overlay::{ComposeError, compose, exempt_roles, overlay_manifest, trial_c
 pub use plan::size_text;
 pub use safeguards::{weakened, weakened_plan};
 pub use settings::{
-    drift_word, missing_word, owner_change_word, settings_change, settings_text, versions_text,
+    drift_name, missing_name, owner_change_name, settings_change, settings_text, versions_text,
 };
 pub use write::{files, patch};
 

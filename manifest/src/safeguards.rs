@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use fleet::program::OwnerChange;
+use fleet::desired_state::OwnerChange;
 use fleet::redact::redact_text;
 use fleet::rollout::PlanSpec;
 use fleet::{components, drift, versions};

@@ -1,13 +1,13 @@
 //! A family's settings in words: what it does by itself.
 
-use fleet::program::OwnerChange;
+use fleet::desired_state::OwnerChange;
 use fleet::value::Value;
 use fleet::{components, drift, versions};
 
 use state::control::Settings;
 
 /// What follows when somebody else claims an agent.
-pub fn owner_change_word(policy: OwnerChange) -> &'static str {
+pub fn owner_change_name(policy: OwnerChange) -> &'static str {
     match policy {
         OwnerChange::Ask => "ask",
         OwnerChange::Auto => "auto",
@@ -15,7 +15,7 @@ pub fn owner_change_word(policy: OwnerChange) -> &'static str {
 }
 
 /// What follows a drift.
-pub fn drift_word(policy: drift::Policy) -> &'static str {
+pub fn drift_name(policy: drift::Policy) -> &'static str {
     match policy {
         drift::Policy::Report => "report",
         drift::Policy::ReOffer => "re-offer",
@@ -23,7 +23,7 @@ pub fn drift_word(policy: drift::Policy) -> &'static str {
 }
 
 /// What follows from a component that a build lacks.
-pub fn missing_word(policy: components::Policy) -> &'static str {
+pub fn missing_name(policy: components::Policy) -> &'static str {
     match policy {
         components::Policy::Exclude => "exclude",
         components::Policy::Block => "block",
@@ -64,9 +64,9 @@ fn parts(settings: &Settings) -> [(&'static str, String); 6] {
     };
     let telemetry = telemetry.as_deref().map(super::telemetry::write);
     [
-        ("owner change", owner_change_word(*owner_change).to_owned()),
-        ("drift", drift_word(*drift).to_owned()),
-        ("missing components", missing_word(*missing).to_owned()),
+        ("owner change", owner_change_name(*owner_change).to_owned()),
+        ("drift", drift_name(*drift).to_owned()),
+        ("missing components", missing_name(*missing).to_owned()),
         ("versions", versions),
         ("identity", identity),
         (

@@ -1,6 +1,6 @@
 use fleet::components;
+use fleet::desired_state::OwnerChange;
 use fleet::drift;
-use fleet::program::OwnerChange;
 use fleet::rollout::{Check, CheckSpec, Gate, OnStop};
 use fleet::selector::Version;
 use fleet::versions;

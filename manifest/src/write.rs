@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 
 use fleet::budget::Budget;
 use fleet::components;
+use fleet::desired_state::OwnerChange;
 use fleet::drift;
 use fleet::family::{ConfigMap, Role};
-use fleet::program::OwnerChange;
 use fleet::rollout::{Check, CheckSpec, Gate, OnStop, PlanSpec, WaveSpec};
 use fleet::validate::{Policy, Rule};
 use fleet::value::{Map, Value};

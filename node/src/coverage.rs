@@ -13,7 +13,7 @@ use fleet::family::stop_delivery;
 use fleet::selector::{Facts, Selector};
 use partition::client::Query;
 use partition::ledger::{Fatal, View, now_ms, table};
-use partition::{Partition, desired_of, place_of};
+use partition::{Partition, assignment_of, desired_of};
 use proto::api::{CoverageCounts, CoverageGap, GapKind};
 use proto::store::{self, Link};
 use proto::uid::Uid;
@@ -255,7 +255,7 @@ impl Query for Matching {
     type Reply = (Vec<(u128, Agent)>, u64);
 
     fn run(&self, partition: &Partition) -> Self::Reply {
-        let program = partition.program();
+        let snapshot = partition.snapshot();
         let columns = partition.index().read();
         let status = |row: &Row| {
             if row.link != Link::Connected {
@@ -264,8 +264,10 @@ impl Query for Matching {
             if row.owner().is_none() {
                 return Status::Unmanaged;
             }
-            let place = place_of(&columns, &program, row.uid, row.whose());
-            let drift = self.norms.drift(row, &desired_of(row, place, &program));
+            let assignment = assignment_of(&columns, &snapshot, row.uid, row.ownership());
+            let drift = self
+                .norms
+                .drift(row, &desired_of(row, assignment, &snapshot));
             drift
                 .iter()
                 .find_map(outdated)

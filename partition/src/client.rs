@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use fleet::program::{Epoch, Program};
+use fleet::desired_state::{Epoch, Snapshot};
 use fleet::rollout::Load;
 use proto::uid::Uid;
 use serde::de::DeserializeOwned;
@@ -42,7 +42,7 @@ pub struct Partitions {
     /// This node's copy of the control group's documents.
     pub control: Control,
     transport: Arc<dyn Transport>,
-    program: Arc<ArcSwap<Program>>,
+    snapshot: Arc<ArcSwap<Snapshot>>,
     summaries: Arc<summaries::Summaries>,
     /// See [`Partitions::without`].
     left_out: Arc<BTreeSet<usize>>,
@@ -133,7 +133,7 @@ impl Partitions {
         Partitions {
             control,
             transport,
-            program: Arc::default(),
+            snapshot: Arc::default(),
             summaries: Arc::default(),
             left_out: Arc::default(),
         }
@@ -151,7 +151,7 @@ impl Partitions {
     pub fn assuming(&self, documents: crate::control::Documents) -> Self {
         Partitions {
             control: Control::fixed(documents),
-            program: Arc::default(),
+            snapshot: Arc::default(),
             ..self.clone()
         }
     }
@@ -269,14 +269,14 @@ impl Partitions {
     }
 
     /// The newest desired state on this node.
-    pub fn program(&self) -> Arc<Program> {
+    pub fn snapshot(&self) -> Arc<Snapshot> {
         let documents = self.control.read();
-        let mut program = self.program.load_full();
-        if program.epoch != documents.epoch() {
-            program = self.control.program(&documents);
-            self.program.store(program.clone());
+        let mut snapshot = self.snapshot.load_full();
+        if snapshot.epoch != documents.epoch() {
+            snapshot = self.control.snapshot(&documents);
+            self.snapshot.store(snapshot.clone());
         }
-        program
+        snapshot
     }
 }
 
@@ -322,7 +322,7 @@ impl Query for Info {
 
     fn run(&self, partition: &Partition) -> PartitionInfo {
         PartitionInfo {
-            epoch: partition.program().epoch,
+            epoch: partition.snapshot().epoch,
             evidence_age_ms: partition.evidence_age_ms(),
             stopped: partition.ledger.is_stopped(),
             unconfirmed: partition.is_unconfirmed(),

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
 
-use fleet::program::Program;
+use fleet::desired_state::Snapshot;
 use state::control;
 use state::ledger::Mirror;
 use tokio::sync::watch;
@@ -14,7 +14,7 @@ pub use state::control::*;
 pub struct Control {
     documents: Arc<RwLock<Documents>>,
     /// Built from `documents` on first use, and only touched while their lock is held.
-    program: Arc<Mutex<Option<Arc<Program>>>>,
+    snapshot: Arc<Mutex<Option<Arc<Snapshot>>>>,
     changed: watch::Sender<u64>,
 }
 
@@ -33,7 +33,7 @@ impl Default for Control {
     fn default() -> Self {
         Control {
             documents: Arc::default(),
-            program: Arc::default(),
+            snapshot: Arc::default(),
             changed: watch::channel(0).0,
         }
     }
@@ -56,13 +56,13 @@ impl Control {
     }
 
     /// The desired state for the documents that the caller has locked. A node's partitions share it.
-    pub fn program(&self, documents: &RwLockReadGuard<'_, Documents>) -> Arc<Program> {
-        let build = || Arc::new(build_program(documents));
+    pub fn snapshot(&self, documents: &RwLockReadGuard<'_, Documents>) -> Arc<Snapshot> {
+        let build = || Arc::new(build_snapshot(documents));
         self.built().get_or_insert_with(build).clone()
     }
 
-    fn built(&self) -> MutexGuard<'_, Option<Arc<Program>>> {
-        self.program.lock().unwrap_or_else(PoisonError::into_inner)
+    fn built(&self) -> MutexGuard<'_, Option<Arc<Snapshot>>> {
+        self.snapshot.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn change(&self, change: impl FnOnce(&mut Documents)) {

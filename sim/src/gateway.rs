@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use gateway::cluster::Table as RoutingTable;
-use gateway::sessions::{Decision, Heard, Reply, Settled, Table, Turns};
+use gateway::sessions::{AgentLocks, Decision, Heard, Reply, Settled, Table};
 use prost::Message as _;
 use proto::edge::{Answer, Notice, Presence, Report, Session, Transport, notice};
 use proto::opamp::ServerToAgent;
@@ -41,7 +41,7 @@ struct Memory {
     /// A restart forgets everything, and whoever waits.
     life: u64,
     table: Table,
-    turns: Turns<()>,
+    agent_locks: AgentLocks<()>,
     lines: BTreeMap<u64, Line>,
     routes: RoutingTable,
 }
@@ -95,7 +95,7 @@ impl Memory {
         Memory {
             life,
             table: Table::new(1_000),
-            turns: Turns::new(0),
+            agent_locks: AgentLocks::new(0),
             lines: BTreeMap::new(),
             routes: RoutingTable::default(),
         }
@@ -120,11 +120,13 @@ impl Memory {
         match notice.kind() {
             notice::Kind::Pending => {
                 self.table.set_pending(&uid);
-                self.turns.notice(&uid, |noticed| noticed.pending = true);
+                self.agent_locks
+                    .notice(&uid, |noticed| noticed.pending = true);
             }
             notice::Kind::Recall => {
                 self.table.recall(&uid);
-                self.turns.notice(&uid, |noticed| noticed.recalled = true);
+                self.agent_locks
+                    .notice(&uid, |noticed| noticed.recalled = true);
             }
             notice::Kind::Moved => {
                 let stood = self.table.stood(&uid, now_ms());
@@ -215,7 +217,7 @@ impl Gateway {
                 if memory.life != life {
                     return None;
                 }
-                if !memory.turns.is_taken(&uid) {
+                if !memory.agent_locks.is_taken(&uid) {
                     let in_contact = memory.in_contact(partition_of(message.agent));
                     let heard = Heard {
                         in_contact,
@@ -223,7 +225,7 @@ impl Gateway {
                     };
                     let decision = memory.table.hear(&heard, now_ms());
                     if matches!(decision, Decision::Report(_)) {
-                        memory.turns.take(uid);
+                        memory.agent_locks.take(uid);
                     }
                     break decision;
                 }
@@ -303,8 +305,8 @@ impl Gateway {
         if memory.life != life {
             return None;
         }
-        let noticed = memory.turns.take_noticed(&uid);
-        memory.turns.end(&uid);
+        let noticed = memory.agent_locks.take_noticed(&uid);
+        memory.agent_locks.end(&uid);
         let (asked, answer) = answer?;
         let of = |reply: ServerToAgent| Reply::of(&uid, reply);
         let replies: Vec<Reply> = answer.replies.into_iter().take(1).map(of).collect();

@@ -7,7 +7,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 use fleet::audit;
-use fleet::program::OwnerChange;
+use fleet::desired_state::OwnerChange;
 use fleet::rollout::Rollout;
 use partition::ledger::Stored;
 use prost::Message;

@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use fleet::program::Claim;
+use fleet::desired_state::Claim;
 use futures::future::BoxFuture;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ClientWriteError, RaftError};
-use partition::control::{Control, build_program};
+use partition::control::{Control, build_snapshot};
 use partition::ledger::{
     Fatal, Leadership, Log, LogError, ProposeError, ReadError, ReadMark, Scan, Snapshot, Stored,
     View, audit, table, version_of,
@@ -335,8 +335,8 @@ fn forget_offers(agent: &mut store::Agent, _: &Control) {
 }
 
 fn grant_to_claimant(agent: &mut store::Agent, control: &Control) {
-    let program = build_program(&control.read());
-    let claims = program.claims(&RecordFacts(agent));
+    let snapshot = build_snapshot(&control.read());
+    let claims = snapshot.claims(&RecordFacts(agent));
     let claim = claims.first().and_then(Claim::only);
     let owner = claim.map(|(family, role)| store::Owner {
         family: family.to_owned(),

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use control::ops::ownership::resolve;
-use fleet::program::Program;
+use fleet::desired_state::Snapshot;
 use partition::Decided;
 use partition::ledger::act;
 use partition::merge::transition;
@@ -15,7 +15,7 @@ use crate::cluster::Cluster;
 use crate::families::{LABELS, uid};
 use crate::fault::Fault;
 use crate::gateway::partition_of;
-use crate::invariants::{Fact, Word};
+use crate::invariants::{Fact, Override};
 use crate::network::Place;
 use crate::server::Server;
 use crate::time::{now_ms, sleep_ms, wall_ms};
@@ -91,9 +91,9 @@ async fn carry_out(
         .local()
         .or_else(|| cluster.leader(group)?.partition(group))?;
     let decide = |record: &mut store::Agent| {
-        let said = deed.write(agent, record, &cx.program(), &lists.index().read());
+        let said = deed.write(agent, record, &cx.snapshot(), &lists.index().read());
         Ok::<_, partition::Error>(said.map(|(word, action, detail)| {
-            if watch.fault() == Some(Fault::WordWithoutEpoch) {
+            if watch.fault() == Some(Fault::OverrideWithoutEpoch) {
                 record.resolved_epoch = 0;
             }
             let event = watch.next_change();
@@ -125,24 +125,24 @@ impl Deed {
         self,
         agent: u32,
         record: &mut store::Agent,
-        program: &Program,
+        snapshot: &Snapshot,
         columns: &Columns,
-    ) -> Option<(Word, &'static str, String)> {
+    ) -> Option<(Override, &'static str, String)> {
         let keep = match self {
             Deed::Label(value) => {
                 let labels = &mut record.operator_labels;
                 let before = labels.insert("family".to_owned(), value.to_owned());
-                let word = Word::Labelled(value);
+                let word = Override::Labelled(value);
                 let is_new = before.as_deref() != Some(value);
                 return is_new.then(|| (word, "agent.label", format!("family={value}")));
             }
             Deed::Keep => true,
             Deed::Accept => false,
         };
-        let (decided, text) = resolve(uid(agent), record, keep, program, columns).ok()?;
-        let word = Word::Said {
+        let (decided, text) = resolve(uid(agent), record, keep, snapshot, columns).ok()?;
+        let word = Override::Said {
             of: decided.granted.as_ref().map(|to| to.family.clone()),
-            epoch: program.epoch.0,
+            epoch: snapshot.epoch.0,
         };
         decided.write(record).then_some((word, "agent.owner", text))
     }

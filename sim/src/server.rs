@@ -120,7 +120,7 @@ impl Server {
             while changes.changed().await.is_ok() {
                 here.partitions
                     .values()
-                    .for_each(|partition| partition.take_program());
+                    .for_each(|partition| partition.sync_desired_state());
             }
         });
         let here = server.clone();
@@ -185,7 +185,7 @@ impl Server {
             if begins {
                 partition.gateway_is_here(gateway, true);
                 if partition.leads() {
-                    partition.notify_pending(&partition.program());
+                    partition.notify_pending(&partition.snapshot());
                 }
             }
             if said.introduces {

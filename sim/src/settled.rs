@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use fleet::desired_state::Snapshot;
 use fleet::offer::State as Offer;
-use fleet::program::Program;
 use fleet::rollout::State;
 use proto::store::{Link, Member};
-use state::partition::{desired_of, place_of};
+use state::partition::{assignment_of, desired_of};
 
 use crate::cluster::{Cluster, Group};
 use crate::families::{OVERLAY, delivery, number, uid};
@@ -75,7 +75,7 @@ pub fn still_lost(cluster: &Cluster) -> Option<String> {
 }
 
 fn agents(server: &Server, leaders: &Leaders) -> Option<String> {
-    let (process, program) = (&server.process, server.context.program());
+    let (process, snapshot) = (&server.process, server.context.snapshot());
     let control = process.control();
     // While rollouts go on, something is always on its way, and some time after that.
     let open = control
@@ -96,8 +96,8 @@ fn agents(server: &Server, leaders: &Leaders) -> Option<String> {
                     "the offer of agent {agent} is open for ever: {last:?}"
                 ));
             }
-            let place = place_of(&columns, &program, row.uid, row.whose());
-            let wants = desired_of(row, place, &program);
+            let assignment = assignment_of(&columns, &snapshot, row.uid, row.ownership());
+            let wants = desired_of(row, assignment, &snapshot);
             let due = wants
                 .delivery
                 .filter(|hash| wants.offerable && !row.refused.contains(hash));
@@ -142,7 +142,7 @@ fn rollouts(server: &Server, leaders: &Leaders) -> Option<String> {
                     || wall_ms() < last.offered_ms + ANSWERED_WITHIN_MS
             })
         });
-        (!goes_on && !is_deserted(leaders, &server.context.program(), doc)).then(|| {
+        (!goes_on && !is_deserted(leaders, &server.context.snapshot(), doc)).then(|| {
             let (id, roles, waiting) = (&doc.id, &doc.moves.roles, server.context.waiting.of(&doc.id));
             format!("{id} runs for ever, though every member has applied its config: {waiting:?} of {roles:?}")
         })
@@ -160,7 +160,7 @@ fn members(leaders: &Leaders, doc: &RolloutDoc) -> BTreeMap<u32, Member> {
 }
 
 /// Has everybody in its newest wave gone elsewhere? Such a wave proves nothing, and what comes after it waits for a person.
-fn is_deserted(leaders: &Leaders, program: &Program, doc: &RolloutDoc) -> bool {
+fn is_deserted(leaders: &Leaders, snapshot: &Snapshot, doc: &RolloutDoc) -> bool {
     let open = doc.moves.roles.first().map_or(0, |role| role.open_waves);
     let members = members(leaders, doc);
     let listed = members.iter();
@@ -175,12 +175,12 @@ fn is_deserted(leaders: &Leaders, program: &Program, doc: &RolloutDoc) -> bool {
         let Some(row) = columns.rows.get(&uid(*agent)) else {
             return false;
         };
-        let place = place_of(&columns, program, row.uid, row.whose());
+        let assignment = assignment_of(&columns, snapshot, row.uid, row.ownership());
         let has_it = row
             .delivery
             .as_ref()
             .is_some_and(|last| last.hash == target);
-        has_it || desired_of(row, place, program).delivery == Some(target)
+        has_it || desired_of(row, assignment, snapshot).delivery == Some(target)
     };
     !is_empty && !newest.any(stays)
 }

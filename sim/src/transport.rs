@@ -136,8 +136,8 @@ impl SimTransport {
 }
 
 fn answer(replica: &Partition, request: &Request, epoch: u64, stale: bool) -> Option<Reply> {
-    if replica.program().epoch.0 < epoch {
-        replica.take_program();
+    if replica.snapshot().epoch.0 < epoch {
+        replica.sync_desired_state();
     }
     let data = (wire::handler(request.name)?.run)(replica, &request.body).ok()?;
     Some(Reply { stale, data })

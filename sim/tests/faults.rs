@@ -134,7 +134,7 @@ fn a_word_that_does_not_go_before_older_lists_is_caught() {
         settle_ms: 0,
         ..Plan::of(seed)
     };
-    is_caught_in(SEEDS, calm, Fault::WordWithoutEpoch, Invariant::Owner);
+    is_caught_in(SEEDS, calm, Fault::OverrideWithoutEpoch, Invariant::Owner);
 }
 
 #[test]

@@ -4,9 +4,9 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use fleet::bridge::{Managed, Obstacle, SERVICE, Sender, holds_specs, is_key, is_reporting};
+use fleet::desired_state::{Desired, Reason, Snapshot, SnapshotRole};
 use fleet::digest::Digest;
 use fleet::family::ConfigMap;
-use fleet::program::{Desired, Program, ProgramRole, Reason};
 use fleet::selector::Facts;
 use proto::opamp::{AgentCapabilities, AgentConfigObject, AgentToServer, ComponentHealth};
 use proto::store;
@@ -104,8 +104,8 @@ fn is_read_only(file: &AgentConfigObject) -> bool {
 }
 
 /// Records that the family now owns the collectors of this delivery.
-pub(crate) fn note_offer(agent: &mut store::Agent, program: &Program, delivery: Digest) {
-    let (Some(bridge), Some(names)) = (&mut agent.bridge, program.resources.get(&delivery)) else {
+pub(crate) fn note_offer(agent: &mut store::Agent, snapshot: &Snapshot, delivery: Digest) {
+    let (Some(bridge), Some(names)) = (&mut agent.bridge, snapshot.resources.get(&delivery)) else {
         return;
     };
     let owned: BTreeSet<String> = bridge
@@ -156,14 +156,14 @@ pub(crate) fn is_sdk(agent: &store::Agent, facts: &impl Facts) -> bool {
 }
 
 /// Whether the agent is an SDK, or a bridge that must not be sent what is desired.
-pub(crate) fn withholds(agent: &store::Agent, program: &Program, desired: &Desired) -> bool {
+pub(crate) fn withholds(agent: &store::Agent, snapshot: &Snapshot, desired: &Desired) -> bool {
     if is_sdk(agent, &RecordFacts(agent)) {
         return desired.delivery.is_some();
     }
     let is_bridge = attribute(agent, "service.name") == SERVICE
         || RecordFacts(agent).label("service.name") == Some(SERVICE);
     is_bridge && {
-        let names = desired.delivery.and_then(|it| program.resources.get(&it));
+        let names = desired.delivery.and_then(|it| snapshot.resources.get(&it));
         Managed::obstacle(
             managed(agent).as_ref(),
             names,
@@ -176,25 +176,30 @@ pub(crate) fn withholds(agent: &store::Agent, program: &Program, desired: &Desir
 /// Why a row is not sent what is desired. `None` for a collector.
 pub fn withheld<S: AsRef<str>>(
     row: &Row,
-    program: &Program,
+    snapshot: &Snapshot,
     desired: &Desired<S>,
 ) -> Option<Obstacle> {
     if row.is_sdk() {
         return desired.delivery.map(|_| Obstacle::Sdk);
     }
     let delivery = desired.delivery.filter(|_| row.many_collectors())?;
-    let names = program.resources.get(&delivery);
+    let names = snapshot.resources.get(&delivery);
     Managed::obstacle(row.managed(), names, sender(row.owner(), desired))
 }
 
 /// Why a rollout of `family` cannot bring a row to this role of its target. `None` for a collector.
-pub fn unfit(row: &Row, program: &Program, family: &str, role: &ProgramRole) -> Option<Obstacle> {
+pub fn unfit(
+    row: &Row,
+    snapshot: &Snapshot,
+    family: &str,
+    role: &SnapshotRole,
+) -> Option<Obstacle> {
     if !row.many_collectors() {
         return row.is_sdk().then_some(Obstacle::Sdk);
     }
     let delivery = role.delivery_for(row)?;
     let obstacle =
-        |hash, sender| Managed::obstacle(row.managed(), program.resources.get(hash), sender);
+        |hash, sender| Managed::obstacle(row.managed(), snapshot.resources.get(hash), sender);
     match row.owner() {
         Some((owner, _)) if owner == family => obstacle(&delivery, Sender::Owner),
         Some(_) => obstacle(&delivery, Sender::OtherFamily),
@@ -230,10 +235,10 @@ mod tests {
     }
 
     fn is_offered(agent: &mut store::Agent, keys: &[&str]) {
-        let (mut program, hash) = (Program::default(), Digest::of("test", &[]));
+        let (mut snapshot, hash) = (Snapshot::default(), Digest::of("test", &[]));
         let keys = keys.iter().map(|key| (*key).to_owned());
-        program.resources.insert(hash, keys.collect());
-        note_offer(agent, &program, hash);
+        snapshot.resources.insert(hash, keys.collect());
+        note_offer(agent, &snapshot, hash);
     }
 
     fn bridge() -> store::Agent {

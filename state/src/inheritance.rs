@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 
 use fleet::churn::Identity;
+use fleet::desired_state::{Desired, Snapshot, SnapshotFamily, matching};
 use fleet::family::stop_delivery;
 use fleet::governance::pin;
-use fleet::program::{Desired, Program, ProgramFamily, matching};
 use fleet::selector::Facts;
 use proto::store::{self, DeliveryState, Link};
 use proto::uid::Uid;
@@ -98,7 +98,7 @@ impl Predecessors {
 
     /// Must the first offer to this newcomer wait? It must if a likely predecessor's pin, refusal or labels would
     /// change the offer. The wait ends when that agent is seen again, or the newcomer has inherited.
-    pub fn holds_back(&self, new: &Newcomer<'_>, desired: &Desired, program: &Program) -> bool {
+    pub fn holds_back(&self, new: &Newcomer<'_>, desired: &Desired, snapshot: &Snapshot) -> bool {
         let offer = desired.delivery;
         // The predecessor may have had another owner, or none, when it left or was indexed.
         let offering = desired.owner.as_ref().map_or("", |(family, _)| family);
@@ -106,23 +106,23 @@ impl Predecessors {
             .twins(new)
             .filter(|old| old.row.link != Link::Connected || old.seen_ms <= new.arrived_ms);
         likely
-            .filter(|old| old.has_role_of(new, program))
+            .filter(|old| old.has_role_of(new, snapshot))
             .any(|old| {
                 let family = old.row.owner().map_or(offering, |(family, _)| family);
-                let pin = pin::of(&program.pins, family, old.row.uid.as_bytes(), &old.row);
+                let pin = pin::of(&snapshot.pins, family, old.row.uid.as_bytes(), &old.row);
                 let pinned = pin
-                    .zip(program.family(family))
+                    .zip(snapshot.family(family))
                     .map(|(pin, family)| family.roles(pin.revision));
                 pinned.is_some_and(|roles| {
                     !roles
                         .iter()
                         .any(|role| offer.is_some_and(|hash| role.delivers(hash)))
                 }) || offer.is_some_and(|hash| old.row.refused.contains(&hash))
-                    || program
+                    || snapshot
                         .family(offering)
                         .is_some_and(|family| old.has_labels_for_another_row(new, family))
-                    || program.claims(&old.row)
-                        != program.claims(&Labelled(&BTreeMap::new(), new.facts))
+                    || snapshot.claims(&old.row)
+                        != snapshot.claims(&Labelled(&BTreeMap::new(), new.facts))
             })
     }
 
@@ -132,13 +132,13 @@ impl Predecessors {
         &self,
         new: &Newcomer<'_>,
         overlap_ms: u64,
-        program: &Program,
+        snapshot: &Snapshot,
         available: impl Fn(Uid) -> bool,
     ) -> Option<Uid> {
         let gone = self.twins(new).filter(|old| {
             old.row.link != Link::Connected && old.seen_ms <= new.arrived_ms + overlap_ms
         });
-        let gone = gone.filter(|old| available(old.row.uid) && old.has_role_of(new, program));
+        let gone = gone.filter(|old| available(old.row.uid) && old.has_role_of(new, snapshot));
         gone.max_by_key(|old| old.row.link_since_ms)
             .map(|old| old.row.uid)
     }
@@ -146,7 +146,7 @@ impl Predecessors {
 
 impl Predecessor {
     /// Would this agent's labels give the newcomer another row of the variables? An agent keeps the row of its first offer.
-    fn has_labels_for_another_row(&self, new: &Newcomer<'_>, family: &ProgramFamily) -> bool {
+    fn has_labels_for_another_row(&self, new: &Newcomer<'_>, family: &SnapshotFamily) -> bool {
         let labelled = Labelled(&self.labels, new.facts);
         let roles = family.revisions.values().flatten();
         let mut tables = roles.filter_map(|role| role.rows());
@@ -155,25 +155,25 @@ impl Predecessor {
 
     /// Would the newcomer, with this agent's labels, match the same roles? Before a family's first rollout has completed,
     /// only its target has any.
-    fn has_role_of(&self, new: &Newcomer<'_>, program: &Program) -> bool {
+    fn has_role_of(&self, new: &Newcomer<'_>, snapshot: &Snapshot) -> bool {
         let labelled = Labelled(&self.labels, new.facts);
         let own = self
             .row
             .owner()
-            .and_then(|(family, _)| program.family(family));
+            .and_then(|(family, _)| snapshot.family(family));
         match own
             .and_then(|own| Some(own.roles(own.stable.or(own.rollout.as_ref().map(|r| r.to))?)))
         {
             Some(roles) => matching(roles, &labelled) == matching(roles, &self.row),
-            None => program.claims(&labelled) == program.claims(&self.row),
+            None => snapshot.claims(&labelled) == snapshot.claims(&self.row),
         }
     }
 }
 
 /// Does this agent belong to a family with approvals that no longer selects it? Its operator labels are then not inherited:
 /// one editor could set them, and they would move the successor out of the family without an approval.
-pub fn labels_evade_approvals(row: &Row, program: &Program) -> bool {
-    let own = row.owner().and_then(|(family, _)| program.family(family));
+pub fn labels_evade_approvals(row: &Row, snapshot: &Snapshot) -> bool {
+    let own = row.owner().and_then(|(family, _)| snapshot.family(family));
     own.is_some_and(|own| {
         let target = own.rollout.as_ref().map(|rollout| rollout.to);
         let mut revisions = own.stable.into_iter().chain(target);

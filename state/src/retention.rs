@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use fleet::program::Epoch;
+use fleet::desired_state::Epoch;
 use proto::store::{Rollout, RolloutState};
 
 use crate::control::{Doc, Documents, rollout_state};

@@ -123,7 +123,7 @@ fn found_anew(
         let (mut looks, mut longest, mut is_whole) = (0, (0.0f64, 0.0f64), false);
         while !is_whole {
             let (began, used) = (Instant::now(), cpu_time());
-            is_whole = observe_paced(node, &stored, fleet::program::Epoch(0))
+            is_whole = observe_paced(node, &stored, fleet::desired_state::Epoch(0))
                 .0
                 .evidence_age_ms
                 .is_some();
@@ -172,7 +172,7 @@ async fn limit(node: &Node) {
     let stored = node.control_ledger.propose(entry(vec![write], vec![]));
     stored.await.expect("a budget");
     for partition in node.hosted() {
-        partition.take_program();
+        partition.sync_desired_state();
     }
 }
 
@@ -313,7 +313,7 @@ pub async fn open(
     let opened = node.control_ledger.propose(entry(writes, vec![])).await;
     opened.expect("a rollout");
     for partition in node.hosted() {
-        partition.take_program();
+        partition.sync_desired_state();
     }
     stored
 }

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use control::drift::{Norms, Seen};
+use fleet::desired_state::{Desired, RevisionNumber};
 use fleet::digest::Digest;
 use fleet::drift::{Content, Difference, Drift, Layer, Subject, content, drift};
 use fleet::family::{ConfigMap, delivery_hash};
 use fleet::offer::State;
-use fleet::program::{Desired, RevisionNumber};
 use fleet::reasons::AgentCondition;
 use fleet::redact::redact;
 use fleet::value::Value;

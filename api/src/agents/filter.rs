@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use control::drift::{KINDS, Norms};
-use fleet::program::Condition;
+use fleet::desired_state::Condition;
 use fleet::selector::Selector;
 use fleet::versions::is_unvalidated;
 use partition::is_failing;

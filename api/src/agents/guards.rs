@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use control::ops::ownership::check_handover;
+use fleet::desired_state::{Claim, Snapshot};
 use fleet::governance::freeze::{self, Freeze};
 use fleet::governance::pin;
 use fleet::membership::enlist::{Applicant, enlist};
-use fleet::program::{Claim, Program};
 use fleet::selector::Selector;
 use partition::control::Documents;
 use partition::desired_of;
@@ -21,7 +21,7 @@ use crate::{Actor, Api, teams};
 /// The approval requirements and freezes in force when a call starts.
 pub(super) struct Guards<'a> {
     api: &'a Api,
-    program: Arc<Program>,
+    snapshot: Arc<Snapshot>,
     freezes: Vec<Freeze>,
     guarded: Vec<Guarded>,
 }
@@ -70,7 +70,7 @@ impl Guarded {
     }
 
     /// Whether a rollout of this revision would include the agent, ignoring a stopped collector or a duplicate uid.
-    fn would_include(&self, row: &Row, program: &Program) -> bool {
+    fn would_include(&self, row: &Row, snapshot: &Snapshot) -> bool {
         let roles = self
             .roles
             .iter()
@@ -78,22 +78,22 @@ impl Guarded {
         let agent = Applicant {
             owner: row.owner(),
             roles: roles.map(|(name, _)| name.as_str()).collect(),
-            claims: program.claims(row),
+            claims: snapshot.claims(row),
             accepts: row.can(AgentCapabilities::AcceptsRemoteConfig),
             ..Applicant::default()
         };
-        enlist(&self.family, self.precedence, &agent, program).is_ok()
+        enlist(&self.family, self.precedence, &agent, snapshot).is_ok()
     }
 }
 
 impl<'a> Guards<'a> {
     pub fn new(api: &'a Api, caller: &Actor) -> Self {
-        let program = api.node.program();
+        let snapshot = api.node.snapshot();
         let documents = api.node.control.read();
         let families = documents.families.values();
         Guards {
             api,
-            program,
+            snapshot,
             freezes: documents.live_freezes(now_ms()),
             guarded: families
                 .flat_map(|family| guarded(&documents, caller, &family.value))
@@ -107,7 +107,7 @@ impl<'a> Guards<'a> {
         for guarded in self.guarded.iter().filter(concerned) {
             let family = &guarded.family;
             let is_covered = |row: &Row| {
-                guarded.would_include(row, &self.program) || self.may_hand_over(guarded, row)
+                guarded.would_include(row, &self.snapshot) || self.may_hand_over(guarded, row)
             };
             if is_covered(before) && !is_covered(after) {
                 return Err(format!(
@@ -116,7 +116,7 @@ impl<'a> Guards<'a> {
                 ));
             }
             let is_pinned =
-                |row: &Row| pin::of(&self.program.pins, family, row.uid.as_bytes(), row).is_some();
+                |row: &Row| pin::of(&self.snapshot.pins, family, row.uid.as_bytes(), row).is_some();
             if !guarded.is_own && guarded.owns(before) && !is_pinned(before) && is_pinned(after) {
                 return Err(format!(
                     "these labels would put it under a pin of family {family}, which requires approval: \
@@ -129,7 +129,7 @@ impl<'a> Guards<'a> {
 
     /// Whether another family selects the agent and is allowed to receive it through `muster agents owner --accept`.
     fn may_hand_over(&self, from: &Guarded, row: &Row) -> bool {
-        let claims = self.program.claims(row);
+        let claims = self.snapshot.claims(row);
         let claim = claims.first().and_then(Claim::only);
         claim.is_some_and(|(to, _)| {
             from.owns(row)
@@ -140,12 +140,12 @@ impl<'a> Guards<'a> {
 
     /// Refuses an ownership override by a team that would stop another team's approved rollout from taking the agent.
     pub fn check_override(&self, row: &Row) -> Result<(), String> {
-        let Some((granted, _)) = row.whose().granted else {
+        let Some((granted, _)) = row.ownership().granted else {
             return Ok(());
         };
         let mut foreign = self.guarded.iter().filter(|it| it.is_target && !it.is_own);
         match foreign.find(|it| {
-            !it.owns(row) && it.family != granted && it.would_include(row, &self.program)
+            !it.owns(row) && it.family != granted && it.would_include(row, &self.snapshot)
         }) {
             None => Ok(()),
             Some(Guarded { family, .. }) => Err(format!(
@@ -164,7 +164,7 @@ impl<'a> Guards<'a> {
             return Ok(());
         };
         let moves_to = |row: &Row| {
-            let desired = desired_of(row, None, &self.program);
+            let desired = desired_of(row, None, &self.snapshot);
             let next = desired.owner.filter(|_| desired.offerable);
             next.filter(|(family, role)| (family.as_str(), role.as_str()) != owner)
         };

@@ -58,19 +58,19 @@ impl Api {
 
     /// See [`ownership::drop_obsolete`].
     pub(super) fn drop_obsolete_override(&self, agent: &mut store::Agent) {
-        ownership::drop_obsolete(&self.node.program(), agent);
+        ownership::drop_obsolete(&self.node.snapshot(), agent);
     }
 
     /// Counts the stopped agents that a start leaves without a config, because their family has no stable revision.
     pub(super) fn without_config(&self, agents: &[Located]) -> Vec<api::Decided> {
         let queries: Vec<_> = agents.iter().map(|(at, uid)| (*at, GetRow(*uid))).collect();
-        let program = self.node.program();
+        let snapshot = self.node.snapshot();
         let mut counts: BTreeMap<String, u64> = BTreeMap::new();
         for row in self.node.scatter(&queries).into_iter().flatten().flatten() {
             if let Some(delivery) = &row.delivery
                 && let Some((owner, _)) = row.owner()
                 && delivery.hash == stop_delivery()
-                && program
+                && snapshot
                     .family(owner)
                     .is_none_or(|it| it.stable.is_none() && it.rollout.is_none())
             {

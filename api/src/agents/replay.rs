@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use fleet::family::stop_delivery;
 use partition::client::Located;
 use partition::ledger::now_ms;
-use partition::state_word;
+use partition::state_name;
 use proto::api::{self, AgentAt};
 use proto::store::{self, Transition};
 use proto::uid::Uid;
@@ -308,7 +308,7 @@ fn stored_delivery(delivery: &store::Delivery) -> Offer {
         family: delivery.family.clone(),
         role: delivery.role.clone(),
         revision: delivery.revision,
-        state: state(delivery.state()).map_or("", state_word).to_owned(),
+        state: state(delivery.state()).map_or("", state_name).to_owned(),
         since_ms: delivery.answered_ms.max(delivery.offered_ms),
     }
 }

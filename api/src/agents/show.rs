@@ -1,13 +1,13 @@
 //! The summary of an agent that lists show, with its conditions.
 
 use control::typed;
-use fleet::program::{Desired, Place, Program};
+use fleet::desired_state::{Assignment, Desired, Snapshot};
 use fleet::reasons::AgentCondition;
 use fleet::selector::Facts;
 use partition::client::Query;
 use partition::ledger::now_ms;
 use partition::{
-    Beside, Partition, desired_of, doubt_condition, excluded_condition, place_of, state_of,
+    Beside, Partition, assignment_of, desired_of, doubt_condition, excluded_condition, state_of,
 };
 use proto::api;
 use proto::opamp::AgentCapabilities;
@@ -66,8 +66,8 @@ pub(super) fn link_name(link: Link) -> &'static str {
 
 fn conditions(
     row: &Row,
-    program: &Program,
-    place: Option<Place<'_>>,
+    snapshot: &Snapshot,
+    assignment: Option<Assignment<'_>>,
     desired: &Desired,
 ) -> Vec<AgentCondition> {
     let is_unverifiable = row.can(AgentCapabilities::AcceptsRemoteConfig)
@@ -80,17 +80,20 @@ fn conditions(
         row.in_restart_loop(now_ms())
             .then_some(AgentCondition::Restarting),
     ];
-    let claims = competing_claims(row, program, place, desired);
+    let claims = competing_claims(row, snapshot, assignment, desired);
     let is_new = desired.delivery != row.delivery.as_ref().map(|last| last.hash);
-    let withheld = state::bridge::withheld(row, program, desired).filter(|_| is_new);
+    let withheld = state::bridge::withheld(row, snapshot, desired).filter(|_| is_new);
     let withheld = withheld.map(|obstacle| obstacle.to_string());
     let decided = desired.conditions.iter().cloned().map(AgentCondition::from);
     decided
         .chain(flags.into_iter().flatten())
         .chain(claims.into_iter().map(AgentCondition::from))
-        .chain(doubt_condition(row, program))
+        .chain(doubt_condition(row, snapshot))
         .chain(control::packages::condition(row))
-        .chain(place.and_then(|place| excluded_condition(row, program, &place, desired)))
+        .chain(
+            assignment
+                .and_then(|assignment| excluded_condition(row, snapshot, &assignment, desired)),
+        )
         .chain(withheld.map(|detail| AgentCondition::ConfigWithheld { detail }))
         .collect()
 }
@@ -115,18 +118,25 @@ impl Query for Describe {
 
     fn run(&self, partition: &Partition) -> Self::Reply {
         let uid = self.0;
-        let program = partition.program();
+        let snapshot = partition.snapshot();
         let silent = !partition.silent(&[uid]).is_empty();
         let age_ms = partition.ages_ms(&[uid]).first().copied().unwrap_or(0);
         let columns = partition.index().read();
         let row = columns.rows.get(&uid)?;
-        let place = place_of(&columns, &program, uid, row.whose());
-        let beside = Beside::of(&columns, &program, uid, place.as_ref(), silent, now_ms());
-        let desired = desired_of(row, place, &program);
+        let assignment = assignment_of(&columns, &snapshot, uid, row.ownership());
+        let beside = Beside::of(
+            &columns,
+            &snapshot,
+            uid,
+            assignment.as_ref(),
+            silent,
+            now_ms(),
+        );
+        let desired = desired_of(row, assignment, &snapshot);
         let mut line = view(row, &desired, beside);
-        line.add_conditions(conditions(row, &program, place, &desired));
+        line.add_conditions(conditions(row, &snapshot, assignment, &desired));
         line.last_seen_ms_ago = line.last_seen_ms_ago.max(age_ms);
-        let claims = program.claims(row).into_iter();
+        let claims = snapshot.claims(row).into_iter();
         let claims = claims
             .map(|c| format!("{}: {}", c.family, c.roles.join(", ")))
             .collect();

@@ -8,13 +8,13 @@ use control::ops::lookup;
 use control::overlays::revisions::refs;
 use control::preview::plan_of;
 use control::{checks, drift, history, typed};
+use fleet::desired_state::OwnerChange;
 use fleet::family::delivery_hash;
-use fleet::program::OwnerChange;
 use fleet::reasons::describe_gate;
 use fleet::rollout::{OnStop, PlanSpec, WaveSpec};
 use fleet::waves::{Size, WHOLE};
 use manifest::{
-    drift_word, duration_text, missing_word, owner_change_word, policy_text, settings_text,
+    drift_name, duration_text, missing_name, owner_change_name, policy_text, settings_text,
     size_text, versions_text,
 };
 use partition::client::agents::{CountMatching, Tally};
@@ -153,10 +153,10 @@ fn family_view(documents: &Documents, stored: &store::Family) -> api::Family {
         roles: roles.map(|role| role.name.clone()).collect(),
         approvals: latest.map_or(0, |revision| revision.approvals.max(required)),
         rollout: rollout.map(|it| it.id.clone()).unwrap_or_default(),
-        owner_change: owner_change_word(owner_change).to_owned(),
-        drift_policy: drift_word(settings.drift).to_owned(),
+        owner_change: owner_change_name(owner_change).to_owned(),
+        drift_policy: drift_name(settings.drift).to_owned(),
         version_policy: versions_text(&settings.versions),
-        missing_components: missing_word(settings.missing).to_owned(),
+        missing_components: missing_name(settings.missing).to_owned(),
         ..api::Family::default()
     }
 }
@@ -340,7 +340,7 @@ fn plan_view(name: &str, plan: &PlanSpec, source: &str) -> api::Plan {
     api::Plan {
         name: name.to_owned(),
         waves: plan.waves.iter().map(wave).collect(),
-        on_stop: on_stop_word(plan.on_stop).to_owned(),
+        on_stop: on_stop_name(plan.on_stop).to_owned(),
         stop_action: typed::on_stop(plan.on_stop).into(),
         wave_specs: (plan.waves.iter().enumerate())
             .map(|(at, wave)| typed::wave(wave, at == 0))
@@ -359,7 +359,7 @@ fn plan_view(name: &str, plan: &PlanSpec, source: &str) -> api::Plan {
     }
 }
 
-pub(crate) fn on_stop_word(on_stop: OnStop) -> &'static str {
+pub(crate) fn on_stop_name(on_stop: OnStop) -> &'static str {
     match on_stop {
         OnStop::Default => "first wave rolls back, later ones hold; crashes roll back all",
         OnStop::Hold => "hold",

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use fleet::bucket::Bucket;
+use fleet::desired_state::{Condition, Deliveries, RevisionNumber, SnapshotRole};
 use fleet::offer::Reported;
-use fleet::program::{Condition, Deliveries, ProgramRole, RevisionNumber};
 use formats::certificate::document::{
     Approval, Group, Kind, Line, Role, Statement, StatusCount, TREE,
 };
@@ -248,8 +248,8 @@ impl Query for Evidence {
     fn run(&self, partition: &Partition) -> Self::Reply {
         let id = &self.rollout.id;
         let members = partition.members(&self.rollout);
-        let program = partition.program();
-        let family = program.family(&self.rollout.family);
+        let snapshot = partition.snapshot();
+        let family = snapshot.family(&self.rollout.family);
         let roles = family.map_or(&[][..], |family| {
             family.roles(RevisionNumber(self.rollout.to))
         });
@@ -296,7 +296,7 @@ impl Query for Evidence {
             let kind = match absent.and_then(|list| list.get(&row.uid)) {
                 Some(_) if row.link == Link::Connected => Kind::LateJoiner,
                 Some(_) => Kind::Absent,
-                None if desired_of(row, None, &program)
+                None if desired_of(row, None, &snapshot)
                     .conditions
                     .iter()
                     .any(is_late) =>
@@ -322,7 +322,7 @@ impl Query for Evidence {
     }
 }
 
-fn certified_role(role: &ProgramRole) -> Role {
+fn certified_role(role: &SnapshotRole) -> Role {
     let rows = role.rows().into_iter().flat_map(|rows| rows.all());
     Role {
         delivery_hash: match &role.delivery {
@@ -340,14 +340,14 @@ fn certified_role(role: &ProgramRole) -> Role {
 /// The status of an agent that runs the config on another collector version than its role names.
 const NOT_UPGRADED: &str = "not upgraded";
 
-fn has_applied(row: &Row, role: &ProgramRole) -> bool {
+fn has_applied(row: &Row, role: &SnapshotRole) -> bool {
     matches!(row.reported, Some((hash, Reported::Applied)) if role.delivers(hash))
 }
 
 pub(super) fn line(
     uid: Uid,
     row: Option<&Row>,
-    role: Option<&ProgramRole>,
+    role: Option<&SnapshotRole>,
     kind: Kind,
     status: &str,
 ) -> Line {

@@ -33,7 +33,7 @@ impl Query for Survey {
     type Reply = Result<Observed, StoreError>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
-        let program = partition.program();
+        let snapshot = partition.snapshot();
         let is_judged = |row: &Row| !row.alias && row.link == Link::Connected;
         let lines = self
             .scope
@@ -41,7 +41,7 @@ impl Query for Survey {
             .scan(partition, is_judged, |columns, verdicts| {
                 let rows = columns.rows.values().filter(|row| !row.alias);
                 rows.map(|row| {
-                    self.line(row, &self.scope.agent(row, &program), &verdicts.of(row)[0])
+                    self.line(row, &self.scope.agent(row, &snapshot), &verdicts.of(row)[0])
                 })
                 .collect()
             });

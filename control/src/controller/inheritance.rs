@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use fleet::desired_state::PinTarget;
 use fleet::digest::Digest;
-use fleet::program::PinTarget;
 
 use proto::cluster::PartitionSummary;
 use proto::edge::notice;
@@ -214,12 +214,12 @@ fn pair(
     for (at, rows) in bequests {
         unclaimed.extend(rows.iter().map(|(row, _)| (row.uid, *at)));
     }
-    let (program, mut pairs) = (cx.program(), Vec::new());
+    let (snapshot, mut pairs) = (cx.snapshot(), Vec::new());
     for (at, reply) in cx.gather_each(&Newcomers).into_iter().enumerate() {
         let (rows, lost_after_ms) = reply.unwrap_or_default();
         for row in rows {
             let is_free = |old: Uid| old != row.uid && unclaimed.contains_key(&old);
-            let old = predecessors.of(&newcomer(&row), lost_after_ms, &program, is_free);
+            let old = predecessors.of(&newcomer(&row), lost_after_ms, &snapshot, is_free);
             if let Some((old, partition)) = old.and_then(|old| unclaimed.remove_entry(&old)) {
                 pairs.push(((partition, old), (at, row.uid)));
             }
@@ -309,8 +309,8 @@ impl Query for Bequests {
     type Reply = Vec<(Row, u64)>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
-        let program = partition.program();
-        let pinned = program.pins.iter().filter_map(|pin| match pin.target {
+        let snapshot = partition.snapshot();
+        let pinned = snapshot.pins.iter().filter_map(|pin| match pin.target {
             PinTarget::Agent(uid) => Uid::from_wire(&uid).ok(),
             PinTarget::Selected(_) => None,
         });
@@ -340,9 +340,9 @@ async fn pass_on(cx: &Context, (from, old): Located, (to, new): Located) -> Resu
         uid: old,
         source: error.into(),
     })?;
-    let program = cx.program();
+    let snapshot = cx.snapshot();
     let mut inherited = "pins, labels and refusals";
-    if row.is_none_or(|row| labels_evade_approvals(&row, &program)) {
+    if row.is_none_or(|row| labels_evade_approvals(&row, &snapshot)) {
         predecessor.operator_labels.clear();
         inherited = "pins and refusals";
     }

@@ -19,7 +19,7 @@ pub mod window;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use fleet::program::Epoch;
+use fleet::desired_state::Epoch;
 use fleet::reasons::{Located, Waiting};
 use fleet::rollout::{Observed, Plan, State, Step};
 use proto::store::{self, RolloutState};

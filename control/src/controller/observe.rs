@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::bucket::{Bucket, Counts};
+use fleet::desired_state::Epoch;
 use fleet::offer::Failure;
-use fleet::program::Epoch;
 use fleet::rollout::{EVIDENCE_AGE_MS_MAX, Observed, Signs};
 use proto::store;
 use state::partition::stand::verdicts::Pace;

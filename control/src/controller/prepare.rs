@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use fleet::components;
+use fleet::desired_state::{Epoch, RevisionNumber};
 use fleet::governance::supersede;
-use fleet::program::{Epoch, RevisionNumber};
 use fleet::reasons::{Cause, Waiting};
 use fleet::roles::renamed;
 use fleet::rollout::{Rollout, State};

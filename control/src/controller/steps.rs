@@ -1,8 +1,8 @@
 //! Turns the steps of a plan into one entry of the control group.
 
 use fleet::bucket::{Bucket, Counts};
+use fleet::desired_state::Scope;
 use fleet::offer::Failure;
-use fleet::program::Scope;
 use fleet::reasons::{Cause, Located};
 use fleet::rollout::{Observed, Return, State, Step};
 use fleet::wording::plural;

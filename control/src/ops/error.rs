@@ -8,7 +8,7 @@ use std::fmt;
 use fleet::digest::Digest;
 use fleet::governance::{actor, approval, freeze, pin, supersede, urgent};
 use fleet::membership::TooFar;
-use fleet::revisions::{NoWayBack, NotForward};
+use fleet::revisions::{NoRollbackTarget, NotForward};
 use fleet::source;
 use partition::client::Unreadable;
 use partition::ledger::{Fatal, ProposeError, ReadError};
@@ -179,7 +179,7 @@ pub enum Refused {
     #[error("--without-region names only regions that are available. Unavailable: {}", .0.join(", "))]
     RegionsAvailable(Vec<String>),
     #[error(transparent)]
-    Rollback(#[from] NoWayBack),
+    Rollback(#[from] NoRollbackTarget),
     #[error(transparent)]
     OlderRevision(#[from] NotForward),
     #[error(transparent)]

@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use fleet::desired_state::overrides::{self, Override, OverrideError};
+use fleet::desired_state::{Condition, Reason, Snapshot};
 use fleet::digest::Digest;
-use fleet::program::overrides::{self, Override, OverrideError};
-use fleet::program::{Condition, Program, Reason};
 use fleet::variables::row_name;
 use partition::client::agents::GetRecord;
 use partition::client::{Located, Query, register};
 use partition::control::Documents;
-use partition::{Partition, desired_of, place_of, places_of};
+use partition::{Partition, assignment_of, assignments_of, desired_of};
 use prost::Message;
 use proto::store;
 use proto::uid::Uid;
@@ -111,13 +111,13 @@ pub fn check_handover(documents: &Documents, from: &str, to: &str) -> Result<(),
 
 /// Drops an override towards a family that stopped claiming the agent before it moved, so that a later claim by that
 /// family needs a new decision.
-pub fn drop_obsolete(program: &Program, agent: &mut store::Agent) {
+pub fn drop_obsolete(snapshot: &Snapshot, agent: &mut store::Agent) {
     let (Some(granted), Ok(uid)) = (&agent.granted, Uid::from_wire(&agent.uid)) else {
         return;
     };
     let (row, family) = (row(uid, agent), granted.family.as_str());
     let has_moved = matches!(&agent.delivery, Some(last) if last.family == family);
-    if !has_moved && program.claims(&row).iter().all(|it| it.family != family) {
+    if !has_moved && snapshot.claims(&row).iter().all(|it| it.family != family) {
         Said::default().write(agent);
     }
 }
@@ -127,16 +127,16 @@ pub fn resolve(
     uid: Uid,
     agent: &store::Agent,
     keep: bool,
-    program: &Program,
+    snapshot: &Snapshot,
     columns: &Columns,
 ) -> Result<(Said, String), OverrideError> {
     let before = row(uid, agent);
-    let places = places_of(columns, program, uid);
-    let claims = program.claims(&before);
-    let decision = overrides::decide(keep, before.whose(), &claims, &places, program);
+    let assignments = assignments_of(columns, snapshot, uid);
+    let claims = snapshot.claims(&before);
+    let decision = overrides::decide(keep, before.ownership(), &claims, &assignments, snapshot);
     // A change of owner is decided first, and brings its own row.
     if decision.is_err()
-        && let Some(row) = pending_row(&before, program, columns)
+        && let Some(row) = pending_row(&before, snapshot, columns)
     {
         let accepted = Said {
             accepts_key: true,
@@ -148,7 +148,7 @@ pub fn resolve(
         };
     }
     let decision = decision?;
-    let decided = Said::of(&decision, &claims, &places, program);
+    let decided = Said::of(&decision, &claims, &assignments, snapshot);
     let Override::Goes { to: (family, role) } = decision else {
         return Ok((decided, decision.to_string()));
     };
@@ -158,7 +158,7 @@ pub fn resolve(
     after.build = columns.rows.get(&uid).and_then(|row| row.build.clone());
     // A stopped agent is judged as if it ran, since it moves when it is started.
     let is_stopped = std::mem::take(&mut after.stopped);
-    if let Some(why) = obstacle(&after, program, columns) {
+    if let Some(why) = obstacle(&after, snapshot, columns) {
         return Err(OverrideError::Blocked {
             to: format!("{family}/{role}"),
             why,
@@ -172,10 +172,10 @@ pub fn resolve(
 
 /// The row that the agent's changed key chooses, as `family/role, row`. The change can be accepted before it has a
 /// condition, because a preview may already leave the agent out.
-fn pending_row(row: &Row, program: &Program, columns: &Columns) -> Option<String> {
+fn pending_row(row: &Row, snapshot: &Snapshot, columns: &Columns) -> Option<String> {
     let ((family, role), (by, _)) = row.owner().zip(row.old_key())?;
-    let place = place_of(columns, program, row.uid, row.whose());
-    let conditions = desired_of(row, place, program).conditions;
+    let assignment = assignment_of(columns, snapshot, row.uid, row.ownership());
+    let conditions = desired_of(row, assignment, snapshot).conditions;
     match conditions.into_iter().find(Condition::is_about_row) {
         Some(Condition::KeyChanged { family, role, key }) => {
             Some(format!("{family}/{role}, {}", row_name(&key)))
@@ -186,9 +186,9 @@ fn pending_row(row: &Row, program: &Program, columns: &Columns) -> Option<String
 }
 
 /// What would keep the agent from following its override, with the fix.
-fn obstacle(row: &Row, program: &Program, columns: &Columns) -> Option<String> {
-    let place = place_of(columns, program, row.uid, row.whose());
-    let desired = desired_of(row, place, program);
+fn obstacle(row: &Row, snapshot: &Snapshot, columns: &Columns) -> Option<String> {
+    let assignment = assignment_of(columns, snapshot, row.uid, row.ownership());
+    let desired = desired_of(row, assignment, snapshot);
     if desired.reason == Reason::Pinned {
         let (family, _) = row.owner()?;
         return Some(format!(
@@ -239,9 +239,9 @@ impl Query for Resolve {
     type Reply = Resolution;
 
     fn run(&self, partition: &Partition) -> Resolution {
-        let program = partition.program();
+        let snapshot = partition.snapshot();
         let columns = partition.index().read();
-        let resolution = resolve(self.uid, &self.agent, self.keep, &program, &columns);
+        let resolution = resolve(self.uid, &self.agent, self.keep, &snapshot, &columns);
         resolution.map_err(|error| error.to_string())
     }
 }

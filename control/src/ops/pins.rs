@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZero;
 
+use fleet::desired_state::{PinTarget, RevisionNumber};
 use fleet::family::check_name;
 use fleet::governance::grants::{TEAM_LABEL, is_confined, team_term};
 use fleet::governance::pin;
-use fleet::program::{PinTarget, RevisionNumber};
 use fleet::selector::{Facts, Selector};
 use partition::client::Located;
 use partition::client::agents::GetRow;

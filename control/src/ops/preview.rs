@@ -1,8 +1,8 @@
 //! Previews a rollout, with everything that would refuse or delay its start.
 
+use fleet::desired_state::RevisionNumber;
 use fleet::governance::supersede::{self, How};
 use fleet::membership::{Reach, check_reach};
-use fleet::program::RevisionNumber;
 use fleet::revisions::{self, Life};
 use fleet::rollout::{Rollout, schedule};
 use partition::control::{Documents, is_draft, rollout_state};
@@ -165,7 +165,7 @@ pub(super) fn resolve_rollback(documents: &Documents, request: &mut PreviewReque
     let [stable, last_stable] = [family.stable, documents.last_stable(family)]
         .map(original)
         .map(RevisionNumber::stored);
-    revisions::way_back(name, stable, last_stable, to, Some(life(target)))
+    revisions::rollback_target(name, stable, last_stable, to, Some(life(target)))
         .map_err(Refused::from)?;
     let current = documents
         .rollouts

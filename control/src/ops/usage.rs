@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use fleet::program::Epoch;
+use fleet::desired_state::Epoch;
 use fleet::rollout::State;
 use partition::Partition;
 use partition::client::{Query, Unreadable, register};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use fleet::desired_state::OwnerChange;
 use fleet::family::Role;
-use fleet::program::OwnerChange;
 use fleet::rollout::{Check, PlanSpec};
 use fleet::validate::Policy;
 use fleet::variables::{DEFAULT_KEY, row_names};

@@ -140,7 +140,7 @@ impl Query for Compliance {
     type Reply = Report;
 
     fn run(&self, partition: &Partition) -> Report {
-        let program = partition.program();
+        let snapshot = partition.snapshot();
         let selector = self.request.selector.as_ref();
         let counts = |row: &Row| {
             !row.alias && !runs_no_collector(row) && selector.is_none_or(|it| it.matches(row))
@@ -155,7 +155,7 @@ impl Query for Compliance {
                         report.absent += 1;
                         continue;
                     }
-                    let agent = self.scope.agent(row, &program);
+                    let agent = self.scope.agent(row, &snapshot);
                     // An agent that the requested rule does not cover must not count as following it.
                     let is_covered = (0..self.scope.checks.len()).any(|at| agent.is_subject_to(at));
                     if !is_covered && !self.request.rule.is_empty() {

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::components::{Used, unmet};
+use fleet::desired_state::{Condition, Snapshot};
 use fleet::digest::Digest;
 use fleet::family::delivery_hash;
 use fleet::gaps::{Cause, Demand, OverlayVersion, Verdict};
 use fleet::governance::pin;
 use fleet::overlay::{Overlay, qualified};
-use fleet::program::{Condition, Program};
 use partition::client::Query;
 use partition::control::Documents;
 use partition::{Partition, desired_of, merged_config};
@@ -140,7 +140,7 @@ impl Query for Survey {
     type Reply = Counted;
 
     fn run(&self, partition: &Partition) -> Counted {
-        let (program, rule) = (partition.program(), qualified(&self.overlay.name));
+        let (snapshot, rule) = (partition.snapshot(), qualified(&self.overlay.name));
         let overlay = self.overlay.clone();
         let demand = Demand::Overlay(vec![OverlayVersion { number: 0, overlay }]);
         let is_there = |row: &Row| !row.alias && row.link == Link::Connected;
@@ -148,12 +148,12 @@ impl Query for Survey {
             let mut families: BTreeMap<&String, FamilyReach> = BTreeMap::new();
             let mut escapes = Groups::default();
             for row in columns.rows.values().filter(|row| is_there(row)) {
-                let owner = Owner::of(row, &program);
+                let owner = Owner::of(row, &snapshot);
                 let escape = match self.targets.get_key_value(&*owner.family) {
                     Some((family, targets)) => {
                         let target = targets.iter().find(|it| it.role == owner.role);
                         let reach = families.entry(family).or_default();
-                        count(reach, row, &owner, target, &program, &verdicts.of(row)[0])
+                        count(reach, row, &owner, target, &snapshot, &verdicts.of(row)[0])
                     }
                     None if self.active.contains(&*owner.family) || !selects_all(&self.overlay) => {
                         None
@@ -176,8 +176,8 @@ impl Query for Survey {
 }
 
 /// Why the family's variables keep the agent out of its rollouts, if they do.
-fn other_row(row: &Row, program: &Program) -> Option<&'static str> {
-    let conditions = desired_of(row, None, program).conditions;
+fn other_row(row: &Row, snapshot: &Snapshot) -> Option<&'static str> {
+    let conditions = desired_of(row, None, snapshot).conditions;
     conditions.iter().find_map(|it| match it {
         Condition::NoRow { .. } => Some("its family's variables have no row for it"),
         Condition::KeyChanged { .. } => Some("its key has changed, and awaits a decision"),
@@ -191,7 +191,7 @@ fn count(
     row: &Row,
     owner: &Owner<'_>,
     target: Option<&Target>,
-    program: &Program,
+    snapshot: &Snapshot,
     verdict: &Verdict,
 ) -> Option<(Cause, String)> {
     let missing = |components| {
@@ -212,14 +212,14 @@ fn count(
     };
     let has_target = delivery.hash == target.delivery || target.rows.contains(&delivery.hash);
     if !has_target && !row.stopped {
-        if let Some(pin) = pin::of(&program.pins, &owner.family, row.uid.as_bytes(), row) {
+        if let Some(pin) = pin::of(&snapshot.pins, &owner.family, row.uid.as_bytes(), row) {
             return Some((
                 Cause::Pinned,
                 format!("it is pinned to revision {}", pin.revision.0),
             ));
         }
         if !target.rows.is_empty()
-            && let Some(why) = other_row(row, program)
+            && let Some(why) = other_row(row, snapshot)
         {
             return Some((Cause::NotApplied, why.to_owned()));
         }

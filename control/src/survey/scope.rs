@@ -5,13 +5,13 @@ use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::components::unmet;
+use fleet::desired_state::{Condition, Snapshot};
 use fleet::digest::Digest;
 use fleet::family::{delivery_hash, stop_delivery};
 use fleet::gaps::{Cause, Demand, Situation, Verdict};
 use fleet::governance::pin;
 use fleet::offer::Reported;
 use fleet::overlay::Overlay;
-use fleet::program::{Condition, Program};
 use fleet::variables::Values;
 use partition::control::Documents;
 use partition::desired_of;
@@ -107,8 +107,8 @@ impl Scope {
         Judge::new(self.checks.iter().map(|check| &check.demand).collect())
     }
 
-    pub(crate) fn agent<'a>(&'a self, row: &'a Row, program: &'a Program) -> Agent<'a> {
-        let owner = Owner::of(row, program);
+    pub(crate) fn agent<'a>(&'a self, row: &'a Row, snapshot: &'a Snapshot) -> Agent<'a> {
+        let owner = Owner::of(row, snapshot);
         let family = self.families.get(&*owner.family);
         let configs = || family.iter().flat_map(|it| &it.configs);
         let applied = row
@@ -127,7 +127,7 @@ impl Scope {
             intended: runs.filter(is_current).or_else(by_role),
             scope: self,
             row,
-            program,
+            snapshot,
             family,
             runs,
             owner,
@@ -267,7 +267,7 @@ pub(crate) struct Owner<'a> {
 }
 
 impl<'a> Owner<'a> {
-    pub(super) fn of(row: &'a Row, program: &Program) -> Self {
+    pub(super) fn of(row: &'a Row, snapshot: &Snapshot) -> Self {
         if let Some((family, role)) = row.owner().filter(|(family, _)| !family.is_empty()) {
             let (family, role) = (family.into(), role.into());
             return Owner {
@@ -279,7 +279,7 @@ impl<'a> Owner<'a> {
         if !row.can(AgentCapabilities::AcceptsRemoteConfig) {
             return Owner::default();
         }
-        let desired = desired_of(row, None, program);
+        let desired = desired_of(row, None, snapshot);
         let (family, role) = desired.owner.unwrap_or_default();
         let mut owner = Owner {
             family: family.into(),
@@ -299,7 +299,7 @@ impl<'a> Owner<'a> {
 pub(crate) struct Agent<'a> {
     scope: &'a Scope,
     row: &'a Row,
-    program: &'a Program,
+    snapshot: &'a Snapshot,
     family: Option<&'a Family>,
     pub owner: Owner<'a>,
     /// The config that it reports as applied, if it is one of its family's.
@@ -356,7 +356,7 @@ impl Agent<'_> {
         Situation {
             is_assigned: self.family.is_some(),
             is_pinned: pin::of(
-                &self.program.pins,
+                &self.snapshot.pins,
                 &self.owner.family,
                 self.row.uid.as_bytes(),
                 self.row,
@@ -392,7 +392,7 @@ impl Agent<'_> {
 
     pub(crate) fn missing_components(&self) -> Option<String> {
         self.owner.lacks.clone().or_else(|| {
-            let family = self.program.family(&self.owner.family)?;
+            let family = self.snapshot.family(&self.owner.family)?;
             let role = family.role(family.stable?, &self.owner.role)?;
             unmet(
                 &role.needs,

@@ -5,9 +5,9 @@ mod unstable;
 
 use std::fmt;
 
+use crate::desired_state::RevisionNumber;
 use crate::digest::Digest;
 use crate::offer::{Reported, State};
-use crate::program::RevisionNumber;
 use crate::versions::Violation;
 
 pub use content::{Content, Difference, Layer, Origin, Sort, content};

@@ -3,7 +3,7 @@
 //! A pin on one agent also brings it there: that is what a person who pins one host means. A pin on a selector only
 //! holds: bringing many agents to a revision is a rollout's work, with waves and a gate.
 
-use crate::program::{PinTarget, ProgramPin, RevisionNumber};
+use crate::desired_state::{PinTarget, RevisionNumber, SnapshotPin};
 use crate::selector::Facts;
 
 /// Longest life of a pin: a held agent gets no security fix, so somebody has to look at it four times a year.
@@ -15,7 +15,7 @@ pub struct Pin {
     /// Name.
     pub name: String,
     /// Whom and where.
-    pub held: ProgramPin,
+    pub held: SnapshotPin,
     /// Why.
     pub reason: String,
     /// Who answers for it.
@@ -82,18 +82,18 @@ impl Pin {
 }
 
 /// The pins that hold at this time, as the program carries them.
-pub fn holding(pins: &[Pin], now_ms: u64) -> Vec<ProgramPin> {
+pub fn holding(pins: &[Pin], now_ms: u64) -> Vec<SnapshotPin> {
     let live = pins.iter().filter(|pin| pin.until_ms > now_ms);
     live.map(|pin| pin.held.clone()).collect()
 }
 
 /// The pin of a family that holds this agent; one that names it goes before one that selects it.
 pub fn of<'p>(
-    pins: &'p [ProgramPin],
+    pins: &'p [SnapshotPin],
     family: &str,
     uid: &[u8; 16],
     facts: &(impl Facts + ?Sized),
-) -> Option<&'p ProgramPin> {
+) -> Option<&'p SnapshotPin> {
     let of_family = || pins.iter().filter(|pin| pin.family == family);
     let named = of_family().find(|pin| matches!(&pin.target, PinTarget::Agent(at) if at == uid));
     named.or_else(|| {
@@ -111,7 +111,7 @@ mod tests {
     fn pin() -> Pin {
         Pin {
             name: "legacy".into(),
-            held: ProgramPin {
+            held: SnapshotPin {
                 family: "web".into(),
                 target: PinTarget::Selected(Selector::parse("env = lab").unwrap()),
                 revision: RevisionNumber(3),
@@ -149,7 +149,7 @@ mod tests {
     fn a_pin_holds_until_it_expires_and_a_named_agent_goes_first() {
         assert_eq!(holding(&[pin()], 999).len(), 1);
         assert_eq!(holding(&[pin()], 1_000).len(), 0);
-        let named = ProgramPin {
+        let named = SnapshotPin {
             target: PinTarget::Agent([7; 16]),
             revision: RevisionNumber(2),
             ..pin().held

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::program::{Epoch, RevisionNumber};
+use crate::desired_state::{Epoch, RevisionNumber};
 use crate::rollout::{Direction, Role, Rollout, State};
 
 /// How a newer revision takes an open rollout's place.
@@ -24,8 +24,8 @@ pub struct Last {
     pub back: bool,
     /// Where its members go.
     pub to: RevisionNumber,
-    /// What [`way_back`] has said of it.
-    pub way_back: Option<RevisionNumber>,
+    /// What [`rollback_target`] has said of it.
+    pub rollback_target: Option<RevisionNumber>,
 }
 
 /// Why a start is refused.
@@ -102,14 +102,14 @@ pub fn since(opened: Epoch, replaced: Option<Epoch>) -> Epoch {
 ///
 /// Who has sent a family back to an earlier revision has called the stable one bad. Nobody is given that again because
 /// something newer has replaced the way back, and failed.
-pub fn way_back(last: &Last, to: RevisionNumber) -> Option<RevisionNumber> {
+pub fn rollback_target(last: &Last, to: RevisionNumber) -> Option<RevisionNumber> {
     let goes_on = last.back && !last.state.is_final();
-    let way_back = match last.state {
+    let rollback_target = match last.state {
         State::Completed => None,
         _ if goes_on => Some(last.to),
-        _ => last.way_back,
+        _ => last.rollback_target,
     };
-    way_back.filter(|way_back| *way_back != to)
+    rollback_target.filter(|rollback_target| *rollback_target != to)
 }
 
 /// By role, what its members go back to from the rollout after `last`, if not to what is stable: what `last` has brought to
@@ -185,17 +185,18 @@ mod tests {
 
     #[test]
     fn nobody_is_given_back_what_a_person_has_sent_the_family_away_from() {
-        let last = |state, back, way_back: Option<u64>| Last {
+        let last = |state, back, rollback_target: Option<u64>| Last {
             state,
             back,
             to: RevisionNumber(1),
-            way_back: way_back.map(RevisionNumber),
+            rollback_target: rollback_target.map(RevisionNumber),
         };
-        let next = |last: &Last| way_back(last, RevisionNumber(4)).map(|revision| revision.0);
+        let next =
+            |last: &Last| rollback_target(last, RevisionNumber(4)).map(|revision| revision.0);
         let replaced = last(State::Running, true, None);
         assert_eq!(next(&replaced), Some(1));
         assert_eq!(
-            way_back(&replaced, RevisionNumber(1)),
+            rollback_target(&replaced, RevisionNumber(1)),
             None,
             "it goes there itself"
         );

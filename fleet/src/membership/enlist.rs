@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-use crate::program::{Claim, Program};
+use crate::desired_state::{Claim, Snapshot};
 
 /// An agent as a rollout that is about to open sees it.
 #[derive(Clone, Debug, Default)]
@@ -69,10 +69,10 @@ pub fn enlist<'a>(
     family: &str,
     precedence: i64,
     agent: &Applicant<'a>,
-    program: &Program,
+    snapshot: &Snapshot,
 ) -> Result<Listed<'a>, LeftOut> {
     let is_higher = |other: &str| {
-        let found = program.family(other).filter(|_| other != family);
+        let found = snapshot.family(other).filter(|_| other != family);
         found.is_some_and(|found| found.precedence > precedence)
     };
     let role = match agent.roles[..] {
@@ -104,7 +104,7 @@ pub fn enlist<'a>(
         return Err(LeftOut::Shadowed(claim.family.to_owned()));
     }
     // Listing an unowned agent is no takeover, so the rollout would not need that family's approvals.
-    let required = |name| program.approvals(name).required;
+    let required = |name| snapshot.approvals(name).required;
     if agent.owner.is_none()
         && let Some(claim) = agent
             .claims
@@ -123,7 +123,7 @@ pub fn enlist<'a>(
         if is_higher(owner) {
             return Err(LeftOut::OwnedByHigher(owner.to_owned()));
         }
-        let found = program.family(owner);
+        let found = snapshot.family(owner);
         if found.is_some_and(|found| found.stable.is_none()) {
             return Err(LeftOut::NotToGiveBack(owner.to_owned()));
         }
@@ -183,10 +183,10 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::program::{OwnerChange, ProgramFamily, RevisionNumber};
+    use crate::desired_state::{OwnerChange, RevisionNumber, SnapshotFamily};
 
-    fn program() -> Program {
-        let family = |(name, precedence, stable): (&str, i64, Option<u64>)| ProgramFamily {
+    fn snapshot() -> Snapshot {
+        let family = |(name, precedence, stable): (&str, i64, Option<u64>)| SnapshotFamily {
             name: name.into(),
             precedence,
             approvals: Default::default(),
@@ -194,7 +194,7 @@ mod tests {
             revisions: BTreeMap::new(),
             owner_change: OwnerChange::Ask,
             rollout: None,
-            undone: vec![],
+            rolled_back: vec![],
             unfinished: vec![],
         };
         let families = [
@@ -202,14 +202,14 @@ mod tests {
             ("web", 5, Some(1)),
             ("low", 1, Some(1)),
         ];
-        Program {
+        Snapshot {
             families: families
                 .into_iter()
                 .chain([("new", 0, None)])
                 .map(family)
                 .collect::<Vec<_>>()
                 .into(),
-            ..Program::default()
+            ..Snapshot::default()
         }
     }
 
@@ -223,13 +223,13 @@ mod tests {
     }
 
     fn of_web(agent: &Applicant<'static>) -> Result<Listed<'static>, LeftOut> {
-        enlist("web", 5, agent, &program())
+        enlist("web", 5, agent, &snapshot())
     }
 
     #[test]
     fn an_unowned_agent_is_left_to_a_family_that_requires_more_approvals() {
-        let mut program = program();
-        program.families[2].approvals.required = 1;
+        let mut snapshot = snapshot();
+        snapshot.families[2].approvals.required = 1;
         let agent = Applicant {
             owner: None,
             claims: vec![Claim {
@@ -241,7 +241,7 @@ mod tests {
             ..Applicant::default()
         };
         assert_eq!(
-            enlist("web", 5, &agent, &program),
+            enlist("web", 5, &agent, &snapshot),
             Err(LeftOut::Reserved("low".into()))
         );
     }

@@ -1,5 +1,5 @@
 use super::clause;
-use crate::program::Condition;
+use crate::desired_state::Condition;
 
 /// Something about an agent that an operator should know. Each sentence starts with the condition's name as a filter
 /// of `ListAgents`, which released clients match.

@@ -18,7 +18,7 @@ pub(super) fn takes_password(word: &str) -> bool {
         .unwrap_or(word);
     PASSWORD_PROGRAMS
         .iter()
-        .any(|program| name.starts_with(program))
+        .any(|snapshot| name.starts_with(snapshot))
 }
 
 /// Splits a short flag from a secret that is attached to it. `takes_password` is that of an earlier word.
@@ -57,7 +57,7 @@ pub(super) fn is_secret(flag: &str, value: &str) -> bool {
 
 /// Adds the secret arguments of a command line, or of a printed list of arguments.
 pub(super) fn find(line: &str, found: &mut Vec<Range<usize>>) {
-    let (mut at, mut flag, mut program) = (0, "", false);
+    let (mut at, mut flag, mut snapshot) = (0, "", false);
     while let Some(gap) = line[at..].find(|c| !" \t,[".contains(c)) {
         let mut start = at + gap;
         let end_of = |from: usize, stops: &str| {
@@ -68,7 +68,7 @@ pub(super) fn find(line: &str, found: &mut Vec<Range<usize>>) {
         at = end_of(start, " \t,[");
         let unquoted = line[start..at].trim_start_matches(QUOTES);
         let word = unquoted.trim_end_matches(QUOTES);
-        let short = attached(word, program).map(|(flag, _)| flag);
+        let short = attached(word, snapshot).map(|(flag, _)| flag);
         if let Some(short) = short {
             start = at - unquoted.len() + short.len();
         }
@@ -90,6 +90,6 @@ pub(super) fn find(line: &str, found: &mut Vec<Range<usize>>) {
             found.push(value);
         }
         flag = word;
-        program |= takes_password(word);
+        snapshot |= takes_password(word);
     }
 }

@@ -1,8 +1,8 @@
 //! Advances a running rollout: role by role, and wave by wave through the gates.
 
 use crate::bucket::Bucket;
+use crate::desired_state::Scope;
 use crate::offer::Failure;
-use crate::program::Scope;
 use crate::reasons::{Cause, Located, Waiting};
 
 use super::complete::Outstanding;

@@ -3,7 +3,7 @@
 use super::plan::{Plan, Step};
 use super::{Observed, Role, Rollout};
 use crate::bucket::{Bucket, Counts};
-use crate::program::Scope;
+use crate::desired_state::Scope;
 use crate::reasons::{Cause, Located, Waiting};
 
 /// The members that a rollback covers, by status.

@@ -25,7 +25,7 @@ use std::ops::Range;
 
 use crate::bucket::{Bucket, Counts};
 use crate::churn;
-use crate::program::{RollBack, Scope};
+use crate::desired_state::{RollBack, Scope};
 use crate::reasons::{Cause, Waiting};
 
 pub use checks::{Answer, Check, CheckSpec, Finding, RESTART_LOOP, Signs, UNREADABLE, loops_until};

@@ -6,7 +6,7 @@ use super::advance::{advance, watch};
 use super::gate::Verdict;
 use super::go_back::{Return, go_back};
 use super::{Clock, Forgiven, Observed, Rollout, State};
-use crate::program::Scope;
+use crate::desired_state::Scope;
 use crate::reasons::{Cause, Located, Waiting};
 
 /// The result of one reconcile pass. The controller keeps the times and `forgiven` for the next pass.

@@ -2,8 +2,8 @@
 
 use super::checks::{Check, CheckSpec};
 use super::gate::Gate;
+use crate::desired_state::Scope;
 use crate::offer::Failure;
-use crate::program::Scope;
 use crate::reasons::Cause;
 use crate::selector::Selector;
 use crate::waves::{self, Size, WHOLE};

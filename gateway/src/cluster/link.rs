@@ -12,7 +12,7 @@ use proto::edge::{self, Closed, Presences, answered, refused, upward};
 use proto::uid::Uid;
 
 use super::Cluster;
-use super::line::Line;
+use super::node_stream::NodeStream;
 use super::table::Table;
 use crate::link::{Link, LinkError};
 
@@ -49,14 +49,14 @@ impl Link for Cluster {
         loop {
             changed.mark_unchanged();
             let group = self.table.load().group(&uid);
-            if let Some(line) = self.line_to_leader(group) {
+            if let Some(node_stream) = self.line_to_leader(group) {
                 if std::mem::replace(&mut asked, true) {
                     self.asked_again.fetch_add(1, Ordering::Relaxed);
                 }
                 let attempt = Instant::now();
                 let leads = || {
                     self.line_to_leader(group)
-                        .is_some_and(|now| now.node() == line.node())
+                        .is_some_and(|now| now.node() == node_stream.node())
                 };
                 // A leader that has been replaced may never answer: whoever leads now is asked the same.
                 let replaced = async {
@@ -67,7 +67,7 @@ impl Link for Cluster {
                     }
                 };
                 let answer = tokio::select! {
-                    answer = line.ask(report.clone()) => answer,
+                    answer = node_stream.ask(report.clone()) => answer,
                     () = replaced => None,
                 };
                 match answer {
@@ -106,15 +106,17 @@ impl Link for Cluster {
         }
         let table = self.table.load_full();
         let batch = grouped(&table, batch);
-        for line in self.standing() {
-            let Some(node) = line.node() else { continue };
+        for node_stream in self.standing() {
+            let Some(node) = node_stream.node() else {
+                continue;
+            };
             let agents = of_groups(&batch, |group| table.has(node, group));
-            self.tell_presences(&line, agents, false).await;
+            self.tell_presences(&node_stream, agents, false).await;
         }
     }
 
     fn samples(&self, batch: Vec<edge::Sample>) -> usize {
-        let (table, lines) = (self.table.load(), self.standing());
+        let (table, node_streams) = (self.table.load(), self.standing());
         let mut undelivered = 0;
         for batch in batch.chunks(SAMPLES) {
             let group = |sample: &edge::Sample| {
@@ -122,11 +124,13 @@ impl Link for Cluster {
             };
             let groups: Vec<u32> = batch.iter().map(group).collect();
             let mut delivered = vec![false; batch.len()];
-            for line in &lines {
-                let Some(node) = line.node() else { continue };
+            for node_stream in &node_streams {
+                let Some(node) = node_stream.node() else {
+                    continue;
+                };
                 let kept = || (0..batch.len()).filter(|at| table.has(node, groups[*at]));
                 let samples: Vec<_> = kept().map(|at| batch[at].clone()).collect();
-                if !samples.is_empty() && line.offer(edge::Samples { samples }) {
+                if !samples.is_empty() && node_stream.offer(edge::Samples { samples }) {
                     kept().for_each(|at| delivered[at] = true);
                 }
             }
@@ -136,38 +140,44 @@ impl Link for Cluster {
     }
 
     async fn turned_away(&self) {
-        for line in self.standing() {
+        for node_stream in self.standing() {
             let presences = Presences {
                 gateway: self.config.name.clone(),
                 turned_away: true,
                 ..Presences::default()
             };
-            line.tell(upward::What::Presences(presences)).await;
+            node_stream.tell(upward::What::Presences(presences)).await;
         }
     }
 
     async fn introduce(&self, all: impl Fn() -> Vec<edge::Presence> + Send) {
         let table = self.table.load_full();
         let mut conversations = None;
-        for line in self.standing() {
-            let Some(node) = line.node() else { continue };
-            let unheard = line.introduce(table.groups_of(node));
+        for node_stream in self.standing() {
+            let Some(node) = node_stream.node() else {
+                continue;
+            };
+            let unheard = node_stream.introduce(table.groups_of(node));
             if unheard.is_empty() {
                 continue;
             }
             let batch = conversations.get_or_insert_with(|| grouped(&table, all()));
             let agents = of_groups(batch, |group| unheard.contains(&group));
-            self.tell_presences(&line, agents, true).await;
+            self.tell_presences(&node_stream, agents, true).await;
         }
     }
 
     async fn closed(&self, uid: Uid, connection: u64, clean: bool) {
         // A line that takes nothing at the moment keeps none of the others waiting.
-        let (table, mut lines) = (self.table.load_full(), self.standing());
+        let (table, mut node_streams) = (self.table.load_full(), self.standing());
         let group = table.group(&uid);
-        lines.retain(|line| line.node().is_some_and(|node| table.has(node, group)));
-        let telling = lines.iter().map(|line| {
-            line.close(Closed {
+        node_streams.retain(|node_stream| {
+            node_stream
+                .node()
+                .is_some_and(|node| table.has(node, group))
+        });
+        let telling = node_streams.iter().map(|node_stream| {
+            node_stream.close(Closed {
                 instance_uid: uid.as_bytes().to_vec().into(),
                 connection,
                 clean,
@@ -192,11 +202,11 @@ impl Link for Cluster {
     fn in_contact(&self, uid: Uid) -> bool {
         let table = self.table.load();
         let group = table.group(&uid);
-        let line = self
+        let node_stream = self
             .line_to_leader(group)
             .filter(|_| !table.is_alone(group));
-        line.is_some_and(|line| {
-            Duration::from_millis(self.now_ms().saturating_sub(line.heard_ms()))
+        node_stream.is_some_and(|node_stream| {
+            Duration::from_millis(self.now_ms().saturating_sub(node_stream.heard_ms()))
                 < self.config.timing.contact
         })
     }
@@ -220,7 +230,12 @@ fn of_groups(batch: &[Grouped], kept: impl Fn(u32) -> bool) -> Vec<edge::Presenc
 }
 
 impl Cluster {
-    async fn tell_presences(&self, line: &Line, agents: Vec<edge::Presence>, introduction: bool) {
+    async fn tell_presences(
+        &self,
+        node_stream: &NodeStream,
+        agents: Vec<edge::Presence>,
+        introduction: bool,
+    ) {
         let mut agents = agents.into_iter();
         loop {
             let presences = Presences {
@@ -232,15 +247,15 @@ impl Cluster {
             if presences.agents.is_empty() {
                 return;
             }
-            line.tell(upward::What::Presences(presences)).await;
+            node_stream.tell(upward::What::Presences(presences)).await;
         }
     }
 
     /// Lines that stand, to whichever nodes.
-    pub(super) fn standing(&self) -> Vec<std::sync::Arc<super::Line>> {
-        self.lines()
+    pub(super) fn standing(&self) -> Vec<std::sync::Arc<super::NodeStream>> {
+        self.node_streams()
             .values()
-            .filter(|line| line.node().is_some())
+            .filter(|node_stream| node_stream.node().is_some())
             .cloned()
             .collect()
     }

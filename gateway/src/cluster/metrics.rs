@@ -51,12 +51,12 @@ impl Held {
 }
 
 /// By the number of the node; nodes that were never reached are one.
-fn by_node(lines: impl Iterator<Item = Held>) -> Vec<(String, Held)> {
+fn by_node(node_streams: impl Iterator<Item = Held>) -> Vec<(String, Held)> {
     let mut nodes: BTreeMap<u64, Held> = BTreeMap::new();
-    for line in lines {
-        let before = nodes.get(&line.node).copied();
-        let all = before.map_or(line, |before| before.and(line));
-        nodes.insert(line.node, all);
+    for node_stream in node_streams {
+        let before = nodes.get(&node_stream.node).copied();
+        let all = before.map_or(node_stream, |before| before.and(node_stream));
+        nodes.insert(node_stream.node, all);
     }
     let name = |node: u64| match node {
         0 => "unknown".to_owned(),
@@ -83,11 +83,16 @@ impl fmt::Debug for Lines {
 impl Collector for Lines {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let Lines(cluster) = self;
-        let lines = by_node(cluster.lines().values().map(|line| line.held()));
+        let node_streams = by_node(
+            cluster
+                .node_streams()
+                .values()
+                .map(|node_stream| node_stream.held()),
+        );
         let now = cluster.now_ms();
         let mut each = |name, help, kind, value: &dyn Fn(&Held) -> Option<f64>| -> fmt::Result {
             let mut to = encoder.encode_descriptor(name, help, None, kind)?;
-            for (node, held) in &lines {
+            for (node, held) in &node_streams {
                 let Some(value) = value(held) else { continue };
                 let labels = [("node", node.as_str())];
                 let to = to.encode_family(&labels)?;
@@ -184,22 +189,22 @@ mod tests {
 
     #[test]
     fn two_lines_to_one_node_are_one_series_and_strangers_are_another() {
-        let line = |node, connected, unanswered| Held {
+        let node_stream = |node, connected, unanswered| Held {
             node,
             connected,
             unanswered,
             ..Held::default()
         };
-        let lines = [
-            line(2, true, 3),
-            line(0, false, 0),
-            line(2, false, 1),
-            line(0, false, 0),
+        let node_streams = [
+            node_stream(2, true, 3),
+            node_stream(0, false, 0),
+            node_stream(2, false, 1),
+            node_stream(0, false, 0),
         ];
         let expected = [
-            ("unknown".to_owned(), line(0, false, 0)),
-            ("2".to_owned(), line(2, true, 4)),
+            ("unknown".to_owned(), node_stream(0, false, 0)),
+            ("2".to_owned(), node_stream(2, true, 4)),
         ];
-        assert_eq!(by_node(lines.into_iter()), expected);
+        assert_eq!(by_node(node_streams.into_iter()), expected);
     }
 }

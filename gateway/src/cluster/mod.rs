@@ -1,18 +1,18 @@
 //! The state cluster as a gateway sees it: a line to each node, who leads what, which tokens are valid.
 //!
-//! `belonging` is which cluster that is, `table` what the nodes say of it, `line` the connection to one of them, `way` how it
+//! `belonging` is which cluster that is, `table` what the nodes say of it, `node_stream` the connection to one of them, `node_route` how it
 //! gets there, `link` the way of reports, `tokens` who may speak, `proxy` the way of operators' calls, `metrics` what all of
 //! it holds, `trace` which span asks. Nothing here is kept beyond the process.
 
 mod belonging;
-mod line;
 mod link;
 mod metrics;
+mod node_route;
+mod node_stream;
 mod proxy;
 mod table;
 mod tokens;
 mod trace;
-mod way;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -27,8 +27,8 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
 use self::belonging::{Belonging, Verdict};
-use self::line::Line;
-use self::way::Way;
+use self::node_route::NodeRoute;
+use self::node_stream::NodeStream;
 
 pub use proxy::{is_unreached, pass_on, proxy};
 pub use table::Table;
@@ -59,7 +59,7 @@ pub struct Cluster {
     config: Config,
     started: Instant,
     /// By address.
-    lines: Mutex<BTreeMap<String, Arc<Line>>>,
+    node_streams: Mutex<BTreeMap<String, Arc<NodeStream>>>,
     /// Held while the table is written.
     belonging: Mutex<Belonging>,
     table: ArcSwap<Table>,
@@ -87,7 +87,7 @@ impl Cluster {
         let cluster = Arc::new(Cluster {
             config,
             started: Instant::now(),
-            lines: Mutex::default(),
+            node_streams: Mutex::default(),
             belonging: Mutex::default(),
             table: ArcSwap::default(),
             changed: watch::channel(0).0,
@@ -150,8 +150,10 @@ impl Cluster {
         u32::try_from(unreached.count()).unwrap_or(u32::MAX)
     }
 
-    fn lines(&self) -> MutexGuard<'_, BTreeMap<String, Arc<Line>>> {
-        self.lines.lock().unwrap_or_else(PoisonError::into_inner)
+    fn node_streams(&self) -> MutexGuard<'_, BTreeMap<String, Arc<NodeStream>>> {
+        self.node_streams
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     fn now_ms(&self) -> u64 {
@@ -163,47 +165,53 @@ impl Cluster {
         let table = self.table.load();
         let known = table.addresses();
         let known = known.iter().chain(&self.config.nodes);
-        let mut lines = self.lines();
+        let mut node_streams = self.node_streams();
         let is_deserted = |address: &String| {
             let was = table.node_at(address);
             was.is_some_and(|node| table.is_gone(node)) && !known.clone().any(|at| at == address)
         };
-        for (_, line) in lines.extract_if(.., |address, _| is_deserted(address)) {
-            line.end();
+        for (_, node_stream) in node_streams.extract_if(.., |address, _| is_deserted(address)) {
+            node_stream.end();
         }
         for address in known {
-            if !lines.contains_key(address) {
-                let line = Line::start(self.clone(), address.clone(), stop);
-                lines.insert(address.clone(), line);
+            if !node_streams.contains_key(address) {
+                let node_stream = NodeStream::start(self.clone(), address.clone(), stop);
+                node_streams.insert(address.clone(), node_stream);
             }
         }
     }
 
     /// The line to whoever leads the group, if it stands.
-    fn line_to_leader(&self, group: u32) -> Option<Arc<Line>> {
+    fn line_to_leader(&self, group: u32) -> Option<Arc<NodeStream>> {
         let leader = self.table.load().leader(group)?;
-        self.lines()
+        self.node_streams()
             .values()
-            .find(|line| line.reaches(leader))
+            .find(|node_stream| node_stream.reaches(leader))
             .cloned()
     }
 
     /// The streams to nodes that store this gateway's agents.
-    fn in_region(&self) -> Vec<Arc<Line>> {
-        let (table, mut lines) = (self.table.load(), self.standing());
+    fn in_region(&self) -> Vec<Arc<NodeStream>> {
+        let (table, mut node_streams) = (self.table.load(), self.standing());
         let stores = |node| table.groups().skip(1).any(|group| table.has(node, group));
-        lines.retain(|line| line.node().is_some_and(stores));
-        lines
+        node_streams.retain(|node_stream| node_stream.node().is_some_and(stores));
+        node_streams
     }
 
     /// To the node at this address, through one that is reached directly. None: nobody has said which node that is, or
     /// there is no such other one.
-    fn way_round(&self, address: &str) -> Option<Way> {
+    fn way_round(&self, address: &str) -> Option<NodeRoute> {
         let node = self.table.load().node_at(address)?;
-        let lines = self.standing().into_iter();
-        let others = lines.filter(|line| line.way().beyond.is_none() && line.node() != Some(node));
+        let node_streams = self.standing().into_iter();
+        let others = node_streams.filter(|node_stream| {
+            node_stream.node_route().beyond.is_none() && node_stream.node() != Some(node)
+        });
         let by = others.choose(&mut rand::rng())?;
-        Some(Way::by(&self.config, (by.node()?, by.address()), node))
+        Some(NodeRoute::by(
+            &self.config,
+            (by.node()?, by.address()),
+            node,
+        ))
     }
 
     /// Which cluster is served, as far as that is known.
@@ -219,9 +227,9 @@ impl Cluster {
 
     /// Is this node heard on this way? A certificate is good for longer than its node is in the cluster. Also one that says
     /// that it was restored is not: anybody could say so.
-    fn hears(&self, way: &Way, node: u64) -> Result<(), String> {
+    fn hears(&self, node_route: &NodeRoute, node: u64) -> Result<(), String> {
         let table = self.table.load();
-        match way.nodes(node).find(|node| table.is_gone(*node)) {
+        match node_route.nodes(node).find(|node| table.is_gone(*node)) {
             None => Ok(()),
             Some(gone) => Err(format!(
                 "node {gone} was removed from the cluster permanently: stop it; if the cluster was restored since, restart this gateway"
@@ -324,12 +332,12 @@ mod tests {
             alone: false,
         };
         std::thread::scope(|scope| {
-            for line in 0..4 {
+            for node_stream in 0..4 {
                 let cluster = &cluster;
                 scope.spawn(move || {
                     for n in 0..250 {
                         cluster.take_routes(&edge::Routes {
-                            groups: vec![route(n * 4 + line)],
+                            groups: vec![route(n * 4 + node_stream)],
                             ..edge::Routes::default()
                         });
                     }
@@ -354,7 +362,7 @@ mod tests {
                 ..edge::Routes::default()
             });
             cluster.keep_lines(&stop);
-            cluster.lines().len()
+            cluster.node_streams().len()
         };
         assert_eq!(lines_after(3, &[]), 1);
         assert_eq!(lines_after(3, &[3]), 0);

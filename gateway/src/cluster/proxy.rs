@@ -19,7 +19,7 @@ use tonic::Status;
 use tonic::transport::Channel;
 use tower::{Service, ServiceExt};
 
-use super::{Cluster, Line};
+use super::{Cluster, NodeStream};
 use crate::link::Operator;
 
 /// Without a leader a call is held for so long.
@@ -77,9 +77,9 @@ async fn forward(cluster: &Cluster, request: Request<Body>) -> Result<Response<B
         };
         let others = others
             .into_iter()
-            .filter(|line| !leader.iter().any(|leader| Arc::ptr_eq(leader, line)));
-        for line in leader.iter().cloned().chain(others) {
-            let asked = ask(&line, &parts, &body);
+            .filter(|node_stream| !leader.iter().any(|leader| Arc::ptr_eq(leader, node_stream)));
+        for node_stream in leader.iter().cloned().chain(others) {
+            let asked = ask(&node_stream, &parts, &body);
             let answer = match by_all {
                 true => tokio::time::timeout(ONE, asked).await.unwrap_or(Ok(None)),
                 false => asked.await,
@@ -105,11 +105,15 @@ async fn forward(cluster: &Cluster, request: Request<Body>) -> Result<Response<B
 }
 
 /// Asks one node. None: it does not lead the control group, or is not reached, and nothing has happened.
-async fn ask(line: &Line, parts: &Parts, body: &Bytes) -> Result<Option<Response<Body>>, Status> {
+async fn ask(
+    node_stream: &NodeStream,
+    parts: &Parts,
+    body: &Bytes,
+) -> Result<Option<Response<Body>>, Status> {
     let mut call = Request::from_parts(parts.clone(), Body::from(body.clone()));
-    let way = line.way();
-    way.mark(call.headers_mut());
-    match pass_on(way.channel(), call).await {
+    let node_route = node_stream.node_route();
+    node_route.mark(call.headers_mut());
+    match pass_on(node_route.channel(), call).await {
         Ok(answer) => {
             let elsewhere = answer.headers().contains_key(NOT_LEADER_HEADER);
             Ok((!elsewhere).then_some(answer))

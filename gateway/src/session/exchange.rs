@@ -21,7 +21,7 @@ use crate::metrics::Metrics;
 use crate::opamp::reply::Reply;
 use crate::opamp::wire;
 use crate::session::table::{Decision, Heard, Settled};
-use crate::session::{Holder, Sessions, TurnGuard};
+use crate::session::{AgentGuard, Holder, Sessions};
 
 /// How often an agent's leader is asked for what it has for it, while there is none; each time for some seconds.
 const PULLS_MAX: usize = 10;
@@ -76,8 +76,8 @@ pub struct Later {
 }
 
 enum Stage {
-    Turn(TurnGuard, Option<edge::Session>),
-    Wait(oneshot::Receiver<TurnGuard>),
+    Turn(AgentGuard, Option<edge::Session>),
+    Wait(oneshot::Receiver<AgentGuard>),
 }
 
 /// Why a message has no answer. The number does not advance.
@@ -143,9 +143,9 @@ impl<L: Link> Exchange<L> {
         };
         let left = outline.disconnect;
         let mut shard = self.sessions.shard(&uid);
-        if shard.turns.is_taken(&uid) {
+        if shard.agent_locks.is_taken(&uid) {
             let (waiter, turn) = oneshot::channel();
-            return match shard.turns.wait(&uid, waiter) {
+            return match shard.agent_locks.wait(&uid, waiter) {
                 Ok(()) => First::Later(Later {
                     heard,
                     left,
@@ -171,9 +171,9 @@ impl<L: Link> Exchange<L> {
                 First::Again { uid, replies }
             }
             Decision::Report(session) => {
-                shard.turns.take(uid);
+                shard.agent_locks.take(uid);
                 drop(shard);
-                let turn = TurnGuard::new(&self.sessions, uid);
+                let turn = AgentGuard::new(&self.sessions, uid);
                 First::Later(Later {
                     heard,
                     left,
@@ -297,16 +297,16 @@ impl<L: Link> Exchange<L> {
         }
     }
 
-    async fn turn(&self, uid: Uid) -> Option<TurnGuard> {
+    async fn turn(&self, uid: Uid) -> Option<AgentGuard> {
         let turn = {
             let mut shard = self.sessions.shard(&uid);
-            if !shard.turns.is_taken(&uid) {
-                shard.turns.take(uid);
+            if !shard.agent_locks.is_taken(&uid) {
+                shard.agent_locks.take(uid);
                 drop(shard);
-                return Some(TurnGuard::new(&self.sessions, uid));
+                return Some(AgentGuard::new(&self.sessions, uid));
             }
             let (waiter, turn) = oneshot::channel();
-            shard.turns.wait(&uid, waiter).ok()?;
+            shard.agent_locks.wait(&uid, waiter).ok()?;
             turn
         };
         turn.await.ok()

@@ -1,8 +1,8 @@
 //! The sessions of a gateway: the cores, sharded by uid behind locks that are never held over an await.
 
+pub mod agent_locks;
 pub mod exchange;
 pub mod table;
-pub mod turns;
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -14,8 +14,8 @@ use proto::edge;
 use proto::uid::Uid;
 use tokio::sync::{mpsc, oneshot};
 
+use agent_locks::AgentLocks;
 use table::{Millis, Noticed, Settled, Table};
-use turns::Turns;
 
 use crate::limits::Limits;
 use crate::metrics::Metrics;
@@ -55,13 +55,13 @@ pub struct Sessions {
 #[derive(Debug)]
 pub struct Shard {
     pub table: Table,
-    pub turns: Turns<oneshot::Sender<TurnGuard>>,
+    pub agent_locks: AgentLocks<oneshot::Sender<AgentGuard>>,
     pub holders: HashMap<Uid, Holder, RandomState>,
 }
 
 /// A turn that ends when this is dropped.
 #[derive(Debug)]
-pub struct TurnGuard {
+pub struct AgentGuard {
     sessions: Arc<Sessions>,
     uid: Uid,
 }
@@ -74,7 +74,7 @@ impl Sessions {
         let shard = || {
             Mutex::new(Shard {
                 table: Table::new(limits.sessions / SHARDS),
-                turns: Turns::new(limits.waiting_per_agent),
+                agent_locks: AgentLocks::new(limits.waiting_per_agent),
                 holders: HashMap::default(),
             })
         };
@@ -104,7 +104,7 @@ impl Sessions {
     pub fn settle(&self, uid: &Uid, moved: Option<Uid>, session: Option<Settled>) {
         let now = self.now();
         let mut shard = self.shard(uid);
-        let noticed = shard.turns.take_noticed(uid);
+        let noticed = shard.agent_locks.take_noticed(uid);
         match (session, moved.filter(|new| new != uid)) {
             (None, _) => shard.table.forget(uid),
             (Some(settled), None) => shard
@@ -148,12 +148,14 @@ impl Sessions {
         let order = match notice.kind() {
             edge::notice::Kind::Pending => {
                 shard.table.set_pending(&uid);
-                shard.turns.notice(&uid, |noticed| noticed.pending = true);
+                shard
+                    .agent_locks
+                    .notice(&uid, |noticed| noticed.pending = true);
                 Order::Pull(uid)
             }
             edge::notice::Kind::Drop => {
                 shard.table.forget(&uid);
-                shard.turns.notice(&uid, |noticed| {
+                shard.agent_locks.notice(&uid, |noticed| {
                     *noticed = Noticed {
                         dropped: true,
                         ..Noticed::default()
@@ -163,7 +165,9 @@ impl Sessions {
             }
             edge::notice::Kind::Recall => {
                 shard.table.recall(&uid);
-                shard.turns.notice(&uid, |noticed| noticed.recalled = true);
+                shard
+                    .agent_locks
+                    .notice(&uid, |noticed| noticed.recalled = true);
                 return None;
             }
             edge::notice::Kind::Moved => {
@@ -261,22 +265,22 @@ impl Shard {
 
 // === impl TurnGuard ===
 
-impl TurnGuard {
+impl AgentGuard {
     /// For a turn that has just been taken.
     pub fn new(sessions: &Arc<Sessions>, uid: Uid) -> Self {
-        TurnGuard {
+        AgentGuard {
             sessions: sessions.clone(),
             uid,
         }
     }
 }
 
-impl Drop for TurnGuard {
+impl Drop for AgentGuard {
     fn drop(&mut self) {
-        let next = self.sessions.shard(&self.uid).turns.end(&self.uid);
+        let next = self.sessions.shard(&self.uid).agent_locks.end(&self.uid);
         if let Some(next) = next {
             // A waiter that has gone away hands the guard back, and its drop passes the turn on.
-            let _gone = next.send(TurnGuard::new(&self.sessions, self.uid));
+            let _gone = next.send(AgentGuard::new(&self.sessions, self.uid));
         }
     }
 }

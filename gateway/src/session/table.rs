@@ -1,7 +1,7 @@
 //! The sessions of one shard: what the last message of each agent was and how it was answered.
 //!
 //! No clock and no I/O: a step takes what happened and the time, and returns what is to be done. The order of one
-//! agent's messages is kept outside (`turns`).
+//! agent's messages is kept outside (`agent_locks`).
 //!
 //! Invariants: a number advances only with an answer; an answer that carried an offer is never repeated from here;
 //! another token, or another WebSocket connection, is never answered from here.

@@ -2,7 +2,7 @@ use proptest::prelude::*;
 use proto::opamp::{AgentRemoteConfig, ServerToAgent};
 
 use super::*;
-use crate::session::{Holder, Shard, Turns};
+use crate::session::{AgentLocks, Holder, Shard};
 
 fn uid(n: u8) -> Uid {
     Uid::from_wire(&[n; 16]).unwrap()
@@ -302,7 +302,7 @@ fn a_standing_websocket_is_the_heartbeat_of_who_promises_none_and_of_nobody_else
     });
     let mut shard = Shard {
         table,
-        turns: Turns::new(0),
+        agent_locks: AgentLocks::new(0),
         holders: holders.into_iter().collect(),
     };
     shard.sweep(1);

@@ -137,8 +137,8 @@ impl PartitionService for PeerService {
             node.routes.set_queried();
         }
         let run = move || {
-            if replica.program().epoch.0 < request.epoch {
-                replica.take_program();
+            if replica.snapshot().epoch.0 < request.epoch {
+                replica.sync_desired_state();
             }
             (handler.run)(&replica, &request.body)
         };

@@ -29,7 +29,7 @@ use crate::local::Node;
 use crate::peers::{Cluster, LogOnce, MESSAGE_BYTES_MAX, quotas};
 
 /// A program that another node has stored arrives here within this, or the caller asks again.
-const PROGRAM: Duration = Duration::from_secs(2);
+const SNAPSHOT_WAIT: Duration = Duration::from_secs(2);
 
 /// Answers other nodes.
 #[derive(Clone)]
@@ -422,7 +422,7 @@ impl Peer for PeerService {
                 }
             }
         };
-        if tokio::time::timeout(PROGRAM, arrived).await.is_err() {
+        if tokio::time::timeout(SNAPSHOT_WAIT, arrived).await.is_err() {
             return Err(Status::unavailable(
                 "this node has not received the desired state yet",
             ));

@@ -124,7 +124,7 @@ async fn follow_desired_state(node: Arc<Node>, stop: CancellationToken) {
     let mut changes = node.control.changes();
     while let Some(Ok(())) = stop.run_until_cancelled(changes.changed()).await {
         let (began, partitions) = (Instant::now(), node.hosted());
-        let follow = move || partitions.iter().for_each(|it| it.take_program());
+        let follow = move || partitions.iter().for_each(|it| it.sync_desired_state());
         if let Err(error) = tokio::task::spawn_blocking(follow).await {
             tracing::warn!(%error, "the partitions did not get the new desired state");
         }
@@ -143,8 +143,9 @@ async fn resend_pending(node: Arc<Node>, stop: CancellationToken) {
     {
         for partition in node.hosted().iter().filter(|p| p.leads()) {
             let partition = partition.clone();
-            let notified =
-                tokio::task::spawn_blocking(move || partition.notify_pending(&partition.program()));
+            let notified = tokio::task::spawn_blocking(move || {
+                partition.notify_pending(&partition.snapshot())
+            });
             if let Err(error) = notified.await {
                 tracing::warn!(%error, "cannot notify gateways of agents with pending work");
             }

@@ -123,7 +123,7 @@ impl Partitions {
     /// As [`Partitions::sync_all`], after every partition has taken the newest desired state.
     pub async fn catch_up(&self) -> Vec<String> {
         for partition in self.clients().iter().filter_map(PartitionClient::local) {
-            partition.take_program();
+            partition.sync_desired_state();
         }
         self.sync_all().await
     }

@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::sync::{MutexGuard, PoisonError};
 
-use fleet::program::ProgramRole;
+use fleet::desired_state::SnapshotRole;
 use proto::uid::Uid;
 use state::Rising;
 use state::catalog::Catalog;
@@ -46,14 +46,14 @@ impl Partition {
     pub fn concerned<'r>(
         &self,
         family: &str,
-        roles: impl IntoIterator<Item = &'r ProgramRole>,
+        roles: impl IntoIterator<Item = &'r SnapshotRole>,
     ) -> Concerned {
-        let program = self.program();
-        Concerned((program.families.len() >= MANY_FAMILIES).then(|| {
+        let snapshot = self.snapshot();
+        Concerned((snapshot.families.len() >= MANY_FAMILIES).then(|| {
             let mut catalog = self.locked_catalog();
             // Owners and attributes do not depend on the desired state, and following that would cost a scan.
-            let program = catalog.program().unwrap_or(program);
-            catalog.refresh(&self.index, &program, now_ms());
+            let snapshot = catalog.snapshot().unwrap_or(snapshot);
+            catalog.refresh(&self.index, &snapshot, now_ms());
             catalog.owned_or_matching(family, roles.into_iter().map(|it| &it.selector))
         }))
     }
@@ -93,7 +93,7 @@ impl Partition {
 
     fn refreshed(&self) -> MutexGuard<'_, Catalog> {
         let mut catalog = self.locked_catalog();
-        catalog.refresh(&self.index, &self.program(), now_ms());
+        catalog.refresh(&self.index, &self.snapshot(), now_ms());
         catalog
     }
 

@@ -2,9 +2,9 @@
 
 use fleet::bucket::Bucket;
 use fleet::churn::{Agent, Identity};
+use fleet::desired_state::Desired;
 use fleet::digest::Digest;
 use fleet::offer::State;
-use fleet::program::Desired;
 use fleet::selector::Facts;
 use proto::edge::{Notice, notice};
 use proto::store::{self, Link, MemberChunk};
@@ -73,7 +73,7 @@ impl Partition {
             && self
                 .predecessors
                 .load()
-                .holds_back(&new, desired, &self.program())
+                .holds_back(&new, desired, &self.snapshot())
     }
 
     /// When each of these agents, in rising order, was last seen, wall clock. An open connection without heartbeats counts

@@ -5,18 +5,18 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use fleet::desired_state::{Desired, Snapshot};
 use fleet::digest::Digest;
-use fleet::program::{Desired, Program};
 use fleet::selector::Facts;
 use proto::edge::Report;
 use proto::store::{self, Entry};
 use proto::uid::Uid;
-use state::inventory::whose;
+use state::inventory::ownership;
+use state::partition::assignment::OwnedAssignment;
 use state::partition::conversation::Known;
 use state::partition::evaluate::{self, Evaluation};
-use state::partition::place::OwnedPlace;
 use state::partition::room::Outcome;
-use state::partition::{body, delivered_config, desired_config, millis, place_of, room};
+use state::partition::{assignment_of, body, delivered_config, desired_config, millis, room};
 
 use super::bodies::Generation;
 use super::lead::Lease;
@@ -91,8 +91,8 @@ impl Attempt<'_> {
 
 /// What one attempt relies on: see [`evaluate::Context`].
 struct Basis<'a> {
-    program: &'a Program,
-    isolated: Option<&'a Program>,
+    snapshot: &'a Snapshot,
+    isolated: Option<&'a Snapshot>,
     lease: bool,
     responds: bool,
     known: &'a Known,
@@ -111,12 +111,12 @@ impl Partition {
         let known = || Known::of(&mut self.core(), uid, report, request.has_gap, now);
         // Read before the desired state: a later lease may come with a state that has halted what this one offers.
         let lease = self.lease();
-        let (program, bodies) = (self.program(), self.bodies.current());
+        let (snapshot, bodies) = (self.snapshot(), self.bodies.current());
         let isolated = self
-            .isolated(&program)
+            .isolated(&snapshot)
             .filter(|_| responds && !self.holds(lease));
         let basis = Basis {
-            program: &program,
+            snapshot: &snapshot,
             isolated: isolated.as_deref(),
             lease: responds && self.holds(lease),
             responds,
@@ -182,7 +182,7 @@ impl Partition {
         uid: Uid,
         report: &Report,
     ) -> Result<(Evaluation, Reservation<'_>), Error> {
-        let (program, known) = (basis.program, basis.known);
+        let (snapshot, known) = (basis.snapshot, basis.known);
         let re_offering = self.re_offering.load();
         let stored = self.stored(uid)?;
         let record = stored.as_ref().map(|(_, agent)| agent);
@@ -194,8 +194,9 @@ impl Partition {
             self.label_region(&mut token_labels);
             tombstone = self.document(uid, table::TOMBSTONE)?;
         }
-        let ownership = record.map(whose).unwrap_or_default();
-        let assignment = place_of(&self.index.read(), program, uid, ownership).map(OwnedPlace::of);
+        let ownership = record.map(ownership).unwrap_or_default();
+        let assignment =
+            assignment_of(&self.index.read(), snapshot, uid, ownership).map(OwnedAssignment::of);
         self.expire_rooms();
         let quota = RefCell::new(Reservation {
             rooms: &self.rooms,
@@ -222,8 +223,8 @@ impl Partition {
             )
         };
         let context = evaluate::Context {
-            program,
-            place: assignment.as_ref().map(OwnedPlace::borrow),
+            snapshot,
+            assignment: assignment.as_ref().map(OwnedAssignment::borrow),
             lease: basis.lease,
             isolated: basis.isolated,
             replies: basis.responds,

@@ -57,12 +57,12 @@ impl Partition {
     /// Removes the records of agents that have been absent for `keep`.
     pub async fn expire(&self, keep: Duration) {
         let expired: Vec<(Uid, u64)> = {
-            let (program, cutoff_ms) = (self.program(), now_ms().saturating_sub(millis(keep)));
+            let (snapshot, cutoff_ms) = (self.snapshot(), now_ms().saturating_sub(millis(keep)));
             let columns = self.index.read();
             let rows = columns
                 .rows
                 .values()
-                .filter(|row| is_expired(row, &columns, &program, cutoff_ms));
+                .filter(|row| is_expired(row, &columns, &snapshot, cutoff_ms));
             rows.map(|row| (row.uid, row.version))
                 .take(EXPIRED_PER_PASS)
                 .collect()

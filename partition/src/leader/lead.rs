@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use fleet::program::{Difference, Program};
+use fleet::desired_state::{Difference, Snapshot};
 use proto::edge::{Notice, notice};
 use proto::store;
 use proto::uid::Uid;
@@ -71,12 +71,12 @@ impl Partition {
         self.rooms.begin();
         *self.waiting() = None;
         self.try_read_components();
-        self.take_program();
+        self.sync_desired_state();
         self.leads_in.store(term, Ordering::SeqCst);
         if let Err(error) = self.load_sessions().await {
             tracing::warn!(partition = self.ledger.name(), error = %chain(&error), "written-down conversations cannot be read: agents will be asked for full state");
         }
-        self.notify_pending(&self.program());
+        self.notify_pending(&self.snapshot());
         Ok(())
     }
 
@@ -93,13 +93,13 @@ impl Partition {
     }
 
     /// Takes the control group's newest program; agents that it has something for are named to their gateways.
-    pub fn take_program(&self) {
-        let (before, program, same_policy) = {
+    pub fn sync_desired_state(&self) {
+        let (before, snapshot, same_policy) = {
             let _one = self
                 .taking
                 .lock()
                 .unwrap_or_else(std::sync::PoisonError::into_inner);
-            let before = self.program();
+            let before = self.snapshot();
             // Before the program that may need it, so that nothing of it is offered without limit.
             let limits = room::Limits::of(&self.control.read());
             {
@@ -113,33 +113,33 @@ impl Partition {
             if newest <= before.epoch {
                 return;
             }
-            let (program, re_offering) = {
+            let (snapshot, re_offering) = {
                 let documents = self.control.read();
-                let program = self.control.program(&documents);
-                (program, Arc::new(state::drift::re_offering(&documents)))
+                let snapshot = self.control.snapshot(&documents);
+                (snapshot, Arc::new(state::drift::re_offering(&documents)))
             };
             let policy = self.re_offering.swap(re_offering.clone());
-            self.program.store(program.clone());
-            (before, program, policy == re_offering)
+            self.snapshot.store(snapshot.clone());
+            (before, snapshot, policy == re_offering)
         };
         if !self.leads() {
             return;
         }
         let difference = match same_policy {
-            true => Difference::between(&before, &program),
+            true => Difference::between(&before, &snapshot),
             false => Difference::everything(),
         };
         if !difference.is_empty() {
-            self.notify_affected(&program, &difference);
+            self.notify_affected(&snapshot, &difference);
         }
     }
 
     /// Tells the gateways which agents have something pending, or are to say whether they have received their offer.
-    pub fn notify_pending(&self, program: &Program) {
-        self.notify_affected(program, &Difference::everything());
+    pub fn notify_pending(&self, snapshot: &Snapshot) {
+        self.notify_affected(snapshot, &Difference::everything());
     }
 
-    fn notify_affected(&self, program: &Program, difference: &Difference) {
+    fn notify_affected(&self, snapshot: &Snapshot, difference: &Difference) {
         // At startup no gateway listens yet, and the scan would delay readiness.
         if self.notices.receiver_count() == 0 {
             return;
@@ -148,7 +148,7 @@ impl Partition {
         let re_offering = self.re_offering.load_full();
         let (age_max_ms, timeout_ms) = (self.offer_age_max_ms(), millis(self.config.offer_timeout));
         let mut pending = self.select_rows(|columns, row| {
-            is_affected(columns, difference, row) && is_due(columns, program, &re_offering, row)
+            is_affected(columns, difference, row) && is_due(columns, snapshot, &re_offering, row)
         });
         let late = liveness::late(
             &self.index.read(),
@@ -185,7 +185,7 @@ impl Partition {
     /// Renews the lease after a linearizable read of the control group that was sent at `sent`.
     pub async fn renew_lease(&self, sent: Instant) {
         self.try_read_components();
-        self.take_program();
+        self.sync_desired_state();
         if self.leads() {
             match self.ledger.linearize().await {
                 Ok(()) => self.confirm(sent),
@@ -221,7 +221,7 @@ impl Partition {
     /// Answers when no offer of an older program can be written any more: new ones are refused by the group, and the
     /// grants that are out have run out.
     pub async fn raise_floor(&self, epoch: u64) -> Result<(), ProposeError> {
-        self.take_program();
+        self.sync_desired_state();
         let entry = store::Entry {
             raise_floor: epoch,
             ..entry(vec![], vec![])
@@ -245,7 +245,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn a_floor_is_raised_when_no_grant_of_before_can_be_written_any_more() {
         let partition = testing::leader().await;
-        let epoch = partition.program().epoch.0;
+        let epoch = partition.snapshot().epoch.0;
         partition.last_grant_ms.store(0, Ordering::SeqCst);
         let begun = Instant::now();
         partition.raise_floor(epoch).await.unwrap();

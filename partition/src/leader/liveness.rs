@@ -175,8 +175,8 @@ impl Partition {
         };
         let now = self.monotonic_ms();
         if suspects.is_none() {
-            let (overdue, program) = (self.core().overdue(&connected, now), self.program());
-            let overdue = liveness::outside_rollouts(&self.index.read(), &overdue, &program);
+            let (overdue, snapshot) = (self.core().overdue(&connected, now), self.snapshot());
+            let overdue = liveness::outside_rollouts(&self.index.read(), &overdue, &snapshot);
             self.core().note_silence(overdue, connected.len(), now);
             self.core().find_suspects(&mut connected, now);
         }

@@ -6,13 +6,13 @@ use std::sync::Arc;
 use fleet::bucket::{Bucket, Counts};
 use fleet::churn::Turnover;
 use fleet::collector::Need;
+use fleet::desired_state::{
+    Condition, Deliveries, Epoch, RevisionNumber, Snapshot, SnapshotRole, matching,
+};
 use fleet::digest::Digest;
 use fleet::governance::pin;
 use fleet::membership::enlist::{Applicant, LeftOut, enlist};
 use fleet::offer::{Failure, State};
-use fleet::program::{
-    Condition, Deliveries, Epoch, Program, ProgramRole, RevisionNumber, matching,
-};
 use fleet::rollout::Signs;
 use fleet::waves;
 use proto::opamp::AgentCapabilities;
@@ -20,13 +20,13 @@ use proto::store::{self, Link, Member, MemberChunk};
 use proto::uid::Uid;
 use state::Rising;
 use state::bridge;
+use state::partition::assignment::came_from;
 use state::partition::keeps_row_in_rollout;
-use state::partition::place::came_from;
 use state::partition::stand::Stand;
 use state::partition::stand::verdicts::{Pace, Verdicts, converged_ms};
 
 use super::{Partition, desired_of};
-use crate::control::{bridge_resources, failures_since, program_roles, rollout_state};
+use crate::control::{bridge_resources, failures_since, rollout_state, snapshot_roles};
 use crate::ledger::{ProposeError, delete_any, entry, now_ms, put_any, table};
 use state::inventory::{Build, Columns, List, Row, chunk};
 
@@ -40,7 +40,7 @@ pub struct Candidate {
     pub uid: Uid,
     /// Index of its role in the revision; none: left out.
     pub role: Option<u32>,
-    /// Position of its row in [`fleet::program::Rows::all`], if its role uses variables.
+    /// Position of its row in [`fleet::desired_state::Rows::all`], if its role uses variables.
     #[serde(default)]
     pub row: Option<u32>,
     /// Why it is left out.
@@ -128,12 +128,12 @@ impl Partition {
         revision: &store::Revision,
         among: impl Fn(&Columns, &Row) -> bool,
     ) -> Vec<Candidate> {
-        let mut program = self.program();
+        let mut snapshot = self.snapshot();
         // The program does not have this revision yet.
         for (hash, keys) in bridge_resources(revision) {
-            Arc::make_mut(&mut program).resources.insert(hash, keys);
+            Arc::make_mut(&mut snapshot).resources.insert(hash, keys);
         }
-        let program_roles = program_roles(revision);
+        let snapshot_roles = snapshot_roles(revision);
         let broken_since = {
             let documents = self.control.read();
             let stored = documents.families.get(family);
@@ -141,12 +141,12 @@ impl Partition {
             let open = last.filter(|last| !rollout_state(last.value.state()).is_final());
             open.map(|open| failures_since(&open.value))
         };
-        let concerned = self.concerned(family, &program_roles);
+        let concerned = self.concerned(family, &snapshot_roles);
         let columns = self.index.read();
         let rows = concerned.rows(&columns).map(|(_, row)| row);
         let live = rows.filter(|row| !row.alias && among(&columns, row));
         // A completed one is not named any more.
-        let last = program.family(family).and_then(|f| f.rollout.as_ref());
+        let last = snapshot.family(family).and_then(|f| f.rollout.as_ref());
         let last = |row: &Row| {
             let mut lists = columns.lists_with_absent(&last?.id);
             Some((
@@ -155,8 +155,15 @@ impl Partition {
             ))
         };
         let of = (family, precedence);
-        let candidate =
-            |row| candidate(row, &program, of, &program_roles, (last(row), broken_since));
+        let candidate = |row| {
+            candidate(
+                row,
+                &snapshot,
+                of,
+                &snapshot_roles,
+                (last(row), broken_since),
+            )
+        };
         live.filter_map(candidate).collect()
     }
 
@@ -231,8 +238,8 @@ impl Partition {
 
     /// Agents that joined since this rollout's lists were made: outside of its figures.
     pub fn late(&self, rollout: &str) -> u64 {
-        let program = self.program();
-        let Some((family, _)) = program.rollout(rollout) else {
+        let snapshot = self.snapshot();
+        let Some((family, _)) = snapshot.rollout(rollout) else {
             return 0;
         };
         let concerned = self.concerned(&family.name, family.revisions.values().flatten());
@@ -245,7 +252,7 @@ impl Partition {
         let is_late = |(uid, row): &(&Uid, &Row)| {
             lists.iter_mut().all(|list| list.find(uid).is_none())
                 && !row.alias && row.link == Link::Connected
-                && desired_of(row, None, &program).conditions.iter().any(
+                && desired_of(row, None, &snapshot).conditions.iter().any(
                     |condition| matches!(condition, Condition::Late { rollout: id } if id == rollout),
                 )
         };
@@ -271,7 +278,7 @@ impl Partition {
         rollout: &store::Rollout,
         mut visit: impl FnMut(Uid, &state::inventory::Member, Option<&Row>, Bucket),
     ) {
-        let program = self.program();
+        let snapshot = self.snapshot();
         let uids: Vec<Uid> = {
             let columns = self.index.read();
             let Some(list) = columns.lists.get(&rollout.id) else {
@@ -280,7 +287,7 @@ impl Partition {
             list.iter().map(|(uid, _)| *uid).collect()
         };
         let silent = self.silent(&uids);
-        let mut stand = Stand::of(rollout, &program, now_ms(), self.silent_after_ms());
+        let mut stand = Stand::of(rollout, &snapshot, now_ms(), self.silent_after_ms());
         let columns = self.index.read();
         let Some(list) = columns.lists.get(&rollout.id) else {
             return;
@@ -374,7 +381,7 @@ impl Partition {
         pace: &mut Pace,
         read: impl FnOnce(&Verdicts) -> T,
     ) -> T {
-        let program = self.program();
+        let snapshot = self.snapshot();
         let mut kept = self.verdicts();
         let (now_ms, limit_ms) = (self.monotonic_ms(), self.silent_after_ms());
         let columns = self.index.read();
@@ -383,7 +390,7 @@ impl Partition {
         let due = verdicts.look(
             &columns,
             rollout,
-            &program,
+            &snapshot,
             (now_ms, crate::ledger::now_ms()),
             limit_ms,
             pace,
@@ -415,9 +422,9 @@ fn error_of(row: Option<&Row>, bucket: Bucket) -> String {
 /// broken counts, as in [`fleet::bucket::Sighting::since`].
 fn candidate(
     row: &Row,
-    program: &Program,
+    snapshot: &Snapshot,
     (family, precedence): (&str, i64),
-    roles: &[ProgramRole],
+    roles: &[SnapshotRole],
     (last, broken_since): (Option<(Epoch, &List)>, Option<Epoch>),
 ) -> Option<Candidate> {
     let names = matching(roles, row);
@@ -432,7 +439,7 @@ fn candidate(
         row: None,
         left_out: None,
         absent_from: None,
-        joining: joining(row, program),
+        joining: joining(row, snapshot),
         lacks: None,
         conflict: None,
         unchanged: false,
@@ -458,25 +465,25 @@ fn candidate(
         taken_from: None,
         need: None,
         has_earlier_package: delivery.is_some_and(|d| {
-            let collector = program
+            let collector = snapshot
                 .family(&d.family)
                 .and_then(|it| it.collector_of(d.hash));
             collector.is_some_and(|it| it.package_for(row).is_some())
         }),
     };
     let target = roles.iter().find(|role| names == [role.name.as_str()]);
-    let obstacle = target.and_then(|role| bridge::unfit(row, program, family, role));
+    let obstacle = target.and_then(|role| bridge::unfit(row, snapshot, family, role));
     let applicant = Applicant {
         owner: row.owner(),
-        granted: row.whose().granted,
+        granted: row.ownership().granted,
         roles: names,
-        claims: program.claims(row),
+        claims: snapshot.claims(row),
         duplicate: row.duplicate,
         many_collectors: obstacle.is_some(),
         accepts: row.can(AgentCapabilities::AcceptsRemoteConfig),
         stopped: row.stopped,
     };
-    match enlist(family, precedence, &applicant, program) {
+    match enlist(family, precedence, &applicant, snapshot) {
         Err(why) => {
             let obstacle = obstacle.filter(|_| why == LeftOut::ManyCollectors);
             candidate.left_out =
@@ -487,7 +494,7 @@ fn candidate(
         }
         Ok(listed) => {
             let at = roles.iter().position(|role| role.name == listed.role)?;
-            let target = match delivery_in(row, program, family, &roles[at]) {
+            let target = match delivery_in(row, snapshot, family, &roles[at]) {
                 Ok((target, position)) => {
                     candidate.row = position;
                     target
@@ -518,9 +525,9 @@ fn candidate(
             };
             // It has what was taken back from others, and is given back what it had first.
             let is_undone = |d: &state::inventory::Delivery| {
-                let family = program.family(family);
+                let family = snapshot.family(family);
                 family.is_some_and(|f| {
-                    f.undone(&d.rollout, RevisionNumber::stored(d.revision))
+                    f.rolled_back(&d.rollout, RevisionNumber::stored(d.revision))
                         .is_some()
                 })
             };
@@ -530,10 +537,10 @@ fn candidate(
                 taken_from.map(|(family, role)| (family.to_owned(), role.to_owned()));
             // Whoever has it now may have pinned it, too.
             let owner = row.owner().map_or(family, |(owner, _)| owner);
-            let held = pin::of(&program.pins, owner, row.uid.as_bytes(), row);
+            let held = pin::of(&snapshot.pins, owner, row.uid.as_bytes(), row);
             // One that holds it where this leads to holds nothing up.
             let leads_there = held.is_some_and(|pin| {
-                let family = program.family(owner);
+                let family = snapshot.family(owner);
                 let there = family.and_then(|f| f.role(pin.revision, &roles[at].name));
                 there.is_some_and(|role| role.delivery_for(row) == Some(target))
             });
@@ -547,9 +554,9 @@ fn candidate(
 /// What a rollout to this role would deliver to the agent, with [`Candidate::row`].
 fn delivery_in(
     row: &Row,
-    program: &Program,
+    snapshot: &Snapshot,
     family: &str,
-    role: &ProgramRole,
+    role: &SnapshotRole,
 ) -> Result<(Digest, Option<u32>), LeftOut> {
     let rows = match &role.delivery {
         Deliveries::One(hash) => return Ok((*hash, None)),
@@ -557,7 +564,7 @@ fn delivery_in(
     };
     let by = || rows.by().to_owned();
     let at = rows.position(row).ok_or_else(|| LeftOut::NoRow(by()))?;
-    match program.family(family) {
+    match snapshot.family(family) {
         Some(family) if keeps_row_in_rollout(row, family, role) => Err(LeftOut::KeyChanged(by())),
         _ => Ok((rows.all()[at].1, u32::try_from(at).ok())),
     }
@@ -565,9 +572,9 @@ fn delivery_in(
 
 /// See [`Candidate::joining`]. Under churn some pod is always between its registration and its first config. Comparing
 /// with what it runs in that moment would add a diff group to a preview.
-fn joining(row: &Row, program: &Program) -> Option<(String, String, u64)> {
+fn joining(row: &Row, snapshot: &Snapshot) -> Option<(String, String, u64)> {
     let Some(delivery) = &row.delivery else {
-        let desired = desired_of(row, None, program);
+        let desired = desired_of(row, None, snapshot);
         let (family, role) = desired.owner.filter(|_| desired.offerable)?;
         return Some((family, role, desired.revision?.0));
     };
@@ -600,7 +607,7 @@ impl Candidate {
 
 #[cfg(test)]
 mod tests {
-    use fleet::program::{OwnerChange, ProgramFamily, RevisionNumber};
+    use fleet::desired_state::{OwnerChange, RevisionNumber, SnapshotFamily};
     use fleet::selector::Selector;
 
     use super::*;
@@ -610,8 +617,8 @@ mod tests {
         Uid::from_wire(&[7; 16]).unwrap()
     }
 
-    fn role_named(name: &str) -> ProgramRole {
-        ProgramRole {
+    fn role_named(name: &str) -> SnapshotRole {
+        SnapshotRole {
             name: name.into(),
             selector: Selector::parse("*").unwrap(),
             delivery: Digest::of("test", &[b"target"]).into(),
@@ -621,8 +628,8 @@ mod tests {
         }
     }
 
-    fn family(name: &str, stable: Option<u64>) -> ProgramFamily {
-        ProgramFamily {
+    fn family(name: &str, stable: Option<u64>) -> SnapshotFamily {
+        SnapshotFamily {
             name: name.into(),
             precedence: 1,
             approvals: Default::default(),
@@ -630,7 +637,7 @@ mod tests {
             revisions: BTreeMap::new(),
             owner_change: OwnerChange::Ask,
             rollout: None,
-            undone: vec![],
+            rolled_back: vec![],
             unfinished: vec![],
         }
     }
@@ -658,7 +665,7 @@ mod tests {
     }
 
     fn seen_by(row: &Row, last: (Option<(Epoch, &List)>, Option<Epoch>)) -> Candidate {
-        let program = Program {
+        let snapshot = Snapshot {
             epoch: Epoch(1),
             families: vec![
                 family("web", Some(1)),
@@ -670,7 +677,7 @@ mod tests {
             lapsed: vec![],
             resources: Default::default(),
         };
-        candidate(row, &program, ("web", 5), &[role_named("agent")], last).unwrap()
+        candidate(row, &snapshot, ("web", 5), &[role_named("agent")], last).unwrap()
     }
 
     fn taken_from(candidate: &Candidate) -> Option<(&str, &str)> {

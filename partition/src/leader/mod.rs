@@ -28,8 +28,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use fleet::desired_state::Snapshot;
 use fleet::offer::open_for_ms;
-use fleet::program::Program;
 use proto::edge::{Notice, notice};
 use proto::uid::Uid;
 use state::inheritance::Predecessors;
@@ -46,12 +46,12 @@ pub use churn::{Found, Target};
 pub use liveness::Sign;
 pub use members::{Candidate, Counted as MemberCounts, MemberView};
 pub use occupancy::{Count, Counted, Occupancy, Older, Room};
-pub use state::inventory::state_word;
+pub use state::inventory::state_name;
 pub use state::partition::timing::{GRANT_LIFE, LEASE, LEASE_OVER};
 pub use state::partition::{
-    Beside, SERVER_CAPABILITIES, body, delivered_config, desired_config, desired_of,
-    doubt_condition, excluded_condition, history_key, is_failing, is_quiet, merge, merged_config,
-    millis, other_claims, place_of, places_of, room, state_of, unstable_keys,
+    Beside, SERVER_CAPABILITIES, assignment_of, assignments_of, body, delivered_config,
+    desired_config, desired_of, doubt_condition, excluded_condition, history_key, is_failing,
+    is_quiet, merge, merged_config, millis, other_claims, room, state_of, unstable_keys,
 };
 pub use state::retention::Retention;
 pub use usage::{Recorded, Usages};
@@ -169,9 +169,9 @@ pub struct Partition {
     config: Config,
     core: Mutex<Core>,
     started: Instant,
-    program: ArcSwap<Program>,
+    snapshot: ArcSwap<Snapshot>,
     /// Cache of [`Partition::isolated`].
-    paused_program: ArcSwap<Program>,
+    paused_snapshot: ArcSwap<Snapshot>,
     /// Agents that have something to pass on, of every region in which this node stores a partition.
     pub predecessors: ArcSwap<Predecessors>,
     /// Families that send once more what an agent has drifted from; as new as the program.
@@ -253,8 +253,8 @@ impl Partition {
             config,
             core: Mutex::new(Core::new(timing, 0)),
             started: Instant::now(),
-            program: ArcSwap::from_pointee(Program::default()),
-            paused_program: ArcSwap::default(),
+            snapshot: ArcSwap::from_pointee(Snapshot::default()),
+            paused_snapshot: ArcSwap::default(),
             re_offering: ArcSwap::default(),
             predecessors: ArcSwap::default(),
             taking: Mutex::default(),
@@ -295,8 +295,8 @@ impl Partition {
     }
 
     /// The program it decides by.
-    pub fn program(&self) -> Arc<Program> {
-        self.program.load_full()
+    pub fn snapshot(&self) -> Arc<Snapshot> {
+        self.snapshot.load_full()
     }
 
     /// How long ago each of these agents was heard.

@@ -87,7 +87,7 @@ impl Partition {
         let Some(waiting) = counted.take_if(answered) else {
             return;
         };
-        // Before anybody else finds that the count was answered: see [`Partition::take_program`].
+        // Before anybody else finds that the count was answered: see [`Partition::sync_desired_state`].
         let bounds = self.rooms.open(quotas);
         drop(counted);
         let given = quotas
@@ -146,14 +146,14 @@ impl Partition {
 
     fn scan_occupancy(&self, counter: &mut Counter) -> Occupancy {
         let limits = self.rooms.limits();
-        let program = self.program();
+        let snapshot = self.snapshot();
         let re_offering = self.re_offering.load_full();
         self.rooms.begin_count();
         let counted = {
             let columns = self.index.read();
             counter.count(
                 &columns,
-                &program,
+                &snapshot,
                 &re_offering,
                 &limits,
                 crate::runtime::batch(ASKED_AT_ONCE),

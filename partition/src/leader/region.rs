@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use fleet::desired_state::Snapshot;
 use fleet::family::stop_delivery;
-use fleet::program::Program;
 use proto::edge::Report;
 use proto::store;
 use state::layout::{DEFAULT_REGION, Layout, REGION_LABEL, stored_region};
@@ -56,24 +56,24 @@ impl Partition {
             && Layout::of(&self.control.read(), false).regions().len() > 1
     }
 
-    /// `program` with every rollout paused, if the cluster has several regions and this one is cut off.
-    pub(super) fn isolated(&self, program: &Program) -> Option<Arc<Program>> {
+    /// `snapshot` with every rollout paused, if the cluster has several regions and this one is cut off.
+    pub(super) fn isolated(&self, snapshot: &Snapshot) -> Option<Arc<Snapshot>> {
         let confirmed_ms = self.confirmed_ms.load(Ordering::SeqCst);
         if self.monotonic_ms().saturating_sub(confirmed_ms) < millis(ISOLATED_AFTER)
             || Layout::of(&self.control.read(), false).regions().len() < 2
         {
             return None;
         }
-        let cached = self.paused_program.load_full();
-        if cached.epoch == program.epoch {
+        let cached = self.paused_snapshot.load_full();
+        if cached.epoch == snapshot.epoch {
             return Some(cached);
         }
-        let mut paused = program.clone();
+        let mut paused = snapshot.clone();
         for rollout in paused.families.iter_mut().flat_map(|f| &mut f.rollout) {
             rollout.running = false;
         }
         let paused = Arc::new(paused);
-        self.paused_program.store(paused.clone());
+        self.paused_snapshot.store(paused.clone());
         Some(paused)
     }
 }

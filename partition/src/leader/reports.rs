@@ -54,7 +54,7 @@ impl Partition {
         let seen_ms = millis(evaluated.began.duration_since(self.started));
         handled(&mut self.core(), uid, &report, &evaluation, seen_ms);
         evaluation.pending |= self.core().is_owed(uid);
-        evaluation.pending |= evaluation.epoch != self.program.load().epoch;
+        evaluation.pending |= evaluation.epoch != self.snapshot.load().epoch;
         let mut answer = answer(&report, evaluation);
         // The gateway counts a grant from its call, but the grant began only with the evaluation.
         if answer.grant_ms > 0 {

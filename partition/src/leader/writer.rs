@@ -168,7 +168,7 @@ impl Partition {
                     Err(ProposeError::Conflict(found)) if tries < TRIES => {
                         self.bodies.follow(&found)
                     }
-                    Err(ProposeError::StaleEpoch(_)) if tries < TRIES => self.take_program(),
+                    Err(ProposeError::StaleEpoch(_)) if tries < TRIES => self.sync_desired_state(),
                     result => {
                         _ = job
                             .reply

@@ -26,8 +26,8 @@ use self::budget::Budget;
 use self::conversations::Conversations;
 use self::offers::Offers;
 use self::overlays::Overlays;
+pub use self::owners::Override;
 use self::owners::Owners;
-pub use self::owners::Word;
 use self::replicas::Replicas;
 use self::rollouts::Rollouts;
 use self::starts::Starts;
@@ -213,7 +213,7 @@ pub enum Fact {
     Says {
         event: u64,
         agent: u32,
-        word: Word,
+        word: Override,
     },
     /// Somebody was told that the revision with this delivery stands still, or goes back.
     Stands {

@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use fleet::desired_state::{OwnerChange, RollBack, Scope};
 use fleet::digest::Digest;
-use fleet::program::{OwnerChange, RollBack, Scope};
 use fleet::rollout::State;
 use proto::store;
 
@@ -22,7 +22,7 @@ const WRITTEN_WITHIN_MS: u64 = 2_500;
 
 /// What a person does to an agent.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Word {
+pub enum Override {
     Labelled(&'static str),
     /// Of this family it is to be, said by this program. None: what was said before counts no more.
     Said {
@@ -36,7 +36,7 @@ pub struct Owners {
     /// Families and rollouts, by the version of the newest.
     documents: BTreeMap<u64, Arc<Ledger>>,
     /// By the number in the audit event that would record it.
-    words: BTreeMap<u64, (u32, Word)>,
+    words: BTreeMap<u64, (u32, Override)>,
     /// So many entries of each partition were judged, and what it is after them.
     judged: BTreeMap<GroupId, (u64, Arc<Ledger>)>,
     agents: BTreeMap<u32, Agent>,
@@ -178,7 +178,7 @@ impl Owners {
         was: &store::Agent,
         record: &store::Agent,
         partition: &Ledger,
-    ) -> Option<Word> {
+    ) -> Option<Override> {
         let to = &record.granted.as_ref()?.family;
         let last = was.delivery.as_ref()?;
         let documents = self.documents.get(&record.resolved_epoch)?;
@@ -195,27 +195,27 @@ impl Owners {
                 && was.resolved_epoch < doc.opened
                 && (joined_late || taken_from.is_some_and(|from| from.family == last.family))
         };
-        documents.rollouts().any(missed).then(|| Word::Said {
+        documents.rollouts().any(missed).then(|| Override::Said {
             of: Some(to.clone()),
             epoch: record.resolved_epoch,
         })
     }
 
-    fn hears(&mut self, id: u32, record: Option<&store::Agent>, word: Word) {
+    fn hears(&mut self, id: u32, record: Option<&store::Agent>, word: Override) {
         let owner = record.and_then(|record| record.delivery.as_ref());
         let owner = owner.map(|last| last.family.clone());
         let agent = self.agents.entry(id).or_default();
         match word {
-            Word::Labelled(value) => {
+            Override::Labelled(value) => {
                 agent.label = Some(value);
                 self.seen.push("relabelled");
             }
-            Word::Said { of: None, .. } => {
+            Override::Said { of: None, .. } => {
                 (agent.said, agent.granted) = (None, None);
                 agent.put_back();
                 self.seen.push("words taken back");
             }
-            Word::Said {
+            Override::Said {
                 of: Some(of),
                 epoch,
             } => {

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use control::controller::Verb;
 use control::ops::{self, Caller, retry::clear_failures};
+use fleet::desired_state::PinTarget;
 use fleet::governance::actor::Role;
-use fleet::program::PinTarget;
 use fleet::selector::Selector;
 use proto::{api, store};
 use sim::time::{now_ms, sleep_ms, wall_ms};

@@ -193,7 +193,7 @@ fn leader(number: usize, control: &Control) -> Arc<Partition> {
     let (follower, mut changes) = (partition.clone(), control.changes());
     drop(spawn(async move {
         while changes.changed().await.is_ok() {
-            follower.take_program();
+            follower.sync_desired_state();
         }
     }));
     partition

@@ -19,7 +19,7 @@ mod texts;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use fleet::program::{Difference, Program};
+use fleet::desired_state::{Difference, Snapshot};
 use foldhash::HashMap;
 use proto::store::Link;
 use proto::uid::Uid;
@@ -65,7 +65,7 @@ struct Known {
 
 /// What the statuses were computed from.
 struct Basis {
-    program: Arc<Program>,
+    snapshot: Arc<Snapshot>,
     lists_changed: u64,
     changes: u64,
 }
@@ -73,7 +73,7 @@ struct Basis {
 impl Basis {
     /// Whether an agent can have another status although its row is the same.
     fn is_outdated_by(&self, newer: &Basis) -> bool {
-        let (old, new) = (&self.program, &newer.program);
+        let (old, new) = (&self.snapshot, &newer.snapshot);
         self.lists_changed != newer.lists_changed
             || !Arc::ptr_eq(old, new) && !Difference::between(old, new).is_empty()
     }
@@ -121,7 +121,7 @@ impl Class {
 
 impl Catalog {
     /// Brings the catalog up to date with the rows, the desired state and the wall clock.
-    pub fn refresh(&mut self, index: &Index, program: &Arc<Program>, now_ms: u64) {
+    pub fn refresh(&mut self, index: &Index, snapshot: &Arc<Snapshot>, now_ms: u64) {
         let unused = self
             .known
             .iter()
@@ -132,7 +132,7 @@ impl Catalog {
             *self = Catalog::default();
         }
         let (mut added, mut removed) = (Vec::new(), Vec::new());
-        let (changed, before) = self.advance(index, program);
+        let (changed, before) = self.advance(index, snapshot);
         for batch in self.with_expired(changed, now_ms).chunks(BATCH) {
             let columns = index.read();
             let mut rows = Rising::of(&columns.rows);
@@ -144,7 +144,7 @@ impl Catalog {
                     removed.extend(known);
                     continue;
                 };
-                let status = Status::of(row, &columns, program, now_ms);
+                let status = Status::of(row, &columns, snapshot, now_ms);
                 let at = self.update(row, status, before, *facts_may_differ);
                 let next = self.profiles.len() as u32;
                 let profile = self.profiles.entry(Profile::of(row, now_ms));
@@ -164,21 +164,21 @@ impl Catalog {
             .zip(self.basis.as_ref())
             .is_some_and(|(old, new)| old.is_outdated_by(new))
         {
-            self.reevaluate(index, program, now_ms);
+            self.reevaluate(index, snapshot, now_ms);
         }
     }
 
     /// The desired state that the statuses were last computed from.
-    pub fn program(&self) -> Option<Arc<Program>> {
-        self.basis.as_ref().map(|it| it.program.clone())
+    pub fn snapshot(&self) -> Option<Arc<Snapshot>> {
+        self.basis.as_ref().map(|it| it.snapshot.clone())
     }
 
     /// Moves the basis to the present, and returns the agents that have changed and the basis before. If the changes
     /// are not known, it returns all agents and no basis.
-    fn advance(&mut self, index: &Index, program: &Arc<Program>) -> (Vec<Uid>, Option<Basis>) {
+    fn advance(&mut self, index: &Index, snapshot: &Arc<Snapshot>) -> (Vec<Uid>, Option<Basis>) {
         let columns = index.read();
         let before = self.basis.replace(Basis {
-            program: program.clone(),
+            snapshot: snapshot.clone(),
             lists_changed: columns.lists_changed,
             changes: columns.changes.position(),
         });

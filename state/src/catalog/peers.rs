@@ -6,7 +6,7 @@
 
 use std::hash::Hash;
 
-use fleet::program::{FactTests, Program};
+use fleet::desired_state::{FactTests, Snapshot};
 use foldhash::HashMap;
 use proto::uid::Uid;
 
@@ -44,8 +44,8 @@ impl<'n, K: Hash + Eq> Numbering<'n, K> {
 }
 
 impl Peers {
-    fn by_rows(catalog: &Catalog, program: &Program) -> Self {
-        let (tests, mut groups, mut count) = (program.fact_tests(), Vec::new(), 0);
+    fn by_rows(catalog: &Catalog, snapshot: &Snapshot) -> Self {
+        let (tests, mut groups, mut count) = (snapshot.fact_tests(), Vec::new(), 0);
         for table in &catalog.tables {
             let mut numbering = Numbering::continuing(&mut count);
             let kinds = table.classes.iter().zip(&table.profiles);
@@ -58,7 +58,7 @@ impl Peers {
             groups.push(of_table);
         }
         let mut peers = Peers { groups, count };
-        let named = program.named_agents().flat_map(|uid| Uid::from_wire(uid));
+        let named = snapshot.named_agents().flat_map(|uid| Uid::from_wire(uid));
         for index in named.filter_map(|uid| catalog.positions.find(uid)) {
             let at = catalog.positions.at[index];
             peers.groups[at.table as usize][at.slot as usize] = peers.count;
@@ -77,8 +77,8 @@ impl Peers {
             if positions.uids.get(from) == Some(uid) {
                 let at = positions.at[from];
                 let group = &mut self.groups[at.table as usize][at.slot as usize];
-                let place = (member.role, member.wave, member.unchanged);
-                *group = numbering.of((*group, place, &member.taken_from));
+                let assignment = (member.role, member.wave, member.unchanged);
+                *group = numbering.of((*group, assignment, &member.taken_from));
                 from += 1;
             }
         }
@@ -105,12 +105,12 @@ fn split_by_fact(groups: &mut [u32], column: &Column, tests: &FactTests<'_>, cou
 
 impl Catalog {
     /// Computes every agent's status again. Returns the number of rows that it evaluated.
-    pub(super) fn reevaluate(&mut self, index: &Index, program: &Program, now_ms: u64) -> usize {
-        let mut peers = Peers::by_rows(self, program);
+    pub(super) fn reevaluate(&mut self, index: &Index, snapshot: &Snapshot, now_ms: u64) -> usize {
+        let mut peers = Peers::by_rows(self, snapshot);
         // One lock from here on, or a list could change under the agent that stands for its peers.
         let columns = index.read();
         for (rollout, list) in &columns.lists {
-            if program.rollout(rollout).is_some() {
+            if snapshot.rollout(rollout).is_some() {
                 peers.split_by_list(list, &self.positions);
             }
         }
@@ -127,7 +127,7 @@ impl Catalog {
                     let row = columns.rows.get(&stored.uid(slot))?;
                     // A row that has just been written may no longer be a peer. The next refresh reads it.
                     let is_peer = row.version == stored.version(slot);
-                    let status = self.number(Status::of(row, &columns, program, now_ms));
+                    let status = self.number(Status::of(row, &columns, snapshot, now_ms));
                     *shared = is_peer.then_some(status);
                     evaluated += 1;
                     Some(status)
@@ -151,7 +151,7 @@ mod tests {
     use std::collections::BTreeMap;
     use std::sync::Arc;
 
-    use fleet::program::{Deliveries, Rows};
+    use fleet::desired_state::{Deliveries, Rows};
     use prost::Message;
     use proto::store;
 
@@ -190,31 +190,31 @@ mod tests {
         agent
     }
 
-    fn program(draw: &mut Draw) -> Arc<Program> {
-        let mut program = drawn::program(draw);
+    fn snapshot(draw: &mut Draw) -> Arc<Snapshot> {
+        let mut snapshot = drawn::snapshot(draw);
         if draw.one_in(2) {
             let row = |key: &str, revision| (key.to_owned(), drawn::hash("web", "agent", revision));
             let hashes = BTreeMap::from([row("a", 1), row("b", 2)]);
             let rows = Arc::new(Rows::new(draw.of(&["site", "label:site"]), hashes));
-            for roles in program.families[0].revisions.values_mut() {
+            for roles in snapshot.families[0].revisions.values_mut() {
                 roles[0].delivery = Deliveries::ByRow(rows.clone());
             }
         }
-        Arc::new(program)
+        Arc::new(snapshot)
     }
 
     fn list_again(mirror: &mut IndexMirror, draw: &mut Draw) {
         let rollout = draw.of(&[ID, OTHER_ID]);
         mirror.delete(table::MEMBERS, &chunk(rollout, 0));
-        let places = [(); 3].map(|()| drawn::member(draw));
+        let assignments = [(); 3].map(|()| drawn::member(draw));
         let member = |uid: Uid| {
-            let place = places.get(draw.below(4) as usize)?;
+            let assignment = assignments.get(draw.below(4) as usize)?;
             Some(store::Member {
                 uid: uid.as_bytes().to_vec(),
-                role: place.role,
-                wave: place.wave,
-                unchanged: place.unchanged,
-                taken_from: place.taken_from.as_ref().map(|from| store::Owner {
+                role: assignment.role,
+                wave: assignment.wave,
+                unchanged: assignment.unchanged,
+                taken_from: assignment.taken_from.as_ref().map(|from| store::Owner {
                     family: from.0.to_string(),
                     role: from.1.to_string(),
                 }),
@@ -243,11 +243,11 @@ mod tests {
                 mirror.put(table::AGENT, uid.as_bytes(), 1, &agent);
             }
             mirror.publish();
-            let mut desired = program(&mut draw);
+            let mut desired = snapshot(&mut draw);
             for step in 0..12 {
                 match draw.one_in(3) {
                     true => list_again(&mut mirror, &mut draw),
-                    false => desired = program(&mut draw),
+                    false => desired = snapshot(&mut draw),
                 }
                 let now_ms = NOW_MS + step * 5_000;
                 catalog.refresh(&index, &desired, now_ms);
@@ -260,7 +260,7 @@ mod tests {
         }
     }
 
-    fn alike(catalog: &mut Catalog, program: &Arc<Program>) -> (Index, IndexMirror) {
+    fn alike(catalog: &mut Catalog, snapshot: &Arc<Snapshot>) -> (Index, IndexMirror) {
         let index = Index::default();
         let mut mirror = index.mirror();
         for uid in uids() {
@@ -274,36 +274,36 @@ mod tests {
             mirror.put(table::AGENT, uid.as_bytes(), 1, &agent.encode_to_vec());
         }
         mirror.publish();
-        catalog.refresh(&index, program, NOW_MS);
+        catalog.refresh(&index, snapshot, NOW_MS);
         (index, mirror)
     }
 
     #[test]
     fn a_selector_on_host_names_costs_one_evaluation_for_each_result() {
-        let (mut catalog, before) = (Catalog::default(), Arc::<Program>::default());
+        let (mut catalog, before) = (Catalog::default(), Arc::<Snapshot>::default());
         let (index, _) = alike(&mut catalog, &before);
         let mut family = drawn::family(&mut Draw(1), "web", 1);
         for role in family.revisions.values_mut().flatten() {
             role.selector = drawn::selector("host.name = 0*");
         }
-        let after = Program {
+        let after = Snapshot {
             families: vec![family].into(),
-            ..Program::default()
+            ..Snapshot::default()
         };
         assert_eq!(catalog.reevaluate(&index, &after, NOW_MS), 2);
     }
 
     #[test]
     fn a_row_that_was_written_during_the_refresh_does_not_stand_for_its_peers() {
-        let (mut catalog, program) = (Catalog::default(), Arc::<Program>::default());
-        let (index, mut mirror) = alike(&mut catalog, &program);
+        let (mut catalog, snapshot) = (Catalog::default(), Arc::<Snapshot>::default());
+        let (index, mut mirror) = alike(&mut catalog, &snapshot);
         let lost = store::Agent {
             link: store::Link::Lost.into(),
             ..store::Agent::default()
         };
         mirror.put(table::AGENT, &[1; 16], 2, &lost.encode_to_vec());
         mirror.publish();
-        catalog.reevaluate(&index, &program, NOW_MS);
+        catalog.reevaluate(&index, &snapshot, NOW_MS);
         let is_lost = |uid: &Uid| status(&catalog, *uid).unwrap().link == store::Link::Lost;
         assert_eq!(uids().filter(is_lost).count(), 1);
     }

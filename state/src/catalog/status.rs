@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use fleet::bucket::UNHEALTHY_AFTER_MS;
+use fleet::desired_state::{Assignment, Condition, Desired, Reason, Snapshot};
 use fleet::family::stop_delivery;
 use fleet::offer::State;
-use fleet::program::{Condition, Desired, Place, Program, Reason};
 use fleet::restored::Doubt;
 use proto::opamp::AgentCapabilities;
 use proto::store::{Link, Match};
@@ -13,7 +13,7 @@ use proto::store::{Link, Match};
 use crate::drift::{Norms, Seen};
 use crate::inventory::{Columns, Row};
 use crate::partition::{
-    Beside, desired_of, excluded_condition, is_quiet, other_claims, place_of, state_of,
+    Beside, assignment_of, desired_of, excluded_condition, is_quiet, other_claims, state_of,
 };
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
@@ -56,18 +56,25 @@ pub struct Owner {
 }
 
 impl Status {
-    pub(crate) fn of(row: &Row, columns: &Columns, program: &Program, now_ms: u64) -> Self {
-        let place = place_of(columns, program, row.uid, row.whose());
-        let desired = desired_of(row, place, program);
-        let beside = Beside::of(columns, program, row.uid, place.as_ref(), false, now_ms);
-        let claims = competing_claims(row, program, place, &desired);
+    pub(crate) fn of(row: &Row, columns: &Columns, snapshot: &Snapshot, now_ms: u64) -> Self {
+        let assignment = assignment_of(columns, snapshot, row.uid, row.ownership());
+        let desired = desired_of(row, assignment, snapshot);
+        let beside = Beside::of(
+            columns,
+            snapshot,
+            row.uid,
+            assignment.as_ref(),
+            false,
+            now_ms,
+        );
+        let claims = competing_claims(row, snapshot, assignment, &desired);
         let decided = desired
             .conditions
             .iter()
             .chain(&claims)
             .map(Condition::name);
         let mut conditions: Vec<_> = decided
-            .chain(flags(row, program, place, &desired, now_ms))
+            .chain(flags(row, snapshot, assignment, &desired, now_ms))
             .collect();
         conditions.sort_unstable();
         conditions.dedup();
@@ -149,8 +156,8 @@ pub const FLAGS: [&str; 10] = [
 
 fn flags(
     row: &Row,
-    program: &Program,
-    place: Option<Place<'_>>,
+    snapshot: &Snapshot,
+    assignment: Option<Assignment<'_>>,
     desired: &Desired,
     now_ms: u64,
 ) -> impl Iterator<Item = &'static str> + use<> {
@@ -159,7 +166,7 @@ fn flags(
         delivery.is_some_and(|d| d.state == State::Applied && d.effective == Match::More);
     let is_new = desired.delivery != delivery.map(|last| last.hash);
     let set = [
-        row.word().conflict.is_some(),
+        row.last_full_report().conflict.is_some(),
         row.duplicate,
         row.can(AgentCapabilities::AcceptsRemoteConfig)
             && !row.can(AgentCapabilities::ReportsRemoteConfig),
@@ -167,11 +174,13 @@ fn flags(
         row.in_restart_loop(now_ms),
         runs_more && !row.many_collectors(),
         matches!(
-            row.word().doubt(program.epoch.incarnation()),
+            row.last_full_report().doubt(snapshot.epoch.incarnation()),
             Doubt::Unheard
         ),
-        place.is_some_and(|place| excluded_condition(row, program, &place, desired).is_some()),
-        is_new && crate::bridge::withheld(row, program, desired).is_some(),
+        assignment.is_some_and(|assignment| {
+            excluded_condition(row, snapshot, &assignment, desired).is_some()
+        }),
+        is_new && crate::bridge::withheld(row, snapshot, desired).is_some(),
         row.dropped_attributes(),
     ];
     FLAGS
@@ -183,13 +192,13 @@ fn flags(
 /// Other families that claim an agent for which a rollout's member list decides.
 pub fn competing_claims(
     row: &Row,
-    program: &Program,
-    place: Option<Place<'_>>,
+    snapshot: &Snapshot,
+    assignment: Option<Assignment<'_>>,
     desired: &Desired,
 ) -> Vec<Condition> {
     match desired.reason {
         Reason::Wave { .. } | Reason::Waiting { .. } | Reason::RolledBack { .. } => {
-            other_claims(row, place, program)
+            other_claims(row, assignment, snapshot)
         }
         _ => vec![],
     }

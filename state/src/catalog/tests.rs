@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use fleet::desired_state::{Epoch, OwnerChange, RevisionNumber, SnapshotFamily, SnapshotRole};
 use fleet::digest::Digest;
-use fleet::program::{Epoch, OwnerChange, ProgramFamily, ProgramRole, RevisionNumber};
 use fleet::selector::Selector;
 use prost::Message;
 use proto::store;
@@ -50,8 +50,8 @@ fn config(name: &str) -> Digest {
     Digest::of("test", &[name.as_bytes()])
 }
 
-fn program(selector: &str, delivery: &str) -> Arc<Program> {
-    let role = ProgramRole {
+fn snapshot(selector: &str, delivery: &str) -> Arc<Snapshot> {
+    let role = SnapshotRole {
         name: "agent".into(),
         selector: Selector::parse(selector).unwrap(),
         delivery: config(delivery).into(),
@@ -59,7 +59,7 @@ fn program(selector: &str, delivery: &str) -> Arc<Program> {
         needs: Arc::default(),
         collector: None,
     };
-    let family = ProgramFamily {
+    let family = SnapshotFamily {
         name: "web".into(),
         precedence: 1,
         approvals: Default::default(),
@@ -67,13 +67,13 @@ fn program(selector: &str, delivery: &str) -> Arc<Program> {
         revisions: BTreeMap::from([(RevisionNumber(1), vec![role])]),
         owner_change: OwnerChange::Ask,
         rollout: None,
-        undone: vec![],
+        rolled_back: vec![],
         unfinished: vec![],
     };
-    Arc::new(Program {
+    Arc::new(Snapshot {
         epoch: Epoch(1),
         families: vec![family].into(),
-        ..Program::default()
+        ..Snapshot::default()
     })
 }
 
@@ -159,13 +159,13 @@ fn the_catalog_answers_as_a_scan_of_the_rows_does() {
     let mut states = BTreeSet::new();
     for seed in 0..4 {
         let (mut dice, index, mut catalog) = (Dice(seed), Index::default(), Catalog::default());
-        let (mut mirror, mut now_ms, mut desired) = (index.mirror(), 1_000_000, program("*", "a"));
+        let (mut mirror, mut now_ms, mut desired) = (index.mirror(), 1_000_000, snapshot("*", "a"));
         for step in 0..60 {
             if dice.below(25) == 0 {
                 mirror.reset();
             }
             if dice.below(6) == 0 {
-                desired = program(dice.pick(&SELECTORS), dice.pick(&["a", "a", "b"]));
+                desired = snapshot(dice.pick(&SELECTORS), dice.pick(&["a", "a", "b"]));
             }
             change(&mut mirror, &mut dice, now_ms);
             now_ms += dice.below(25_000);
@@ -265,7 +265,7 @@ fn the_catalog_answers_as_a_scan_of_the_rows_does() {
 #[test]
 fn a_catalog_that_missed_changes_reads_every_row_and_does_not_keep_old_slots() {
     let (mut dice, index, mut catalog) = (Dice(1), Index::default(), Catalog::default());
-    let (mut mirror, desired) = (index.mirror(), program("*", "a"));
+    let (mut mirror, desired) = (index.mirror(), snapshot("*", "a"));
     let mut put = |number: u64, times: usize| {
         for _ in 0..times {
             let agent = store::Agent {

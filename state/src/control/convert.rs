@@ -2,11 +2,11 @@
 
 use fleet::budget::Budget;
 use fleet::collector::{Collector, Package};
+use fleet::desired_state::{OwnerChange, PinTarget, RevisionNumber, RollBack, Scope, SnapshotPin};
 use fleet::digest::Digest;
 use fleet::family::{ConfigFile, ConfigMap, Role};
 use fleet::governance::approval::Approval;
 use fleet::governance::pin::Pin;
-use fleet::program::{OwnerChange, PinTarget, ProgramPin, RevisionNumber, RollBack, Scope};
 use fleet::roles::{Outline, order_back};
 use fleet::rollout::{
     Check, CheckSpec, Clock, Direction, Forgiven, Gate, OnStop, PlanSpec, Role as RoleProgress,
@@ -699,7 +699,7 @@ pub fn pin(stored: &store::Pin) -> Option<Pin> {
     };
     Some(Pin {
         name: name.clone(),
-        held: ProgramPin {
+        held: SnapshotPin {
             family: family.clone(),
             target,
             revision: RevisionNumber(*revision),

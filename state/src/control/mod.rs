@@ -4,14 +4,14 @@ mod convert;
 pub mod deletion;
 pub mod operators;
 pub mod overlays;
-mod program;
+mod snapshot;
 pub mod tokens;
 pub mod variables;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use fleet::program::{Epoch, PinTarget, Program, ProgramPin, RevisionNumber};
+use fleet::desired_state::{Epoch, PinTarget, RevisionNumber, Snapshot, SnapshotPin};
 use fleet::rollout::State;
 use prost::Message;
 use proto::cluster_id::ClusterId;
@@ -23,7 +23,7 @@ pub use convert::{
     policy_to_store, revision_settings, role, role_to_store, rollout, rollout_state, settings,
     settings_in_force, settings_to_store, stored_rollout_state,
 };
-pub use program::{bridge_resources, failures_since, first_epoch, needs, program_roles};
+pub use snapshot::{bridge_resources, failures_since, first_epoch, needs, snapshot_roles};
 
 use crate::ledger::table;
 
@@ -81,24 +81,24 @@ pub struct Documents {
     pub regions: BTreeMap<String, Doc<store::Region>>,
     /// Version of the newest change of families, rollouts, pins or sources: the counter of the program's epoch. A family
     /// that goes leaves no version behind, and the document that it is gone does.
-    program_version: u64,
+    snapshot_version: u64,
 }
 
 /// The desired-state snapshot of these documents. A pin also holds the agents that it was inherited from, so that one
 /// that returns is offered nothing else before the controller gives the pin back.
-pub fn build_program(documents: &Documents) -> Program {
-    let mut program = program::build(documents);
+pub fn build_snapshot(documents: &Documents) -> Snapshot {
+    let mut snapshot = snapshot::build(documents);
     for pin in documents.live_pins() {
         let held = pin.value.predecessors.iter().filter_map(|uid| {
-            Some(ProgramPin {
+            Some(SnapshotPin {
                 family: pin.value.family.clone(),
                 target: PinTarget::Agent(uid.as_slice().try_into().ok()?),
                 revision: RevisionNumber(pin.value.revision),
             })
         });
-        program.pins.extend(held);
+        snapshot.pins.extend(held);
     }
-    program
+    snapshot
 }
 
 /// Has the revision not passed every check yet?
@@ -151,7 +151,7 @@ impl Documents {
                 table::FAMILY | table::ROLLOUT | table::PIN | table::SOURCE | table::GONE
             )
         {
-            self.program_version = self.program_version.max(*version);
+            self.snapshot_version = self.snapshot_version.max(*version);
         }
         match table {
             table::FAMILY => set(&mut self.families, name, document),
@@ -194,7 +194,7 @@ impl Documents {
 
     /// Stamp of the program that these documents make.
     pub fn epoch(&self) -> Epoch {
-        Epoch::new(self.incarnation(), self.program_version)
+        Epoch::new(self.incarnation(), self.snapshot_version)
     }
 
     /// Which cluster of its name this is.
@@ -355,7 +355,7 @@ impl Documents {
     }
 
     /// Has this pin of a selector ended, and has no rollout of its family been completed since? See
-    /// [`fleet::program::Program::lapsed`].
+    /// [`fleet::desired_state::Snapshot::lapsed`].
     pub fn is_lapsed(&self, pin: &store::Pin) -> bool {
         let family = self
             .families

@@ -5,9 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use fleet::desired_state::Rows;
 use fleet::digest::Digest;
 use fleet::family::{ConfigMap, delivery_hash};
-use fleet::program::Rows;
 use fleet::value::{Segment, Value};
 use fleet::variables::{
     Reference, UnknownRow, Values, Variables, may_refer, references, substitute,
@@ -309,7 +309,7 @@ mod tests {
             ..store::Revision::default()
         };
         assert_eq!(of(&revision), Some(variables()));
-        let [first, second] = [(); 2].map(|()| super::super::program_roles(&revision));
+        let [first, second] = [(); 2].map(|()| super::super::snapshot_roles(&revision));
         assert!(std::ptr::eq(
             first[0].rows().unwrap(),
             second[0].rows().unwrap()

@@ -4,10 +4,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use fleet::desired_state::{Condition, Desired, Reason};
 use fleet::digest::Digest;
 use fleet::drift::{Answer, Drift, Identity, Policy, Subject, Why, answer, drift};
 use fleet::offer::{Reported, State};
-use fleet::program::{Condition, Desired, Reason};
 use fleet::selector::Facts;
 use fleet::versions::{self, Spread, Violation};
 use proto::store::{self, Match};

@@ -1,6 +1,6 @@
 //! What a row and a family's policy say about drift.
 
-use fleet::program::RevisionNumber;
+use fleet::desired_state::RevisionNumber;
 use proto::store::{Attribute, ConfigState, ConfigStatus, Delivery, DeliveryState};
 use proto::uid::Uid;
 

@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
 
-use fleet::program::ProgramRole;
+use fleet::desired_state::SnapshotRole;
 use fleet::selector::Selector;
 
 use super::Row;
@@ -32,7 +32,7 @@ struct Known {
 /// Which of these roles match a row?
 #[derive(Clone, Copy, Debug)]
 pub struct Question<'r> {
-    roles: &'r [ProgramRole],
+    roles: &'r [SnapshotRole],
     /// Of the list of their selectors; none: answers are not kept.
     number: Option<u32>,
 }
@@ -41,7 +41,7 @@ pub struct Question<'r> {
 
 impl<'r> Question<'r> {
     /// About these roles.
-    pub fn of(roles: &'r [ProgramRole]) -> Self {
+    pub fn of(roles: &'r [SnapshotRole]) -> Self {
         let number = (roles.len() <= ROLES_MAX).then(|| {
             let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
             known.number(roles)
@@ -53,7 +53,7 @@ impl<'r> Question<'r> {
     }
 
     /// The roles.
-    pub fn roles(&self) -> &'r [ProgramRole] {
+    pub fn roles(&self) -> &'r [SnapshotRole] {
         self.roles
     }
 
@@ -90,7 +90,7 @@ impl<'r> Question<'r> {
 
 impl Known {
     /// The number of this list of selectors; none: there are no more.
-    fn number(&mut self, roles: &[ProgramRole]) -> Option<u32> {
+    fn number(&mut self, roles: &[SnapshotRole]) -> Option<u32> {
         let asked = || roles.iter().map(|role| &role.selector);
         let same = |(list, _): &&(Vec<Selector>, u32)| list.iter().eq(asked());
         if let Some(at) = self.lists.iter().position(|list| same(&list)) {
@@ -119,9 +119,9 @@ mod tests {
     use super::*;
     use crate::inventory::Interner;
 
-    fn roles(selectors: &[&str]) -> Vec<ProgramRole> {
+    fn roles(selectors: &[&str]) -> Vec<SnapshotRole> {
         let hash = Digest::of("test", &[]);
-        let role = |selector: &&str| ProgramRole {
+        let role = |selector: &&str| SnapshotRole {
             name: (*selector).into(),
             selector: Selector::parse(selector).unwrap(),
             delivery: hash.into(),

@@ -32,8 +32,8 @@ pub use list::{List, Walk};
 pub use matched::Question;
 pub(crate) use profile::Profile;
 pub use record::{
-    RecordFacts, Said, is_healthy, old_key, owner, reported, resolved, reverted, state, state_word,
-    state_word_stored, store_key, stored_state, whose, word,
+    RecordFacts, Said, is_healthy, last_full_report, old_key, owner, ownership, reported, resolved,
+    reverted, state, state_name, store_key, stored_state, stored_state_name,
 };
 pub use row::{Delivery, NAME_KEYS, Row, RowFields, Shape, SharedFields, effective_key};
 pub use watched::Watched;

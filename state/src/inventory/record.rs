@@ -1,10 +1,10 @@
 //! What a stored record says, in the domain's words.
 
+use fleet::desired_state::{Assignment, Claim, Epoch, Ownership, Snapshot, key, overrides};
 use fleet::digest::Digest;
 use fleet::drift::{self, Identity};
 use fleet::offer::{Reported, State};
-use fleet::program::{Claim, Epoch, Ownership, Place, Program, key, overrides};
-use fleet::restored::Word;
+use fleet::restored::LastFullReport;
 use fleet::selector::Facts;
 use proto::opamp::AgentCapabilities;
 use proto::store::{self, ConfigState, DeliveryState};
@@ -41,8 +41,8 @@ pub fn resolved(epoch: u64) -> Option<Epoch> {
 }
 
 /// What stands in a record about a restore.
-pub fn word(agent: &store::Agent) -> Word {
-    Word {
+pub fn last_full_report(agent: &store::Agent) -> LastFullReport {
+    LastFullReport {
         heard_in: u16::try_from(agent.heard_in).unwrap_or(u16::MAX),
         conflict: Digest::from_slice(&agent.conflict),
     }
@@ -108,7 +108,7 @@ pub fn owner(agent: &store::Agent) -> Option<(&str, &str)> {
 }
 
 /// Whose it is, and what a person has said last about that.
-pub fn whose(agent: &store::Agent) -> Ownership<'_> {
+pub fn ownership(agent: &store::Agent) -> Ownership<'_> {
     let granted = agent.granted.as_ref();
     Ownership {
         owner: owner(agent),
@@ -117,7 +117,7 @@ pub fn whose(agent: &store::Agent) -> Ownership<'_> {
     }
 }
 
-/// See [`fleet::program::Subject::old_key`]. `facts` are the agent's.
+/// See [`fleet::desired_state::Subject::old_key`]. `facts` are the agent's.
 pub fn old_key<'a>(agent: &'a store::Agent, facts: &impl Facts) -> Option<(&'a str, &'a str)> {
     let stored = agent.delivery.as_ref()?.key.as_ref()?;
     (stored.value != key(&stored.by, facts)).then_some((&stored.by, &stored.value))
@@ -137,18 +137,18 @@ pub fn store_key(agent: &mut store::Agent, by: String) -> bool {
 // === impl Said ===
 
 impl Said {
-    /// A word that was said by this program. `claims` and `places`: the agent's, by it.
+    /// An override made under this snapshot, in which the agent has these `claims` and `assignments`.
     pub fn of<'a>(
-        word: &overrides::Override<'a>,
+        decision: &overrides::Override<'a>,
         claims: &[Claim<'a>],
-        places: &[Place<'a>],
-        program: &'a Program,
+        assignments: &[Assignment<'a>],
+        snapshot: &'a Snapshot,
     ) -> Self {
-        let Some((family, role)) = word.granted() else {
+        let Some((family, role)) = decision.granted() else {
             return Said::default();
         };
-        let kept_from = word
-            .kept_from(claims, places, program)
+        let kept_from = decision
+            .kept_from(claims, assignments, snapshot)
             .into_iter()
             .map(str::to_owned);
         Said {
@@ -156,7 +156,7 @@ impl Said {
                 family: family.to_owned(),
                 role: role.to_owned(),
             }),
-            epoch: program.epoch.0,
+            epoch: snapshot.epoch.0,
             kept_from: kept_from.collect(),
             accepts_key: false,
         }
@@ -181,8 +181,8 @@ impl Said {
     }
 }
 
-/// The word people see.
-pub fn state_word(state: State) -> &'static str {
+/// The name that operators see.
+pub fn state_name(state: State) -> &'static str {
     match state {
         State::Offered => "offered",
         State::Applying => "applying",
@@ -194,9 +194,9 @@ pub fn state_word(state: State) -> &'static str {
     }
 }
 
-/// As [`state_word`], of a stored state; empty for one of a newer version.
-pub fn state_word_stored(stored: DeliveryState) -> &'static str {
-    state(stored).map_or("", state_word)
+/// As [`state_name`], of a stored state; empty for one of a newer version.
+pub fn stored_state_name(stored: DeliveryState) -> &'static str {
+    state(stored).map_or("", state_name)
 }
 
 impl Facts for RecordFacts<'_> {

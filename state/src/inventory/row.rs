@@ -5,10 +5,10 @@ use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
 use fleet::bridge::{self, Managed};
+use fleet::desired_state::{Epoch, Ownership};
 use fleet::digest::Digest;
 use fleet::offer::{Failure, Offer, Reported, State, failure_of};
-use fleet::program::{Epoch, Ownership};
-use fleet::restored::Word;
+use fleet::restored::LastFullReport;
 use fleet::rollout::loops_until;
 use fleet::selector::Facts;
 use proto::opamp::AgentCapabilities;
@@ -19,7 +19,7 @@ use super::Interner;
 use super::answer::Answer;
 use super::build::Build;
 use super::facts::{self, Fact, Merged};
-use super::record::{is_healthy, old_key, reported, resolved, reverted, state, word};
+use super::record::{is_healthy, last_full_report, old_key, reported, resolved, reverted, state};
 use super::row_wire::WireRow;
 use super::upgrade::{Upgrade, accepts_packages};
 use super::values::Values;
@@ -141,7 +141,7 @@ pub struct SharedFields {
     pub refused: Box<[Digest]>,
     /// Two agents, one uid.
     pub duplicate: bool,
-    /// See [`Word::heard_in`].
+    /// See [`LastFullReport::heard_in`].
     pub(super) heard_in: u16,
     /// It runs what it had applied before its last delivery again: see [`fleet::drift::reverted`].
     pub reverted: bool,
@@ -231,7 +231,7 @@ impl Row {
         let many_collectors = agent.bridge.is_some() || facts.iter().any(is_bridge);
         let health = agent.health.as_ref();
         let status = agent.status.as_ref();
-        let Word { heard_in, conflict } = word(agent);
+        let LastFullReport { heard_in, conflict } = last_full_report(agent);
         let exceptions = Exceptions {
             refusals: refused(agent).map(|(_, of)| of).collect(),
             conflict,
@@ -295,14 +295,14 @@ impl Row {
     }
 
     /// What its record says about a restore.
-    pub fn word(&self) -> Word {
-        Word {
+    pub fn last_full_report(&self) -> LastFullReport {
+        LastFullReport {
             heard_in: self.heard_in,
             conflict: self.exceptions.as_ref().and_then(|rare| rare.conflict),
         }
     }
 
-    /// See [`fleet::program::Subject::old_key`].
+    /// See [`fleet::desired_state::Subject::old_key`].
     pub fn old_key(&self) -> Option<(&str, &str)> {
         let (by, key) = self.exceptions.as_ref()?.old_key.as_ref()?;
         Some((by, key))
@@ -388,7 +388,7 @@ impl Row {
     }
 
     /// Whose it is, and what a person has said last about that.
-    pub fn whose(&self) -> Ownership<'_> {
+    pub fn ownership(&self) -> Ownership<'_> {
         Ownership {
             owner: self.owner(),
             granted: self.granted.as_ref().map(|to| (&*to.0, &*to.1)),

@@ -1,13 +1,13 @@
 //! Which agents a change of the desired state can affect.
 
-use fleet::program::Difference;
+use fleet::desired_state::Difference;
 
 use crate::inventory::{Columns, Row};
 
 /// If false, the agent's desired state and status are the same in both snapshots.
 pub fn is_affected(columns: &Columns, difference: &Difference, row: &Row) -> bool {
-    let whose = row.whose();
-    let mut owners = whose.owner.into_iter().chain(whose.granted);
+    let ownership = row.ownership();
+    let mut owners = ownership.owner.into_iter().chain(ownership.granted);
     let is_changed = |rollout: &str| {
         let member = || columns.lists.get(rollout)?.get(&row.uid);
         let lender = || member()?.taken_from.as_ref();
@@ -21,7 +21,7 @@ pub fn is_affected(columns: &Columns, difference: &Difference, row: &Row) -> boo
 
 #[cfg(test)]
 mod tests {
-    use fleet::program::Program;
+    use fleet::desired_state::Snapshot;
     use prost::Message;
     use proto::store;
     use proto::uid::Uid;
@@ -31,7 +31,7 @@ mod tests {
     use crate::inventory::{Index, chunk};
     use crate::ledger::{Mirror, table};
     use crate::partition::drawn::{self, Draw, ID, NOW_MS, OTHER_ID};
-    use crate::partition::{desired_of, is_due, place_of};
+    use crate::partition::{assignment_of, desired_of, is_due};
 
     /// Agents of both drawn families, some of them members of each one's rollout.
     fn fleet(draw: &mut Draw) -> Index {
@@ -72,7 +72,7 @@ mod tests {
         let (mut unaffected, mut differing) = (0, 0);
         for round in 0..120 {
             let index = fleet(&mut draw);
-            let (before, other) = (drawn::program(&mut draw), drawn::program(&mut draw));
+            let (before, other) = (drawn::snapshot(&mut draw), drawn::snapshot(&mut draw));
             let mut after = before.clone();
             let at = draw.below(2) as usize;
             match draw.below(8) {
@@ -83,12 +83,12 @@ mod tests {
             }
             let (difference, columns) = (Difference::between(&before, &after), index.read());
             for row in columns.rows.values() {
-                let evaluate = |program: &Program| {
-                    let place = place_of(&columns, program, row.uid, row.whose());
+                let evaluate = |snapshot: &Snapshot| {
+                    let assignment = assignment_of(&columns, snapshot, row.uid, row.ownership());
                     (
-                        desired_of(row, place, program),
-                        Status::of(row, &columns, program, NOW_MS),
-                        is_due(&columns, program, &Default::default(), row),
+                        desired_of(row, assignment, snapshot),
+                        Status::of(row, &columns, snapshot, NOW_MS),
+                        is_due(&columns, snapshot, &Default::default(), row),
                     )
                 };
                 if is_affected(&columns, &difference, row) {

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use fleet::desired_state::{Desired, Reason};
 use fleet::digest::Digest;
 use fleet::family::ConfigMap;
-use fleet::program::{Desired, Reason};
 use fleet::value::{Path, Value};
 
 use crate::control::{Documents, config_map, role as to_role, variables};

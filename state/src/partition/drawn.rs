@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use fleet::digest::Digest;
-use fleet::program::{
-    Epoch, ExpiredPin, OwnerChange, PinTarget, Program, ProgramFamily, ProgramPin, ProgramRole,
-    ProgramRollout, RevisionNumber, RollBack, Scope,
+use fleet::desired_state::{
+    Epoch, ExpiredPin, OwnerChange, PinTarget, RevisionNumber, RollBack, Scope, Snapshot,
+    SnapshotFamily, SnapshotPin, SnapshotRole, SnapshotRollout,
 };
+use fleet::digest::Digest;
 use fleet::selector::Selector;
 use proto::opamp::AgentCapabilities;
 use proto::store::{self, Link};
@@ -46,7 +46,7 @@ pub(crate) fn selector(text: &str) -> Selector {
     Selector::parse(text).expect("a selector")
 }
 
-pub(crate) fn family(draw: &mut Draw, name: &str, precedence: i64) -> ProgramFamily {
+pub(crate) fn family(draw: &mut Draw, name: &str, precedence: i64) -> SnapshotFamily {
     let selectors = [
         "role = agent",
         "role = gateway",
@@ -55,7 +55,7 @@ pub(crate) fn family(draw: &mut Draw, name: &str, precedence: i64) -> ProgramFam
         "*",
     ];
     let mut roles = |revision| {
-        let role = |role: &&str| ProgramRole {
+        let role = |role: &&str| SnapshotRole {
             name: (*role).into(),
             selector: selector(draw.of(&selectors)),
             delivery: hash(name, role, revision).into(),
@@ -65,7 +65,7 @@ pub(crate) fn family(draw: &mut Draw, name: &str, precedence: i64) -> ProgramFam
         };
         (RevisionNumber(revision), ROLES.iter().map(role).collect())
     };
-    ProgramFamily {
+    SnapshotFamily {
         name: name.into(),
         precedence,
         approvals: Default::default(),
@@ -73,7 +73,7 @@ pub(crate) fn family(draw: &mut Draw, name: &str, precedence: i64) -> ProgramFam
         stable: (!draw.one_in(4)).then_some(RevisionNumber(1)),
         owner_change: draw.of(&[OwnerChange::Ask, OwnerChange::Auto]),
         rollout: None,
-        undone: vec![],
+        rolled_back: vec![],
         unfinished: vec![],
     }
 }
@@ -83,13 +83,13 @@ fn some_role(draw: &mut Draw) -> impl Iterator<Item = String> {
     role.into_iter()
 }
 
-pub(crate) fn rollout_of(draw: &mut Draw, id: &str) -> ProgramRollout {
+pub(crate) fn rollout_of(draw: &mut Draw, id: &str) -> SnapshotRollout {
     let going_back = draw.one_in(3);
     let returning = going_back && !draw.one_in(3);
-    ProgramRollout {
+    SnapshotRollout {
         id: id.into(),
         from: (!draw.one_in(4)).then_some(RevisionNumber(1)),
-        way_back: draw.one_in(4).then_some(RevisionNumber(1)),
+        rollback_target: draw.one_in(4).then_some(RevisionNumber(1)),
         to: RevisionNumber(2),
         running: !going_back && !draw.one_in(3),
         open_waves: ROLES.map(|r| (r.to_owned(), draw.below(4) as u32)).into(),
@@ -117,11 +117,11 @@ pub(crate) fn rollout_of(draw: &mut Draw, id: &str) -> ProgramRollout {
     }
 }
 
-pub(crate) fn program(draw: &mut Draw) -> Program {
+pub(crate) fn snapshot(draw: &mut Draw) -> Snapshot {
     let (mut web, mut db) = (family(draw, "web", 2), family(draw, "db", 1));
     web.rollout = (!draw.one_in(8)).then(|| rollout_of(draw, ID));
     db.rollout = draw.one_in(2).then(|| rollout_of(draw, OTHER_ID));
-    let pin = |target| ProgramPin {
+    let pin = |target| SnapshotPin {
         family: "web".into(),
         target,
         revision: RevisionNumber(1),
@@ -136,7 +136,7 @@ pub(crate) fn program(draw: &mut Draw) -> Program {
         ended: Epoch(draw.of(&[5, 15])),
     });
     let lapsed = lapsed.into_iter().collect();
-    Program {
+    Snapshot {
         epoch: Epoch(11),
         families: vec![web, db].into(),
         pins,

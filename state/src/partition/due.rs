@@ -3,46 +3,46 @@
 use std::collections::BTreeSet;
 
 use fleet::bucket::UNHEALTHY_AFTER_MS;
+use fleet::desired_state::{
+    Assignment, Condition, Desired, Epoch, Reason, RevisionNumber, Snapshot, SnapshotFamily,
+    SnapshotRole, Subject, desired, desired_borrowed, key,
+};
 use fleet::family::stop_delivery;
 use fleet::offer::{Decision, Reported, Situation, State, Why, decide};
-use fleet::program::{
-    Condition, Desired, Epoch, Place, Program, ProgramFamily, ProgramRole, Reason, RevisionNumber,
-    Subject, desired, desired_borrowed, key,
-};
 use fleet::restored::Doubt;
 use proto::opamp::AgentCapabilities;
 use proto::store::{self, Link};
 use proto::uid::Uid;
 
+use super::assignment_of;
 use super::evaluate::changes_owner;
-use super::place_of;
 use crate::inventory::{Columns, Row};
 use crate::{bridge, drift};
 
 /// Would this row be sent something, be asked what it runs, or have its key stored, at its next message?
 pub fn is_due(
     columns: &Columns,
-    program: &Program,
+    snapshot: &Snapshot,
     re_offering: &BTreeSet<String>,
     row: &Row,
 ) -> bool {
     if row.alias {
         return false;
     }
-    let doubt = row.word().doubt(program.epoch.incarnation());
+    let doubt = row.word().doubt(snapshot.epoch.incarnation());
     if row.restart_pending || doubt == Doubt::Unheard || has_lost_config(row) {
         return true;
     }
-    let place = place_of(columns, program, row.uid, row.whose());
-    let desired = desired_borrowed(&subject_of(row, place), program);
-    let decision = next_for(row, &desired, program, re_offering);
-    matches!(decision, Decision::Offer(_) | Decision::Adopt(_)) || has_key_to_store(row, program)
+    let assignment = assignment_of(columns, snapshot, row.uid, row.ownership());
+    let desired = desired_borrowed(&subject_of(row, assignment), snapshot);
+    let decision = next_for(row, &desired, snapshot, re_offering);
+    matches!(decision, Decision::Offer(_) | Decision::Adopt(_)) || has_key_to_store(row, snapshot)
 }
 
 /// Its key has changed within its row. Unless that is stored now, a later row for the new key would need a decision.
-fn has_key_to_store(row: &Row, program: &Program) -> bool {
+fn has_key_to_store(row: &Row, snapshot: &Snapshot) -> bool {
     row.old_key().is_some_and(|(by, old)| {
-        let family = row.owner().and_then(|(name, _)| program.family(name));
+        let family = row.owner().and_then(|(name, _)| snapshot.family(name));
         family.is_some_and(|family| family.is_same_row(by, old, key(by, row)))
     })
 }
@@ -61,10 +61,10 @@ fn has_lost_config(row: &Row) -> bool {
 pub fn next_for(
     row: &Row,
     desired: &Desired<&str>,
-    program: &Program,
+    snapshot: &Snapshot,
     re_offering: &BTreeSet<String>,
 ) -> Decision {
-    let decision = decide(&situation(row, desired, program));
+    let decision = decide(&situation(row, desired, snapshot));
     let policy = row
         .owner()
         .is_some_and(|(family, _)| re_offering.contains(family));
@@ -78,7 +78,7 @@ pub fn next_for(
 }
 
 /// A row's situation at its next message, if that says nothing new. Room is asked for when it is offered something.
-fn situation<'r>(row: &'r Row, desired: &Desired<&str>, program: &Program) -> Situation<'r> {
+fn situation<'r>(row: &'r Row, desired: &Desired<&str>, snapshot: &Snapshot) -> Situation<'r> {
     Situation {
         desired: desired.delivery,
         offerable: desired.offerable,
@@ -87,9 +87,9 @@ fn situation<'r>(row: &'r Row, desired: &Desired<&str>, program: &Program) -> Si
         reported: row.reported,
         refused: &row.refused,
         accepts: row.can(AgentCapabilities::AcceptsRemoteConfig),
-        many_collectors: bridge::withheld(row, program, desired).is_some(),
+        many_collectors: bridge::withheld(row, snapshot, desired).is_some(),
         duplicate: row.duplicate,
-        doubt: row.word().doubt(program.epoch.incarnation()),
+        doubt: row.word().doubt(snapshot.epoch.incarnation()),
         changes_owner: changes_owner(row.owner(), desired),
         has_room: true,
         proves_not_received: false,
@@ -97,9 +97,9 @@ fn situation<'r>(row: &'r Row, desired: &Desired<&str>, program: &Program) -> Si
 }
 
 /// What a row should run.
-pub fn desired_of(row: &Row, place: Option<Place<'_>>, program: &Program) -> Desired {
-    let mut desired = desired(&subject_of(row, place), program);
-    let is_withheld = bridge::withheld(row, program, &desired).is_some();
+pub fn desired_of(row: &Row, assignment: Option<Assignment<'_>>, snapshot: &Snapshot) -> Desired {
+    let mut desired = desired(&subject_of(row, assignment), snapshot);
+    let is_withheld = bridge::withheld(row, snapshot, &desired).is_some();
     desired.offerable &= !is_withheld;
     // An agent that cannot be configured is on no member list, and would otherwise be late to every rollout.
     if !row.can(AgentCapabilities::AcceptsRemoteConfig) || is_withheld {
@@ -108,15 +108,15 @@ pub fn desired_of(row: &Row, place: Option<Place<'_>>, program: &Program) -> Des
             .retain(|condition| !matches!(condition, Condition::Late { .. }));
     }
     if desired.reason == Reason::Kept {
-        desired.revision = missed_revision(row, program);
+        desired.revision = missed_revision(row, snapshot);
     }
     desired
 }
 
 /// The stable revision of the agent's family, if the agent runs an earlier or withdrawn config of that family instead.
-fn missed_revision(row: &Row, program: &Program) -> Option<RevisionNumber> {
+fn missed_revision(row: &Row, snapshot: &Snapshot) -> Option<RevisionNumber> {
     let delivery = row.delivery.as_deref().filter(|it| it.revision != 0)?;
-    let family = program.family(&delivery.family)?;
+    let family = snapshot.family(&delivery.family)?;
     let open = family.rollout.as_ref().filter(|it| !it.returning);
     let mut current = family.stable.into_iter().chain(open.map(|it| it.to));
     let is_current = current.any(|revision| {
@@ -127,37 +127,41 @@ fn missed_revision(row: &Row, program: &Program) -> Option<RevisionNumber> {
 }
 
 /// Whether a rollout to `target` leaves the agent out because its key has changed.
-pub fn keeps_row_in_rollout(row: &Row, family: &ProgramFamily, target: &ProgramRole) -> bool {
+pub fn keeps_row_in_rollout(row: &Row, family: &SnapshotFamily, target: &SnapshotRole) -> bool {
     subject_of(row, None).awaits_key_decision(family, target)
 }
 
-/// Who claims it beside its owner: see [`fleet::program::other_claims`].
-pub fn other_claims(row: &Row, place: Option<Place<'_>>, program: &Program) -> Vec<Condition> {
-    fleet::program::other_claims(&subject_of(row, place), program)
+/// Who claims it beside its owner: see [`fleet::desired_state::other_claims`].
+pub fn other_claims(
+    row: &Row,
+    assignment: Option<Assignment<'_>>,
+    snapshot: &Snapshot,
+) -> Vec<Condition> {
+    fleet::desired_state::other_claims(&subject_of(row, assignment), snapshot)
 }
 
 /// A row as the domain decides about it.
-pub(super) fn subject_of<'a>(row: &'a Row, place: Option<Place<'a>>) -> Subject<'a, Row> {
-    let whose = row.whose();
+pub(super) fn subject_of<'a>(row: &'a Row, assignment: Option<Assignment<'a>>) -> Subject<'a, Row> {
+    let ownership = row.ownership();
     Subject {
         uid: *row.uid.as_bytes(),
         owned_since: row.delivery.as_ref().map(|d| Epoch(d.owned_since)),
-        granted: whose.granted,
-        resolved: whose.resolved,
+        granted: ownership.granted,
+        resolved: ownership.resolved,
         kept_from: row.kept_from(),
         old_key: row.old_key(),
         stopped: row.stopped,
         components: row.build.as_ref().and_then(|build| build.available()),
         accepts_packages: row.accepts_packages(),
         facts: row,
-        owner: whose.owner,
+        owner: ownership.owner,
         delivery: row.delivery.as_ref().map(|d| d.hash),
         revision: row
             .delivery
             .as_ref()
             .and_then(|d| RevisionNumber::stored(d.revision)),
         offered_by: row.delivery.as_ref().map_or("", |d| &d.rollout),
-        place,
+        assignment,
     }
 }
 
@@ -176,20 +180,21 @@ impl Beside {
     /// Of an agent with its place, where whoever was `silent` is known.
     pub fn of(
         columns: &Columns,
-        program: &Program,
+        snapshot: &Snapshot,
         uid: Uid,
-        place: Option<&Place<'_>>,
+        assignment: Option<&Assignment<'_>>,
         silent: bool,
         now_ms: u64,
     ) -> Self {
-        let list = place.and_then(|place| columns.lists.get(place.rollout));
+        let list = assignment.and_then(|assignment| columns.lists.get(assignment.rollout));
         let member = list.and_then(|list| list.get(&uid));
-        let is_open = |place: &Place<'_>| {
-            let rollout = program.rollout(place.rollout);
+        let is_open = |assignment: &Assignment<'_>| {
+            let rollout = snapshot.rollout(assignment.rollout);
             rollout.is_some_and(|(_, rollout)| !rollout.ended)
         };
         Beside {
-            unchanged: member.is_some_and(|member| member.unchanged) && place.is_some_and(is_open),
+            unchanged: member.is_some_and(|member| member.unchanged)
+                && assignment.is_some_and(is_open),
             silent,
             now_ms,
         }

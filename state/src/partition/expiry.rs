@@ -1,23 +1,23 @@
 //! Which records of absent agents expire.
 
-use fleet::program::{PinTarget, Program};
+use fleet::desired_state::{PinTarget, Snapshot};
 use proto::store::Link;
 
 use crate::inventory::{Columns, Row};
 
 /// Whether the agent has been absent since `cutoff_ms` and nothing depends on its record.
-pub fn is_expired(row: &Row, columns: &Columns, program: &Program, cutoff_ms: u64) -> bool {
+pub fn is_expired(row: &Row, columns: &Columns, snapshot: &Snapshot, cutoff_ms: u64) -> bool {
     // Removing a member that vanished would remove its failure from the gate.
     let in_open_rollout = || {
         let mut rollouts = columns.listed.get(&row.uid).into_iter().flatten();
         rollouts.any(|id| {
-            program
+            snapshot
                 .rollout(id)
                 .is_some_and(|(_, rollout)| !rollout.ended)
         })
     };
     let is_pinned = || {
-        program
+        snapshot
             .pins
             .iter()
             .any(|pin| pin.target == PinTarget::Agent(*row.uid.as_bytes()))

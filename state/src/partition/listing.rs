@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use fleet::program::{
-    Desired, Place, Program, ProgramRole, ProgramRollout, ResolvedAssignment, RoleMatch,
+use fleet::desired_state::{
+    Assignment, Desired, ResolvedAssignment, RoleMatch, Snapshot, SnapshotRole, SnapshotRollout,
     desired_borrowed, desired_for_member,
 };
 
@@ -13,8 +13,8 @@ use crate::inventory::{Columns, Member, Question, Row, Walk};
 
 /// A rollout that the program names.
 pub struct Listing<'a> {
-    program: &'a Program,
-    rollout: &'a ProgramRollout,
+    snapshot: &'a Snapshot,
+    rollout: &'a SnapshotRollout,
     /// Which roles of its target match.
     asked: Question<'a>,
     /// By role and wave, as far as members were found there; none: the target has no such role.
@@ -23,11 +23,11 @@ pub struct Listing<'a> {
 
 /// Every agent of a partition, in rising order, with the lists that may decide for it.
 pub struct Everybody<'a> {
-    program: &'a Program,
+    snapshot: &'a Snapshot,
     lists: Vec<(Listing<'a>, Walk<'a>)>,
     /// Where the lists name the agent at hand.
     named: Vec<Named<'a>>,
-    places: Vec<Place<'a>>,
+    assignments: Vec<Assignment<'a>>,
 }
 
 /// Index of a list, and the agent's line in it.
@@ -37,10 +37,10 @@ type Named<'a> = (usize, &'a Member);
 
 impl<'a> Listing<'a> {
     /// None: the program does not name the rollout.
-    pub(super) fn of(program: &'a Program, id: &str) -> Option<Self> {
-        let (family, rollout) = program.rollout(id)?;
+    pub(super) fn of(snapshot: &'a Snapshot, id: &str) -> Option<Self> {
+        let (family, rollout) = snapshot.rollout(id)?;
         Some(Listing {
-            program,
+            snapshot,
             rollout,
             asked: Question::of(family.roles(rollout.to)),
             waves: BTreeMap::new(),
@@ -56,16 +56,23 @@ impl<'a> Listing<'a> {
     where
         'a: 'm,
     {
-        let Listing { program, asked, .. } = *self;
-        let place = self.place(member);
-        let look_up = || ResolvedAssignment::of(program, place.as_ref()?);
+        let Listing {
+            snapshot, asked, ..
+        } = *self;
+        let assignment = self.assignment(member);
+        let look_up = || ResolvedAssignment::of(snapshot, assignment.as_ref()?);
         let wave = self.waves.entry((member.role, member.wave));
-        let placed = *wave.or_insert_with(look_up);
-        let fit = |_: &[ProgramRole], _: &ProgramRole| {
+        let assigned = *wave.or_insert_with(look_up);
+        let fit = |_: &[SnapshotRole], _: &SnapshotRole| {
             RoleMatch::of(asked.holds(row, member.role), || asked.count(row))
         };
-        let desired = desired_for_member(&subject_of(row, place), placed.as_ref(), program, fit);
-        (placed, desired)
+        let desired = desired_for_member(
+            &subject_of(row, assignment),
+            assigned.as_ref(),
+            snapshot,
+            fit,
+        );
+        (assigned, desired)
     }
 
     /// How many roles of its target match; 0 where that of the list is not among them.
@@ -76,12 +83,12 @@ impl<'a> Listing<'a> {
         }
     }
 
-    fn place<'m>(&self, member: &'m Member) -> Option<Place<'m>>
+    fn assignment<'m>(&self, member: &'m Member) -> Option<Assignment<'m>>
     where
         'a: 'm,
     {
         let role = self.asked.roles().get(member.role as usize)?;
-        Some(Place {
+        Some(Assignment {
             rollout: &self.rollout.id,
             role: &role.name,
             wave: member.wave,
@@ -93,40 +100,44 @@ impl<'a> Listing<'a> {
 // === impl Everybody ===
 
 impl<'a> Everybody<'a> {
-    pub(super) fn of(columns: &'a Columns, program: &'a Program) -> Self {
-        let rollouts = program.families.iter().filter_map(|f| f.rollout.as_ref());
-        let list = |rollout: &ProgramRollout| {
+    pub(super) fn of(columns: &'a Columns, snapshot: &'a Snapshot) -> Self {
+        let rollouts = snapshot.families.iter().filter_map(|f| f.rollout.as_ref());
+        let list = |rollout: &SnapshotRollout| {
             let members = columns.lists.get(&rollout.id)?;
-            Some((Listing::of(program, &rollout.id)?, members.walk()))
+            Some((Listing::of(snapshot, &rollout.id)?, members.walk()))
         };
         Everybody {
-            program,
+            snapshot,
             lists: rollouts.filter_map(list).collect(),
             named: vec![],
-            places: vec![],
+            assignments: vec![],
         }
     }
 
-    /// What an agent should run, whose uid is greater than that of the call before. As [`super::place_of`] has it.
+    /// What an agent should run, whose uid is greater than that of the call before. As [`super::assignment_of`] has it.
     pub(super) fn desired(&mut self, row: &'a Row) -> Desired<&'a str> {
         self.named.clear();
-        self.places.clear();
+        self.assignments.clear();
         for (at, (listing, members)) in self.lists.iter_mut().enumerate() {
             if let Some(member) = members.find(&row.uid)
-                && let Some(place) = listing.place(member)
+                && let Some(assignment) = listing.assignment(member)
             {
                 self.named.push((at, member));
-                self.places.push(place);
+                self.assignments.push(assignment);
             }
         }
-        let counts = self.program.effective_assignment(row.whose(), &self.places);
-        let is = |place: &Place<'_>| counts.is_some_and(|counts| counts.rollout == place.rollout);
-        match self.places.iter().position(is) {
+        let counts = self
+            .snapshot
+            .effective_assignment(row.ownership(), &self.assignments);
+        let is = |assignment: &Assignment<'_>| {
+            counts.is_some_and(|counts| counts.rollout == assignment.rollout)
+        };
+        match self.assignments.iter().position(is) {
             Some(found) => {
                 let (at, member) = self.named[found];
                 self.lists[at].0.desired(row, member).1
             }
-            None => desired_borrowed(&subject_of(row, None), self.program),
+            None => desired_borrowed(&subject_of(row, None), self.snapshot),
         }
     }
 }

@@ -1,12 +1,12 @@
 //! Who is there: what presence tells, held against the records.
 
+use fleet::desired_state::Snapshot;
 use fleet::offer::{Receipt, is_to_be_asked, on_time};
-use fleet::program::Program;
 use proto::opamp::AgentCapabilities;
 use proto::store::{self, Link};
 use proto::uid::Uid;
 
-use super::merge::{link_word, transition};
+use super::merge::{link_name, transition};
 use super::presence::{Core, News};
 use crate::inventory::{Columns, Row};
 
@@ -43,11 +43,11 @@ pub fn connected_among(columns: &Columns, uids: &[Uid]) -> Vec<(Uid, bool)> {
 
 /// How many of these agents, which come in rising order, were last sent something else than the revision of an open rollout.
 /// Only their silence can be blamed on load: a revision that kills its agents must not delay the verdict on itself.
-pub fn outside_rollouts(columns: &Columns, uids: &[Uid], program: &Program) -> usize {
+pub fn outside_rollouts(columns: &Columns, uids: &[Uid], snapshot: &Snapshot) -> usize {
     let mut rows = crate::Rising::of(&columns.rows);
     let is_outside = |uid: &&Uid| {
         let delivery = rows.find(uid).and_then(|row| row.delivery.as_deref());
-        let rollout = delivery.and_then(|delivery| program.rollout(&delivery.rollout));
+        let rollout = delivery.and_then(|delivery| snapshot.rollout(&delivery.rollout));
         rollout.is_none_or(|(_, rollout)| rollout.ended)
     };
     uids.iter().filter(is_outside).count()
@@ -123,7 +123,7 @@ pub fn link(
     if agent.link() == link {
         return None;
     }
-    let (from, word) = (link_word(agent.link()), link_word(link));
+    let (from, word) = (link_name(agent.link()), link_name(link));
     agent.link = link.into();
     agent.link_since_ms = now_ms;
     Some(transition(now_ms, word, from, word, detail))

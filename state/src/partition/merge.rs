@@ -166,7 +166,7 @@ pub fn transition(at_ms: u64, kind: &str, from: &str, to: &str, detail: &str) ->
 }
 
 /// Liveness as transitions have it; empty: never heard.
-pub fn link_word(link: Link) -> &'static str {
+pub fn link_name(link: Link) -> &'static str {
     match link {
         Link::Unspecified => "",
         Link::Connected => "connected",

@@ -4,6 +4,7 @@
 //! waits for, [`room`] and [`occupancy`] how many more offers may be made, [`stand`] where a rollout's members are.
 
 mod affected;
+pub mod assignment;
 pub mod body;
 pub mod config;
 pub mod conversation;
@@ -18,7 +19,6 @@ pub mod liveness;
 pub mod merge;
 pub mod occupancy;
 mod packages;
-pub mod place;
 pub mod presence;
 pub mod quotas;
 pub mod room;
@@ -30,13 +30,13 @@ pub mod withdraw;
 use std::time::Duration;
 
 pub use affected::is_affected;
+pub use assignment::{assignment_of, assignments_of};
 pub use config::{delivered_config, desired_config, merged_config, unstable_keys};
 pub use due::{
     Beside, desired_of, is_due, is_failing, keeps_row_in_rollout, next_for, other_claims, state_of,
 };
 pub use evaluate::{SERVER_CAPABILITIES, history_key};
 pub use liveness::is_quiet;
-pub use place::{place_of, places_of};
 pub use stand::{doubt_condition, excluded_condition};
 
 use due::subject_of;

@@ -5,8 +5,8 @@ pub mod kept;
 use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::budget::{Domain, needs_room};
+use fleet::desired_state::{Reason, Snapshot};
 use fleet::offer::{Decision, State};
-use fleet::program::{Program, Reason};
 use fleet::selector::Facts;
 use proto::store::Link;
 use proto::uid::Uid;
@@ -52,7 +52,7 @@ enum Standing<N> {
 /// What a count goes by.
 struct Asked<'a> {
     everybody: Everybody<'a>,
-    program: &'a Program,
+    snapshot: &'a Snapshot,
     re_offering: &'a BTreeSet<String>,
     limits: &'a Limits,
 }
@@ -81,13 +81,13 @@ impl<N> Finding<N> {
 impl<'a> Asked<'a> {
     fn of(
         columns: &'a Columns,
-        program: &'a Program,
+        snapshot: &'a Snapshot,
         re_offering: &'a BTreeSet<String>,
         limits: &'a Limits,
     ) -> Self {
         Asked {
-            everybody: Everybody::of(columns, program),
-            program,
+            everybody: Everybody::of(columns, snapshot),
+            snapshot,
             re_offering,
             limits,
         }
@@ -130,7 +130,7 @@ impl<'a> Asked<'a> {
     /// [`Limits::lane`].
     fn lane(&mut self, row: &'a Row) -> Option<(&'a str, &'a str, &'a str)> {
         let desired = self.everybody.desired(row);
-        let Decision::Offer(_) = next_for(row, &desired, self.program, self.re_offering) else {
+        let Decision::Offer(_) = next_for(row, &desired, self.snapshot, self.re_offering) else {
             return None;
         };
         if !needs_room(&desired.reason) {

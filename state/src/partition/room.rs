@@ -9,7 +9,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use fleet::budget::needs_room;
-use fleet::program::{Desired, Reason};
+use fleet::desired_state::{Desired, Reason};
 use fleet::selector::Facts;
 use proto::store::RoleProgress;
 

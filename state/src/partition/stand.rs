@@ -6,12 +6,12 @@
 pub mod verdicts;
 
 use fleet::bucket::{Bucket, Presence, Sighting, bucket};
+use fleet::desired_state::{
+    Assignment, Condition, Desired, Epoch, Reason, ResolvedAssignment, RevisionNumber, Snapshot,
+    SnapshotRole, desired_borrowed, matching,
+};
 use fleet::digest::Digest;
 use fleet::membership::{Circumstances, Exclusion, exclusion};
-use fleet::program::{
-    Condition, Desired, Epoch, Place, Program, ProgramRole, Reason, ResolvedAssignment,
-    RevisionNumber, desired_borrowed, matching,
-};
 use fleet::reasons::AgentCondition;
 use fleet::restored::Doubt;
 use proto::opamp::AgentCapabilities;
@@ -26,7 +26,7 @@ use crate::inventory::{Delivery, Member, Row};
 /// One look at a rollout's members.
 pub struct Stand<'a> {
     rollout: &'a store::Rollout,
-    program: &'a Program,
+    snapshot: &'a Snapshot,
     /// None: the program does not name it any more.
     named: Option<Listing<'a>>,
     now_ms: u64,
@@ -41,15 +41,15 @@ impl<'a> Stand<'a> {
     /// `fresh_for_ms`: how long an agent counts as fresh after a check-in.
     pub fn of(
         rollout: &'a store::Rollout,
-        program: &'a Program,
+        snapshot: &'a Snapshot,
         now_ms: u64,
         fresh_for_ms: u64,
     ) -> Self {
         Stand {
             stopping_for_ms: fresh_for_ms + REPORT_DELAY_MS,
             rollout,
-            program,
-            named: Listing::of(program, &rollout.id),
+            snapshot,
+            named: Listing::of(snapshot, &rollout.id),
             now_ms,
         }
     }
@@ -65,7 +65,7 @@ impl<'a> Stand<'a> {
 
     /// After its end: how many roles of the revision that it has brought match, and 0 where that of the list is not among them.
     fn roles_now(&self, row: &Row, member: &Member) -> usize {
-        let family = self.program.family(&self.rollout.family);
+        let family = self.snapshot.family(&self.rollout.family);
         let roles = family.map_or(&[][..], |f| f.roles(RevisionNumber(self.rollout.to)));
         let Some(role) = roles.get(member.role as usize) else {
             return 1; // another revision is stable by now
@@ -80,7 +80,7 @@ impl<'a> Stand<'a> {
     /// Whether the rollout changes the collector version of the member's role. Otherwise an agent that could not be
     /// upgraded earlier counts by its config, so that it holds up no later change.
     fn changes_version(&self, member: &Member) -> bool {
-        let Some(family) = self.program.family(&self.rollout.family) else {
+        let Some(family) = self.snapshot.family(&self.rollout.family) else {
             return false;
         };
         let target = family.roles(RevisionNumber(self.rollout.to));
@@ -97,16 +97,19 @@ impl<'a> Stand<'a> {
         'a: 'm,
     {
         let rollout = self.rollout;
-        let (placed, desired) = match &mut self.named {
+        let (assigned, desired) = match &mut self.named {
             Some(listing) => listing.desired(row, member),
-            None => (None, desired_borrowed(&subject_of(row, None), self.program)),
+            None => (
+                None,
+                desired_borrowed(&subject_of(row, None), self.snapshot),
+            ),
         };
-        let is = |what: fn(&ResolvedAssignment<'_>) -> bool| placed.as_ref().is_some_and(what);
-        let covered = is(|placed| placed.covered);
-        let taken_back = is(|placed| placed.taken_back);
+        let is = |what: fn(&ResolvedAssignment<'_>) -> bool| assigned.as_ref().is_some_and(what);
+        let covered = is(|assigned| assigned.covered);
+        let taken_back = is(|assigned| assigned.taken_back);
         // A completed rollout has opened every wave; the program names it no more, and people still ask who was missing.
         let completed = rollout.state() == store::RolloutState::Completed;
-        let open = completed || is(|placed| placed.open);
+        let open = completed || is(|assigned| assigned.open);
         let delivery = row.delivery.as_deref();
         // Who was taken over and has gone back may have its owner's own rollout to thank for what it has by now.
         let is_back = || {
@@ -117,7 +120,7 @@ impl<'a> Stand<'a> {
         // Who was brought to it has it: it is the family's stable revision, until the next rollout. Also who came later.
         let brought = delivery.filter(|d| completed && *d.family == *rollout.family);
         let brought = brought.filter(|d| d.revision == rollout.to);
-        let target = placed.and_then(|placed| target_of(row, placed.target, &desired));
+        let target = assigned.and_then(|assigned| target_of(row, assigned.target, &desired));
         let target = target.or(brought.map(|d| d.hash));
         // A pin that only holds takes nothing from who has the target.
         let is_pinned = desired.reason == Reason::Pinned;
@@ -142,8 +145,10 @@ impl<'a> Stand<'a> {
         } else {
             target.or(goal)
         };
-        let doubt = row.word().doubt(self.program.epoch.incarnation());
-        let awaited = placed.as_ref().filter(|_| !touched);
+        let doubt = row
+            .last_full_report()
+            .doubt(self.snapshot.epoch.incarnation());
+        let awaited = assigned.as_ref().filter(|_| !touched);
         let excluded = excluded(
             row,
             doubt,
@@ -154,7 +159,7 @@ impl<'a> Stand<'a> {
             },
             (
                 &rollout.family,
-                placed.map(|placed| placed.target.name.as_str()),
+                assigned.map(|assigned| assigned.target.name.as_str()),
             ),
             (touched, covered),
             match Held::of(&desired.reason, &desired.conditions) {
@@ -163,7 +168,7 @@ impl<'a> Stand<'a> {
                     Held::ByList
                 }
                 Held::ByList | Held::Elsewhere
-                    if is_unfit(row, self.program, &desired, awaited) =>
+                    if is_unfit(row, self.snapshot, &desired, awaited) =>
                 {
                     Held::Unfit
                 }
@@ -211,7 +216,7 @@ impl<'a> Stand<'a> {
 }
 
 /// A member's delivery in the target. One whose key changed after its update keeps the target of its old row.
-fn target_of<S>(row: &Row, role: &ProgramRole, desired: &Desired<S>) -> Option<Digest> {
+fn target_of<S>(row: &Row, role: &SnapshotRole, desired: &Desired<S>) -> Option<Digest> {
     match desired.reason {
         Reason::Wave { .. } => desired.delivery,
         _ => {
@@ -225,20 +230,21 @@ fn target_of<S>(row: &Row, role: &ProgramRole, desired: &Desired<S>) -> Option<D
 /// Whether it is a bridge or an SDK that has yet to get its config, and cannot. Until its wave, `target` is what counts.
 fn is_unfit(
     row: &Row,
-    program: &Program,
+    snapshot: &Snapshot,
     desired: &Desired<&str>,
     target: Option<&ResolvedAssignment<'_>>,
 ) -> bool {
     let is_new = |hash| row.delivery.as_ref().is_none_or(|last| last.hash != hash);
     (row.many_collectors() || row.is_sdk())
         && match target {
-            Some(placed) => {
-                placed.target.delivery_for(row).is_some_and(is_new)
-                    && bridge::unfit(row, program, &placed.family.name, placed.target).is_some()
+            Some(assigned) => {
+                assigned.target.delivery_for(row).is_some_and(is_new)
+                    && bridge::unfit(row, snapshot, &assigned.family.name, assigned.target)
+                        .is_some()
             }
             None => {
                 desired.delivery.is_some_and(is_new)
-                    && bridge::withheld(row, program, desired).is_some()
+                    && bridge::withheld(row, snapshot, desired).is_some()
             }
         }
 }
@@ -326,8 +332,8 @@ fn excluded(
 }
 
 /// What a restore has left uncertain about an agent.
-pub fn doubt_condition(row: &Row, program: &Program) -> Option<AgentCondition> {
-    match row.word().doubt(program.epoch.incarnation()) {
+pub fn doubt_condition(row: &Row, snapshot: &Snapshot) -> Option<AgentCondition> {
+    match row.last_full_report().doubt(snapshot.epoch.incarnation()) {
         Doubt::None => None,
         Doubt::Unheard => Some(AgentCondition::AwaitingReport),
         Doubt::Conflict(hash) => Some(AgentCondition::Conflict {
@@ -339,28 +345,28 @@ pub fn doubt_condition(row: &Row, program: &Program) -> Option<AgentCondition> {
 /// Why the open rollout that lists an agent cannot configure it.
 pub fn excluded_condition(
     row: &Row,
-    program: &Program,
-    place: &Place<'_>,
+    snapshot: &Snapshot,
+    assignment: &Assignment<'_>,
     desired: &Desired,
 ) -> Option<AgentCondition> {
-    let (family, rollout) = program.rollout(place.rollout)?;
+    let (family, rollout) = snapshot.rollout(assignment.rollout)?;
     let target = family
-        .role(rollout.to, place.role)
+        .role(rollout.to, assignment.role)
         .and_then(|role| target_of(row, role, desired));
     let held = Held::of(&desired.reason, &desired.conditions);
     let touched = row.delivery.as_deref();
-    let touched = touched.is_some_and(|d| *d.rollout == *place.rollout);
-    let of = (family.name.as_str(), Some(place.role));
-    let state = (touched, rollout.covers(place));
-    let doubt = row.word().doubt(program.epoch.incarnation());
+    let touched = touched.is_some_and(|d| *d.rollout == *assignment.rollout);
+    let of = (family.name.as_str(), Some(assignment.role));
+    let state = (touched, rollout.covers(assignment));
+    let doubt = row.last_full_report().doubt(snapshot.epoch.incarnation());
     let roles = || {
         let matching = matching(family.roles(rollout.to), row);
-        let listed = matching.contains(&place.role);
+        let listed = matching.contains(&assignment.role);
         if listed { matching.len() } else { 0 }
     };
     let why = excluded(row, doubt, roles, of, state, held, target)?;
     Some(AgentCondition::Excluded {
-        name: place.rollout.to_owned(),
+        name: assignment.rollout.to_owned(),
         detail: why.why().to_owned(),
     })
 }

@@ -119,10 +119,10 @@ impl Query for Read {
     type Reply = Vec<Agent>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
-        let program = partition.program();
+        let snapshot = partition.snapshot();
         let mut stand = Stand::of(
             &self.rollout,
-            &program,
+            &snapshot,
             now_ms(),
             partition.silent_after_ms(),
         );

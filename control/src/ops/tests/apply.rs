@@ -1,7 +1,7 @@
-use fleet::program::OwnerChange;
+use fleet::desired_state::OwnerChange;
 use fleet::rollout::{PlanSpec, WaveSpec, default_plan};
 use fleet::selector::Selector;
-use partition::control::{build_program, plan_spec, plan_to_store};
+use partition::control::{build_snapshot, plan_spec, plan_to_store};
 
 use super::*;
 use crate::ops::{freezes, pins, validation};
@@ -34,8 +34,8 @@ fn settings_belong_to_a_revision_and_take_effect_once_it_is_stable() {
     let changes = r#"; ownerChange: ask → auto; versions added: {behind: 2, from: "0.150.0"}"#;
     assert!(fleet.events[0].ends_with(changes), "{:?}", fleet.events);
     assert_eq!(fleet.family("web").settings, None);
-    let program = build_program(&fleet.documents);
-    assert_eq!(program.families[0].owner_change, OwnerChange::Ask);
+    let snapshot = build_snapshot(&fleet.documents);
+    assert_eq!(snapshot.families[0].owner_change, OwnerChange::Ask);
     let settings = fleet.revision("web", 2).settings.as_ref();
     assert!(settings.unwrap().owner_change_auto);
     assert_eq!(summary(&fleet.apply(&yaml)), "Family web unchanged");

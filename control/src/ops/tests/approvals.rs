@@ -1,7 +1,7 @@
 //! The number of approvals that a family requires cannot be bypassed.
 
-use fleet::program::OwnerChange;
-use partition::control::build_program;
+use fleet::desired_state::OwnerChange;
+use partition::control::build_snapshot;
 
 use super::*;
 use crate::ops::ownership::check_handover;
@@ -82,7 +82,7 @@ fn a_family_with_approvals_releases_no_agent_for_a_label_alone() {
     let applied = fleet.apply(&[family("web", "a") + "  ownerChange: auto\n  approvals: 2\n"]);
     assert_contains(&applied[0].findings[0].message, &["counts as `ask`"]);
     fleet.make_stable("web", 1);
-    let policy = |fleet: &Fleet| build_program(&fleet.documents).families[0].owner_change;
+    let policy = |fleet: &Fleet| build_snapshot(&fleet.documents).families[0].owner_change;
     assert_eq!(policy(&fleet), OwnerChange::Ask);
     fleet.edit_revision("web", 1, |revision| revision.approvals = 0);
     assert_eq!(policy(&fleet), OwnerChange::Auto);

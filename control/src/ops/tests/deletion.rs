@@ -1,5 +1,5 @@
-use fleet::program::OwnerChange;
-use partition::control::build_program;
+use fleet::desired_state::OwnerChange;
+use partition::control::build_snapshot;
 
 use super::*;
 use crate::ops::activate::is_due;
@@ -146,13 +146,13 @@ fn a_deactivated_family_claims_no_agents_and_keeps_everything_else() {
     assert_eq!(fleet.revision("web", 1).state(), RevisionState::Superseded);
     assert_eq!(documents.asked_for("web"), 2);
     assert_eq!(documents.last_stable(stored), 1);
-    let program = build_program(documents);
-    let web = program.family("web").unwrap();
+    let snapshot = build_snapshot(documents);
+    let web = snapshot.family("web").unwrap();
     assert_eq!((web.stable, web.owner_change), (None, OwnerChange::Ask));
     assert_eq!(web.precedence, stored.precedence);
-    assert!(program.pins.is_empty());
+    assert!(snapshot.pins.is_empty());
     let agent = BTreeMap::from([("role".to_owned(), "any".to_owned())]);
-    assert!(program.claims(&agent).is_empty());
+    assert!(snapshot.claims(&agent).is_empty());
 }
 
 #[test]

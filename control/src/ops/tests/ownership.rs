@@ -1,9 +1,9 @@
 //! Takeovers, and the overrides that prevent them.
 
+use fleet::desired_state::overrides::OverrideError;
+use fleet::desired_state::{Epoch, Snapshot};
 use fleet::digest::Digest;
-use fleet::program::overrides::OverrideError;
-use fleet::program::{Epoch, Program};
-use partition::control::build_program;
+use partition::control::build_snapshot;
 use partition::ledger::{Mirror, entry, put, table};
 use partition::runtime::block_in_place;
 use prost::Message;
@@ -115,16 +115,16 @@ fn only_the_first_three_agents_are_named() {
     );
 }
 
-fn running_takeover() -> (Program, Index) {
-    let mut program = build_program(&takeover(RolloutState::Running).documents);
-    program.epoch = Epoch(9);
-    (program, partition(&[owned_by("db")]))
+fn running_takeover() -> (Snapshot, Index) {
+    let mut snapshot = build_snapshot(&takeover(RolloutState::Running).documents);
+    snapshot.epoch = Epoch(9);
+    (snapshot, partition(&[owned_by("db")]))
 }
 
 #[test]
 fn an_override_is_decided_on_the_record_that_will_store_it() {
-    let (program, index) = running_takeover();
-    let keep = |agent| resolve(uid(1), &agent, true, &program, &index.read());
+    let (snapshot, index) = running_takeover();
+    let keep = |agent| resolve(uid(1), &agent, true, &snapshot, &index.read());
     let (decided, text) = keep(owned_by("db")).unwrap();
     assert_eq!(decided.granted, owner("db"));
     assert_eq!(decided.kept_from, ["web"]);
@@ -141,10 +141,10 @@ fn an_override_is_decided_on_the_record_that_will_store_it() {
 
 #[test]
 fn an_override_is_newer_than_the_lists_it_saw_and_leaves_no_trace_when_removed() {
-    let (program, index) = running_takeover();
+    let (snapshot, index) = running_takeover();
     let mut agent = owned_by("db");
     let mut set = |keep| {
-        let (decided, _) = resolve(uid(1), &agent, keep, &program, &index.read()).unwrap();
+        let (decided, _) = resolve(uid(1), &agent, keep, &snapshot, &index.read()).unwrap();
         let changed = decided.write(&mut agent);
         (changed, agent.granted.clone(), agent.resolved_epoch)
     };

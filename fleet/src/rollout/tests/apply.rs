@@ -1,6 +1,6 @@
 //! Applies a plan or an operator's action to the domain's rollout. The controller does the same to the stored one.
 
-use crate::program::{RollBack, Scope};
+use crate::desired_state::{RollBack, Scope};
 use crate::reasons::Located;
 use crate::rollout::{Clock, Observed, Plan, Rollout, State, Step};
 

@@ -8,8 +8,8 @@ mod waiting;
 
 use super::*;
 use crate::bucket::Bucket;
+use crate::desired_state::{RollBack, Scope};
 use crate::offer::Failure;
-use crate::program::{RollBack, Scope};
 use crate::reasons::Located;
 use crate::waves::{Size, WHOLE};
 use proptest::prelude::*;

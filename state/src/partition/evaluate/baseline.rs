@@ -1,13 +1,13 @@
 //! Applies [`fleet::baseline`] to an agent that a rollback is about to send the baseline.
 
 use fleet::baseline::{Action, Outcome, decide};
-use fleet::program::{Desired, Reason};
+use fleet::desired_state::{Desired, Reason};
 
-use super::Turn;
+use super::Evaluator;
 use crate::inventory::{is_healthy, state};
 use crate::partition::merge::transition;
 
-impl Turn<'_> {
+impl Evaluator<'_> {
     /// `None`: make the offer. Otherwise, whether the decision is still pending.
     pub(super) fn withhold_baseline(&mut self, desired: &Desired) -> Option<bool> {
         let (Reason::RolledBack { rollout }, None) = (&desired.reason, desired.revision) else {

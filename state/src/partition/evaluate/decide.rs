@@ -1,22 +1,24 @@
 //! What an agent should run, and whether it is offered that now.
 
+use fleet::desired_state::{
+    Desired, Epoch, Reason, RevisionNumber, Snapshot, Subject, desired, key,
+};
 use fleet::digest::Digest;
 use fleet::family::ConfigMap;
 use fleet::offer::{self, Decision, Reported, Situation, State, Why};
-use fleet::program::{Desired, Epoch, Program, Reason, RevisionNumber, Subject, desired, key};
 use proto::edge::Transport;
 use proto::opamp::AgentCapabilities;
 use proto::store::{self, Link};
 
-use super::Turn;
+use super::Evaluator;
 use crate::drift::{self, Last, Seen};
 use crate::inventory::build::available;
 use crate::inventory::upgrade::accepts_packages;
 use crate::inventory::{
-    RecordFacts, is_healthy, old_key, owner, reported, reverted, store_key, whose,
+    RecordFacts, is_healthy, old_key, owner, ownership, reported, reverted, store_key,
 };
 
-impl Turn<'_> {
+impl Evaluator<'_> {
     pub(super) fn desired(&self) -> Desired {
         self.with_subject(desired)
     }
@@ -24,8 +26,8 @@ impl Turn<'_> {
     /// The key to store with an offer. A stop, a baseline or a config without variables keeps the family's last one.
     pub(super) fn key_for(&self, desired: &Desired) -> Option<store::RowKey> {
         let (name, role) = desired.owner.as_ref()?;
-        let chosen = self.with_subject(|subject, program| {
-            let family = program.family(name)?;
+        let chosen = self.with_subject(|subject, snapshot| {
+            let family = snapshot.family(name)?;
             let role = family.role(desired.revision?, role)?;
             Some(store::RowKey {
                 by: role.rows()?.by().to_owned(),
@@ -40,7 +42,7 @@ impl Turn<'_> {
     /// has changed `by` and left its config as it was.
     fn by_to_store(&self) -> Option<&str> {
         let (last, facts) = (self.agent.delivery.as_ref()?, RecordFacts(&self.agent));
-        let family = self.ctx.program.family(&last.family)?;
+        let family = self.ctx.snapshot.family(&last.family)?;
         if let Some((by, old)) = old_key(&self.agent, &facts) {
             return family.is_same_row(by, old, key(by, &facts)).then_some(by);
         }
@@ -52,11 +54,11 @@ impl Turn<'_> {
 
     fn with_subject<'s, T>(
         &'s self,
-        f: impl FnOnce(&Subject<'_, RecordFacts<'s>>, &Program) -> T,
+        f: impl FnOnce(&Subject<'_, RecordFacts<'s>>, &Snapshot) -> T,
     ) -> T {
         let facts = RecordFacts(&self.agent);
         let delivery = self.agent.delivery.as_ref();
-        let whose = whose(&self.agent);
+        let ownership = ownership(&self.agent);
         // What it tells with this very message is not kept yet.
         let told = self.report.message.as_deref();
         let told = told.and_then(|message| message.available_components.as_ref());
@@ -68,25 +70,25 @@ impl Turn<'_> {
         let subject = Subject {
             uid: *self.uid.as_bytes(),
             owned_since: delivery.map(|d| Epoch(d.owned_since)),
-            granted: whose.granted,
-            resolved: whose.resolved,
+            granted: ownership.granted,
+            resolved: ownership.resolved,
             kept_from: &self.agent.kept_from,
             old_key: old_key(&self.agent, &facts),
             stopped: self.agent.stopped,
             components: told.as_ref().or(kept),
             accepts_packages: accepts_packages(self.agent.capabilities),
             facts: &facts,
-            owner: whose.owner,
+            owner: ownership.owner,
             delivery: delivery.and_then(|d| Digest::from_slice(&d.hash)),
             revision: delivery.and_then(|d| RevisionNumber::stored(d.revision)),
             offered_by: delivery.map_or("", |d| d.rollout.as_str()),
-            place: self.ctx.place,
+            assignment: self.ctx.assignment,
         };
-        f(&subject, self.fallback().unwrap_or(self.ctx.program))
+        f(&subject, self.fallback().unwrap_or(self.ctx.snapshot))
     }
 
     /// The program for an agent that would otherwise have no config until the region is reconnected.
-    pub(super) fn fallback(&self) -> Option<&Program> {
+    pub(super) fn fallback(&self) -> Option<&Snapshot> {
         self.ctx.isolated.filter(|_| self.reported_hash().is_none())
     }
 
@@ -129,7 +131,7 @@ impl Turn<'_> {
             reported: reported_now.filter(|_| !lacks_package),
             refused: &refused,
             accepts: self.agent.capabilities & AgentCapabilities::AcceptsRemoteConfig as u64 != 0,
-            many_collectors: crate::bridge::withholds(&self.agent, self.ctx.program, &desired),
+            many_collectors: crate::bridge::withholds(&self.agent, self.ctx.snapshot, &desired),
             duplicate: self.agent.duplicate,
             doubt: self.doubt(),
             changes_owner: changes_owner(owner, &desired),

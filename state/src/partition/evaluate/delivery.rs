@@ -1,17 +1,17 @@
 //! An agent's last offer in its record: made, moved by what the agent says or by time, and remembered when it failed.
 
+use fleet::desired_state::{Desired, Reason};
 use fleet::digest::Digest;
 use fleet::family::stop_delivery;
 use fleet::offer::{self, Receipt, Reported, State};
-use fleet::program::{Desired, Reason};
 use fleet::rollout::RESTART_LOOP;
 use proto::sequence::is_fresh;
 use proto::store::{self, DeliveryState, Match};
 
-use super::Turn;
+use super::Evaluator;
 use crate::control::digest;
 use crate::inventory::upgrade::{awaits_package, waiting_since_ms};
-use crate::inventory::{is_healthy, reported, state, state_word, state_word_stored, stored_state};
+use crate::inventory::{is_healthy, reported, state, state_name, stored_state, stored_state_name};
 use crate::partition::liveness::receipt_of;
 use crate::partition::merge::{cut, transition};
 
@@ -30,7 +30,7 @@ const WENT_BACK: &str = "the agent went back to what it had before, and did not 
 /// Behind what is said of an offer that repeats what the agent had applied.
 const ONCE_MORE: &str = ", once more, since it drifted";
 
-impl Turn<'_> {
+impl Evaluator<'_> {
     /// Moves the last offer by what the agent said.
     pub(super) fn judge_delivery(&mut self) {
         let Some(mut delivery) = self.agent.delivery.clone() else {
@@ -156,7 +156,7 @@ impl Turn<'_> {
             delivery.answered_ms = now;
         }
         // When it failed, not when it was offered: a person who resumes accepts what has failed until then.
-        let epoch = self.ctx.program.epoch.0;
+        let epoch = self.ctx.snapshot.epoch.0;
         if next == State::NoAnswer {
             delivery.unanswered_epoch = epoch;
         }
@@ -179,11 +179,11 @@ impl Turn<'_> {
                 epoch,
             });
         }
-        let word = state_word(next);
+        let word = state_name(next);
         self.merged.transitions.push(transition(
             now,
             word,
-            state_word_stored(before),
+            stored_state_name(before),
             word,
             &format!("{short} {error}"),
         ));
@@ -205,7 +205,7 @@ impl Turn<'_> {
         };
         let key = self.key_for(desired);
         self.set_conflict(None);
-        crate::bridge::note_offer(&mut self.agent, self.ctx.program, hash);
+        crate::bridge::note_offer(&mut self.agent, self.ctx.snapshot, hash);
         let before = self.agent.delivery.take();
         let same = before.clone().filter(|b| b.hash == hash.as_bytes());
         let rollout = rollout_of(&desired.reason);
@@ -244,7 +244,7 @@ impl Turn<'_> {
         let owned = before
             .as_ref()
             .filter(|b| b.family == family && !is_baseline(b));
-        let owned_since = owned.map_or(self.ctx.program.epoch.0, |b| b.owned_since);
+        let owned_since = owned.map_or(self.ctx.snapshot.epoch.0, |b| b.owned_since);
         // What a person has resolved is done.
         if before
             .as_ref()
@@ -263,7 +263,7 @@ impl Turn<'_> {
             role,
             revision,
             rollout,
-            epoch: self.ctx.program.epoch.0,
+            epoch: self.ctx.snapshot.epoch.0,
             unanswered_epoch: 0,
             owned_since,
             offered_ms: self.ctx.now_ms,

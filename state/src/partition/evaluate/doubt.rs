@@ -4,14 +4,14 @@ use fleet::digest::Digest;
 use fleet::restored::{Doubt, is_conflict};
 use proto::store;
 
-use super::Turn;
-use crate::inventory::word;
+use super::Evaluator;
+use crate::inventory::last_full_report;
 use crate::partition::merge::transition;
 
-impl Turn<'_> {
+impl Evaluator<'_> {
     /// What a restore has left open about this agent.
     pub(super) fn doubt(&self) -> Doubt {
-        word(&self.agent).doubt(self.ctx.program.epoch.incarnation())
+        last_full_report(&self.agent).doubt(self.ctx.snapshot.epoch.incarnation())
     }
 
     /// Is its record older than what it runs? Asked when it is first heard in full after a restore, and of a conflict each
@@ -30,7 +30,7 @@ impl Turn<'_> {
         let recorded = recorded.into_iter().chain(given_last(&self.agent));
         let conflict = reported.filter(|_| is_conflict(reported, recorded, desired));
         if self.full || doubt != Doubt::Unheard {
-            self.agent.heard_in = self.ctx.program.epoch.incarnation().into();
+            self.agent.heard_in = self.ctx.snapshot.epoch.incarnation().into();
         }
         self.set_conflict(conflict);
     }

@@ -8,11 +8,11 @@ use memchr::memmem;
 use proto::opamp::AgentConfigMap;
 use proto::store::{self, Match};
 
-use super::Turn;
+use super::Evaluator;
 use crate::partition::config::{merged_config, unstable_keys};
 use crate::partition::merge::Fingerprint;
 
-impl Turn<'_> {
+impl Evaluator<'_> {
     pub(super) fn match_of(&self, delivery: &store::Delivery, fingerprint: &Fingerprint) -> Match {
         let message = self.report.message.as_deref();
         let reported = message.and_then(|it| it.effective_config.as_ref()?.config_map.as_ref());

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use fleet::desired_state::{Assignment, Desired, Epoch, Snapshot};
 use fleet::digest::Digest;
 use fleet::family::ConfigMap;
 use fleet::offer::{self, State};
-use fleet::program::{Desired, Epoch, Place, Program};
 use fleet::restored::Doubt;
 use fleet::selector::Facts;
 use proto::edge::{Report, Transport};
@@ -29,7 +29,7 @@ pub(super) use decide::changes_owner;
 pub use said::history_key;
 
 use super::body::{Redacted, Remembered};
-use super::merge::{Merged, link_word, merge, transition};
+use super::merge::{Merged, link_name, merge, transition};
 use super::millis;
 use super::timing::HOLD;
 use super::withdraw::{is_only_for, never_offered};
@@ -53,14 +53,14 @@ const REASSIGNED_PAUSE_MS: u64 = 600_000;
 /// What is known around the report.
 pub struct Context<'a> {
     /// By which everything is decided.
-    pub program: &'a Program,
+    pub snapshot: &'a Snapshot,
     /// The agent's place in an open rollout.
-    pub place: Option<Place<'a>>,
+    pub assignment: Option<Assignment<'a>>,
     /// May offers be authorised now: is the program lease valid?
     pub lease: bool,
     /// Set while the region is cut off from the control group: the last known program with every rollout paused. An
     /// agent that has no config gets its first one from it, without a lease.
-    pub isolated: Option<&'a Program>,
+    pub isolated: Option<&'a Snapshot>,
     /// Can what is answered reach the agent? Not when only time has passed.
     pub replies: bool,
     /// Labels that the token binds to an agent that enrols now.
@@ -145,19 +145,19 @@ pub fn evaluate(
 ) -> Evaluation {
     let message = report.message.as_deref();
     let verdict = message.map(|m| verdict(report, m, stored, ctx));
-    let mut turn = Turn::begin(uid, report, stored, tombstone, ctx);
+    let mut evaluator = Evaluator::begin(uid, report, stored, tombstone, ctx);
     match message {
         // After a restore the message that this seems to repeat is one of yesterday.
-        Some(message) if verdict == Some(Verdict::Retry) && turn.doubt() != Doubt::Unheard => {
+        Some(message) if verdict == Some(Verdict::Retry) && evaluator.doubt() != Doubt::Unheard => {
             // Where it is still asked, this message was no answer to that.
-            turn.full = !turn.agent.full_asked && turn.says_all(message);
-            return turn.again(|offer| offer.number == message.sequence_num);
+            evaluator.full = !evaluator.agent.full_asked && evaluator.says_all(message);
+            return evaluator.again(|offer| offer.number == message.sequence_num);
         }
-        Some(message) => turn.hear(message, verdict.unwrap_or(Verdict::Next)),
-        None if turn.was_asked() => return turn.again(|_| true),
+        Some(message) => evaluator.hear(message, verdict.unwrap_or(Verdict::Next)),
+        None if evaluator.was_asked() => return evaluator.again(|_| true),
         None => {}
     }
-    turn.answer()
+    evaluator.answer()
 }
 
 fn verdict(
@@ -187,7 +187,7 @@ fn verdict(
     )
 }
 
-struct Turn<'a> {
+struct Evaluator<'a> {
     uid: Uid,
     version: u64,
     before: Option<&'a store::Agent>,
@@ -208,7 +208,7 @@ struct Turn<'a> {
     new_uid: Option<Uid>,
 }
 
-impl<'a> Turn<'a> {
+impl<'a> Evaluator<'a> {
     fn begin(
         uid: Uid,
         report: &'a Report,
@@ -224,7 +224,7 @@ impl<'a> Turn<'a> {
             refused: tombstone.map(|t| t.refused.clone()).unwrap_or_default(),
             ..store::Agent::default()
         };
-        Turn {
+        Evaluator {
             uid,
             version: stored.map_or(0, |(version, _)| version),
             before: stored.map(|(_, agent)| agent),
@@ -467,9 +467,9 @@ impl<'a> Turn<'a> {
         }
         self.merged.transitions.push(transition(
             self.ctx.now_ms,
-            link_word(now),
-            link_word(before),
-            link_word(now),
+            link_name(now),
+            link_name(before),
+            link_name(now),
             &self.report.peer,
         ));
         self.agent.link = now.into();

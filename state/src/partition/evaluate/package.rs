@@ -12,7 +12,7 @@ use fleet::offer::State;
 use proto::opamp::{self, AgentToServer};
 use proto::store::{self, DeliveryState, PackagePhase, PackageState};
 
-use super::Turn;
+use super::Evaluator;
 use crate::control::digest;
 use crate::inventory::RecordFacts;
 use crate::inventory::upgrade::{accepts_packages, awaits_package, status_of_offer};
@@ -21,10 +21,10 @@ use crate::partition::merge::{cut, transition};
 /// An interrupted install is offered again once, so that a package which restarts its Supervisor cannot loop.
 const OFFERS_MAX: u32 = 2;
 
-impl Turn<'_> {
+impl Evaluator<'_> {
     fn collector_of(&self, family: &str, delivery: Digest) -> Option<Arc<Collector>> {
-        let program = self.fallback().unwrap_or(self.ctx.program);
-        program.family(family)?.collector_of(delivery).cloned()
+        let snapshot = self.fallback().unwrap_or(self.ctx.snapshot);
+        snapshot.family(family)?.collector_of(delivery).cloned()
     }
 
     /// The package that the agent must install before it gets this delivery's config.
@@ -202,7 +202,7 @@ impl Turn<'_> {
             hash: id.collect(),
             why: cut(&why, 512),
             at_ms: self.ctx.now_ms,
-            epoch: self.ctx.program.epoch.0,
+            epoch: self.ctx.snapshot.epoch.0,
         };
         if !self.agent.refused.iter().any(|it| it.hash == refusal.hash) {
             self.agent.refused.push(refusal);

@@ -9,13 +9,13 @@ use proto::opamp::{AgentCapabilities, AgentToServer};
 use proto::sequence::is_fresh;
 use proto::store::{self, DeliveryState, Match};
 
-use super::Turn;
+use super::Evaluator;
 use super::delivery::count_restart;
 use crate::control::digest;
 use crate::inventory::upgrade::awaits_package;
 use crate::partition::merge::transition;
 
-impl Turn<'_> {
+impl Evaluator<'_> {
     /// Records what the first message of a session says about the last config.
     pub(super) fn note_start(&mut self, message: &AgentToServer) {
         if !self.starts(message) || !self.can_restore() {
@@ -99,7 +99,7 @@ impl Turn<'_> {
         ));
         self.agent.delivery = Some(store::Delivery {
             state: DeliveryState::Offered.into(),
-            epoch: self.ctx.program.epoch.0,
+            epoch: self.ctx.snapshot.epoch.0,
             offered_ms: now_ms,
             answered_ms: 0,
             offers: 1,

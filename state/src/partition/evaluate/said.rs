@@ -6,12 +6,12 @@ use proto::opamp::{AgentCapabilities, ServerToAgent, ServerToAgentFlags};
 use proto::store::{self, Link};
 use proto::uid::Uid;
 
-use super::{Evaluation, SERVER_CAPABILITIES, Turn};
+use super::{Evaluation, Evaluator, SERVER_CAPABILITIES};
 use crate::inventory::upgrade::awaits_package;
 use crate::ledger::{entry, put, put_any, table};
-use crate::partition::merge::{link_word, transition};
+use crate::partition::merge::{link_name, transition};
 
-impl Turn<'_> {
+impl Evaluator<'_> {
     /// Has it named a component list that nobody has told yet?
     pub(super) fn asks_components(&self) -> bool {
         let reports = AgentCapabilities::ReportsAvailableComponents as u64;
@@ -97,7 +97,7 @@ impl Turn<'_> {
             new_uid: self.new_uid,
             goodbye: self.merged.goodbye,
             capabilities: self.agent.capabilities,
-            epoch: self.ctx.program.epoch,
+            epoch: self.ctx.snapshot.epoch,
         }
     }
 
@@ -113,7 +113,7 @@ impl Turn<'_> {
                 self.merged.transitions.push(transition(
                     self.ctx.now_ms,
                     "left",
-                    link_word(self.agent.link()),
+                    link_name(self.agent.link()),
                     "left",
                     &format!("goes by {new_uid}"),
                 ));
@@ -147,7 +147,7 @@ impl Turn<'_> {
                 transition,
             ));
         }
-        let epoch = if offers { self.ctx.program.epoch.0 } else { 0 };
+        let epoch = if offers { self.ctx.snapshot.epoch.0 } else { 0 };
         Some(store::Entry {
             epoch,
             ..entry(writes, std::mem::take(&mut self.acts))

@@ -5,12 +5,12 @@
 
 use proto::opamp::{AgentCapabilities, AgentToServer, ComponentHealth};
 
-use super::Turn;
+use super::Evaluator;
 
 /// Shorter than a Supervisor's 30 s interval, so that the first heartbeat ends the wait if its collector hangs.
 pub(super) const STARTUP_TIMEOUT_MS: u64 = 20_000;
 
-impl Turn<'_> {
+impl Evaluator<'_> {
     /// Begins the wait at a first message that says nothing about the collector, and ends it at one that does.
     pub(super) fn track_startup(&mut self, message: &AgentToServer) {
         // Without heartbeats, there might never be a message to end the wait.

@@ -7,9 +7,9 @@ mod restored;
 mod startup;
 
 use fleet::components::{Available, Used};
+use fleet::desired_state::{OwnerChange, RevisionNumber, SnapshotFamily, SnapshotRole};
 use fleet::family::{ConfigFile, delivery_hash};
 use fleet::offer::open_for_ms;
-use fleet::program::{OwnerChange, ProgramFamily, ProgramRole, RevisionNumber};
 use fleet::selector::Selector;
 use prost::Message;
 use proto::opamp::{self, RemoteConfigStatuses, any_value};
@@ -31,8 +31,8 @@ fn config() -> ConfigMap {
     ConfigMap::from([(String::new(), file)])
 }
 
-fn program(incarnation: u16, needs: &Arc<Used>) -> Program {
-    let role = ProgramRole {
+fn snapshot(incarnation: u16, needs: &Arc<Used>) -> Snapshot {
+    let role = SnapshotRole {
         name: "agent".into(),
         selector: Selector::parse("service.name = web").unwrap(),
         delivery: delivery_hash(&config()).into(),
@@ -40,7 +40,7 @@ fn program(incarnation: u16, needs: &Arc<Used>) -> Program {
         needs: Arc::clone(needs),
         collector: None,
     };
-    let family = ProgramFamily {
+    let family = SnapshotFamily {
         name: "web".into(),
         precedence: 1,
         approvals: Default::default(),
@@ -48,10 +48,10 @@ fn program(incarnation: u16, needs: &Arc<Used>) -> Program {
         revisions: BTreeMap::from([(RevisionNumber(1), vec![role])]),
         owner_change: OwnerChange::Ask,
         rollout: None,
-        undone: vec![],
+        rolled_back: vec![],
         unfinished: vec![],
     };
-    Program {
+    Snapshot {
         epoch: Epoch::new(incarnation, 1),
         families: vec![family].into(),
         pins: vec![],
@@ -153,13 +153,13 @@ impl World {
         self.now_ms += 1000;
         let number = self.number;
         let uid = Uid::from_wire(&[7; 16]).unwrap();
-        let mut program = program(self.incarnation, &self.needs);
-        program.epoch.0 += self.changes;
+        let mut snapshot = snapshot(self.incarnation, &self.needs);
+        snapshot.epoch.0 += self.changes;
         let ctx = Context {
-            program: &program,
-            place: None,
+            snapshot: &snapshot,
+            assignment: None,
             lease: self.lease,
-            isolated: self.isolated.then_some(&program),
+            isolated: self.isolated.then_some(&snapshot),
             replies: true,
             token_labels: &BTreeMap::new(),
             heard: number.checked_sub(1).map(said).filter(|_| number > 1),

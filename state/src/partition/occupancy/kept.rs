@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use fleet::budget::Domain;
-use fleet::program::Program;
+use fleet::desired_state::Snapshot;
 use proto::uid::Uid;
 
 use super::{Asked, Finding, NAMED, Occupancy, Standing, may_wait};
@@ -49,7 +49,7 @@ pub struct Counter {
 
 /// What everything that was found rests on, but for the rows.
 struct Basis {
-    program: Arc<Program>,
+    snapshot: Arc<Snapshot>,
     re_offering: Arc<BTreeSet<String>>,
     limits: Limits,
     lists_changed: u64,
@@ -82,18 +82,18 @@ impl Counter {
     pub fn count(
         &mut self,
         columns: &Columns,
-        program: &Arc<Program>,
+        snapshot: &Arc<Snapshot>,
         re_offering: &Arc<BTreeSet<String>>,
         limits: &Limits,
         at_once: usize,
     ) -> (Occupancy, BTreeMap<Lane, u64>) {
         self.rest_on(Basis {
-            program: Arc::clone(program),
+            snapshot: Arc::clone(snapshot),
             re_offering: Arc::clone(re_offering),
             limits: limits.clone(),
             lists_changed: columns.lists_changed,
         });
-        let mut asked = Asked::of(columns, program, re_offering, limits);
+        let mut asked = Asked::of(columns, snapshot, re_offering, limits);
         let mut tallies: Vec<Tally> = vec![Tally::default(); self.findings.all.len() + 1];
         let mut left = at_once;
         let mut up_to = None;
@@ -162,8 +162,8 @@ impl Basis {
         self.lists_changed == other.lists_changed
             && self.limits == other.limits
             && self.re_offering == other.re_offering
-            && (Arc::ptr_eq(&self.program, &other.program)
-                || self.program.is_equivalent(&other.program))
+            && (Arc::ptr_eq(&self.snapshot, &other.snapshot)
+                || self.snapshot.is_equivalent(&other.snapshot))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use fleet::program::Epoch;
+use fleet::desired_state::Epoch;
 use prost::Message;
 use proto::store;
 
@@ -10,7 +10,7 @@ use super::kept::Counter;
 use super::*;
 use crate::inventory::{Index, IndexMirror, chunk};
 use crate::ledger::{Mirror, table};
-use crate::partition::drawn::{Draw, ID, OTHER_ID, agent, member, program};
+use crate::partition::drawn::{Draw, ID, OTHER_ID, agent, member, snapshot};
 
 /// Everybody at once.
 const ALL: usize = usize::MAX;
@@ -76,11 +76,11 @@ fn limits(draw: &mut Draw) -> Limits {
 /// What a count is: every agent is asked. [`Counter::count`] has to find the same.
 fn count(
     columns: &Columns,
-    program: &Program,
+    snapshot: &Snapshot,
     re_offering: &BTreeSet<String>,
     limits: &Limits,
 ) -> (Occupancy, BTreeMap<Lane, u64>) {
-    let mut asked = Asked::of(columns, program, re_offering, limits);
+    let mut asked = Asked::of(columns, snapshot, re_offering, limits);
     // By borrowed names: rollout, role, domain.
     let mut in_flight: BTreeMap<(&str, &str, &str), u64> = BTreeMap::new();
     let mut waiting: BTreeMap<(&str, &str, &str), (u64, Vec<Uid>)> = BTreeMap::new();
@@ -129,17 +129,17 @@ fn what_is_kept_counts_what_would_be_found_anew() {
         .for_each(|uid| write(&mut mirror, &mut draw, *uid));
     list(&mut mirror, &mut draw, ID, &uids);
     mirror.publish();
-    let mut decides = Arc::new(program(&mut draw));
+    let mut decides = Arc::new(snapshot(&mut draw));
     let mut re_offering = Arc::new(BTreeSet::new());
     let mut limited = limits(&mut draw);
     let mut counter = Counter::default();
     let (mut lanes, mut most) = (BTreeSet::new(), Domain::default());
     for round in 0..2_000 {
         match draw.below(10) {
-            0 => decides = Arc::new(program(&mut draw)),
+            0 => decides = Arc::new(snapshot(&mut draw)),
             1 => {
                 // After a restore, or only stamped anew.
-                let mut other = Program::clone(&decides);
+                let mut other = Snapshot::clone(&decides);
                 other.epoch = Epoch::new(draw.of(&[0, 1]), round);
                 decides = Arc::new(other);
             }
@@ -191,22 +191,22 @@ fn what_is_kept_counts_what_would_be_found_anew() {
 }
 
 /// A family that everybody is to join, and so many agents in one of two domains, of whom one in three is broken.
-fn joining(agents: u16) -> (Index, IndexMirror, Arc<Program>) {
+fn joining(agents: u16) -> (Index, IndexMirror, Arc<Snapshot>) {
     let index = Index::default();
     let mut mirror = index.mirror();
     (1..=agents).for_each(|n| join(&mut mirror, n, ["a", "b"][usize::from(n % 2)]));
     mirror.publish();
-    let mut program = program(&mut Draw(1));
-    for family in program.families.iter_mut() {
+    let mut snapshot = snapshot(&mut Draw(1));
+    for family in snapshot.families.iter_mut() {
         family.rollout = None;
-        family.stable = Some(fleet::program::RevisionNumber(1));
+        family.stable = Some(fleet::desired_state::RevisionNumber(1));
         for roles in family.revisions.values_mut() {
             roles.truncate(1);
             roles[0].selector = fleet::selector::Selector::parse("*").expect("a selector");
         }
     }
-    program.pins.clear();
-    (index, mirror, Arc::new(program))
+    snapshot.pins.clear();
+    (index, mirror, Arc::new(snapshot))
 }
 
 fn join(mirror: &mut IndexMirror, n: u16, env: &str) {
@@ -237,7 +237,7 @@ fn by_env() -> Limits {
 
 #[test]
 fn the_first_of_those_who_wait_are_named_and_the_sick_wait_for_nothing() {
-    let (index, _mirror, program) = joining(4_500);
+    let (index, _mirror, snapshot) = joining(4_500);
     let (columns, nobody) = (index.read(), Arc::default());
     let mut counter = Counter::default();
     for limits in [
@@ -247,13 +247,13 @@ fn the_first_of_those_who_wait_are_named_and_the_sick_wait_for_nothing() {
         },
         by_env(),
     ] {
-        let plain = count(&columns, &program, &nobody, &limits);
+        let plain = count(&columns, &snapshot, &nobody, &limits);
         for _ in 0..2 {
-            let kept = counter.count(&columns, &program, &nobody, &limits, ALL);
+            let kept = counter.count(&columns, &snapshot, &nobody, &limits, ALL);
             assert_eq!(kept, plain);
         }
     }
-    let (seen, in_flight) = count(&columns, &program, &nobody, &by_env());
+    let (seen, in_flight) = count(&columns, &snapshot, &nobody, &by_env());
     let domain = Domain {
         agents: 2_250,
         unhealthy: 750,
@@ -271,16 +271,16 @@ fn the_first_of_those_who_wait_are_named_and_the_sick_wait_for_nothing() {
 
 #[test]
 fn only_who_has_changed_is_asked_again() {
-    let (index, mut mirror, program) = joining(300);
+    let (index, mut mirror, snapshot) = joining(300);
     let nobody = Arc::default();
     let mut counter = Counter::default();
-    let mut asked = |program: &Arc<Program>| {
+    let mut asked = |snapshot: &Arc<Snapshot>| {
         let before = counter.asked;
-        counter.count(&index.read(), program, &nobody, &by_env(), ALL);
+        counter.count(&index.read(), snapshot, &nobody, &by_env(), ALL);
         counter.asked - before
     };
-    assert_eq!((asked(&program), asked(&program)), (300, 0));
-    let mut stamped = Program::clone(&program);
+    assert_eq!((asked(&snapshot), asked(&snapshot)), (300, 0));
+    let mut stamped = Snapshot::clone(&snapshot);
     stamped.epoch = Epoch(stamped.epoch.0 + 1);
     let stamped = Arc::new(stamped);
     assert_eq!(asked(&stamped), 0);
@@ -294,22 +294,22 @@ fn only_who_has_changed_is_asked_again() {
 
 #[test]
 fn labels_that_agents_had_once_are_forgotten() {
-    let (index, mut mirror, program) = joining(10);
+    let (index, mut mirror, snapshot) = joining(10);
     let nobody = Arc::default();
     let mut counter = Counter::default();
     for round in 0..500 {
         (1..=10).for_each(|n| join(&mut mirror, n, &format!("{round}-{n}")));
         mirror.publish();
         let columns = index.read();
-        let kept = counter.count(&columns, &program, &nobody, &by_env(), ALL);
-        assert_eq!(kept, count(&columns, &program, &nobody, &by_env()));
+        let kept = counter.count(&columns, &snapshot, &nobody, &by_env(), ALL);
+        assert_eq!(kept, count(&columns, &snapshot, &nobody, &by_env()));
         assert!(counter.findings() < 2_000, "round {round}");
     }
 }
 
 #[test]
 fn what_is_in_flight_uses_room_whether_it_waited_or_not() {
-    let (index, mut mirror, program) = joining(4);
+    let (index, mut mirror, snapshot) = joining(4);
     let back = Limits {
         back: [ID.to_owned()].into(),
         ..by_env()
@@ -329,19 +329,19 @@ fn what_is_in_flight_uses_room_whether_it_waited_or_not() {
     mirror.put(table::AGENT, uid(9).as_bytes(), 1, &agent.encode_to_vec());
     mirror.publish();
     let nobody = Arc::default();
-    let (_, in_flight) = Counter::default().count(&index.read(), &program, &nobody, &back, ALL);
+    let (_, in_flight) = Counter::default().count(&index.read(), &snapshot, &nobody, &back, ALL);
     let lane = Lane::of((ID, "agent", "a"));
     assert_eq!(in_flight, BTreeMap::from([(lane, 1)]));
 }
 
 #[test]
 fn a_count_in_parts_has_everything_but_some_of_those_who_wait() {
-    let (index, mut mirror, program) = joining(300);
+    let (index, mut mirror, snapshot) = joining(300);
     let nobody = Arc::default();
-    let (whole, in_flight) = count(&index.read(), &program, &nobody, &by_env());
+    let (whole, in_flight) = count(&index.read(), &snapshot, &nobody, &by_env());
     let mut counter = Counter::default();
-    let mut in_parts = |program: &Arc<Program>| {
-        let (seen, flies) = counter.count(&index.read(), program, &nobody, &by_env(), 100);
+    let mut in_parts = |snapshot: &Arc<Snapshot>| {
+        let (seen, flies) = counter.count(&index.read(), snapshot, &nobody, &by_env(), 100);
         assert_eq!((&seen.domains, &flies), (&whole.domains, &in_flight));
         let waiting = seen.waiting.into_values();
         waiting
@@ -356,17 +356,17 @@ fn a_count_in_parts_has_everything_but_some_of_those_who_wait() {
     };
     let all = up_to(300);
     for found in [up_to(100), up_to(200), all.clone(), all.clone()] {
-        assert_eq!(in_parts(&program), found);
+        assert_eq!(in_parts(&snapshot), found);
     }
     // Who has changed is asked at once, once all others were.
     (1..=3).for_each(|n| join(&mut mirror, n, ["a", "b"][usize::from(n % 2)]));
     mirror.publish();
-    assert_eq!(in_parts(&program), all);
+    assert_eq!(in_parts(&snapshot), all);
 }
 
 #[test]
 fn everybody_is_asked_in_turn_though_everything_changes_at_each_count() {
-    let (index, _mirror, program) = joining(300);
+    let (index, _mirror, snapshot) = joining(300);
     let nobody = Arc::default();
     let mut counter = Counter::default();
     let mut named: BTreeSet<Uid> = BTreeSet::new();
@@ -375,7 +375,7 @@ fn everybody_is_asked_in_turn_though_everything_changes_at_each_count() {
             back: [format!("ro-{round}")].into(),
             ..by_env()
         };
-        let (seen, _) = counter.count(&index.read(), &program, &nobody, &limits, 100);
+        let (seen, _) = counter.count(&index.read(), &snapshot, &nobody, &limits, 100);
         named.extend(seen.waiting.into_values().flat_map(|(_, named)| named));
     }
     assert_eq!(named.len(), 200, "all that are well");

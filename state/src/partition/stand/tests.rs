@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use fleet::bucket::Counts;
-use fleet::program::{
-    Epoch, OwnerChange, ProgramFamily, ProgramRole, ProgramRollout, RevisionNumber, desired,
+use fleet::desired_state::{
+    Epoch, OwnerChange, RevisionNumber, SnapshotFamily, SnapshotRole, SnapshotRollout, desired,
 };
 use prost::Message;
 use proto::uid::Uid;
@@ -14,36 +14,36 @@ use super::*;
 use crate::inventory::{Columns, Index, IndexMirror, Interner, chunk};
 use crate::ledger::{Mirror, table};
 use crate::partition::drawn::{
-    Draw, ID, NOW_MS, OTHER_ID, ROLES, agent, hash, member, program, selector,
+    Draw, ID, NOW_MS, OTHER_ID, ROLES, agent, hash, member, selector, snapshot,
 };
 use crate::partition::listing::Everybody;
 use crate::partition::stand::verdicts::{Pace, Verdicts};
-use crate::partition::{is_quiet, place_of};
+use crate::partition::{assignment_of, is_quiet};
 
 /// Where a member stands, by the functions of the domain alone.
 fn plainly(
     rollout: &store::Rollout,
-    program: &Program,
+    snapshot: &Snapshot,
     (row, member): (&Row, &Member),
     fresh: bool,
 ) -> Bucket {
-    let named = program.rollout(&rollout.id);
+    let named = snapshot.rollout(&rollout.id);
     let roles = named.map(|(family, rollout)| family.roles(rollout.to));
     let role = roles.and_then(|roles| roles.get(member.role as usize));
-    let place = role.map(|role| Place {
+    let assignment = role.map(|role| Assignment {
         rollout: &rollout.id,
         role: &role.name,
         wave: member.wave,
         taken_from: member.taken_from.as_ref().map(|from| (&*from.0, &*from.1)),
     });
-    let desired = desired(&subject_of(row, place), program);
-    let is = |what: fn(&ProgramRollout, &Place<'_>) -> bool| {
-        let there = named.zip(place.as_ref());
-        there.is_some_and(|((_, rollout), place)| what(rollout, place))
+    let desired = desired(&subject_of(row, assignment), snapshot);
+    let is = |what: fn(&SnapshotRollout, &Assignment<'_>) -> bool| {
+        let there = named.zip(assignment.as_ref());
+        there.is_some_and(|((_, rollout), assignment)| what(rollout, assignment))
     };
     let completed = rollout.state() == store::RolloutState::Completed;
     let delivery = row.delivery.as_deref();
-    let covered = is(ProgramRollout::covers);
+    let covered = is(SnapshotRollout::covers);
     let from = member.taken_from.as_ref();
     let from = from.map(|from| (&*from.0, &*from.1));
     let is_there = from.is_some() && row.owner() == from;
@@ -52,7 +52,7 @@ fn plainly(
     let touched = delivery.is_some_and(|d| *d.rollout == *rollout.id) || is_back;
     let ours = delivery.filter(|d| completed && *d.family == *rollout.family);
     let brought = ours.filter(|d| d.revision == rollout.to);
-    let brought_to = program.family(&rollout.family);
+    let brought_to = snapshot.family(&rollout.family);
     let brought_to = brought_to.map_or(&[][..], |f| f.roles(RevisionNumber(rollout.to)));
     let target = role
         .and_then(|role| role.delivery_for(row))
@@ -68,11 +68,11 @@ fn plainly(
     let stays = refuses_next && touched && !covered && next.is_some() && next != row.owner();
     let (goal, taken_back) = match delivery {
         Some(d) if went_back => (Some(d.hash), true),
-        Some(d) if stays => (Some(d.hash), is(ProgramRollout::takes_back)),
+        Some(d) if stays => (Some(d.hash), is(SnapshotRollout::is_rollback_due)),
         _ => {
             let has = brought.map(|d| d.hash);
             let goal = desired.delivery.filter(|_| !keeps_target).or(has);
-            (goal, is(ProgramRollout::takes_back))
+            (goal, is(SnapshotRollout::is_rollback_due))
         }
     };
     let is_held = desired.delivery != target && !keeps_target;
@@ -122,7 +122,7 @@ fn plainly(
             Link::Lost | Link::Unspecified => Presence::Lost,
         },
         unchanged: member.unchanged,
-        open: completed || is(ProgramRollout::is_open),
+        open: completed || is(SnapshotRollout::is_open),
         touched,
         covered,
         taken_back,
@@ -162,10 +162,10 @@ fn a_look_at_many_members_finds_each_where_its_plain_definition_does() {
             (row, member(&mut draw))
         })
         .collect();
-    let programs: Vec<Program> = (0..40).map(|_| program(&mut draw)).collect();
+    let snapshots: Vec<Snapshot> = (0..40).map(|_| snapshot(&mut draw)).collect();
     let mut seen = std::collections::BTreeSet::new();
     // Each program twice, so that what rows remember is of the same question, and of another one.
-    for program in programs.iter().flat_map(|program| [program, program]) {
+    for snapshot in snapshots.iter().flat_map(|snapshot| [snapshot, snapshot]) {
         let state = draw.of(&[store::RolloutState::Running, store::RolloutState::Completed]);
         let rollout = store::Rollout {
             id: ID.into(),
@@ -175,14 +175,14 @@ fn a_look_at_many_members_finds_each_where_its_plain_definition_does() {
             failures_since: draw.of(&[0, 1]),
             ..store::Rollout::default()
         };
-        let mut stand = Stand::of(&rollout, program, NOW_MS, 0);
+        let mut stand = Stand::of(&rollout, snapshot, NOW_MS, 0);
         for (row, member) in &members {
             let fresh = !draw.one_in(4);
-            let expected = plainly(&rollout, program, (row, member), fresh);
+            let expected = plainly(&rollout, snapshot, (row, member), fresh);
             assert_eq!(
                 stand.bucket(row, member, || fresh),
                 expected,
-                "{row:?} {member:?} {program:?}"
+                "{row:?} {member:?} {snapshot:?}"
             );
             seen.insert(expected);
         }
@@ -201,7 +201,7 @@ fn a_look_at_many_members_finds_each_where_its_plain_definition_does() {
 
 #[test]
 fn who_has_gone_to_another_role_of_its_family_is_excluded_and_not_waited_for() {
-    let role = |name: &str| ProgramRole {
+    let role = |name: &str| SnapshotRole {
         name: name.into(),
         selector: selector(&format!("role = {name}")),
         delivery: hash("web", name, 2).into(),
@@ -210,19 +210,19 @@ fn who_has_gone_to_another_role_of_its_family_is_excluded_and_not_waited_for() {
         collector: None,
     };
     let to = RevisionNumber(2);
-    let mut program = program(&mut Draw(1));
-    program.pins.clear();
-    program.families = vec![ProgramFamily {
+    let mut snapshot = snapshot(&mut Draw(1));
+    snapshot.pins.clear();
+    snapshot.families = vec![SnapshotFamily {
         name: "web".into(),
         precedence: 1,
         approvals: Default::default(),
         stable: None,
         revisions: [(to, ROLES.map(role).into())].into(),
         owner_change: OwnerChange::Ask,
-        rollout: Some(ProgramRollout {
+        rollout: Some(SnapshotRollout {
             id: ID.into(),
             from: None,
-            way_back: None,
+            rollback_target: None,
             to,
             running: true,
             open_waves: [("agent".to_owned(), 1)].into(),
@@ -236,7 +236,7 @@ fn who_has_gone_to_another_role_of_its_family_is_excluded_and_not_waited_for() {
             returning: false,
             ended: false,
         }),
-        undone: vec![],
+        rolled_back: vec![],
         unfinished: vec![],
     }]
     .into();
@@ -255,7 +255,7 @@ fn who_has_gone_to_another_role_of_its_family_is_excluded_and_not_waited_for() {
     };
     let stands = |role: &str| {
         let agent = labelled(role, None);
-        stands(&program, &rollout, &listed, &agent, true)
+        stands(&snapshot, &rollout, &listed, &agent, true)
     };
     assert_eq!(stands("agent"), Bucket::PendingPickup);
     assert_eq!(stands("gateway"), Bucket::Excluded);
@@ -263,7 +263,7 @@ fn who_has_gone_to_another_role_of_its_family_is_excluded_and_not_waited_for() {
 
 /// Where an agent with this record stands, as the only one there is.
 fn stands(
-    program: &Program,
+    snapshot: &Snapshot,
     rollout: &store::Rollout,
     listed: &Member,
     agent: &store::Agent,
@@ -271,7 +271,7 @@ fn stands(
 ) -> Bucket {
     let uid = Uid::from_wire(&[1; 16]).expect("a uid");
     let row = Row::new(uid, 1, agent, &mut Interner::default());
-    Stand::of(rollout, program, NOW_MS, 0).bucket(&row, listed, || fresh)
+    Stand::of(rollout, snapshot, NOW_MS, 0).bucket(&row, listed, || fresh)
 }
 
 /// One that is there, takes remote configuration, and has this label and this delivery.
@@ -298,15 +298,15 @@ fn applied(family: &str, revision: u64) -> store::Delivery {
 }
 
 /// Families whose stable revision 2 is for whoever is labelled "agent", the first before the others.
-fn families(names: &[&str], owner_change: OwnerChange) -> Program {
-    let family = |(precedence, name): (i64, &&str)| ProgramFamily {
+fn families(names: &[&str], owner_change: OwnerChange) -> Snapshot {
+    let family = |(precedence, name): (i64, &&str)| SnapshotFamily {
         name: (*name).into(),
         precedence,
         approvals: Default::default(),
         stable: Some(RevisionNumber(2)),
         revisions: [(
             RevisionNumber(2),
-            vec![ProgramRole {
+            vec![SnapshotRole {
                 name: "agent".into(),
                 selector: selector("role = agent"),
                 delivery: hash(name, "agent", 2).into(),
@@ -318,10 +318,10 @@ fn families(names: &[&str], owner_change: OwnerChange) -> Program {
         .into(),
         owner_change,
         rollout: None,
-        undone: vec![],
+        rolled_back: vec![],
         unfinished: vec![],
     };
-    Program {
+    Snapshot {
         pins: vec![],
         families: (0..)
             .map(|n: i64| -n)
@@ -329,7 +329,7 @@ fn families(names: &[&str], owner_change: OwnerChange) -> Program {
             .map(family)
             .collect::<Vec<_>>()
             .into(),
-        ..program(&mut Draw(1))
+        ..snapshot(&mut Draw(1))
     }
 }
 
@@ -346,7 +346,7 @@ fn completed() -> store::Rollout {
 
 #[test]
 fn who_slept_through_a_takeover_is_not_reached_and_not_somebody_elses() {
-    let program = families(&["web"], OwnerChange::Ask);
+    let snapshot = families(&["web"], OwnerChange::Ask);
     let listed = Member {
         role: 0,
         wave: 0,
@@ -359,7 +359,7 @@ fn who_slept_through_a_takeover_is_not_reached_and_not_somebody_elses() {
             link: link.into(),
             ..labelled("agent", Some(applied("db", 1)))
         };
-        stands(&program, &completed(), &listed, &agent, false)
+        stands(&snapshot, &completed(), &listed, &agent, false)
     };
     assert_eq!(stands(Link::Lost), Bucket::NotReached);
     assert_eq!(
@@ -371,7 +371,7 @@ fn who_slept_through_a_takeover_is_not_reached_and_not_somebody_elses() {
 
 #[test]
 fn who_was_relabelled_and_refuses_what_its_next_family_has_for_it_stays_converged() {
-    let program = families(&["db", "web"], OwnerChange::Auto);
+    let snapshot = families(&["db", "web"], OwnerChange::Auto);
     let listed = Member {
         role: 0,
         wave: 0,
@@ -396,7 +396,7 @@ fn who_was_relabelled_and_refuses_what_its_next_family_has_for_it_stays_converge
             }),
             ..labelled("agent", Some(has))
         };
-        stands(&program, &completed(), &listed, &agent, true)
+        stands(&snapshot, &completed(), &listed, &agent, true)
     };
     assert_eq!(stands("db"), Bucket::Converged);
     assert_eq!(stands("cache"), Bucket::PendingPickup, "it goes there");
@@ -422,16 +422,16 @@ fn a_walk_beside_the_lists_finds_what_a_search_for_each_agent_does() {
         }
     }
     for _ in 0..40 {
-        let program = program(&mut draw);
-        let mut everybody = Everybody::of(&columns, &program);
+        let snapshot = snapshot(&mut draw);
+        let mut everybody = Everybody::of(&columns, &snapshot);
         // Not everybody is asked for.
         for row in columns.rows.values().filter(|_| !draw.one_in(3)) {
-            let place = place_of(&columns, &program, row.uid, row.whose());
-            let expected = desired(&subject_of(row, place), &program);
+            let assignment = assignment_of(&columns, &snapshot, row.uid, row.ownership());
+            let expected = desired(&subject_of(row, assignment), &snapshot);
             assert_eq!(
                 everybody.desired(row).named(),
                 expected,
-                "{row:?} {program:?}"
+                "{row:?} {snapshot:?}"
             );
         }
     }
@@ -441,10 +441,10 @@ fn a_walk_beside_the_lists_finds_what_a_search_for_each_agent_does() {
 fn counted_plainly(
     columns: &Columns,
     rollout: &store::Rollout,
-    program: &Program,
+    snapshot: &Snapshot,
     (wall_ms, fresh): (u64, impl Fn(&Row) -> bool),
 ) -> BTreeMap<(u32, u32), Counts> {
-    let mut stand = Stand::of(rollout, program, wall_ms, 0);
+    let mut stand = Stand::of(rollout, snapshot, wall_ms, 0);
     let mut counted: BTreeMap<(u32, u32), Counts> = BTreeMap::new();
     for (uid, member) in columns.lists[ID].iter() {
         let row = columns.rows.get(uid);
@@ -503,15 +503,15 @@ fn verdicts_that_are_kept_are_those_that_would_be_found_anew() {
         family: "web".into(),
         ..store::Rollout::default()
     };
-    let mut decides = Arc::new(program(&mut draw));
+    let mut decides = Arc::new(snapshot(&mut draw));
     let mut verdicts = Verdicts::default();
     let (mut now_ms, mut seen) = (100_000, std::collections::BTreeSet::new());
     let mut partial = 0;
     for round in 0..600 {
         match draw.below(8) {
-            0 => decides = Arc::new(program(&mut draw)),
+            0 => decides = Arc::new(snapshot(&mut draw)),
             1 => {
-                let mut same = Program::clone(&decides);
+                let mut same = Snapshot::clone(&decides);
                 same.epoch = Epoch(same.epoch.0 + 1);
                 decides = Arc::new(same);
             }
@@ -597,7 +597,7 @@ fn a_program_that_changes_at_each_look_is_caught_up_with() {
         family: "web".into(),
         ..store::Rollout::default()
     };
-    let decides = Arc::new(program(&mut draw));
+    let decides = Arc::new(snapshot(&mut draw));
     // Of several partitions none is left behind by those that are asked before it.
     let mut partitions: [Verdicts; 3] = Default::default();
     let mut looks = |most: usize| {
@@ -642,7 +642,7 @@ fn a_member_whose_build_lacks_what_its_role_needs_is_excluded_as_soon_as_its_lis
         processors: ["redaction".to_owned()].into(),
         ..fleet::components::Used::default()
     };
-    let role = fleet::program::ProgramRole {
+    let role = fleet::desired_state::SnapshotRole {
         name: "agent".into(),
         selector: fleet::selector::Selector::parse("*").unwrap(),
         delivery: Digest::of("test", &[b"redacts"]).into(),
@@ -650,18 +650,18 @@ fn a_member_whose_build_lacks_what_its_role_needs_is_excluded_as_soon_as_its_lis
         needs: Arc::new(needs),
         collector: None,
     };
-    let target = fleet::program::RevisionNumber(1);
-    let family = fleet::program::ProgramFamily {
+    let target = fleet::desired_state::RevisionNumber(1);
+    let family = fleet::desired_state::SnapshotFamily {
         name: "web".into(),
         precedence: 1,
         approvals: Default::default(),
         stable: None,
         revisions: BTreeMap::from([(target, vec![role])]),
-        owner_change: fleet::program::OwnerChange::Ask,
-        rollout: Some(ProgramRollout {
+        owner_change: fleet::desired_state::OwnerChange::Ask,
+        rollout: Some(SnapshotRollout {
             id: ID.into(),
             from: None,
-            way_back: None,
+            rollback_target: None,
             to: target,
             running: true,
             open_waves: BTreeMap::from([("agent".to_owned(), 1)]),
@@ -675,10 +675,10 @@ fn a_member_whose_build_lacks_what_its_role_needs_is_excluded_as_soon_as_its_lis
             returning: false,
             ended: false,
         }),
-        undone: vec![],
+        rolled_back: vec![],
         unfinished: vec![],
     };
-    let program = Arc::new(Program {
+    let snapshot = Arc::new(Snapshot {
         epoch: Epoch(2),
         families: vec![family].into(),
         pins: vec![],
@@ -694,7 +694,14 @@ fn a_member_whose_build_lacks_what_its_role_needs_is_excluded_as_soon_as_its_lis
     let mut verdicts = Verdicts::default();
     let mut stands = || {
         let mut pace = Pace::whole();
-        verdicts.look(&index.read(), &rollout, &program, (1, NOW_MS), 0, &mut pace);
+        verdicts.look(
+            &index.read(),
+            &rollout,
+            &snapshot,
+            (1, NOW_MS),
+            0,
+            &mut pace,
+        );
         verdicts.count()[&(0, 0)].0
     };
     assert_eq!(stands().of(Bucket::PendingPickup), 1, "it is not known");

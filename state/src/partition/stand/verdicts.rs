@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use fleet::bucket::{Bucket, Counts, DRIFTED_AFTER_MS, UNHEALTHY_AFTER_MS, buckets};
 use fleet::churn::Turnover;
-use fleet::program::{Epoch, Program};
+use fleet::desired_state::{Epoch, Snapshot};
 use fleet::rollout::Signs;
 use proto::store::{self, Match, RolloutState};
 use proto::uid::Uid;
@@ -49,7 +49,7 @@ pub struct Pace {
 
 /// What all verdicts rest on.
 struct Basis {
-    program: Arc<Program>,
+    snapshot: Arc<Snapshot>,
     state: RolloutState,
     failures_since: Epoch,
     /// What builds have is known only when their component list was read.
@@ -88,7 +88,7 @@ impl Verdicts {
         &mut self,
         columns: &Columns,
         rollout: &store::Rollout,
-        program: &Arc<Program>,
+        snapshot: &Arc<Snapshot>,
         now_ms: (u64, u64),
         fresh_for_ms: u64,
         pace: &mut Pace,
@@ -100,7 +100,7 @@ impl Verdicts {
             return vec![];
         };
         let basis = Basis {
-            program: Arc::clone(program),
+            snapshot: Arc::clone(snapshot),
             state: rollout.state(),
             failures_since: failures_since(rollout),
             builds_told: columns.builds_told,
@@ -128,7 +128,7 @@ impl Verdicts {
         self.anew = found.saturating_add(share).min(list.len());
         let anew = found..self.anew;
         pace.left = pace.left.saturating_sub(anew.len());
-        let mut stand = Stand::of(rollout, program, wall_ms, fresh_for_ms);
+        let mut stand = Stand::of(rollout, snapshot, wall_ms, fresh_for_ms);
         let mut rows = Rising::of(&columns.rows);
         let mut due = Vec::new();
         for (at, (uid, member, changed)) in list.with_changes().enumerate() {
@@ -284,8 +284,8 @@ impl Basis {
     fn is(&self, other: &Basis) -> bool {
         (self.state, self.failures_since, self.builds_told)
             == (other.state, other.failures_since, other.builds_told)
-            && (Arc::ptr_eq(&self.program, &other.program)
-                || self.program.is_equivalent(&other.program))
+            && (Arc::ptr_eq(&self.snapshot, &other.snapshot)
+                || self.snapshot.is_equivalent(&other.snapshot))
     }
 }
 

@@ -1,0 +1,123 @@
+//! What the rules know about an agent.
+
+use super::{Assignment, Condition, Epoch, Owner, RevisionNumber, SnapshotRole, SnapshotRollout};
+use crate::collector::Need;
+use crate::components::{Available, unmet};
+use crate::digest::Digest;
+use crate::family::stop_delivery;
+use crate::selector::Facts;
+
+/// The agent that a decision is about. `owner`, `delivery`, `revision` and `offered_by` describe its last authorised
+/// offer. The rules take that for what it runs, whatever it reports.
+#[derive(Clone, Copy, Debug)]
+pub struct Subject<'a, F> {
+    pub uid: [u8; 16],
+    /// Its labels and attributes, which selectors match.
+    pub facts: &'a F,
+    pub owner: Option<Owner<'a>>,
+    pub delivery: Option<Digest>,
+    /// `None` if it was offered a baseline, or nothing yet.
+    pub revision: Option<RevisionNumber>,
+    /// The ID of the rollout that made the offer. Empty for an offer made outside any rollout.
+    pub offered_by: &'a str,
+    /// When it joined its current family.
+    pub owned_since: Option<Epoch>,
+    /// See [`Ownership::granted`].
+    pub granted: Option<Owner<'a>>,
+    /// See [`Ownership::resolved`].
+    pub resolved: Option<Epoch>,
+    /// The families that competed for it when an override kept it with its owner. A claim by any other family needs a new
+    /// decision. Empty if the override predates this field, and then it covers every family.
+    pub kept_from: &'a [String],
+    /// The `by` and the key for which its config was chosen, if its value for that `by` has changed since.
+    pub old_key: Option<(&'a str, &'a str)>,
+    /// An operator has ordered its collector to stop.
+    pub stopped: bool,
+    /// The components in its collector build, if it reports them.
+    pub components: Option<&'a Available>,
+    pub accepts_packages: bool,
+    /// Its assignment in a rollout, as chosen by [`super::Snapshot::effective_assignment`].
+    pub assignment: Option<Assignment<'a>>,
+}
+
+/// An agent's owner and its ownership override.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Ownership<'a> {
+    pub owner: Option<Owner<'a>>,
+    /// The owner that an operator chose. It is cleared when the agent changes owner.
+    pub granted: Option<Owner<'a>>,
+    /// When the operator chose. It stays set after the agent has moved.
+    pub resolved: Option<Epoch>,
+}
+
+impl<'a, F: Facts> Subject<'a, F> {
+    pub fn ownership(&self) -> Ownership<'a> {
+        Ownership {
+            owner: self.owner,
+            granted: self.granted,
+            resolved: self.resolved,
+        }
+    }
+
+    pub(super) fn matches(&self, role: &SnapshotRole) -> bool {
+        role.selector.matches(self.facts)
+    }
+
+    pub(super) fn runs(&self, role: &SnapshotRole) -> bool {
+        self.delivery.is_some() && self.delivery == role.delivery_for(self.facts)
+    }
+
+    /// Whether two roles would give it different configs.
+    pub(super) fn differs_between(&self, one: &SnapshotRole, other: &SnapshotRole) -> bool {
+        one.delivery_for(self.facts) != other.delivery_for(self.facts)
+    }
+
+    /// Whether its last offer was the empty config. Past the `stopped` rule, this means that it is being started again.
+    pub(super) fn was_stopped(&self) -> bool {
+        self.delivery == Some(stop_delivery())
+    }
+
+    pub(super) fn is_owned_by(&self, family: &str) -> bool {
+        self.owner.is_some_and(|(owner, _)| owner == family)
+    }
+
+    pub(super) fn joined_since(&self, epoch: Epoch) -> bool {
+        self.owned_since.is_some_and(|joined| joined >= epoch)
+    }
+
+    /// The reason to withhold a role's config from a build that cannot run it. A stopped agent is exempt, because
+    /// withholding the config would leave it stopped. So is one whose build the role's package replaces.
+    pub(super) fn missing_components(
+        &self,
+        family: &str,
+        role: &SnapshotRole,
+    ) -> Option<Condition> {
+        let is_replaced = || role.need(self.facts, self.accepts_packages) == Some(Need::Package);
+        if self.runs(role) || self.was_stopped() || is_replaced() {
+            return None;
+        }
+        let components = unmet(&role.needs, self.components, self.facts)?;
+        let family = family.to_owned();
+        Some(Condition::LacksComponents { family, components })
+    }
+}
+
+impl Ownership<'_> {
+    /// Whether an override that is newer than the rollout keeps it from moving the agent to `listed_as`.
+    pub(super) fn blocks_move(&self, rollout: &SnapshotRollout, listed_as: Owner<'_>) -> bool {
+        self.is_overridden_since(rollout.opened)
+            && self.owner.is_some_and(|owner| owner != listed_as)
+            && self.granted != Some(listed_as)
+    }
+
+    /// Whether an override that is newer than the rollout keeps a rollback from returning the agent to its previous owner.
+    pub(super) fn blocks_return(&self, rollout: &SnapshotRollout, listed_as: Owner<'_>) -> bool {
+        self.is_overridden_since(rollout.opened)
+            && self.owner == Some(listed_as)
+            && self.granted.is_none_or(|granted| granted == listed_as)
+    }
+
+    pub(super) fn is_overridden_since(&self, epoch: Epoch) -> bool {
+        self.resolved.is_some_and(|resolved| resolved >= epoch)
+    }
+}

@@ -1,0 +1,243 @@
+//! A family in the snapshot, and how its roles are matched across revisions.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::{
+    Approvals, Condition, Deliveries, Epoch, Owner, RevisionNumber, Rows, SnapshotRollout,
+};
+use crate::collector::{Collector, Need};
+use crate::components::Used;
+use crate::digest::Digest;
+use crate::selector::{Facts, Selector};
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct SnapshotFamily {
+    pub name: String,
+    /// Unique. If several families match an agent, the highest wins.
+    pub precedence: i64,
+    /// Can outweigh precedence for new agents.
+    pub approvals: Approvals,
+    /// The target of the last completed rollout.
+    pub stable: Option<RevisionNumber>,
+    /// Only the revisions that an agent can be sent or compared with: the stable one, its predecessor, and those that a
+    /// rollout, rollback or pin refers to.
+    pub revisions: BTreeMap<RevisionNumber, Vec<SnapshotRole>>,
+    pub owner_change: OwnerChange,
+    /// The open rollout, or the last one if it was rolled back.
+    pub rollout: Option<SnapshotRollout>,
+    /// Recent rollouts that were rolled back. An agent that was offline then may still run their revision.
+    pub rolled_back: Vec<RolledBackRollout>,
+    /// IDs of the rollouts started since the last completed one.
+    pub unfinished: Vec<String>,
+}
+
+/// A role in one revision.
+#[derive(Clone, Debug, PartialEq)]
+pub struct SnapshotRole {
+    pub name: String,
+    pub selector: Selector,
+    /// Read it with [`Self::delivery_for`].
+    pub delivery: Deliveries,
+    /// Hash of the config map that a rollback delivers to an agent that has no earlier config.
+    pub baseline: Digest,
+    /// The collector components that the config uses.
+    pub needs: Arc<Used>,
+    pub collector: Option<Arc<Collector>>,
+}
+
+/// What happens when an agent comes to match another family or role than its owner.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum OwnerChange {
+    /// The agent keeps its owner and config until an operator decides.
+    #[default]
+    Ask,
+    /// The agent moves, within the update budget.
+    Auto,
+}
+
+/// A rollout that was rolled back.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RolledBackRollout {
+    pub rollout: String,
+    pub to: RevisionNumber,
+    /// See [`SnapshotRollout::since`].
+    pub since: Epoch,
+}
+
+/// A family that matches an agent.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Claim<'p> {
+    pub family: &'p str,
+    /// The matching roles, in the revision's order. More than one makes the claim ambiguous.
+    pub roles: Vec<&'p str>,
+}
+
+/// Whether a rollout member still matches the role that it was listed in.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RoleMatch {
+    Not,
+    Only,
+    /// It matches that role and others.
+    Ambiguous,
+}
+
+/// The names of the roles that match an agent.
+pub fn matching<'r>(roles: &'r [SnapshotRole], facts: &impl Facts) -> Vec<&'r str> {
+    let roles = roles.iter().filter(|role| role.selector.matches(facts));
+    roles.map(|role| role.name.as_str()).collect()
+}
+
+impl SnapshotRole {
+    /// Hash of the config map that an agent gets. `None` if the variables have neither a row for it nor a default.
+    pub fn delivery_for(&self, facts: &(impl Facts + ?Sized)) -> Option<Digest> {
+        match &self.delivery {
+            Deliveries::One(hash) => Some(*hash),
+            Deliveries::ByRow(rows) => rows.position(facts).map(|at| rows.all()[at].1),
+        }
+    }
+
+    /// Whether this is the role's config for any row.
+    pub fn delivers(&self, hash: Digest) -> bool {
+        match &self.delivery {
+            Deliveries::One(own) => *own == hash,
+            Deliveries::ByRow(rows) => rows.delivers(hash),
+        }
+    }
+
+    /// `None` if the role names no collector version.
+    pub fn need(&self, agent: &impl Facts, accepts_packages: bool) -> Option<Need> {
+        Some(self.collector.as_ref()?.need(agent, accepts_packages))
+    }
+
+    /// `None` if the role uses no variable.
+    pub fn rows(&self) -> Option<&Rows> {
+        match &self.delivery {
+            Deliveries::One(_) => None,
+            Deliveries::ByRow(rows) => Some(rows),
+        }
+    }
+}
+
+impl SnapshotFamily {
+    /// Empty if the snapshot does not include the revision.
+    pub fn roles(&self, revision: RevisionNumber) -> &[SnapshotRole] {
+        self.revisions.get(&revision).map_or(&[], Vec::as_slice)
+    }
+
+    pub fn role(&self, revision: RevisionNumber, name: &str) -> Option<&SnapshotRole> {
+        self.roles(revision).iter().find(|role| role.name == name)
+    }
+
+    /// The collector that goes with a delivery. Its hash covers that, so any role with this delivery has the same.
+    pub fn collector_of(&self, delivery: Digest) -> Option<&Arc<Collector>> {
+        let mut roles = self.revisions.values().flatten();
+        roles.find_map(|role| role.collector.as_ref().filter(|_| role.delivers(delivery)))
+    }
+
+    /// Every version of a role, newest first.
+    pub(super) fn history(
+        &self,
+        name: &str,
+    ) -> impl Iterator<Item = (RevisionNumber, &SnapshotRole)> {
+        let revisions = self.revisions.keys().rev();
+        revisions.filter_map(move |at| Some((*at, self.role(*at, name)?)))
+    }
+
+    /// The role that matches an agent, if exactly one does.
+    pub fn only_role(&self, revision: RevisionNumber, facts: &impl Facts) -> Option<&SnapshotRole> {
+        let roles = self.roles(revision).iter();
+        let mut matching = roles.filter(|role| role.selector.matches(facts));
+        let only = matching.next()?;
+        matching.next().is_none().then_some(only)
+    }
+
+    /// The role in `revision` for an agent that is now in role `name`. Selectors come before names, because revisions
+    /// rename and split roles. An agent that matches no single role keeps the name.
+    pub(super) fn counterpart(
+        &self,
+        revision: RevisionNumber,
+        name: &str,
+        facts: &impl Facts,
+    ) -> Option<&SnapshotRole> {
+        let same = self.role(revision, name);
+        same.filter(|role| role.selector.matches(facts))
+            .or_else(|| self.only_role(revision, facts))
+            .or(same)
+    }
+
+    /// What the rollout's target revision calls the role of an agent that is now in role `name`.
+    pub(super) fn name_in_target<'r>(&'r self, name: &'r str, facts: &impl Facts) -> &'r str {
+        let rollout = self.rollout.as_ref();
+        let role = rollout.and_then(|rollout| self.counterpart(rollout.to, name, facts));
+        role.map_or(name, |role| &role.name)
+    }
+
+    /// Whether neither the stable revision nor one that is being rolled out has this role.
+    pub(super) fn has_removed(&self, role: &str) -> bool {
+        let lacks_role = |revision| self.role(revision, role).is_none();
+        let advancing = self.rollout.as_ref().filter(|rollout| !rollout.returning);
+        self.stable.is_some_and(lacks_role) && advancing.is_none_or(|r| lacks_role(r.to))
+    }
+
+    /// The revision whose selectors claim agents: the stable one, or a rollout's target once its last wave has passed.
+    pub(super) fn claiming_revision(&self) -> Option<RevisionNumber> {
+        let passed = self.rollout.as_ref().filter(|r| r.passed && r.running);
+        passed.map(|rollout| rollout.to).or(self.stable)
+    }
+
+    pub(super) fn claim(&self, facts: &impl Facts) -> Option<Claim<'_>> {
+        let mut roles = matching(self.roles(self.claiming_revision()?), facts);
+        // A new role that already receives data from other roles claims agents before the last wave.
+        if let Some(rollout) = self.rollout.as_ref().filter(|_| roles.is_empty()) {
+            roles = matching(self.roles(rollout.to), facts);
+            roles.retain(|role| rollout.is_depended_on(role));
+        }
+        let family = &self.name;
+        (!roles.is_empty()).then_some(Claim { family, roles })
+    }
+
+    /// Looks up an agent's last offer among the rollouts that were rolled back.
+    pub fn rolled_back(
+        &self,
+        rollout: &str,
+        revision: Option<RevisionNumber>,
+    ) -> Option<&RolledBackRollout> {
+        let mut rolled_back = self.rolled_back.iter();
+        rolled_back
+            .find(|rolled_back| rolled_back.rollout == rollout && Some(rolled_back.to) == revision)
+    }
+
+    pub(super) fn is_unfinished(&self, rollout: &str) -> bool {
+        self.unfinished.iter().any(|id| id == rollout)
+    }
+
+    pub(super) fn left_behind(&self) -> Condition {
+        let is_rejected = self.rollout.as_ref().is_some_and(|r| r.rejects_stable());
+        Condition::LeftBehind {
+            family: self.name.clone(),
+            stable: self.stable.filter(|_| !is_rejected),
+        }
+    }
+}
+
+impl<'p> Claim<'p> {
+    /// The family and role, unless the claim is ambiguous.
+    pub fn only(&self) -> Option<Owner<'p>> {
+        match self.roles[..] {
+            [role] => Some((self.family, role)),
+            _ => None,
+        }
+    }
+}
+
+impl RoleMatch {
+    /// `count` returns the number of matching roles. It is called only if the member's own role `matches`.
+    pub fn of(matches: bool, count: impl FnOnce() -> usize) -> Self {
+        match matches {
+            false => RoleMatch::Not,
+            true if count() > 1 => RoleMatch::Ambiguous,
+            true => RoleMatch::Only,
+        }
+    }
+}

@@ -1,0 +1,335 @@
+//! The program that partitions decide by, from the control group's documents.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use fleet::components::Used;
+use fleet::desired_state::{
+    Approvals, Deliveries, Epoch, ExpiredPin, OwnerChange, RevisionNumber, RolledBackRollout,
+    Snapshot, SnapshotFamily, SnapshotRole, SnapshotRollout,
+};
+use fleet::digest::Digest;
+use fleet::family::{ConfigMap, delivery_hash};
+use fleet::rollout::{self, Rollout};
+use proto::store::{self, RolloutState};
+
+use super::{Documents, convert, variables};
+use crate::bridge::resource_keys;
+use crate::partition::merged_config;
+
+/// Configs of which it is kept what they use. Programs name fewer.
+const KNOWN_MAX: usize = 4_096;
+
+/// Rollouts of a family that were rolled back, or have ended otherwise, and are remembered for those whom they concern still.
+const ROLLED_BACK_MAX: usize = 16;
+
+/// What configs use, by delivery hash: a program is made with every change of a document, and a config is read once.
+static KNOWN: Mutex<BTreeMap<Digest, Arc<Used>>> = Mutex::new(BTreeMap::new());
+
+/// The program as the documents stand, stamped with the version of their newest change.
+pub fn build(documents: &Documents) -> Snapshot {
+    let mut families: Vec<SnapshotFamily> = documents
+        .families
+        .values()
+        .map(|f| family(documents, &f.value))
+        .collect();
+    families.sort_by_key(|family| std::cmp::Reverse(family.precedence));
+    Snapshot {
+        epoch: documents.epoch(),
+        resources: resources(documents, &families),
+        families: families.into(),
+        pins: documents
+            .pins
+            .values()
+            .filter(|pin| !pin.value.ended)
+            .filter_map(|pin| convert::pin(&pin.value))
+            .map(|pin| pin.held)
+            .collect(),
+        lapsed: {
+            let pins = documents.pins.values();
+            let lapsed = pins.filter(|pin| documents.is_lapsed(&pin.value));
+            let lapsed = lapsed.filter_map(|pin| {
+                Some(ExpiredPin {
+                    pin: convert::pin(&pin.value)?.held,
+                    ended: Epoch::new(documents.incarnation(), pin.version),
+                })
+            });
+            lapsed.collect()
+        },
+    }
+}
+
+fn resources(
+    documents: &Documents,
+    families: &[SnapshotFamily],
+) -> BTreeMap<Digest, BTreeSet<String>> {
+    let revisions = families.iter().flat_map(|family| {
+        let numbers = family.revisions.keys();
+        numbers.filter_map(|number| documents.revision(&family.name, number.0))
+    });
+    revisions
+        .flat_map(|revision| bridge_resources(&revision.value))
+        .collect()
+}
+
+/// A revision's entries for [`Snapshot::resources`].
+pub fn bridge_resources(revision: &store::Revision) -> Vec<(Digest, BTreeSet<String>)> {
+    let mut found = Vec::new();
+    let roles = revision.roles.iter();
+    for stored in roles.filter(|role| role.config.keys().any(|key| fleet::bridge::is_key(key))) {
+        let Some(role) = convert::role(stored) else {
+            continue;
+        };
+        for config in [&role.config, &role.baseline] {
+            found.extend(resource_keys(config).map(|keys| (delivery_hash(config), keys)));
+        }
+        if let Some(rendered) = variables::rendered(revision, stored)
+            && let Some(keys) = resource_keys(&role.config)
+        {
+            let rows = rendered.rows.all().iter();
+            found.extend(rows.map(|(_, hash)| (*hash, keys.clone())));
+        }
+    }
+    found
+}
+
+fn family(documents: &Documents, stored: &store::Family) -> SnapshotFamily {
+    let rollout = documents
+        .rollouts
+        .get(&stored.rollout)
+        .map(|r| &*r.value)
+        .filter(|r| r.prepared);
+    let stable = RevisionNumber::stored(stored.stable);
+    // Who has slept since then, or joined late, is told by it from who was relabelled.
+    let before = documents.superseded(&stored.name);
+    // A family that was deactivated gives nothing back any more.
+    let rolled_back = match stored.rollout.is_empty() && stored.stable == 0 {
+        true => vec![],
+        false => rolled_back(documents, &stored.name),
+    };
+    let needed = [
+        stable,
+        before,
+        rollout.and_then(|r| RevisionNumber::stored(r.from)),
+        rollout.and_then(|r| RevisionNumber::stored(r.way_back)),
+        rollout.and_then(|r| RevisionNumber::stored(r.to)),
+    ];
+    let kept = rollout.into_iter().flat_map(|rollout| &rollout.roles);
+    let kept = kept.filter_map(|role| RevisionNumber::stored(role.way_back));
+    let pinned = documents.pins.values().map(|pin| &pin.value);
+    let pinned = pinned
+        .filter(|pin| !pin.ended && pin.family == stored.name)
+        .map(|pin| RevisionNumber::stored(pin.revision));
+    let revisions: BTreeMap<RevisionNumber, Vec<SnapshotRole>> = needed
+        .into_iter()
+        .chain(pinned)
+        .flatten()
+        .chain(rolled_back.iter().map(|rolled_back| rolled_back.to))
+        .chain(kept)
+        .filter_map(|n| {
+            Some((
+                n,
+                snapshot_roles(&documents.revision(&stored.name, n.0)?.value),
+            ))
+        })
+        .collect();
+    SnapshotFamily {
+        name: stored.name.clone(),
+        precedence: stored.precedence,
+        approvals: approvals(documents, stored, rollout),
+        stable,
+        revisions,
+        // Where approvals are asked for, no single person lets agents go, nor by a label.
+        owner_change: match documents.asked_for(&stored.name) {
+            0 => convert::settings_in_force(stored).owner_change,
+            _ => OwnerChange::Ask,
+        },
+        rollout: rollout.map(|stored| snapshot_rollout(stored, &documents.domain(stored))),
+        rolled_back,
+        unfinished: {
+            let rollouts = documents
+                .of_family(&stored.name)
+                .map(|rollout| &rollout.value);
+            let since = rollouts.take_while(|r| r.state() != RolloutState::Completed);
+            since.take(ROLLED_BACK_MAX).map(|r| r.id.clone()).collect()
+        },
+    }
+}
+
+fn approvals(
+    documents: &Documents,
+    family: &store::Family,
+    rollout: Option<&store::Rollout>,
+) -> Approvals {
+    let target = rollout
+        .filter(|rollout| rollout.state() != RolloutState::RolledBack)
+        .map(|rollout| rollout.to);
+    let pins = documents.pins.values().map(|pin| &pin.value);
+    let pinned = pins
+        .filter(|pin| !pin.ended && pin.uid.is_empty() && pin.family == family.name)
+        .map(|pin| pin.revision);
+    let given = |number| {
+        let revision = &documents
+            .revisions
+            .get(&(family.name.clone(), number))?
+            .value;
+        let revision = documents.original(revision);
+        let valid = revision
+            .given
+            .iter()
+            .filter(|a| a.revision == revision.hash && a.by != revision.author);
+        let approvers = valid.map(|a| &a.by).collect::<BTreeSet<_>>().len();
+        // A revision that runs with fewer than it requires was started by an admin with --break-glass.
+        Some(
+            revision
+                .approvals
+                .max(u32::try_from(approvers).unwrap_or(u32::MAX)),
+        )
+    };
+    Approvals {
+        required: documents.asked_for(&family.name),
+        given: pinned
+            .chain(target)
+            .chain([family.stable])
+            .filter_map(given)
+            .min()
+            .unwrap_or(0),
+    }
+}
+
+/// The family's newest rollouts that were rolled back.
+fn rolled_back(documents: &Documents, family: &str) -> Vec<RolledBackRollout> {
+    let rollouts = documents.of_family(family).map(|rollout| &rollout.value);
+    let rolled_back = rollouts.filter(|rollout| rollout.state() == RolloutState::RolledBack);
+    let rolled_back = rolled_back.take(ROLLED_BACK_MAX);
+    let rolled_back = rolled_back.filter_map(|rollout| {
+        Some(RolledBackRollout {
+            rollout: rollout.id.clone(),
+            to: RevisionNumber::stored(rollout.to)?,
+            since: first_epoch(rollout),
+        })
+    });
+    rolled_back.collect()
+}
+
+/// From which program on a failure counts in this rollout: see [`fleet::governance::supersede::since`].
+pub fn failures_since(stored: &store::Rollout) -> Epoch {
+    Epoch(match stored.failures_since {
+        0 => stored.opening_epoch,
+        since => since,
+    })
+}
+
+/// The program by which this rollout was opened, or the first of those that it has replaced without a gap.
+pub fn first_epoch(stored: &store::Rollout) -> Epoch {
+    Epoch(match stored.first_epoch {
+        0 => stored.opening_epoch,
+        first => first,
+    })
+}
+
+/// A revision's roles as the snapshot has them.
+pub fn snapshot_roles(revision: &store::Revision) -> Vec<SnapshotRole> {
+    let role = |stored: &store::Role| {
+        let role = convert::role(stored)?;
+        let written = delivery_hash(&role.config);
+        Some(SnapshotRole {
+            delivery: match variables::rendered(revision, stored) {
+                Some(rendered) => Deliveries::ByRow(rendered.rows.clone()),
+                None => written.into(),
+            },
+            baseline: delivery_hash(&role.baseline()),
+            // Variables cannot be used in keys, so all rows define the same components.
+            needs: needs(written, &role.config),
+            collector: role.collector.map(Arc::new),
+            name: role.name,
+            selector: role.selector,
+        })
+    };
+    revision.roles.iter().filter_map(role).collect()
+}
+
+/// The components that the config of this delivery hash uses; one that cannot be read uses none.
+pub fn needs(delivery: Digest, config: &ConfigMap) -> Arc<Used> {
+    let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some(needs) = known.get(&delivery) {
+        return Arc::clone(needs);
+    }
+    if known.len() == KNOWN_MAX {
+        known.clear();
+    }
+    let used = merged_config(config).map(|config| Used::by(&config));
+    let needs = Arc::new(Used {
+        own_metrics: config.contains_key(fleet::telemetry::FILE),
+        ..used.unwrap_or_default()
+    });
+    known.insert(delivery, Arc::clone(&needs));
+    needs
+}
+
+fn snapshot_rollout(stored: &store::Rollout, rollout: &Rollout) -> SnapshotRollout {
+    let those = |which: &dyn Fn(&rollout::Role) -> bool| -> BTreeSet<String> {
+        let those = rollout.roles.iter().filter(|role| which(role));
+        those.map(|role| role.name.clone()).collect()
+    };
+    // A role may be done without a wave, where pins hold all who would get something. Whom they let go comes last.
+    let open = |r: &store::RoleProgress| match r.done {
+        true => r.open_waves.max(1),
+        false => r.open_waves,
+    };
+    SnapshotRollout {
+        id: stored.id.clone(),
+        from: RevisionNumber::stored(stored.from),
+        way_back: RevisionNumber::stored(stored.way_back),
+        to: RevisionNumber(stored.to),
+        running: stored.state() == RolloutState::Running,
+        open_waves: stored
+            .roles
+            .iter()
+            .map(|r| (r.role.clone(), open(r)))
+            .collect(),
+        roll_back: stored.roll_back.as_ref().map(convert::roll_back),
+        passed: stored.roles.iter().all(|role| role.done),
+        done: those(&|role| role.done && !role.wave_ends.is_empty()),
+        in_use: those(&|role| rollout.is_in_use(role)),
+        kept: {
+            let kept = stored.roles.iter();
+            let kept =
+                kept.filter_map(|r| Some((r.role.clone(), RevisionNumber::stored(r.way_back)?)));
+            kept.collect()
+        },
+        opened: Epoch(stored.opening_epoch),
+        since: first_epoch(stored),
+        returning: matches!(
+            stored.state(),
+            RolloutState::RollingBack | RolloutState::RolledBack
+        ),
+        ended: stored.state() == RolloutState::RolledBack,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use fleet::family::ConfigFile;
+
+    use super::*;
+
+    #[test]
+    fn a_config_is_read_once_for_what_it_uses() {
+        let file = |body: &str| ConfigFile {
+            body: body.into(),
+            content_type: "text/yaml".into(),
+        };
+        let body = "processors:\n  redaction/pii:\n  batch:\n";
+        let config = ConfigMap::from([(String::new(), file(body))]);
+        let hash = delivery_hash(&config);
+        let first = needs(hash, &config);
+        assert_eq!(
+            first.processors,
+            ["batch", "redaction"].map(str::to_owned).into()
+        );
+        assert!(Arc::ptr_eq(&first, &needs(hash, &config)));
+        let broken = ConfigMap::from([(String::new(), file("{"))]);
+        assert_eq!(*needs(delivery_hash(&broken), &broken), Used::default());
+    }
+}
