@@ -1,83 +1,73 @@
-//! One rollout per family. A newer revision replaces an open one only when that is said, and how.
+//! A family has one open rollout at a time. A new rollout supersedes it only on explicit request.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::desired_state::{Epoch, RevisionNumber};
 use crate::rollout::{Direction, Role, Rollout, State};
 
-/// How a newer revision takes an open rollout's place.
+/// How a new rollout supersedes an open one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum How {
-    /// From wave 1: what is new is proven from the start.
+pub enum SupersedeMode {
+    /// Starts from the first wave.
     #[default]
     Restart,
-    /// After its canary, the waves that the old rollout has passed open at once; the newest one begins behind their gate.
+    /// After the canary, opens all waves that the old rollout had passed at once. Later waves wait for their gates.
     Continue,
 }
 
-/// A family's last rollout, as far as the next one's way back depends on it.
+/// The parts of a family's previous rollout that determine the next one's rollback target.
 #[derive(Clone, Copy, Debug)]
-pub struct Last {
-    /// Where it is.
+pub struct PreviousRollout {
     pub state: State,
-    /// To an earlier revision.
+    /// It leads to an earlier revision.
     pub back: bool,
-    /// Where its members go.
     pub to: RevisionNumber,
-    /// What [`rollback_target`] has said of it.
+    /// The result of [`rollback_target`] when it opened.
     pub rollback_target: Option<RevisionNumber>,
 }
 
 /// Why a start is refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refused {
-    /// Another one is open, and nothing was said about it.
+    /// Another rollout is open, and the request does not ask to supersede it.
     #[error(
         "rollout {rollout} of family {family} is {state}: finish it, roll it back with `muster rollout rollback {rollout}`, or replace it with --supersede restart or --supersede continue"
     )]
     Open {
-        /// Family.
         family: String,
-        /// Which.
         rollout: String,
-        /// Where it is.
         state: &'static str,
     },
-    /// It cannot be replaced where it is.
-    #[error("rollout {rollout} of family {family} is {state} and cannot be replaced: {way_out}")]
-    NotNow {
-        /// Family.
+    #[error("rollout {rollout} of family {family} is {state} and cannot be replaced: {remedy}")]
+    NotReplaceable {
         family: String,
-        /// Which.
         rollout: String,
-        /// Where it is.
         state: &'static str,
-        /// What to do.
-        way_out: &'static str,
+        remedy: &'static str,
     },
 }
 
-/// May a new rollout of this family begin while `open` is the newest one? `Some` state: the old one has to move there.
-/// `has_begun`: its lists are made.
+/// Checks that a new rollout may start while the family's newest one is in state `open`. Returns the state to which
+/// that one must move, if any. `has_begun` is whether its member lists have been built.
 pub fn check(
     family: &str,
     rollout: &str,
     (open, has_begun): (State, bool),
-    how: Option<How>,
+    mode: Option<SupersedeMode>,
 ) -> Result<Option<State>, Refused> {
     let (family, rollout, state) = (family.to_owned(), rollout.to_owned(), open.name());
     if open.is_final() {
         return Ok(None);
     }
     if has_begun && !open.can_move_to(State::Superseded) {
-        return Err(Refused::NotNow {
+        return Err(Refused::NotReplaceable {
             family,
             rollout,
             state,
-            way_out: "wait until it is rolled back",
+            remedy: "wait until it is rolled back",
         });
     }
-    match how {
+    match mode {
         None => Err(Refused::Open {
             family,
             rollout,
@@ -89,34 +79,37 @@ pub fn check(
     }
 }
 
-/// From which program on a failure counts in a rollout that this one has opened: see [`crate::bucket::Sighting::since`].
-/// `replaced`: the same of the open rollout whose place it takes; none: it takes nobody's.
+/// The epoch from which failures count in a rollout that opens in epoch `opened`: see
+/// [`crate::bucket::Sighting::since`]. `replaced` is that epoch for the open rollout that it supersedes, if any.
 ///
-/// Otherwise a bad config could be brought once more by a rollout that replaces the one in which it failed, and pass a
-/// wave over those that it has broken.
-pub fn since(opened: Epoch, replaced: Option<Epoch>) -> Epoch {
+/// The epoch is inherited because a superseding rollout could otherwise deliver a failed config again, and pass a wave
+/// despite the agents that the config has already broken.
+pub fn failures_since(opened: Epoch, replaced: Option<Epoch>) -> Epoch {
     replaced.map_or(opened, |before| before.min(opened))
 }
 
-/// Where members go when a rollout to `to` is taken back, other than to what is stable. `last`: the family's rollout before.
+/// The rollback target of a rollout to `to` that follows `last`; `None` means the stable revision.
 ///
-/// Who has sent a family back to an earlier revision has called the stable one bad. Nobody is given that again because
-/// something newer has replaced the way back, and failed.
-pub fn rollback_target(last: &Last, to: RevisionNumber) -> Option<RevisionNumber> {
-    let goes_on = last.back && !last.state.is_final();
+/// An operator who returns a family to an earlier revision has declared the stable one bad. Agents must not get it
+/// again just because a newer rollout superseded that return and then failed.
+pub fn rollback_target(last: &PreviousRollout, to: RevisionNumber) -> Option<RevisionNumber> {
+    let is_returning = last.back && !last.state.is_final();
     let rollback_target = match last.state {
         State::Completed => None,
-        _ if goes_on => Some(last.to),
+        _ if is_returning => Some(last.to),
         _ => last.rollback_target,
     };
     rollback_target.filter(|rollback_target| *rollback_target != to)
 }
 
-/// By role, what its members go back to from the rollout after `last`, if not to what is stable: what `last` has brought to
-/// a whole role that others rely on, or had not yet taken from it on the way back. Those would send what nobody takes any more.
-/// `last` goes `from` and `to` these; `before`: the same of its own members; `names`: what its roles are called in the next
-/// rollout, see [`crate::roles::renamed`].
-pub fn kept(
+/// The rollback targets of single roles in the rollout that follows `last`, where they differ from the stable revision.
+///
+/// A role that others depend on keeps the revision that `last` gave it or, if `last` leads back to an earlier revision,
+/// has not yet removed from it. Otherwise its dependents would send data that it no longer accepts.
+///
+/// `from` and `to` are the revisions of `last`, and `before` is this function's result for `last`. `names` maps its
+/// role names to those in the next rollout: see [`crate::roles::renamed`].
+pub fn role_rollback_targets(
     last: &Rollout,
     (from, to): (Option<RevisionNumber>, RevisionNumber),
     before: &BTreeMap<String, RevisionNumber>,
@@ -124,23 +117,23 @@ pub fn kept(
 ) -> BTreeMap<String, RevisionNumber> {
     let of = |role: &Role| {
         let had = before.get(&role.name).copied();
-        match (last.lasting_state(), last.direction) {
+        match (last.state_for_successor(), last.direction) {
             (State::Completed, _) => None,
             (State::RollingBack | State::RolledBack, _) => had,
             (_, Direction::Back) if role.open_waves > 0 || role.done => None,
-            (_, Direction::Back) if last.is_followed(role) => had.or(from),
+            (_, Direction::Back) if last.has_dependents(role) => had.or(from),
             (_, Direction::Back) => had,
             _ if last.is_in_use(role) => Some(to),
             _ => had,
         }
     };
     let roles = last.roles.iter();
-    let kept = roles.filter_map(|role| Some((role, of(role)?)));
-    let called = kept.flat_map(|(role, kept)| {
+    let targets = roles.filter_map(|role| Some((role, of(role)?)));
+    let renamed = targets.flat_map(|(role, target)| {
         let names = names.iter().filter(|(old, _)| *old == role.name);
-        names.map(move |(_, new)| ((*new).to_owned(), kept))
+        names.map(move |(_, new)| ((*new).to_owned(), target))
     });
-    called.collect()
+    renamed.collect()
 }
 
 #[cfg(test)]
@@ -148,25 +141,30 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_second_rollout_of_a_family_says_what_becomes_of_the_first() {
+    fn a_second_rollout_must_supersede_the_open_one() {
         assert_eq!(
             check("web", "ro-1", (State::Running, true), None)
                 .unwrap_err()
                 .to_string(),
             "rollout ro-1 of family web is running: finish it, roll it back with `muster rollout rollback ro-1`, or replace it with --supersede restart or --supersede continue"
         );
-        for how in [None, Some(How::Restart)] {
-            let refusal = check("web", "ro-1", (State::RollingBack, true), how).unwrap_err();
+        for mode in [None, Some(SupersedeMode::Restart)] {
+            let refusal = check("web", "ro-1", (State::RollingBack, true), mode).unwrap_err();
             assert_eq!(
                 refusal.to_string(),
                 "rollout ro-1 of family web is rolling back and cannot be replaced: wait until it is rolled back"
             );
         }
-        let replaced = check("web", "ro-1", (State::Halted, true), Some(How::Continue));
+        let replaced = check(
+            "web",
+            "ro-1",
+            (State::Halted, true),
+            Some(SupersedeMode::Continue),
+        );
         assert_eq!(replaced, Ok(Some(State::Superseded)));
-        // Also one that a restore halted before it had begun.
+        // This includes a rollout that a restore halted before it started.
         for state in [State::Planned, State::AwaitingApproval, State::Halted] {
-            let planned = check("web", "ro-1", (state, false), Some(How::Restart));
+            let planned = check("web", "ro-1", (state, false), Some(SupersedeMode::Restart));
             assert_eq!(planned, Ok(Some(State::Aborted)));
         }
         assert_eq!(
@@ -176,23 +174,24 @@ mod tests {
     }
 
     #[test]
-    fn failures_count_from_the_first_rollout_on_that_was_replaced_without_a_gap() {
-        let first = since(Epoch(3), None);
-        let second = since(Epoch(7), Some(first));
-        assert_eq!(since(Epoch(9), Some(second)), Epoch(3));
-        assert_eq!(since(Epoch(12), None), Epoch(12));
+    fn failures_count_from_the_start_of_a_chain_of_superseded_rollouts() {
+        let first = failures_since(Epoch(3), None);
+        let second = failures_since(Epoch(7), Some(first));
+        assert_eq!(failures_since(Epoch(9), Some(second)), Epoch(3));
+        assert_eq!(failures_since(Epoch(12), None), Epoch(12));
     }
 
     #[test]
-    fn nobody_is_given_back_what_a_person_has_sent_the_family_away_from() {
-        let last = |state, back, rollback_target: Option<u64>| Last {
+    fn a_rollback_never_restores_a_revision_that_an_operator_abandoned() {
+        let last = |state, back, rollback_target: Option<u64>| PreviousRollout {
             state,
             back,
             to: RevisionNumber(1),
             rollback_target: rollback_target.map(RevisionNumber),
         };
-        let next =
-            |last: &Last| rollback_target(last, RevisionNumber(4)).map(|revision| revision.0);
+        let next = |last: &PreviousRollout| {
+            rollback_target(last, RevisionNumber(4)).map(|revision| revision.0)
+        };
         let replaced = last(State::Running, true, None);
         assert_eq!(next(&replaced), Some(1));
         assert_eq!(
@@ -201,11 +200,11 @@ mod tests {
             "it goes there itself"
         );
         assert_eq!(next(&last(State::Running, false, None)), None);
-        // Until something is stable again, it holds for whatever follows.
+        // The target is inherited until a rollout completes.
         assert_eq!(next(&last(State::RolledBack, false, Some(1))), Some(1));
         assert_eq!(next(&last(State::Running, false, Some(1))), Some(1));
         assert_eq!(next(&last(State::Completed, false, Some(1))), None);
-        // A person, or a gate, has changed their mind.
+        // The return to the earlier revision was itself rolled back.
         assert_eq!(next(&last(State::RolledBack, true, None)), None);
     }
 }

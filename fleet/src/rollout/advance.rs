@@ -10,7 +10,7 @@ use super::gate::Verdict;
 use super::plan::{Plan, Step};
 use super::{Clock, INCONCLUSIVE_MS_MAX, Observed, Role, Rollout};
 
-/// So many members may lose their outcome and regain it without that counting as progress.
+/// Up to this many members may lose their outcome and regain it without that counting as progress.
 const FLAPPING_MAX: u64 = 10;
 
 /// One reconcile pass over a running rollout.
@@ -49,7 +49,7 @@ pub(super) fn advance(rollout: &Rollout, observed: &Observed, elapsed_ms: u64) -
         return pass.plan;
     }
     if observed.is_fresh() {
-        pass.plan.forgiven = rollout.still_forgiven(observed);
+        pass.plan.accepted = rollout.still_accepted(observed);
     }
     for role in rollout.in_order() {
         let clock = pass.clock(role);
@@ -80,12 +80,12 @@ pub(super) fn watch(rollout: &Rollout, observed: &Observed) -> Option<Step> {
     let mut stops = stops(rollout, observed).filter(|_| rollout.is_watched());
     stops.find(|stop| {
         let Step::Stop {
-            cause, roll_back, ..
+            cause, rollback, ..
         } = stop
         else {
             return false;
         };
-        *roll_back == Some(Scope::All) && cause.failure().is_some_and(Failure::spreads)
+        *rollback == Some(Scope::All) && cause.failure().is_some_and(Failure::is_harmful)
     })
 }
 
@@ -100,12 +100,12 @@ pub(super) fn stops<'a>(
         let gate = rollout.wave(role, wave).gate;
         let visible = rollout.visible(role, wave, observed);
         let cause = gate.stop(&visible.unwrap_or_else(|| rollout.view(role, wave, observed)))?;
-        let roll_back = rollout.goes_back(role, wave, &cause);
+        let rollback = rollout.rollback_scope(role, wave, &cause);
         Some(Step::Stop {
             role: role.name.clone(),
             wave,
             cause,
-            roll_back,
+            rollback,
         })
     })
 }
@@ -134,16 +134,16 @@ impl<'a> Pass<'a> {
         let verdicts = judged.map(|wave| self.rollout.judge(&aged, wave, self.observed));
         let verdicts: Vec<_> = verdicts.collect();
         let mut undecided = verdicts.iter().filter(|verdict| **verdict != Verdict::Pass);
-        let decides = undecided.next().cloned().unwrap_or(Verdict::Pass);
+        let deciding = undecided.next().cloned().unwrap_or(Verdict::Pass);
         self.plan.verdicts.extend(verdicts);
-        match decides {
+        match deciding {
             Verdict::Fail(cause) => {
-                let roll_back = self.rollout.goes_back(role, wave, &cause);
+                let rollback = self.rollout.rollback_scope(role, wave, &cause);
                 self.plan.steps = vec![Step::Stop {
                     role: role.name.clone(),
                     wave,
                     cause,
-                    roll_back,
+                    rollback,
                 }];
             }
             Verdict::Inconclusive(reason) => self.inconclusive(role, wave, clock, reason),

@@ -6,55 +6,48 @@ use super::Verdict;
 use crate::bucket::Bucket;
 use crate::reasons::{Cause, Waiting};
 
-/// So many restarts of a collector within so many milliseconds make a loop.
+/// A restart loop is this many restarts of a collector within this many milliseconds.
 pub const RESTART_LOOP: (usize, u64) = (3, 10 * 60_000);
 
 /// An external result expires after this long, which allows for a few failed requests.
-pub(super) const ANSWER_AGE_MS_MAX: u64 = 120_000;
+pub(super) const RESULT_AGE_MS_MAX: u64 = 120_000;
 
 /// Why a check or wave selector that a newer release stored is inconclusive.
 pub const UNREADABLE: &str = "this version of Muster cannot read it; upgrade every node";
 
-/// What is looked at.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Check {
-    /// Enough reachable members run what they were sent, by all signs.
+    /// Enough reachable members have converged on the delivered config.
     Converged,
-    /// As many report health.
+    /// Enough reachable members report that they are healthy.
     Healthy,
-    /// No more members than may fail restart again and again.
+    /// The members in a restart loop stay below the gate's failure limit.
     NoRestartLoop,
-    /// Own telemetry still leaves, where it left before the offer.
+    /// Collectors that exported data before the offer still do, according to their own metrics.
     Flow,
     /// Memory and CPU compared with the agent's own baseline.
     Resources,
     /// A PromQL expression that has to hold.
     PromQl(String),
-    /// A URL that is asked.
+    /// A URL whose response decides.
     Webhook(String),
-    /// Somebody who says yes.
-    Person(String),
+    /// Approval by the named person or team. Manifests and the store call it `person`.
+    Manual(String),
     /// Stored by a newer release. Always inconclusive.
-    Unknown {
-        /// The stored kind.
-        kind: String,
-        /// The stored argument.
-        text: String,
-    },
+    Unknown { kind: String, text: String },
 }
 
 /// A check as a gate uses it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct CheckSpec {
-    /// What is looked at.
     pub check: Check,
-    /// Its answer is shown and decides nothing.
+    /// The result is displayed but does not affect the gate.
     pub observe: bool,
 }
 
-/// The response of a Prometheus, a webhook or the own metrics, with its explanation.
+/// The result from Prometheus, a webhook or the collectors' own metrics, with its explanation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Answer {
+pub enum CheckResult {
     Pass,
     Fail(String),
     Inconclusive(String),
@@ -65,43 +58,43 @@ pub enum Answer {
 pub struct Finding {
     pub check: Check,
     pub verdict: Verdict,
-    /// Since the request was made.
+    /// Time since the request was made.
     pub age_ms: u64,
 }
 
-/// Signs of one wave's members that are no outcome by themselves.
+/// Health problems among a wave's members that are not outcomes by themselves.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub struct Signs {
+pub struct HealthCounts {
     /// Reachable members without a failure that have not applied the config yet, or are not healthy with it.
     pub unhealthy: u64,
     /// Members in a restart loop: see [`loops_until`].
     pub restart_loops: u64,
 }
 
-impl Signs {
+impl HealthCounts {
     /// Adds another partition's members.
-    pub fn merge(&mut self, other: &Signs) {
+    pub fn merge(&mut self, other: &HealthCounts) {
         self.unhealthy += other.unhealthy;
         self.restart_loops += other.restart_loops;
     }
 
-    /// Counts one member, which reports that it is healthy, or does not; `loops`: it is in a restart loop.
+    /// Counts one member. `healthy` is what it reports, and `loops` is whether it is in a restart loop.
     pub fn add(&mut self, bucket: Bucket, healthy: bool, loops: bool) {
-        let is_not = match bucket {
+        let is_unhealthy = match bucket {
             Bucket::Waiting | Bucket::PendingPickup | Bucket::Applying => true,
             Bucket::Soaking | Bucket::Converged => !healthy,
             _ => false,
         };
-        self.unhealthy += u64::from(is_not);
+        self.unhealthy += u64::from(is_unhealthy);
         self.restart_loops += u64::from(loops);
     }
 }
 
-/// Until when a collector that restarted at these times, oldest first, counts as one that restarts again and again; 0: it
-/// does not.
+/// The time until which a collector counts as being in a restart loop, given its restart times, oldest first. 0 if it
+/// has restarted too few times.
 ///
-/// The restart that applies an offer is none of them. Three restarts within ten minutes are a loop; a collector that
-/// restarts once a day is somebody's cron job.
+/// The restart that applies an offer is not included. The window keeps scheduled restarts, such as a daily cron job,
+/// from counting as a loop.
 pub fn loops_until(restarted_ms: &[u64]) -> u64 {
     let (restarts, window_ms) = RESTART_LOOP;
     let first = restarted_ms.len().checked_sub(restarts);
@@ -112,7 +105,6 @@ pub fn loops_until(restarted_ms: &[u64]) -> u64 {
 // === impl Check ===
 
 impl Check {
-    /// The word people write.
     pub fn name(&self) -> &'static str {
         match self {
             Check::Converged => "converged",
@@ -122,12 +114,12 @@ impl Check {
             Check::Resources => "resource regression",
             Check::PromQl(_) => "promql",
             Check::Webhook(_) => "webhook",
-            Check::Person(_) => "person",
+            Check::Manual(_) => "person",
             Check::Unknown { .. } => "unknown",
         }
     }
 
-    /// Is it answered from outside, and not by the members' own state?
+    /// Whether its result comes from somewhere other than the members' status.
     pub fn is_external(&self) -> bool {
         !matches!(
             self,
@@ -135,7 +127,7 @@ impl Check {
         )
     }
 
-    /// Is it judged by the collectors' own metrics? See [`crate::evidence`].
+    /// Whether it is evaluated from the collectors' own metrics: see [`crate::evidence`].
     pub fn uses_own_metrics(&self) -> bool {
         matches!(self, Check::Flow | Check::Resources)
     }
@@ -146,11 +138,13 @@ impl Check {
         let name = self.to_string();
         Verdict::Inconclusive(match (self, finding) {
             // A manual approval does not expire.
-            (Check::Person(_), Some(finding)) => return finding.verdict.clone(),
-            (_, Some(finding)) if finding.age_ms <= ANSWER_AGE_MS_MAX => {
+            (Check::Manual(_), Some(finding)) => return finding.verdict.clone(),
+            (_, Some(finding)) if finding.age_ms <= RESULT_AGE_MS_MAX => {
                 return finding.verdict.clone();
             }
-            (Check::Person(who), None) => Waiting::ManualApproval { name: who.clone() },
+            (Check::Manual(approver), None) => Waiting::ManualApproval {
+                name: approver.clone(),
+            },
             (Check::Flow | Check::Resources, None) => Waiting::TelemetryOff { name },
             (Check::Unknown { kind, .. }, None) => Waiting::Unsupported {
                 name: format!("check `{kind}`"),
@@ -164,13 +158,13 @@ impl Check {
 }
 
 impl Finding {
-    /// For the response of a Prometheus or a webhook.
-    pub fn new(check: Check, answer: Answer, age_ms: u64) -> Self {
+    /// For a result from Prometheus or a webhook.
+    pub fn new(check: Check, result: CheckResult, age_ms: u64) -> Self {
         let name = check.to_string();
-        let verdict = match answer {
-            Answer::Pass => Verdict::Pass,
-            Answer::Fail(detail) => Verdict::Fail(Cause::CheckFailed { name, detail }),
-            Answer::Inconclusive(detail) => {
+        let verdict = match result {
+            CheckResult::Pass => Verdict::Pass,
+            CheckResult::Fail(detail) => Verdict::Fail(Cause::CheckFailed { name, detail }),
+            CheckResult::Inconclusive(detail) => {
                 Verdict::Inconclusive(Waiting::CheckInconclusive { name, detail })
             }
         };
@@ -188,7 +182,7 @@ impl fmt::Display for Check {
         match self {
             // This text reaches viewers, logs and the audit log.
             Check::Webhook(url) => write!(f, " `{}`", crate::redact::redact_text(url)),
-            Check::PromQl(text) | Check::Person(text) => {
+            Check::PromQl(text) | Check::Manual(text) => {
                 write!(f, " `{text}`")
             }
             Check::Unknown { kind, .. } => write!(f, " `{kind}`"),
@@ -200,7 +194,7 @@ impl fmt::Display for Check {
 // === impl CheckSpec ===
 
 impl CheckSpec {
-    /// One that counts.
+    /// A check that must pass.
     pub fn gate(check: Check) -> Self {
         CheckSpec {
             check,
@@ -208,7 +202,7 @@ impl CheckSpec {
         }
     }
 
-    /// One that is only shown.
+    /// A check that is only displayed.
     pub fn observe(check: Check) -> Self {
         CheckSpec {
             check,
@@ -217,12 +211,12 @@ impl CheckSpec {
     }
 }
 
-impl fmt::Display for Answer {
+impl fmt::Display for CheckResult {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Answer::Pass => f.write_str("pass"),
-            Answer::Fail(why) => write!(f, "fail: {why}"),
-            Answer::Inconclusive(why) => write!(f, "inconclusive: {why}"),
+            CheckResult::Pass => f.write_str("pass"),
+            CheckResult::Fail(why) => write!(f, "fail: {why}"),
+            CheckResult::Inconclusive(why) => write!(f, "inconclusive: {why}"),
         }
     }
 }
@@ -239,7 +233,7 @@ mod tests {
             "inconclusive: The flow check needs `telemetry: true` in the family"
         );
         assert_eq!(
-            waits(Check::Person("platform".into())),
+            waits(Check::Manual("platform".into())),
             "inconclusive: Needs approval from platform"
         );
         assert_eq!(
@@ -251,14 +245,15 @@ mod tests {
     #[test]
     fn a_result_expires_unless_it_is_a_manual_approval() {
         let duration_ms = 10 * 60_000;
-        let old =
-            |check: Check| check.verdict(&[Finding::new(check.clone(), Answer::Pass, duration_ms)]);
+        let old = |check: Check| {
+            check.verdict(&[Finding::new(check.clone(), CheckResult::Pass, duration_ms)])
+        };
         let name = "promql `up`".to_owned();
         assert_eq!(
             old(Check::PromQl("up".into())),
             Verdict::Inconclusive(Waiting::CheckPending { name, duration_ms })
         );
-        assert_eq!(old(Check::Person("anna".into())), Verdict::Pass);
+        assert_eq!(old(Check::Manual("anna".into())), Verdict::Pass);
     }
 
     #[test]
@@ -280,12 +275,12 @@ mod tests {
     }
 
     #[test]
-    fn a_check_reads_as_people_write_it() {
+    fn a_check_displays_its_name_and_argument() {
         assert_eq!(Check::PromQl("up".into()).to_string(), "promql `up`");
         assert_eq!(Check::NoRestartLoop.to_string(), "no restart loop");
         assert!(Check::Webhook(String::new()).is_external() && !Check::Healthy.is_external());
-        assert_eq!(Answer::Pass.to_string(), "pass");
-        assert_eq!(Answer::Fail("x".into()).to_string(), "fail: x");
+        assert_eq!(CheckResult::Pass.to_string(), "pass");
+        assert_eq!(CheckResult::Fail("x".into()).to_string(), "fail: x");
         assert!(CheckSpec::observe(Check::Flow).observe);
     }
 }

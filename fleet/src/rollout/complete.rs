@@ -1,7 +1,7 @@
-//! Complete, exactly: every member has converged, is unchanged, or is in a named exception.
+//! A rollout is complete when every member has converged, is unchanged or is a named exception.
 //!
-//! 99 % let a wave pass; they do not complete a rollout. What is left when the last wave has passed still has to
-//! converge. Who has failed is no exception: a person retries it, accepts it (by resuming), or rolls back.
+//! A wave passes at 99 % by default, but its remaining members must still converge before the rollout completes. A
+//! failed member is not an exception: an operator must retry it, accept the failure by resuming, or roll back.
 
 use super::{Observed, Rollout};
 use crate::bucket::{Bucket, Counts};
@@ -9,39 +9,38 @@ use crate::bucket::{Bucket, Counts};
 /// Members that keep a rollout from being complete.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Outstanding {
-    /// Waiting, not picked up, applying, soaking, or given back what they had.
+    /// Waiting, pending pickup, applying, soaking, or back on their previous config.
     pub in_flight: u64,
-    /// Failed, beyond those that a person has accepted.
+    /// Excludes failures that an operator has accepted.
     pub failed: u64,
 }
 
 impl Outstanding {
-    /// Over all roles and waves. Says nothing about the evidence's age.
+    /// Sums all roles and waves. The caller must check that the evidence is fresh.
     pub fn of(rollout: &Rollout, observed: &Observed) -> Self {
         let mut all = Outstanding::default();
         for role in &rollout.roles {
             for (wave, counts) in observed.waves(&role.name).iter().enumerate() {
-                let forgiven = role.forgiven(u32::try_from(wave).unwrap_or(u32::MAX));
+                let accepted = role.accepted(u32::try_from(wave).unwrap_or(u32::MAX));
                 all.in_flight += in_flight(counts);
-                all.failed += counts.failures().saturating_sub(forgiven.failures);
+                all.failed += counts.failures().saturating_sub(accepted.failures);
             }
         }
         all
     }
 
-    /// Nothing is left.
     pub fn is_none(&self) -> bool {
         *self == Outstanding::default()
     }
 }
 
 fn in_flight(counts: &Counts) -> u64 {
-    let on_their_way = [
+    let buckets = [
         Bucket::Waiting,
         Bucket::PendingPickup,
         Bucket::Applying,
         Bucket::Soaking,
         Bucket::Returned,
     ];
-    on_their_way.iter().map(|bucket| counts.of(*bucket)).sum()
+    buckets.iter().map(|bucket| counts.of(*bucket)).sum()
 }

@@ -1,8 +1,8 @@
 //! A wave's gate: pass, fail or inconclusive. Without fresh evidence it never passes.
 
-use super::checks::{Check, CheckSpec, Finding, Signs};
+use super::checks::{Check, CheckSpec, Finding, HealthCounts};
 use super::spec::WaveSpec;
-use super::{EVIDENCE_AGE_MS_MAX, Forgiven, Load};
+use super::{AcceptedFailures, EVIDENCE_AGE_MS_MAX, Load};
 use crate::bucket::{self, Bucket, Counts};
 use crate::churn::{self, Refill};
 use crate::offer::Failure;
@@ -14,11 +14,11 @@ use crate::waves::{Size, WHOLE};
 pub struct Gate {
     /// Thousandths of a percent of the reachable members that must have converged.
     pub success: u32,
-    /// Failures that stop it; none: 1 in the first wave, 1 % later.
+    /// The number of failures that stops the wave. The default is 1 in the first wave and 1 % in later ones.
     pub max_failures: Option<Size>,
-    /// A percentage of failures counts once so many outcomes are known, or all of a smaller wave.
+    /// A percentage limit applies once this many outcomes are known, or all outcomes of a smaller wave.
     pub min_sample: u64,
-    /// All that do not only observe have to pass.
+    /// Every check must pass, unless it only observes.
     pub checks: Vec<CheckSpec>,
 }
 
@@ -34,8 +34,8 @@ const BEHIND: [Bucket; 4] = [
 #[derive(Clone, Copy, Debug)]
 pub struct WaveView<'a> {
     pub counts: Counts,
-    /// `None` if they were not collected.
-    pub signs: Option<Signs>,
+    /// `None` if it was not collected.
+    pub health: Option<HealthCounts>,
     pub findings: &'a [Finding],
     /// It is the role's canary wave.
     pub first: bool,
@@ -47,12 +47,12 @@ pub struct WaveView<'a> {
     /// See [`churn::Turnover::catching_up`].
     pub catching_up: u64,
     /// Failures that an operator accepted by resuming. They count neither as members nor as failures.
-    pub forgiven: Forgiven,
+    pub accepted: AcceptedFailures,
     /// Age of the oldest evidence; `None` if a partition could not be read.
     pub evidence_age_ms: Option<u64>,
     /// Members in partitions that cannot be read. They count towards a percentage of failures.
     pub unseen: u64,
-    /// Members in regions that the rollout goes on without.
+    /// Members in regions that the rollout skips.
     pub skipped: u64,
     pub load: Load,
     /// No outcome has arrived for longer than an offer may take, so the sample will not grow.
@@ -71,7 +71,7 @@ pub enum Verdict {
     Inconclusive(Waiting),
 }
 
-/// Members that make up so much of `members`, rounded up.
+/// A percentage of `members`, rounded up.
 fn needed(members: u64, percent_milli: u32) -> u64 {
     (members * u64::from(percent_milli)).div_ceil(u64::from(WHOLE))
 }
@@ -106,21 +106,21 @@ impl Gate {
         let outcomes = wave.counts.of(Bucket::Converged) + failures;
         // Restart loops come first, because they harm the agents while a rejected config does not.
         let agents = wave.loops();
-        if self.gates(&Check::NoRestartLoop) && self.is_too_many(agents, outcomes, wave) {
+        if self.enforces(&Check::NoRestartLoop) && self.is_too_many(agents, outcomes, wave) {
             return Some(Cause::RestartLoop { agents });
         }
         let departures = wave.churn.and_then(|churn| churn.failure.clone());
         if departures.is_some()
-            && (wave.spreading() == 0 || !self.is_too_many(failures, outcomes, wave))
+            && (wave.harmful() == 0 || !self.is_too_many(failures, outcomes, wave))
         {
             return departures;
         }
         if self.is_too_many(failures, outcomes, wave) {
-            let spreading = wave.spreading();
-            let spreads = spreading > 0
-                && (self.is_too_many(spreading, outcomes, wave)
-                    || !self.is_too_many(failures - spreading, outcomes, wave));
-            let (status, agents) = wave.counts.main_failure(spreads)?;
+            let harmful = wave.harmful();
+            let is_harmful = harmful > 0
+                && (self.is_too_many(harmful, outcomes, wave)
+                    || !self.is_too_many(failures - harmful, outcomes, wave));
+            let (status, agents) = wave.counts.main_failure(is_harmful)?;
             return Some(Cause::Failures {
                 status,
                 agents: agents.min(failures),
@@ -131,16 +131,16 @@ impl Gate {
     }
 
     /// Each check with its verdict, including those that only observe.
-    pub fn answers(&self, wave: &WaveView<'_>) -> Vec<(CheckSpec, Verdict)> {
+    pub fn check_verdicts(&self, wave: &WaveView<'_>) -> Vec<(CheckSpec, Verdict)> {
         let judge = |spec: CheckSpec| {
             let verdict = self.check(&spec.check, wave);
             (spec, verdict)
         };
-        self.asked().map(judge).collect()
+        self.effective_checks().map(judge).collect()
     }
 
     /// The gate's checks. `converged` is implied, so that listing other checks cannot weaken a gate.
-    pub(super) fn asked(&self) -> impl Iterator<Item = CheckSpec> {
+    pub(super) fn effective_checks(&self) -> impl Iterator<Item = CheckSpec> {
         let names = |spec: &CheckSpec| spec.check == Check::Converged;
         let is_named = self.checks.iter().any(names);
         let converged = (!is_named).then(|| CheckSpec::gate(Check::Converged));
@@ -161,12 +161,12 @@ impl Gate {
         }
         let needed = needed(wave.expected(), self.success);
         let converged = wave.counts.of(Bucket::Converged);
-        let waiting = match (check, wave.signs) {
+        let waiting = match (check, wave.health) {
             _ if !wave.is_fresh() => Some(Waiting::StatusUnavailable),
             (Check::Converged, _) => wave.shortfall(needed).filter(|_| converged < needed),
             (_, None) => Some(Waiting::StatusUnavailable),
-            (Check::Healthy, Some(signs)) => {
-                let unhealthy = wave.failures() + signs.unhealthy;
+            (Check::Healthy, Some(health)) => {
+                let unhealthy = wave.failures() + health.unhealthy;
                 let done = wave.reachable().saturating_sub(unhealthy);
                 (done < needed).then_some(Waiting::TooFewHealthy { done, needed })
             }
@@ -179,8 +179,8 @@ impl Gate {
         waiting.map_or(Verdict::Pass, Verdict::Inconclusive)
     }
 
-    fn gates(&self, check: &Check) -> bool {
-        self.asked()
+    fn enforces(&self, check: &Check) -> bool {
+        self.effective_checks()
             .any(|spec| spec.check == *check && !spec.observe)
     }
 
@@ -213,7 +213,7 @@ impl WaveSpec {
             return Verdict::Fail(cause);
         }
         let (mut built_in, mut external, mut manual) = (None, None, None);
-        for (spec, verdict) in self.gate.answers(wave) {
+        for (spec, verdict) in self.gate.check_verdicts(wave) {
             match verdict {
                 _ if spec.observe => {}
                 Verdict::Pass => {}
@@ -318,7 +318,7 @@ impl WaveView<'_> {
     fn untestable(&self) -> Option<Waiting> {
         let agents = self.changing();
         let refill = self.churn.map(|churn| churn.refill).unwrap_or_default();
-        let is_accepted = agents <= self.forgiven.failures + self.forgiven.drifted;
+        let is_accepted = agents <= self.accepted.failures + self.accepted.drifted;
         if self.reachable() > 0 || is_accepted || self.proven {
             return None;
         }
@@ -360,24 +360,24 @@ impl WaveView<'_> {
             .is_some_and(|age| age <= EVIDENCE_AGE_MS_MAX)
     }
 
-    fn forgiven(&self) -> u64 {
-        self.forgiven.failures.min(self.counts.failures())
+    fn accepted(&self) -> u64 {
+        self.accepted.failures.min(self.counts.failures())
     }
 
     /// Failures that harm their agents, without the accepted ones.
-    fn spreading(&self) -> u64 {
-        let spreading = self.counts.spreading();
-        (spreading - self.forgiven.spreading.min(spreading)).min(self.failures())
+    fn harmful(&self) -> u64 {
+        let harmful = self.counts.harmful();
+        (harmful - self.accepted.harmful.min(harmful)).min(self.failures())
     }
 
     /// Collectors in a restart loop, without the accepted ones.
     fn loops(&self) -> u64 {
-        let loops = self.signs.map_or(0, |signs| signs.restart_loops);
-        loops.saturating_sub(self.forgiven.loops)
+        let loops = self.health.map_or(0, |health| health.restart_loops);
+        loops.saturating_sub(self.accepted.loops)
     }
 
     fn reachable(&self) -> u64 {
-        self.counts.reachable() - self.forgiven()
+        self.counts.reachable() - self.accepted()
     }
 
     /// Members that are expected to have converged. Successors that catch up are not, while they are the minority.
@@ -389,13 +389,13 @@ impl WaveView<'_> {
     }
 
     fn failures(&self) -> u64 {
-        self.counts.failures() - self.forgiven()
+        self.counts.failures() - self.accepted()
     }
 
     fn unreachable(&self) -> u64 {
-        let apart = [Bucket::NotReached, Bucket::Unverifiable, Bucket::Drifted];
-        let apart: u64 = apart.iter().map(|bucket| self.counts.of(*bucket)).sum();
-        apart - self.forgiven.drifted.min(self.counts.of(Bucket::Drifted))
+        let unknown = [Bucket::NotReached, Bucket::Unverifiable, Bucket::Drifted];
+        let unknown: u64 = unknown.iter().map(|bucket| self.counts.of(*bucket)).sum();
+        unknown - self.accepted.drifted.min(self.counts.of(Bucket::Drifted))
     }
 }
 

@@ -1,7 +1,7 @@
 //! The bytes that a plan hash covers.
 //!
-//! They look like `Debug` output because the first release hashed that. They are spelled out so that our types can be
-//! renamed: one changed byte would void every stored approval. Only strings and numbers still use `{:?}`.
+//! They have the form of `Debug` output, but are spelled out so that the types can be renamed: one changed byte would
+//! void every stored approval. Only strings and numbers use `{:?}`.
 
 use super::{Check, CheckSpec, Gate, OnStop, PlanSpec, WaveSpec};
 use crate::digest::Digest;
@@ -52,7 +52,7 @@ fn wave(wave: &WaveSpec) -> String {
     let selector = selector.as_ref().map(ToString::to_string);
     let [max_unreachable, max_failures] = [max_unreachable, max_failures]
         .map(|limit| limit.map_or("None".to_owned(), |limit| format!("Some({})", size(limit))));
-    // Nothing for a wave without it, whose hash must stay the same.
+    // Empty without `groupBy`, so that the hashes of existing plans stay the same.
     let group_by = group_by
         .as_ref()
         .map_or(String::new(), |key| format!(" by {key:?}"));
@@ -80,7 +80,7 @@ fn check(CheckSpec { check, observe }: &CheckSpec) -> String {
         Check::Resources => "Resources",
         Check::PromQl(query) => &format!("PromQl({query:?})"),
         Check::Webhook(url) => &format!("Webhook({url:?})"),
-        Check::Person(approver) => &format!("Person({approver:?})"),
+        Check::Manual(approver) => &format!("Person({approver:?})"),
         Check::Unknown { kind, text } => &format!("Unknown {{ kind: {kind:?}, text: {text:?} }}"),
     };
     format!("CheckSpec {{ check: {check}, observe: {observe} }}")

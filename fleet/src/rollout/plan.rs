@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use super::advance::{advance, watch};
 use super::gate::Verdict;
-use super::go_back::{Return, go_back};
-use super::{Clock, Forgiven, Observed, Rollout, State};
+use super::rollback::{RollbackCounts, plan_rollback};
+use super::{AcceptedFailures, Clock, Observed, Rollout, State};
 use crate::desired_state::Scope;
 use crate::reasons::{Cause, Located, Waiting};
 
-/// The result of one reconcile pass. The controller keeps the times and `forgiven` for the next pass.
+/// The result of one reconcile pass. The controller keeps the timers and `accepted` for the next pass.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Plan {
     /// In order.
@@ -19,11 +19,11 @@ pub struct Plan {
     /// By role.
     pub clocks: BTreeMap<String, Clock>,
     /// Only for roles in which an accepted failure has recovered.
-    pub forgiven: BTreeMap<String, Vec<Forgiven>>,
+    pub accepted: BTreeMap<String, Vec<AcceptedFailures>>,
     /// How long the gates have been undecided.
     pub inconclusive_ms: u64,
     pub waiting: Vec<Located<Waiting>>,
-    /// Of the gates that were judged, up to the one that stopped the rollout.
+    /// The verdicts of the gates that were judged, up to the one that stopped the rollout.
     pub verdicts: Vec<Verdict>,
 }
 
@@ -43,25 +43,25 @@ pub enum Step {
         role: String,
         wave: u32,
         cause: Cause,
-        roll_back: Option<Scope>,
+        rollback: Option<Scope>,
     },
     /// `blocker` is what the rollout waited for too long.
     Pause {
         cause: Located<Cause>,
         blocker: Option<Located<Waiting>>,
     },
-    OpenRollBack {
+    OpenRollback {
         role: String,
     },
-    FinishRollBack(Return),
+    FinishRollback(RollbackCounts),
 }
 
 /// `elapsed_ms` is the monotonic time since the last call. The cost does not depend on the number of agents.
 pub fn plan(rollout: &Rollout, observed: &Observed, elapsed_ms: u64) -> Plan {
     let waiting = match rollout.state {
         State::Running => return advance(rollout, observed, elapsed_ms),
-        State::RollingBack => return go_back(rollout, observed),
-        State::Halted if rollout.is_halted_on_its_way_back() => Some(Waiting::RollbackHalted),
+        State::RollingBack => return plan_rollback(rollout, observed),
+        State::Halted if rollout.is_rollback_halted() => Some(Waiting::RollbackHalted),
         State::Paused | State::Halted => Some(Waiting::Decision),
         _ => None,
     };

@@ -1,4 +1,4 @@
-//! The order of a rollout, shown before it starts: which role's which wave goes when, and how it would go back.
+//! The order of a rollout's waves and of its rollback, for display before it starts.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,71 +9,70 @@ use crate::wording::plural;
 
 use super::{PlanSpec, Role, Rollout};
 
-/// What goes in which order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Schedule {
-    /// Forward.
-    pub turns: Vec<Turn>,
+    pub entries: Vec<ScheduleEntry>,
     /// Roles in the order of a rollback.
-    pub back: Vec<String>,
+    pub rollback_order: Vec<String>,
 }
 
-/// One wave's turn.
+/// One wave, or several that open together.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Turn {
-    /// Role.
+pub struct ScheduleEntry {
     pub role: String,
-    /// Wave indices from 0: one, but where it continues another rollout.
+    /// Wave indexes from 0. There are several only if the rollout continues another.
     pub opens: Range<u32>,
-    /// Waves of this role.
+    /// The role's total number of waves.
     pub waves: u32,
-    /// Agents in them.
+    /// Members of the waves in `opens`.
     pub agents: u64,
-    /// Soak.
     pub soak_ms: u64,
-    /// What has to have passed before it begins, besides its own earlier wave.
+    /// The other roles, or their waves, that must pass first.
     pub after: Vec<String>,
 }
 
-/// The order in which this rollout will go. Roles without members have no turn.
+/// Roles without waves are left out.
 pub fn schedule(rollout: &Rollout) -> Schedule {
     let order: Vec<&Role> = rollout.in_order();
-    let turns = match rollout.plan.interleave {
+    let entries = match rollout.plan.interleave {
         true => interleaved(rollout, &order),
-        false => order.iter().flat_map(|r| in_turn(rollout, r)).collect(),
+        false => order.iter().flat_map(|r| sequential(rollout, r)).collect(),
     };
-    let back = order.iter().rev().filter(|role| !role.wave_ends.is_empty());
+    let rollback_order = order.iter().rev().filter(|role| !role.wave_ends.is_empty());
     Schedule {
-        turns,
-        back: back.map(|role| role.name.clone()).collect(),
+        entries,
+        rollback_order: rollback_order.map(|role| role.name.clone()).collect(),
     }
 }
 
-fn in_turn<'a>(rollout: &'a Rollout, role: &'a Role) -> impl Iterator<Item = Turn> + 'a {
+fn sequential<'a>(
+    rollout: &'a Rollout,
+    role: &'a Role,
+) -> impl Iterator<Item = ScheduleEntry> + 'a {
     let next = |open: u32| (open < waves(role)).then(|| role.opens(open));
     let opens = std::iter::successors(next(0), move |opened| next(opened.end));
-    opens.map(|opens| turn(rollout, role, opens))
+    opens.map(|opens| entry(rollout, role, opens))
 }
 
-/// Round by round, the next wave of each role that has nothing to wait for any more.
-fn interleaved(rollout: &Rollout, order: &[&Role]) -> Vec<Turn> {
-    let mut turns = Vec::new();
-    let mut gone: BTreeMap<&str, u32> = BTreeMap::new();
+/// Each round adds the next wave of every role that no longer waits for another.
+fn interleaved(rollout: &Rollout, order: &[&Role]) -> Vec<ScheduleEntry> {
+    let mut entries = Vec::new();
+    let mut scheduled: BTreeMap<&str, u32> = BTreeMap::new();
     loop {
-        let before = turns.len();
+        let before = entries.len();
         for role in order {
-            let of = |role: &Role| gone.get(role.name.as_str()).copied().unwrap_or(0);
+            let of = |role: &Role| scheduled.get(role.name.as_str()).copied().unwrap_or(0);
             let opens = role.opens(of(role));
             let wave = opens.end - 1;
-            let has_gone =
+            let is_scheduled =
                 |first: &&Role| of(first) as usize >= rollout.waves_before(role, wave, first);
-            if wave < waves(role) && rollout.before(role).iter().all(has_gone) {
-                gone.insert(&role.name, opens.end);
-                turns.push(turn(rollout, role, opens));
+            if wave < waves(role) && rollout.before(role).iter().all(is_scheduled) {
+                scheduled.insert(&role.name, opens.end);
+                entries.push(entry(rollout, role, opens));
             }
         }
-        if turns.len() == before {
-            return turns;
+        if entries.len() == before {
+            return entries;
         }
     }
 }
@@ -82,7 +81,7 @@ fn waves(role: &Role) -> u32 {
     u32::try_from(role.wave_ends.len()).unwrap_or(u32::MAX)
 }
 
-fn turn(rollout: &Rollout, role: &Role, opens: Range<u32>) -> Turn {
+fn entry(rollout: &Rollout, role: &Role, opens: Range<u32>) -> ScheduleEntry {
     let wave = opens.end - 1;
     let spec = rollout.wave(role, wave);
     let before = rollout.before(role).into_iter();
@@ -96,7 +95,7 @@ fn turn(rollout: &Rollout, role: &Role, opens: Range<u32>) -> Turn {
             false => (opens.start == 0).then(|| before.name.clone()),
         })
         .collect();
-    Turn {
+    ScheduleEntry {
         role: role.name.clone(),
         waves: waves(role),
         agents: opens.clone().map(|wave| role.wave_size(wave)).sum(),
@@ -107,17 +106,17 @@ fn turn(rollout: &Rollout, role: &Role, opens: Range<u32>) -> Turn {
 }
 
 impl fmt::Display for Schedule {
-    /// One line per turn, and one for the way back.
+    /// One line for each entry, and one for the rollback.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (at, turn) in self.turns.iter().enumerate() {
-            let Turn {
+        for (at, entry) in self.entries.iter().enumerate() {
+            let ScheduleEntry {
                 role,
                 opens,
                 waves,
                 agents,
                 soak_ms,
                 after,
-            } = turn;
+            } = entry;
             write!(f, "{}. {role} ", at + 1)?;
             match opens.len() {
                 1 => write!(f, "wave {}/{waves}", opens.end)?,
@@ -137,9 +136,9 @@ impl fmt::Display for Schedule {
             }
             writeln!(f)?;
         }
-        match self.back.as_slice() {
+        match self.rollback_order.as_slice() {
             [] => Ok(()),
-            back => write!(f, "a rollback goes: {}", back.join(", then ")),
+            rollback_order => write!(f, "a rollback goes: {}", rollback_order.join(", then ")),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! A plan as written: waves, gates, and what follows a stop.
+//! A rollout plan: its waves, their gates and what happens when a gate fails.
 
 use super::checks::{Check, CheckSpec};
 use super::gate::Gate;
@@ -8,19 +8,17 @@ use crate::reasons::Cause;
 use crate::selector::Selector;
 use crate::waves::{self, Size, WHOLE};
 
-/// Most waves of a plan: what a person still follows.
+/// Keeps a plan short enough for an operator to follow.
 pub const WAVES_MAX: usize = 32;
 
-/// Waves and what follows a stop.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlanSpec {
-    /// At least one; the last may be implicit.
+    /// At least one. If they do not cover every member, an implicit last wave takes the rest.
     pub waves: Vec<WaveSpec>,
-    /// What follows a stop.
     pub on_stop: OnStop,
-    /// Order roles within each wave instead of over the whole rollout: for roles that share no gateways.
+    /// Orders roles within each wave instead of across the whole rollout. For fleets whose parts share no gateways.
     pub interleave: bool,
-    /// Passes freezes and has a raised budget. Its gates are shortened, never skipped.
+    /// Ignores freezes and gets a larger budget. Its gates are shortened, never skipped.
     pub urgent: bool,
 }
 
@@ -31,126 +29,91 @@ pub struct WaveSpec {
     pub size: Size,
     /// An attribute or `label:KEY`. `size` then counts its values, and the wave takes all members of each.
     pub group_by: Option<String>,
-    /// Only these members.
+    /// Restricts the wave to matching members.
     pub selector: Option<Selector>,
-    /// Only members in this zone.
+    /// Restricts the wave to members in this zone.
     pub zone: Option<String>,
     /// How long its members have to stay converged.
     pub soak_ms: u64,
-    /// Offers without an outcome at any time; 0 = no limit.
+    /// The most offers that may await an outcome at once; 0 means no limit.
     pub max_in_flight: u32,
-    /// Unreachable and unverifiable members that a pass tolerates; none: no limit, as long as
-    /// somebody can be judged, or those before the last wave could.
+    /// The most unreachable or unverifiable members with which the wave can pass. `None` means no limit, provided that
+    /// some member can test the config or, for the last wave, that an earlier wave has.
     pub max_unreachable: Option<Size>,
-    /// How long it waits for unreachable members before it goes on without them, or counts the 15 minutes where there are too
-    /// many.
+    /// How long the wave waits for unreachable members. It then continues without them or, if there are too many, the
+    /// wait starts to count towards [`super::INCONCLUSIVE_MS_MAX`].
     pub unreachable_ms: u64,
-    /// Not passed after so long: the rollout pauses.
+    /// The rollout pauses if the wave has not passed this long after it opened.
     pub deadline_ms: Option<u64>,
-    /// When it passes and when it stops.
     pub gate: Gate,
 }
 
 /// What happens when a wave's gate fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OnStop {
-    /// The first wave rolls back by itself; later ones hold, unless collectors crash or data stops flowing: then all
-    /// roll back.
+    /// Rolls back a failed first wave, and halts on a later one. If collectors crash or data stops flowing, rolls back
+    /// every wave.
     Default,
-    /// Stand still; a person decides.
+    /// Halts until an operator decides.
     Hold,
-    /// The wave that failed goes back.
     RollBackWave,
-    /// Every wave goes back.
     RollBackAll,
 }
 
-/// What is wrong with a plan as written.
+/// Why a plan is invalid. Waves count from 1.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// None, or too many.
     #[error("the plan has {0} waves: give it 1 to {WAVES_MAX}")]
     Waves(usize),
-    /// A size that is none.
     #[error(transparent)]
     Size(#[from] waves::Error),
-    /// A `groupBy` that names no key.
     #[error(
         "wave {wave}: groupBy `{key}` is not a key: use one attribute, such as k8s.cluster.name, or label:KEY"
     )]
-    GroupKey {
-        /// Number from 1.
-        wave: usize,
-        /// As given.
-        key: String,
-    },
+    GroupKey { wave: usize, key: String },
     /// Sizes are cumulative, so they must count the same groups.
     #[error("the waves group by both `{0}` and `{1}`: use one key in a plan")]
     GroupKeys(String, String),
-    /// A gate that everything passes.
     #[error(
         "wave {wave}: success is {} %: use more than 0 % and at most 100 %; to gate on other checks alone, set `observe: true` on `converged`",
         f64::from(*percent) / 1000.0
     )]
-    Success {
-        /// Number from 1.
-        wave: usize,
-        /// As given.
-        percent: u32,
-    },
-    /// A failure limit that nothing can keep.
+    Success { wave: usize, percent: u32 },
     #[error(
         "wave {wave}: maxFailures is 0, which would stop the rollout before any failure: use 1 to stop at the first one"
     )]
-    NoFailures {
-        /// Number from 1.
-        wave: usize,
-    },
-    /// A check that asks nothing.
+    NoFailures { wave: usize },
     #[error("wave {wave}: check `{check}` has no {what}: write it after the check's name")]
     EmptyCheck {
-        /// Number from 1.
         wave: usize,
-        /// Name.
         check: &'static str,
-        /// What it lacks.
         what: &'static str,
     },
-    /// A gate without a check that counts.
     #[error(
         "wave {wave}: every check has `observe: true`, so the gate would always pass: remove it from at least one"
     )]
-    OnlyObserves {
-        /// Number from 1.
-        wave: usize,
-    },
-    /// A wave cannot soak longer than it may take.
+    OnlyObserves { wave: usize },
     #[error(
         "wave {wave}: the deadline ({deadline_s} s) must be longer than the soak ({soak_s} s): raise the deadline"
     )]
     Deadline {
-        /// Number from 1.
         wave: usize,
-        /// Seconds.
         deadline_s: u64,
-        /// Seconds.
         soak_s: u64,
     },
-    /// An urgent plan without a canary.
     #[error("an urgent plan needs exactly 2 waves, not {0}: a canary wave and one for the rest")]
     Urgent(usize),
-    /// An urgent plan whose first wave is none.
     #[error(
         "an urgent plan must start with a canary: give the first wave an agent count or at most 10 %, and a soak, however short"
     )]
     UrgentCanary,
 }
 
-/// The canary of an urgent plan is no more of the fleet, in thousandths of a percent. How many agents a number is, is seen
-/// when it is drawn: a canary is never everybody.
+/// The largest canary of an urgent plan, in thousandths of a percent. A size given as a count is left to wave
+/// assignment, which never puts every member in the canary.
 const CANARY_MAX: u32 = 10_000;
 
-/// 1 → 1 % → 10 % → 50 % → rest, each soaking: long enough for a crash after the supervisor's apply timer to show.
+/// 1 → 1 % → 10 % → 50 % → rest. Each soak is long enough to reveal a crash after the Supervisor's apply timeout.
 pub fn default_plan() -> PlanSpec {
     PlanSpec::of(vec![
         WaveSpec::of(Size::Count(1), 60_000),
@@ -161,8 +124,8 @@ pub fn default_plan() -> PlanSpec {
     ])
 }
 
-/// One canary with a short soak, then everything. The soak is as short as it may be: a supervisor says APPLIED after
-/// 5 s at the earliest, and a crash behind that needs a moment to show.
+/// One canary, then all other agents. The soak is the shortest that is safe: a Supervisor reports `APPLIED` after 5 s
+/// at the earliest, and a later crash takes a moment to show.
 pub fn urgent_plan() -> PlanSpec {
     let waves = vec![
         WaveSpec::of(Size::Count(1), 30_000),
@@ -174,7 +137,7 @@ pub fn urgent_plan() -> PlanSpec {
     }
 }
 
-/// For the way back to an earlier revision: quick, since that one has run before, but still behind one canary.
+/// For a return to an earlier revision. It is fast because that revision has run before, but still has a canary.
 pub fn rollback_plan() -> PlanSpec {
     PlanSpec {
         on_stop: OnStop::Hold,
@@ -186,7 +149,7 @@ pub fn rollback_plan() -> PlanSpec {
 // === impl PlanSpec ===
 
 impl PlanSpec {
-    /// These waves, by the defaults.
+    /// A plan with default options.
     pub fn of(waves: Vec<WaveSpec>) -> Self {
         PlanSpec {
             waves,
@@ -196,8 +159,8 @@ impl PlanSpec {
         }
     }
 
-    /// Adds the `flow` check to each gate that does not name it, for a revision with telemetry. A rollout back to an
-    /// earlier revision only observes it: that revision may rightly send less, and an incident cannot wait for samples.
+    /// Adds the `flow` check to each gate that lacks it, for a revision with telemetry. A rollout back to an earlier
+    /// revision only observes it: that revision may legitimately send less, and an incident cannot wait for samples.
     #[must_use]
     pub fn with_flow(mut self, back: bool) -> Self {
         for checks in self.waves.iter_mut().map(|wave| &mut wave.gate.checks) {
@@ -211,7 +174,6 @@ impl PlanSpec {
         self
     }
 
-    /// Sizes of its waves.
     pub fn sizes(&self) -> Vec<Size> {
         self.waves.iter().map(|wave| wave.size).collect()
     }
@@ -221,7 +183,7 @@ impl PlanSpec {
         self.waves.iter().find_map(|wave| wave.group_by.as_deref())
     }
 
-    /// Everything that is wrong with it, without a fleet.
+    /// Every error that can be found without knowing the fleet.
     pub fn check(&self) -> Vec<Error> {
         let mut errors = Vec::new();
         if self.waves.is_empty() || self.waves.len() > WAVES_MAX {
@@ -261,7 +223,7 @@ impl Default for WaveSpec {
 }
 
 impl WaveSpec {
-    /// A wave of this size and soak, by the defaults.
+    /// A wave with default options.
     pub fn of(size: Size, soak_ms: u64) -> Self {
         WaveSpec {
             size,
@@ -291,14 +253,14 @@ impl WaveSpec {
         if matches!(gate.max_failures, Some(Size::Count(0) | Size::Percent(0))) {
             errors.push(Error::NoFailures { wave });
         }
-        if gate.asked().all(|spec| spec.observe) {
+        if gate.effective_checks().all(|spec| spec.observe) {
             errors.push(Error::OnlyObserves { wave });
         }
         for spec in &gate.checks {
             let (text, what) = match &spec.check {
                 Check::PromQl(query) => (query, "query"),
                 Check::Webhook(url) => (url, "URL"),
-                Check::Person(who) => (who, "person or team"),
+                Check::Manual(approver) => (approver, "person or team"),
                 _ => continue,
             };
             if text.trim().is_empty() {
@@ -322,18 +284,18 @@ impl WaveSpec {
 // === impl OnStop ===
 
 impl OnStop {
-    /// What goes back when this wave stops for this cause; none: hold. `open_waves` are those of the role.
+    /// What to roll back when this wave stops; `None` halts the rollout. `open_waves` is the role's.
     pub fn scope(self, role: &str, wave: u32, open_waves: u32, cause: &Cause) -> Option<Scope> {
         let only = |wave| Scope::Wave {
             role: role.to_owned(),
             wave,
         };
-        let spreads = cause.failure().is_some_and(Failure::spreads);
+        let is_harmful = cause.failure().is_some_and(Failure::is_harmful);
         match self {
             OnStop::Hold => None,
             OnStop::RollBackWave => Some(only(wave)),
             OnStop::RollBackAll => Some(Scope::All),
-            OnStop::Default if spreads => Some(Scope::All),
+            OnStop::Default if is_harmful => Some(Scope::All),
             OnStop::Default if open_waves == 1 => Some(only(0)),
             OnStop::Default => None,
         }
@@ -349,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn the_plans_of_the_house_are_sound() {
+    fn the_built_in_plans_are_valid() {
         for plan in [default_plan(), urgent_plan(), rollback_plan()] {
             assert_eq!(messages(&plan), [""; 0]);
         }
@@ -376,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn every_mistake_of_a_plan_is_told_with_its_way_out() {
+    fn every_plan_error_names_its_fix() {
         assert_eq!(
             messages(&PlanSpec::of(vec![])),
             ["the plan has 0 waves: give it 1 to 32"]
@@ -446,7 +408,7 @@ mod tests {
             Check::Resources,
             Check::PromQl("up == 1".into()),
             Check::Webhook("https://a/b".into()),
-            Check::Person("oncall".into()),
+            Check::Manual("oncall".into()),
         ];
         let checks = checks.map(|check| CheckSpec {
             check,
@@ -507,7 +469,7 @@ mod tests {
     }
 
     #[test]
-    fn what_goes_back_follows_the_policy_and_the_cause() {
+    fn the_rollback_scope_follows_the_policy_and_the_cause() {
         let cause = |status| Cause::Failures {
             status,
             agents: 1,

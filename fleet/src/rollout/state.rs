@@ -1,25 +1,20 @@
-//! Where a rollout is, and where it can go from there.
+//! A rollout's states and the transitions between them.
 
-/// Where a rollout is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum State {
-    /// Its lists are being made.
+    /// Its member lists are being built.
     Planned,
-    /// Needs approvals.
     AwaitingApproval,
-    /// Moves.
     Running,
-    /// Stands still until a person resumes it.
+    /// Waits for an operator to resume it.
     Paused,
-    /// Stopped by a gate or a person.
+    /// Stopped by a gate, an operator or a restore.
     Halted,
-    /// Gives members back what they had.
     RollingBack,
-    /// Has given everything back.
     RolledBack,
-    /// Everyone has converged or is a named exception.
+    /// Every member has converged or is a named exception.
     Completed,
-    /// Given up before anything was offered.
+    /// Cancelled before anything was offered.
     Aborted,
     /// Replaced by a newer revision's rollout.
     Superseded,
@@ -28,7 +23,6 @@ pub enum State {
 // === impl State ===
 
 impl State {
-    /// Every state.
     pub const ALL: [State; 10] = [
         State::Planned,
         State::AwaitingApproval,
@@ -42,7 +36,6 @@ impl State {
         State::Superseded,
     ];
 
-    /// The whole life cycle.
     pub fn can_move_to(self, next: State) -> bool {
         use State::{
             Aborted, AwaitingApproval, Completed, Halted, Paused, Planned, RolledBack, RollingBack,
@@ -53,7 +46,7 @@ impl State {
             AwaitingApproval => matches!(next, Running | Halted | Aborted),
             Running => matches!(next, Paused | Halted | RollingBack | Completed | Superseded),
             Paused => matches!(next, Running | Halted | RollingBack | Superseded),
-            // One that a restore halted before it had begun goes back to before its beginning, or is given up.
+            // A rollout that a restore halted before it started returns to its earlier state, or is aborted.
             Halted => matches!(
                 next,
                 Running | RollingBack | Superseded | Planned | AwaitingApproval | Aborted
@@ -63,15 +56,15 @@ impl State {
         }
     }
 
-    /// Where it comes back after a restore; none: as it was. It stands still until a person has looked, also where it had
-    /// not begun: approvals from before must not begin it.
+    /// The state after a restore; `None` if it is unchanged. An open rollout halts until an operator has reviewed it.
+    /// That includes one that has not started, so that approvals from before the restore cannot start it.
     pub fn restored(self) -> Option<State> {
-        let moves = self != State::Halted && !self.is_final();
-        moves.then_some(State::Halted)
+        let is_open = self != State::Halted && !self.is_final();
+        is_open.then_some(State::Halted)
     }
 
-    /// Where a person's resumption leads. What had not begun when it was halted, by a restore, is about to begin again: it
-    /// waits for approvals that it still needs, and is held against its preview like any that has waited.
+    /// The state after an operator resumes it. A rollout that a restore halted before it started must start normally:
+    /// it waits for any missing approvals and is checked against its preview.
     pub fn resumed(has_begun: bool, needs_approval: bool) -> State {
         match (has_begun, needs_approval) {
             (true, _) => State::Running,
@@ -80,24 +73,22 @@ impl State {
         }
     }
 
-    /// May a person answer a check now? Also while it is paused, since it may be paused for want of the answer: that is
-    /// kept, and counts once it goes on.
-    pub fn takes_answers(self) -> bool {
+    /// Whether a manual check can be approved or rejected. A paused rollout may be waiting for exactly that, so the
+    /// decision is stored and applies when it resumes.
+    pub fn accepts_manual_checks(self) -> bool {
         matches!(self, State::Running | State::Paused)
     }
 
-    /// Does a person's no still count when it goes on from here? One that stopped it is asked again; one that was said while
-    /// it was paused has stopped nothing yet.
-    pub fn keeps_a_no(self) -> bool {
+    /// Whether a rejected manual check still counts after resuming from this state. A rejection that halted the rollout
+    /// is cleared, so that the check is requested again. One made during a pause has not taken effect yet.
+    pub fn keeps_rejections(self) -> bool {
         self == State::Paused
     }
 
-    /// Nothing follows.
     pub fn is_final(self) -> bool {
         State::ALL.iter().all(|next| !self.can_move_to(*next))
     }
 
-    /// The word people see.
     pub fn name(self) -> &'static str {
         match self {
             State::Planned => "planned",
@@ -119,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_life_has_no_way_back_from_its_end() {
+    fn a_final_state_has_no_transitions() {
         let ends = State::ALL.into_iter().filter(|state| state.is_final());
         assert_eq!(
             ends.map(State::name).collect::<Vec<_>>(),
@@ -129,18 +120,18 @@ mod tests {
     }
 
     #[test]
-    fn after_a_restore_nothing_moves_and_what_has_ended_stays_so() {
+    fn a_restore_halts_every_open_rollout() {
         for state in State::ALL {
             let restored = state.restored();
-            let stands = state.is_final() || state == State::Halted;
-            assert_eq!(restored.is_none(), stands, "{state:?}");
+            let is_unchanged = state.is_final() || state == State::Halted;
+            assert_eq!(restored.is_none(), is_unchanged, "{state:?}");
             assert!(restored.is_none_or(|to| to == state || state.can_move_to(to)));
             assert!(restored.is_none_or(|to| to == State::Halted));
         }
     }
 
     #[test]
-    fn what_a_restore_halts_goes_on_from_where_it_was_when_a_person_resumes_it() {
+    fn resuming_after_a_restore_returns_to_the_earlier_state() {
         for (has_begun, needs_approval, to) in [
             (true, false, State::Running),
             (true, true, State::Running),
@@ -153,14 +144,16 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_that_is_given_while_it_is_paused_is_kept() {
-        let takes = State::ALL.into_iter().filter(|state| state.takes_answers());
-        assert_eq!(takes.collect::<Vec<_>>(), [State::Running, State::Paused]);
-        assert!(State::Paused.keeps_a_no() && !State::Halted.keeps_a_no());
+    fn a_manual_check_decided_during_a_pause_is_kept() {
+        let states = State::ALL
+            .into_iter()
+            .filter(|state| state.accepts_manual_checks());
+        assert_eq!(states.collect::<Vec<_>>(), [State::Running, State::Paused]);
+        assert!(State::Paused.keeps_rejections() && !State::Halted.keeps_rejections());
     }
 
     #[test]
-    fn every_state_has_its_word_and_can_be_reached() {
+    fn every_state_has_a_name_and_is_reachable() {
         for state in State::ALL {
             assert!(!state.name().is_empty());
             let reached = State::ALL.iter().any(|from| from.can_move_to(state));

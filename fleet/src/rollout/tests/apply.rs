@@ -1,6 +1,6 @@
 //! Applies a plan or an operator's action to the domain's rollout. The controller does the same to the stored one.
 
-use crate::desired_state::{RollBack, Scope};
+use crate::desired_state::{Rollback, Scope};
 use crate::reasons::Located;
 use crate::rollout::{Clock, Observed, Plan, Rollout, State, Step};
 
@@ -22,8 +22,8 @@ impl Rollout {
             if let Some(clock) = plan.clocks.get(&role.name) {
                 role.clock = *clock;
             }
-            if let Some(forgiven) = plan.forgiven.get(&role.name) {
-                role.forgiven.clone_from(forgiven);
+            if let Some(accepted) = plan.accepted.get(&role.name) {
+                role.accepted.clone_from(accepted);
             }
         }
         self.inconclusive_ms = plan.inconclusive_ms;
@@ -54,12 +54,12 @@ impl Rollout {
                 role,
                 wave,
                 cause,
-                roll_back,
+                rollback,
             } => {
                 let cause = Located::wave(role, *wave, cause).to_string();
-                match roll_back {
+                match rollback {
                     None => self.set(State::Halted, &cause),
-                    Some(scope) => self.roll_back(scope.clone(), &cause),
+                    Some(scope) => self.rollback(scope.clone(), &cause),
                 }
             }
             Step::Pause { cause, blocker } => {
@@ -68,33 +68,33 @@ impl Rollout {
                     .map_or(String::new(), |it| format!("{it}. "));
                 self.set(State::Paused, &format!("{blocker}{cause}"))
             }
-            Step::OpenRollBack { role } => {
-                let back = self.roll_back.as_mut()?;
-                back.open_roles.push(role.clone());
+            Step::OpenRollback { role } => {
+                let rollback = self.rollback.as_mut()?;
+                rollback.open_roles.push(role.clone());
                 None
             }
-            Step::FinishRollBack(result) => {
+            Step::FinishRollback(result) => {
                 let open: u32 = self.roles.iter().map(|role| role.open_waves).sum();
                 let everything = self
-                    .roll_back
+                    .rollback
                     .as_ref()
-                    .is_none_or(|back| back.scope == Scope::All || open <= 1);
+                    .is_none_or(|rollback| rollback.scope == Scope::All || open <= 1);
                 let next = match everything {
                     true => State::RolledBack,
                     false => State::Halted,
                 };
                 let moved = self.set(next, &result.cause().to_string());
-                if let Some(back) = &mut self.roll_back {
-                    back.halted = false;
+                if let Some(rollback) = &mut self.rollback {
+                    rollback.halted = false;
                 }
                 moved
             }
         }
     }
 
-    pub fn roll_back(&mut self, scope: Scope, cause: &str) -> Option<Transition> {
+    pub fn rollback(&mut self, scope: Scope, cause: &str) -> Option<Transition> {
         let transition = self.set(State::RollingBack, cause)?;
-        self.roll_back = Some(RollBack {
+        self.rollback = Some(Rollback {
             scope,
             open_roles: vec![],
             halted: false,
@@ -102,22 +102,22 @@ impl Rollout {
         Some(transition)
     }
 
-    /// Continues a started rollout or its rollback. The failures `seen` no longer count: see [`Rollout::accepts`].
+    /// Continues a started rollout or its rollback. The failures in `seen` no longer count: see [`Rollout::accepts`].
     pub fn resume(&mut self, seen: Option<&Observed>, cause: &str) -> Option<Transition> {
-        if self.is_halted_on_its_way_back() {
+        if self.is_rollback_halted() {
             self.held = false;
             return self.set(State::RollingBack, cause);
         }
         let transition = self.set(State::Running, cause)?;
         for role in &mut self.roles {
             if let Some(seen) = seen {
-                role.forgiven = seen.to_forgive(&role.name);
+                role.accepted = seen.failures_to_accept(&role.name);
             }
             role.soaked_ms = 0;
             role.clock = Clock::default();
         }
         self.inconclusive_ms = 0;
-        self.roll_back = None;
+        self.rollback = None;
         self.held = false;
         Some(transition)
     }
@@ -136,8 +136,8 @@ impl Rollout {
             return None;
         }
         self.state = to;
-        if let Some(back) = &mut self.roll_back {
-            back.halted = (from, to) == (State::RollingBack, State::Halted);
+        if let Some(rollback) = &mut self.rollback {
+            rollback.halted = (from, to) == (State::RollingBack, State::Halted);
         }
         Some(Transition {
             from,

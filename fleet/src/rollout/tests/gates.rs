@@ -16,7 +16,7 @@ fn with_checks(checks: Vec<CheckSpec>) -> WaveSpec {
 fn good(findings: &[Finding]) -> WaveView<'_> {
     WaveView {
         counts: counts(&[(Bucket::Converged, 10)]),
-        signs: Some(Signs::default()),
+        health: Some(HealthCounts::default()),
         findings,
         first: true,
         proven: false,
@@ -26,7 +26,7 @@ fn good(findings: &[Finding]) -> WaveView<'_> {
         load: Load::Normal,
         churn: None,
         catching_up: 0,
-        forgiven: Forgiven::default(),
+        accepted: AcceptedFailures::default(),
         evidence_age_ms: Some(0),
         quiet: false,
         open_ms: 0,
@@ -41,9 +41,9 @@ fn a_wave_goes_on_soaking_while_a_minority_of_successors_catch_up() {
                 (Bucket::Converged, 10 - pending),
                 (Bucket::PendingPickup, pending),
             ]),
-            signs: Some(Signs {
+            health: Some(HealthCounts {
                 unhealthy: pending,
-                ..Signs::default()
+                ..HealthCounts::default()
             }),
             catching_up,
             ..good(&[])
@@ -75,15 +75,15 @@ fn a_wave_without_members_says_what_it_waits_for() {
     }
 }
 
-fn failed_once() -> Forgiven {
-    Forgiven {
+fn failed_once() -> AcceptedFailures {
+    AcceptedFailures {
         failures: 1,
-        ..Forgiven::default()
+        ..AcceptedFailures::default()
     }
 }
 
-fn found(check: Check, answer: Answer) -> Finding {
-    Finding::new(check, answer, 0)
+fn found(check: Check, result: CheckResult) -> Finding {
+    Finding::new(check, result, 0)
 }
 
 #[test]
@@ -111,7 +111,7 @@ fn a_check_or_selector_of_a_newer_release_is_inconclusive() {
 #[test]
 fn a_failed_check_stops_and_one_that_observes_is_only_shown() {
     let query = Check::PromQl("up".into());
-    let findings = [found(query.clone(), Answer::Fail("3 % lost".into()))];
+    let findings = [found(query.clone(), CheckResult::Fail("3 % lost".into()))];
     let converged = CheckSpec::gate(Check::Converged);
     let gates = with_checks(vec![converged.clone(), CheckSpec::gate(query.clone())]);
     let Verdict::Fail(cause) = gates.judge(&good(&findings)) else {
@@ -120,14 +120,14 @@ fn a_failed_check_stops_and_one_that_observes_is_only_shown() {
     assert_eq!(cause.to_string(), "Check promql `up` failed (3 % lost)");
     let observes = with_checks(vec![converged, CheckSpec::observe(query)]);
     assert_eq!(observes.judge(&good(&findings)), Verdict::Pass);
-    let answers = observes.gate.answers(&good(&findings));
-    assert_eq!(answers[1].1, Verdict::Fail(cause));
+    let check_verdicts = observes.gate.check_verdicts(&good(&findings));
+    assert_eq!(check_verdicts[1].1, Verdict::Fail(cause));
 }
 
 #[test]
-fn a_list_of_other_checks_does_not_let_a_wave_pass_that_nobody_has_picked_up() {
+fn other_checks_cannot_pass_a_wave_that_has_not_converged() {
     let query = Check::PromQl("up".into());
-    let findings = [found(query.clone(), Answer::Pass)];
+    let findings = [found(query.clone(), CheckResult::Pass)];
     let waits = WaveView {
         counts: counts(&[(Bucket::PendingPickup, 10)]),
         ..good(&findings)
@@ -140,9 +140,9 @@ fn a_list_of_other_checks_does_not_let_a_wave_pass_that_nobody_has_picked_up() {
     };
     assert_eq!(spec.judge(&waits), Verdict::Inconclusive(reason));
     assert_eq!(spec.judge(&good(&findings)), Verdict::Pass);
-    let said = spec.gate.answers(&waits);
-    assert_eq!(said[0].0, CheckSpec::gate(Check::Converged));
-    // Who means it says so.
+    let result = spec.gate.check_verdicts(&waits);
+    assert_eq!(result[0].0, CheckSpec::gate(Check::Converged));
+    // A plan can opt out explicitly.
     let only = with_checks(vec![
         CheckSpec::observe(Check::Converged),
         CheckSpec::gate(query),
@@ -164,11 +164,11 @@ fn a_check_without_evidence_never_passes_and_says_why() {
 }
 
 #[test]
-fn a_person_is_waited_for_last_and_fifteen_minutes_long() {
-    let person = Check::Person("platform".into());
+fn a_manual_approval_comes_last_and_pauses_after_fifteen_minutes() {
+    let manual = Check::Manual("platform".into());
     let spec = with_checks(vec![
         CheckSpec::gate(Check::Converged),
-        CheckSpec::gate(person.clone()),
+        CheckSpec::gate(manual.clone()),
     ]);
     let mut r = rollout(vec![role("agent", &[], &[1, 10], 1)]);
     r.plan.waves[0] = spec.clone();
@@ -184,11 +184,11 @@ fn a_person_is_waited_for_last_and_fifteen_minutes_long() {
     r.inconclusive_ms = INCONCLUSIVE_MS_MAX - 60_000;
     let next = plan(&r, &observed, 60_000);
     assert_eq!(next.steps, [no_progress(approval)]);
-    // The answer comes while it is paused.
+    // The approval arrives while the rollout is paused.
     r.apply(&next);
     let key = ("agent".to_owned(), 0);
-    let said = found(person, Answer::Pass);
-    observed.findings.insert(key, vec![said]);
+    let result = found(manual, CheckResult::Pass);
+    observed.findings.insert(key, vec![result]);
     assert_eq!(plan(&r, &observed, 60_000).steps, []);
     assert!(r.resume(Some(&observed), "answered").is_some());
     assert!(matches!(
@@ -198,7 +198,7 @@ fn a_person_is_waited_for_last_and_fifteen_minutes_long() {
 }
 
 #[test]
-fn an_external_check_without_an_answer_pauses_after_fifteen_minutes() {
+fn an_external_check_without_a_result_pauses_after_fifteen_minutes() {
     for check in [
         Check::PromQl("up".into()),
         Check::Webhook("https://x".into()),
@@ -209,13 +209,13 @@ fn an_external_check_without_an_answer_pauses_after_fifteen_minutes() {
             CheckSpec::gate(check.clone()),
         ]);
         let observed = seen("agent", vec![counts(&[(Bucket::Converged, 1)])]);
-        let minutes = minutes_until_it_stands(&mut r, &observed);
+        let minutes = minutes_until_stopped(&mut r, &observed);
         assert_eq!((r.state, minutes), (State::Paused, 15), "{check}");
     }
 }
 
-/// Minutes until it does not run any more; at most a day.
-pub(super) fn minutes_until_it_stands(r: &mut Rollout, observed: &Observed) -> u64 {
+/// Minutes until the rollout leaves `Running`, capped at a day.
+pub(super) fn minutes_until_stopped(r: &mut Rollout, observed: &Observed) -> u64 {
     let mut minutes = 0;
     while r.state == State::Running && minutes < 1_440 {
         let next = plan(r, observed, 60_000);
@@ -226,56 +226,56 @@ pub(super) fn minutes_until_it_stands(r: &mut Rollout, observed: &Observed) -> u
 }
 
 #[test]
-fn too_many_unreachable_members_pause_after_fifteen_minutes_beyond_the_time_of_their_own() {
+fn too_many_unreachable_members_pause_fifteen_minutes_after_their_timeout() {
     let waits = |unreachable_ms| {
         let mut r = rollout(vec![role("agent", &[], &[10, 20], 1)]);
         r.plan.waves[0].max_unreachable = Some(Size::Count(1));
         r.plan.waves[0].unreachable_ms = unreachable_ms;
         let some = counts(&[(Bucket::Converged, 8), (Bucket::NotReached, 2)]);
-        let minutes = minutes_until_it_stands(&mut r, &seen("agent", vec![some]));
+        let minutes = minutes_until_stopped(&mut r, &seen("agent", vec![some]));
         (r.state, minutes)
     };
     assert_eq!(waits(0), (State::Paused, 15));
-    // While that runs it is not held against the rollout; the look in which it ends is the first that counts.
+    // The wait counts only from the pass in which `unreachable_ms` ends.
     assert_eq!(waits(3_600_000), (State::Paused, 59 + 15));
 }
 
 #[test]
-fn a_wave_with_nobody_to_judge_it_by_pauses_unless_it_is_the_last_of_several() {
-    let asleep = counts(&[(Bucket::NotReached, 1)]);
+fn an_untestable_wave_pauses_unless_it_is_the_last_of_several() {
+    let offline = counts(&[(Bucket::NotReached, 1)]);
     let proven = counts(&[(Bucket::Converged, 1)]);
-    let stands = |open: u32, ends: &[u64], waves: Vec<Counts>| {
+    let outcome = |open: u32, ends: &[u64], waves: Vec<Counts>| {
         let mut r = rollout(vec![role("agent", &[], ends, open)]);
-        let minutes = minutes_until_it_stands(&mut r, &seen("agent", waves));
+        let minutes = minutes_until_stopped(&mut r, &seen("agent", waves));
         (r.state, minutes)
     };
-    assert_eq!(stands(1, &[1, 2], vec![asleep]), (State::Paused, 15));
-    assert_eq!(stands(1, &[1], vec![asleep]), (State::Paused, 15));
-    let middle = vec![proven, asleep, counts(&[(Bucket::Waiting, 1)])];
-    assert_eq!(stands(2, &[1, 2, 3], middle), (State::Paused, 15));
-    // The rollout is complete with one that is not reached. It is named, and converges on its return.
-    let last = vec![proven, asleep];
-    assert_eq!(stands(2, &[1, 2], last), (State::Completed, 1));
+    assert_eq!(outcome(1, &[1, 2], vec![offline]), (State::Paused, 15));
+    assert_eq!(outcome(1, &[1], vec![offline]), (State::Paused, 15));
+    let middle = vec![proven, offline, counts(&[(Bucket::Waiting, 1)])];
+    assert_eq!(outcome(2, &[1, 2, 3], middle), (State::Paused, 15));
+    // The rollout completes despite an unreachable member, which is a named exception and converges when it returns.
+    let last = vec![proven, offline];
+    assert_eq!(outcome(2, &[1, 2], last), (State::Completed, 1));
 }
 
 #[test]
-fn a_last_wave_that_sleeps_passes_only_where_somebody_before_it_runs_the_config() {
-    // The canary failed, and a person resumed in spite of it: nobody has proved anything.
+fn an_unreachable_last_wave_passes_only_if_an_earlier_member_converged() {
+    // The canary failed and an operator resumed anyway, so no agent has proven the config.
     let mut r = rollout(vec![role("agent", &[], &[1, 2], 2)]);
-    r.roles[0].forgiven = vec![failed_once()];
+    r.roles[0].accepted = vec![failed_once()];
     let waves = vec![
         counts(&[(Bucket::Failed(Failure::Rejected), 1)]),
         counts(&[(Bucket::NotReached, 1)]),
     ];
-    let minutes = minutes_until_it_stands(&mut r, &seen("agent", waves));
+    let minutes = minutes_until_stopped(&mut r, &seen("agent", waves));
     assert_eq!((r.state, minutes), (State::Paused, 15));
 }
 
 #[test]
-fn who_fails_after_a_forgiven_one_has_recovered_stops_the_rollout() {
+fn a_new_failure_stops_the_rollout_after_an_accepted_one_has_recovered() {
     let mut r = rollout(vec![role("agent", &[], &[2, 10], 1)]);
     r.plan.waves = vec![WaveSpec::of(Size::Count(2), 3_600_000), WaveSpec::default()];
-    r.roles[0].forgiven = vec![failed_once()];
+    r.roles[0].accepted = vec![failed_once()];
     let one = |bucket| {
         seen(
             "agent",
@@ -286,16 +286,16 @@ fn who_fails_after_a_forgiven_one_has_recovered_stops_the_rollout() {
     let next = plan(&r, &failed, 1_000);
     r.apply(&next);
     assert_eq!(next.steps, []);
-    assert_eq!(r.roles[0].forgiven, [failed_once()]);
-    // Without evidence nothing is taken for recovered.
+    assert_eq!(r.roles[0].accepted, [failed_once()]);
+    // Missing evidence does not count as recovery.
     let blind = Observed {
         evidence_age_ms: None,
         ..seen("agent", vec![])
     };
     r.apply(&plan(&r, &blind, 1_000));
-    assert_eq!(r.roles[0].forgiven, [failed_once()]);
+    assert_eq!(r.roles[0].accepted, [failed_once()]);
     r.apply(&plan(&r, &one(Bucket::Soaking), 1_000));
-    assert_eq!(r.roles[0].forgiven, [Forgiven::default()]);
+    assert_eq!(r.roles[0].accepted, [AcceptedFailures::default()]);
     assert!(matches!(
         plan(&r, &failed, 1_000).steps[..],
         [Step::Stop { .. }]
@@ -303,12 +303,12 @@ fn who_fails_after_a_forgiven_one_has_recovered_stops_the_rollout() {
 }
 
 #[test]
-fn who_resumes_accepts_a_restart_loop_that_he_has_seen_and_no_other() {
+fn resuming_accepts_only_the_restart_loops_observed_so_far() {
     let mut r = rollout(vec![role("agent", &[], &[4, 10], 1)]);
     r.state = State::Halted;
     let looping = |loops| {
         let mut observed = seen("agent", vec![counts(&[(Bucket::Converged, 4)])]);
-        observed.signs.get_mut("agent").unwrap()[0].restart_loops = loops;
+        observed.health.get_mut("agent").unwrap()[0].restart_loops = loops;
         observed
     };
     assert!(r.resume(Some(&looping(1)), "a person has looked").is_some());
@@ -318,14 +318,14 @@ fn who_resumes_accepts_a_restart_loop_that_he_has_seen_and_no_other() {
     };
     assert!(!stops(&r, 1));
     assert!(stops(&r, 2), "one more");
-    // It is over, and begins once more.
+    // The loop ends and then starts again.
     r.apply(&plan(&r, &looping(0), 500));
     assert!(stops(&r, 1));
 }
 
 #[test]
-fn where_no_more_outcomes_come_the_sample_is_what_there_is() {
-    // Fifteen of a thousand have crashed and use a budget up: nobody else gets its turn.
+fn the_minimum_sample_is_waived_when_outcomes_stop_arriving() {
+    // Fifteen of a thousand have crashed and exhausted a budget, so no other member gets an offer.
     let mut wave = good(&[]);
     wave.first = false;
     wave.counts = counts(&[
@@ -343,7 +343,7 @@ fn where_no_more_outcomes_come_the_sample_is_what_there_is() {
         (Bucket::PendingPickup, 799),
     ]);
     assert_eq!(gate.stop(&wave), None, "less than one in a hundred");
-    // The gateways were away for a moment, and polling agents with them.
+    // A brief gateway outage also silenced the polling agents.
     wave.counts = counts(&[
         (Bucket::Failed(Failure::Crashed), 1),
         (Bucket::Soaking, 899),
@@ -352,7 +352,7 @@ fn where_no_more_outcomes_come_the_sample_is_what_there_is() {
 }
 
 #[test]
-fn where_some_crash_it_counts_as_a_crash_though_more_reject_it() {
+fn crashes_determine_the_cause_even_if_rejections_outnumber_them() {
     let mut wave = good(&[]);
     wave.counts = counts(&[
         (Bucket::Failed(Failure::Rejected), 3),
@@ -364,11 +364,11 @@ fn where_some_crash_it_counts_as_a_crash_though_more_reject_it() {
         stop(&wave).to_string(),
         "5 agents failed, of which 2 crashed with the new config"
     );
-    // A person has resumed in spite of these two.
-    (wave.forgiven.failures, wave.forgiven.spreading) = (2, 2);
+    // An operator has accepted the two crashes.
+    (wave.accepted.failures, wave.accepted.harmful) = (2, 2);
     assert_eq!(stop(&wave).failure(), Some(Failure::Rejected));
-    // Of those who reject it: the crashes are new.
-    (wave.forgiven.failures, wave.forgiven.spreading) = (3, 0);
+    // An operator has accepted the rejections, and the crashes are new.
+    (wave.accepted.failures, wave.accepted.harmful) = (3, 0);
     assert_eq!(
         stop(&wave).to_string(),
         "2 agents crashed with the new config"
@@ -376,7 +376,7 @@ fn where_some_crash_it_counts_as_a_crash_though_more_reject_it() {
 }
 
 #[test]
-fn a_crash_among_hundreds_that_an_outage_has_taken_away_does_not_make_it_a_crash() {
+fn one_crash_among_hundreds_of_vanished_members_is_not_the_cause() {
     let mut wave = good(&[]);
     wave.first = false;
     let stopped = |wave: &mut WaveView<'_>, vanished, crashed| {
@@ -397,7 +397,7 @@ fn a_crash_among_hundreds_that_an_outage_has_taken_away_does_not_make_it_a_crash
 }
 
 #[test]
-fn the_soak_starts_anew_when_who_had_converged_falls_silent() {
+fn the_soak_restarts_when_a_converged_member_vanishes() {
     let mut r = rollout(vec![role("agent", &[], &[2, 10], 1)]);
     let mut spec = WaveSpec::of(Size::Count(2), 300_000);
     spec.gate.max_failures = Some(Size::Count(5));
@@ -416,7 +416,7 @@ fn the_soak_starts_anew_when_who_had_converged_falls_silent() {
 }
 
 #[test]
-fn who_has_set_a_limit_for_the_unreachable_has_it_in_the_last_wave_too() {
+fn an_explicit_unreachable_limit_applies_to_the_last_wave_too() {
     let mut r = rollout(vec![role("agent", &[], &[1, 2], 2)]);
     r.plan.waves = vec![WaveSpec::default(); 2];
     r.plan.waves[1].max_unreachable = Some(Size::Count(0));
@@ -424,16 +424,16 @@ fn who_has_set_a_limit_for_the_unreachable_has_it_in_the_last_wave_too() {
         counts(&[(Bucket::Converged, 1)]),
         counts(&[(Bucket::NotReached, 1)]),
     ];
-    let minutes = minutes_until_it_stands(&mut r, &seen("agent", waves));
+    let minutes = minutes_until_stopped(&mut r, &seen("agent", waves));
     assert_eq!((r.state, minutes), (State::Paused, 15));
 }
 
 #[test]
-fn restart_loops_stop_like_crashes_and_need_to_be_looked_for() {
+fn restart_loops_stop_like_crashes_and_need_health_counts() {
     let looping = WaveView {
-        signs: Some(Signs {
+        health: Some(HealthCounts {
             restart_loops: 1,
-            ..Signs::default()
+            ..HealthCounts::default()
         }),
         ..good(&[])
     };
@@ -443,7 +443,7 @@ fn restart_loops_stop_like_crashes_and_need_to_be_looked_for() {
     assert_eq!(cause.failure(), Some(Failure::Crashed));
     assert_eq!(cause, Cause::RestartLoop { agents: 1 });
     let blind = WaveView {
-        signs: None,
+        health: None,
         ..good(&[])
     };
     assert!(matches!(
@@ -454,7 +454,7 @@ fn restart_loops_stop_like_crashes_and_need_to_be_looked_for() {
 
 #[test]
 fn a_wave_whose_members_are_not_healthy_waits() {
-    // Whether they have converged is only looked at.
+    // Convergence is only observed.
     let only_observed = CheckSpec {
         check: Check::Converged,
         observe: true,
@@ -462,32 +462,35 @@ fn a_wave_whose_members_are_not_healthy_waits() {
     let spec = with_checks(vec![CheckSpec::gate(Check::Healthy), only_observed]);
     let judge = |of: [(Bucket, bool); 2]| {
         let mut wave = good(&[]);
-        let (mut counted, mut signs) = (Counts::default(), Signs::default());
+        let (mut counted, mut health) = (Counts::default(), HealthCounts::default());
         for (bucket, healthy) in of {
             counted.add(bucket);
-            signs.add(bucket, healthy, false);
+            health.add(bucket, healthy, false);
         }
-        (wave.counts, wave.signs) = (counted, Some(signs));
+        (wave.counts, wave.health) = (counted, Some(health));
         spec.judge(&wave)
     };
-    let well = (Bucket::Converged, true);
-    // What it is with the old config says nothing.
+    let good_member = (Bucket::Converged, true);
+    // Health under the old config does not count.
     let waiting = [Bucket::PendingPickup, Bucket::Applying].map(|bucket| (bucket, true));
-    for sick in waiting.into_iter().chain([(Bucket::Soaking, false)]) {
+    for unhealthy in waiting.into_iter().chain([(Bucket::Soaking, false)]) {
         assert!(
             matches!(
-                judge([well, sick]),
+                judge([good_member, unhealthy]),
                 Verdict::Inconclusive(Waiting::Converging { needed: 2, .. })
             ),
-            "{sick:?}"
+            "{unhealthy:?}"
         );
     }
-    assert_eq!(judge([well, (Bucket::Soaking, true)]), Verdict::Pass);
-    assert_eq!(judge([well, (Bucket::WasUnhealthy, false)]), Verdict::Pass);
+    assert_eq!(judge([good_member, (Bucket::Soaking, true)]), Verdict::Pass);
+    assert_eq!(
+        judge([good_member, (Bucket::WasUnhealthy, false)]),
+        Verdict::Pass
+    );
 }
 
 #[test]
-fn unreachable_members_get_their_time_and_have_their_own_limit() {
+fn unreachable_members_have_their_own_timeout_and_limit() {
     let spec = WaveSpec {
         max_unreachable: Some(Size::Percent(10_000)),
         unreachable_ms: 60_000,
@@ -521,7 +524,7 @@ fn unreachable_members_get_their_time_and_have_their_own_limit() {
 }
 
 #[test]
-fn a_plan_says_what_the_gates_that_decide_have_said() {
+fn a_plan_reports_the_verdicts_of_the_judged_gates() {
     let plan_of = |bucket| {
         let mut done = role("gateway", &[], &[1], 1);
         done.done = true;
@@ -542,7 +545,7 @@ fn a_plan_says_what_the_gates_that_decide_have_said() {
 }
 
 #[test]
-fn crashes_after_a_halt_take_everything_back_unless_a_person_has_it_stand_still() {
+fn crashes_after_a_halt_roll_everything_back_unless_an_operator_halted_it() {
     let mut r = rollout(vec![role("agent", &[], &[1, 200], 2)]);
     let members = |crashed: u64| {
         let failed = Bucket::Failed(Failure::Rejected);
@@ -559,18 +562,18 @@ fn crashes_after_a_halt_take_everything_back_unless_a_person_has_it_stand_still(
     r.apply(&plan(&r, &members(0), 500));
     assert_eq!(r.state, State::Halted);
     assert_eq!(plan(&r, &members(0), 500).steps, [], "that is a person's");
-    let by_person = Rollout {
+    let held = Rollout {
         held: true,
         ..r.clone()
     };
-    assert_eq!(plan(&by_person, &members(60), 500).steps, []);
+    assert_eq!(plan(&held, &members(60), 500).steps, []);
     r.apply(&plan(&r, &members(60), 500));
     assert_eq!(r.state, State::RollingBack);
-    assert_eq!(r.roll_back.unwrap().scope, Scope::All);
+    assert_eq!(r.rollback.unwrap().scope, Scope::All);
 }
 
 #[test]
-fn a_person_may_accept_what_runs_beside_what_was_sent() {
+fn an_operator_may_accept_drifted_members() {
     let mut r = rollout(vec![role("agent", &[], &[1, 10], 1)]);
     r.roles[0].soaked_ms = 3_600_000;
     let observed = seen(
@@ -595,7 +598,7 @@ fn a_person_may_accept_what_runs_beside_what_was_sent() {
 }
 
 #[test]
-fn nobody_sends_to_gateways_that_are_not_heard() {
+fn agents_wait_for_unreachable_or_pinned_gateways() {
     let mut r = rollout(vec![
         role("gateway", &[], &[1, 4], 2),
         role("agent", &["gateway"], &[9], 0),
@@ -615,19 +618,19 @@ fn nobody_sends_to_gateways_that_are_not_heard() {
         status,
     };
     assert_eq!(next.waiting[0].reason, behind(Bucket::NotReached));
-    // Nor to those that a pin holds, also where it comes between two waves.
+    // Pinned gateways block the agents too, even if the pin was added between two waves.
     let pinned = [(Bucket::Converged, 2), (Bucket::Pinned, 1)];
     let held = seen("gateway", vec![first, counts(&pinned)]);
     assert_eq!(
         plan(&r, &held, 500).waiting[0].reason,
         behind(Bucket::Pinned)
     );
-    // The plan says that it may be.
+    // The plan can tolerate them.
     let waves = r.plan.waves.iter_mut();
     waves.for_each(|wave| wave.max_unreachable = Some(Size::Count(1)));
-    let goes = Step::OpenWave {
+    let opens = Step::OpenWave {
         role: "agent".into(),
         wave: 0,
     };
-    assert_eq!(plan(&r, &observed, 500).steps, [done, goes]);
+    assert_eq!(plan(&r, &observed, 500).steps, [done, opens]);
 }

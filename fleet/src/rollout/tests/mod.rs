@@ -1,4 +1,4 @@
-//! How a rollout moves, case by case.
+//! Tests of [`plan`], and their shared fixtures.
 
 mod apply;
 mod gates;
@@ -8,7 +8,7 @@ mod waiting;
 
 use super::*;
 use crate::bucket::Bucket;
-use crate::desired_state::{RollBack, Scope};
+use crate::desired_state::{Rollback, Scope};
 use crate::offer::Failure;
 use crate::reasons::Located;
 use crate::waves::{Size, WHOLE};
@@ -39,17 +39,17 @@ fn rollout(roles: Vec<Role>) -> Rollout {
         direction: Direction::Forward,
         plan: default_plan(),
         roles,
-        roll_back: None,
+        rollback: None,
         inconclusive_ms: 0,
         held: false,
     }
 }
 
 impl Observed {
-    /// Fresh counts of a role, whose members show no bad signs.
+    /// Adds fresh counts for a role whose members have no health problems.
     fn with(mut self, role: &str, waves: Vec<Counts>) -> Self {
-        let signs = vec![Signs::default(); waves.len()];
-        self.signs.insert(role.to_owned(), signs);
+        let health = vec![HealthCounts::default(); waves.len()];
+        self.health.insert(role.to_owned(), health);
         self.roles.insert(role.to_owned(), waves);
         self.evidence_age_ms = Some(100);
         self.offer_open_ms = 600_000;
@@ -57,14 +57,14 @@ impl Observed {
     }
 }
 
-fn judge(gate: &Gate, counts: &Counts, first: bool, forgiven: u64) -> Verdict {
+fn judge(gate: &Gate, counts: &Counts, first: bool, accepted: u64) -> Verdict {
     let spec = WaveSpec {
         gate: gate.clone(),
         ..WaveSpec::default()
     };
     spec.judge(&WaveView {
         counts: *counts,
-        signs: Some(Signs::default()),
+        health: Some(HealthCounts::default()),
         findings: &[],
         first,
         proven: false,
@@ -74,10 +74,10 @@ fn judge(gate: &Gate, counts: &Counts, first: bool, forgiven: u64) -> Verdict {
         load: Load::Normal,
         churn: None,
         catching_up: 0,
-        forgiven: Forgiven {
-            failures: forgiven,
+        accepted: AcceptedFailures {
+            failures: accepted,
             loops: 0,
-            spreading: 0,
+            harmful: 0,
             drifted: 0,
         },
         evidence_age_ms: Some(0),
@@ -128,7 +128,7 @@ fn a_wave_opens_after_the_soak_and_not_before() {
 }
 
 #[test]
-fn the_soak_starts_again_when_a_member_falls_out() {
+fn the_soak_restarts_when_a_member_is_no_longer_converged() {
     let mut r = rollout(vec![role("agent", &[], &[1, 10], 1)]);
     r.roles[0].soaked_ms = 50_000;
     let broken = seen("agent", vec![counts(&[(Bucket::Soaking, 1)])]);
@@ -136,13 +136,13 @@ fn the_soak_starts_again_when_a_member_falls_out() {
 }
 
 #[test]
-fn one_failure_in_the_first_wave_stops_and_takes_it_back() {
+fn one_failure_in_the_first_wave_rolls_it_back() {
     let r = rollout(vec![role("agent", &[], &[1, 10], 1)]);
     let bad = seen(
         "agent",
         vec![counts(&[(Bucket::Failed(Failure::Rejected), 1)])],
     );
-    let roll_back = Some(Scope::Wave {
+    let rollback = Some(Scope::Wave {
         role: "agent".into(),
         wave: 0,
     });
@@ -154,13 +154,13 @@ fn one_failure_in_the_first_wave_stops_and_takes_it_back() {
             agents: 1,
             failed: 1,
         },
-        roll_back,
+        rollback,
     };
     assert_eq!(plan(&r, &bad, 1_000).steps, [stop]);
 }
 
 #[test]
-fn a_lone_gateway_that_fails_does_not_go_back_under_agents_that_send_to_it() {
+fn a_failed_gateway_is_not_rolled_back_while_updated_agents_send_to_it() {
     let stops = |agents| {
         let roles = vec![
             Role {
@@ -169,11 +169,11 @@ fn a_lone_gateway_that_fails_does_not_go_back_under_agents_that_send_to_it() {
             },
             role("agent", &["gateway"], &[10, 100], agents),
         ];
-        let sick = vec![counts(&[(Bucket::Failed(Failure::Unhealthy), 1)])];
+        let unhealthy = vec![counts(&[(Bucket::Failed(Failure::Unhealthy), 1)])];
         let agents = vec![counts(&[(Bucket::Converged, 10)]); agents as usize];
-        let seen = seen("gateway", sick).with("agent", agents);
+        let seen = seen("gateway", unhealthy).with("agent", agents);
         match plan(&rollout(roles), &seen, 1_000).steps.remove(0) {
-            Step::Stop { roll_back, .. } => roll_back,
+            Step::Stop { rollback, .. } => rollback,
             step => panic!("{step:?}"),
         }
     };
@@ -198,7 +198,7 @@ fn a_later_wave_holds_unless_collectors_crash() {
         .steps
         .remove(0)
     {
-        Step::Stop { roll_back, .. } => roll_back,
+        Step::Stop { rollback, .. } => rollback,
         step => panic!("{step:?}"),
     };
     assert_eq!(scope_of(Failure::Rejected), None);
@@ -225,7 +225,7 @@ fn a_percentage_of_failures_counts_from_the_sample_on() {
 }
 
 #[test]
-fn sleeping_members_do_not_hold_a_wave_up_but_a_wave_of_sleepers_does_not_pass() {
+fn unreachable_members_block_a_wave_only_if_it_has_no_others() {
     let gate = Gate::default();
     let some = counts(&[(Bucket::Converged, 95), (Bucket::NotReached, 5)]);
     assert_eq!(judge(&gate, &some, false, 0), Verdict::Pass);
@@ -237,7 +237,7 @@ fn sleeping_members_do_not_hold_a_wave_up_but_a_wave_of_sleepers_does_not_pass()
 }
 
 #[test]
-fn forgiven_failures_count_neither_way() {
+fn accepted_failures_count_neither_way() {
     let gate = Gate::default();
     let seen = counts(&[
         (Bucket::Failed(Failure::Rejected), 1),
@@ -279,7 +279,7 @@ fn without_evidence_a_rollback_opens_its_first_role_and_goes_no_further() {
         role("agent", &["gateway"], &[2], 1),
     ]);
     r.state = State::RollingBack;
-    let open = Step::OpenRollBack {
+    let open = Step::OpenRollback {
         role: "agent".into(),
     };
     for (roles, steps) in [
@@ -287,7 +287,7 @@ fn without_evidence_a_rollback_opens_its_first_role_and_goes_no_further() {
         (&["agent"], vec![]),
         (&["agent", "gateway"], vec![]),
     ] {
-        r.roll_back = Some(RollBack {
+        r.rollback = Some(Rollback {
             scope: Scope::All,
             open_roles: roles.iter().map(ToString::to_string).collect(),
             halted: false,
@@ -297,13 +297,13 @@ fn without_evidence_a_rollback_opens_its_first_role_and_goes_no_further() {
 }
 
 #[test]
-fn a_rollback_goes_against_the_order() {
+fn a_rollback_reverses_the_role_order() {
     let mut r = rollout(vec![
         role("gateway", &[], &[2], 1),
         role("agent", &["gateway"], &[2], 1),
     ]);
     r.state = State::RollingBack;
-    r.roll_back = Some(RollBack {
+    r.rollback = Some(Rollback {
         scope: Scope::All,
         open_roles: vec![],
         halted: false,
@@ -312,7 +312,7 @@ fn a_rollback_goes_against_the_order() {
     let observed = seen("gateway", vec![out]).with("agent", vec![out]);
     assert_eq!(
         plan(&r, &observed, 500).steps,
-        [Step::OpenRollBack {
+        [Step::OpenRollback {
             role: "agent".into()
         }]
     );
@@ -325,14 +325,14 @@ fn a_rollback_goes_against_the_order() {
         .into(),
         ..observed
     };
-    r.roll_back = Some(RollBack {
+    r.rollback = Some(Rollback {
         scope: Scope::All,
         open_roles: vec!["agent".into()],
         halted: false,
     });
     assert_eq!(
         plan(&r, &observed, 500).steps,
-        [Step::OpenRollBack {
+        [Step::OpenRollback {
             role: "gateway".into()
         }]
     );

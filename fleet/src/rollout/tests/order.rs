@@ -1,9 +1,9 @@
-//! Roles in order, the way back, and what continues another rollout.
+//! Role order, rollbacks, and rollouts that continue a superseded one.
 
 use super::*;
 
 #[test]
-fn interleaved_roles_go_wave_by_wave_and_a_way_back_reverses_them() {
+fn interleaved_roles_advance_wave_by_wave_and_a_rollback_reverses_them() {
     let mut r = rollout(vec![
         role("gateway", &[], &[1, 2], 2),
         role("agent", &["gateway"], &[1, 10], 0),
@@ -28,7 +28,7 @@ fn interleaved_roles_go_wave_by_wave_and_a_way_back_reverses_them() {
     assert_eq!(order, ["agent", "gateway"]);
 }
 
-/// The relays between gateways and agents do not change, so that they have no waves.
+/// The relays between gateways and agents do not change, so they have no waves.
 fn relayed(gateways: u32, agents: u32) -> Rollout {
     rollout(vec![
         role("gateway", &[], &[2], gateways),
@@ -38,7 +38,7 @@ fn relayed(gateways: u32, agents: u32) -> Rollout {
 }
 
 #[test]
-fn a_role_waits_for_those_before_it_also_through_one_in_which_nothing_changes() {
+fn a_role_waits_for_its_predecessors_through_an_unchanged_role() {
     let mut r = relayed(1, 0);
     let observed = seen("gateway", vec![counts(&[(Bucket::Applying, 2)])]);
     let next = plan(&r, &observed, 500);
@@ -56,38 +56,38 @@ fn a_role_waits_for_those_before_it_also_through_one_in_which_nothing_changes() 
 }
 
 #[test]
-fn gateways_go_back_after_agents_that_failed_are_back_not_while_they_are_failed() {
+fn gateways_roll_back_only_after_failed_agents_have() {
     let mut r = relayed(1, 1);
     r.state = State::RollingBack;
-    let open = |roles: &[&str]| RollBack {
+    let open = |roles: &[&str]| Rollback {
         scope: Scope::All,
         open_roles: roles.iter().map(|role| (*role).to_owned()).collect(),
         halted: false,
     };
-    let opens = |role: &str| Step::OpenRollBack { role: role.into() };
+    let opens = |role: &str| Step::OpenRollback { role: role.into() };
     let gateways = counts(&[(Bucket::Converged, 2)]);
     let agents = |bucket| {
         let agents = counts(&[(bucket, 2)]);
         seen("gateway", vec![gateways]).with("agent", vec![agents])
     };
-    r.roll_back = Some(open(&[]));
+    r.rollback = Some(open(&[]));
     let failed = agents(Bucket::Failed(Failure::Crashed));
     assert_eq!(
         plan(&r, &failed, 500).steps,
         [opens("agent"), opens("relay")]
     );
-    r.roll_back = Some(open(&["agent", "relay"]));
-    let on_their_way = agents(Bucket::PendingPickup);
-    assert_eq!(plan(&r, &on_their_way, 500).steps, []);
+    r.rollback = Some(open(&["agent", "relay"]));
+    let in_flight = agents(Bucket::PendingPickup);
+    assert_eq!(plan(&r, &in_flight, 500).steps, []);
     let back = agents(Bucket::Returned);
     assert_eq!(plan(&r, &back, 500).steps, [opens("gateway")]);
 }
 
 #[test]
-fn only_the_role_whose_wave_goes_back_is_opened_for_that() {
+fn the_rollback_of_a_wave_opens_only_its_role() {
     let mut r = relayed(1, 1);
     r.state = State::RollingBack;
-    let back = |open_roles: Vec<String>| RollBack {
+    let back = |open_roles: Vec<String>| Rollback {
         scope: Scope::Wave {
             role: "agent".into(),
             wave: 0,
@@ -98,21 +98,21 @@ fn only_the_role_whose_wave_goes_back_is_opened_for_that() {
     let returned = counts(&[(Bucket::Returned, 2)]);
     let observed = seen("gateway", vec![counts(&[(Bucket::Converged, 2)])]);
     let observed = observed.with("agent", vec![returned]);
-    r.roll_back = Some(back(vec![]));
+    r.rollback = Some(back(vec![]));
     let role = "agent".to_owned();
     assert_eq!(
         plan(&r, &observed, 500).steps,
-        [Step::OpenRollBack { role }]
+        [Step::OpenRollback { role }]
     );
-    r.roll_back = Some(back(vec!["agent".into()]));
+    r.rollback = Some(back(vec!["agent".into()]));
     assert_eq!(
         plan(&r, &observed, 500).steps,
-        [Step::FinishRollBack(Return {
+        [Step::FinishRollback(RollbackCounts {
             returned: 2,
-            ..Return::default()
+            ..RollbackCounts::default()
         })]
     );
-    // Who fails on its way back holds up nobody, and is not said to have gone back.
+    // A member that fails to roll back does not block the rollback, and is not reported as rolled back.
     let failed = counts(&[
         (Bucket::Returned, 1),
         (Bucket::Failed(Failure::NoAnswer), 1),
@@ -124,7 +124,7 @@ fn only_the_role_whose_wave_goes_back_is_opened_for_that() {
 }
 
 #[test]
-fn who_resumes_a_way_back_that_was_halted_goes_on_with_it_and_accepts_nothing() {
+fn resuming_a_halted_rollback_continues_it_and_accepts_no_failures() {
     let observed = seen(
         "agent",
         vec![counts(&[(Bucket::Failed(Failure::Crashed), 2)])],
@@ -138,14 +138,14 @@ fn who_resumes_a_way_back_that_was_halted_goes_on_with_it_and_accepts_nothing() 
             role: "agent".into(),
             wave: 1,
         };
-        r.roll_back(wave, "crashed").unwrap();
+        r.rollback(wave, "crashed").unwrap();
         halt(&mut r).unwrap();
         let resumed = r.resume(Some(&observed), "by anna").unwrap();
         assert_eq!(resumed.to, State::RollingBack);
-        assert_eq!(r.roles[0].forgiven, []);
-        // Once the wave has gone back, the rollout goes on.
+        assert_eq!(r.roles[0].accepted, []);
+        // Once the wave is rolled back, resuming continues the rollout.
         let finished = Plan {
-            steps: vec![Step::FinishRollBack(Return::default())],
+            steps: vec![Step::FinishRollback(RollbackCounts::default())],
             ..Plan::default()
         };
         assert_eq!(r.apply(&finished)[0].to, State::Halted);
@@ -153,7 +153,7 @@ fn who_resumes_a_way_back_that_was_halted_goes_on_with_it_and_accepts_nothing() 
             r.resume(Some(&observed), "by anna").unwrap().to,
             State::Running
         );
-        assert_eq!(r.roll_back, None);
+        assert_eq!(r.rollback, None);
     }
 }
 
@@ -210,14 +210,14 @@ fn interleaving_is_refused_where_a_wave_would_go_before_gateways_that_it_may_use
         before.wave_size(0) * taken.count() as u64
     };
     let mut r = zoned();
-    assert_eq!(r.check_in_step(late), Ok(()));
+    assert_eq!(r.check_interleaving(late), Ok(()));
     r.plan.waves[0].zone = None;
     assert_eq!(
-        r.check_in_step(late).unwrap_err().to_string(),
+        r.check_interleaving(late).unwrap_err().to_string(),
         "the plan interleaves roles, but wave 1 of role agent would go before 4 members of role gateway in its part of the fleet: give each wave a zone or selector that covers both its agents and their gateways, or remove `interleave`"
     );
     r.plan.interleave = false;
-    assert_eq!(r.check_in_step(late), Ok(()));
+    assert_eq!(r.check_interleaving(late), Ok(()));
 }
 
 #[test]
@@ -249,9 +249,12 @@ fn the_schedule_shows_the_order_before_anything_starts() {
 #[test]
 fn a_rollback_has_its_own_status() {
     let mut r = rollout(vec![role("agent", &[], &[10], 1)]);
-    assert_eq!(Return::of(&r, &Observed::default()), Return::default());
-    assert!(r.roll_back(Scope::All, "no good").is_some());
-    assert!(r.roll_back(Scope::All, "again").is_none());
+    assert_eq!(
+        RollbackCounts::of(&r, &Observed::default()),
+        RollbackCounts::default()
+    );
+    assert!(r.rollback(Scope::All, "no good").is_some());
+    assert!(r.rollback(Scope::All, "again").is_none());
     let observed = seen(
         "agent",
         vec![counts(&[
@@ -263,8 +266,8 @@ fn a_rollback_has_its_own_status() {
         ])],
     );
     assert_eq!(
-        Return::of(&r, &observed),
-        Return {
+        RollbackCounts::of(&r, &observed),
+        RollbackCounts {
             returned: 4,
             in_flight: 1,
             failed: 1,
@@ -302,8 +305,7 @@ fn a_million_agents_are_planned_by_their_counts() {
 }
 
 #[test]
-fn a_rollout_that_continues_begins_with_its_canary_then_opens_the_reached_waves_together_and_judges_them_all()
- {
+fn a_continuing_rollout_opens_and_judges_the_reached_waves_together_after_its_canary() {
     let mut r = rollout(vec![role("agent", &[], &[1, 10, 50, 100], 0)]);
     r.roles[0].continue_at = 3;
     let shown = schedule(&r).to_string();
@@ -319,9 +321,9 @@ fn a_rollout_that_continues_begins_with_its_canary_then_opens_the_reached_waves_
         wave,
     };
     let of = |bucket, members| counts(&[(bucket, members)]);
-    let nobody = Counts::default();
+    let empty = Counts::default();
     let canary = of(Bucket::Applying, 1);
-    let observed = seen("agent", vec![canary, nobody, nobody, nobody]);
+    let observed = seen("agent", vec![canary, empty, empty, empty]);
     let next = plan(&r, &observed, 0);
     assert_eq!(next.steps, [opens(0)]);
     r.apply(&next);
@@ -329,7 +331,7 @@ fn a_rollout_that_continues_begins_with_its_canary_then_opens_the_reached_waves_
     assert_eq!(plan(&r, &observed, 0).steps, []);
 
     let canary = of(Bucket::Converged, 1);
-    let observed = seen("agent", vec![canary, nobody, nobody, nobody]);
+    let observed = seen("agent", vec![canary, empty, empty, empty]);
     let next = plan(&r, &observed, 0);
     assert_eq!(next.steps, [opens(2)]);
     r.apply(&next);
@@ -340,7 +342,7 @@ fn a_rollout_that_continues_begins_with_its_canary_then_opens_the_reached_waves_
             canary,
             of(Bucket::Applying, 9),
             of(Bucket::Converged, 40),
-            nobody,
+            empty,
         ],
     );
     assert_eq!(plan(&r, &behind, 0).steps, []);
@@ -350,7 +352,7 @@ fn a_rollout_that_continues_begins_with_its_canary_then_opens_the_reached_waves_
             canary,
             of(Bucket::Converged, 9),
             of(Bucket::Converged, 40),
-            nobody,
+            empty,
         ],
     );
     assert_eq!(plan(&r, &there, 0).steps, [opens(3)]);
@@ -372,7 +374,7 @@ fn a_restored_rollout_is_halted_and_one_that_has_ended_stays_so() {
 }
 
 #[test]
-fn a_rollout_that_pins_keep_from_proving_anything_is_refused_with_whom_they_hold() {
+fn a_rollout_blocked_by_pins_is_refused_with_the_pinned_count() {
     let with = |agents: Vec<u64>| {
         rollout(vec![
             role("gateway", &[], &[], 0),
@@ -387,11 +389,11 @@ fn a_rollout_that_pins_keep_from_proving_anything_is_refused_with_whom_they_hold
         held(&with(vec![]), "agent", 3),
         "every agent that would change is pinned (3 agents): end the pins first (`muster pin list`)"
     );
-    let relies = with(vec![1, 10]);
+    let dependent = with(vec![1, 10]);
     assert_eq!(
-        held(&relies, "gateway", 1),
+        held(&dependent, "gateway", 1),
         "pins hold all of role gateway that would change (1 agent), and role agent relies on it: end them first (`muster \
          pin list`), or leave role gateway as it is"
     );
-    assert_eq!(relies.check_pins(|_| 0), Ok(()));
+    assert_eq!(dependent.check_pins(|_| 0), Ok(()));
 }

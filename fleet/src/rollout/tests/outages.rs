@@ -1,4 +1,4 @@
-//! Gates while evidence is missing, agents share a silence, or Muster is overloaded.
+//! Gates while evidence is missing, many agents are unreachable at once, or Muster is overloaded.
 
 use super::*;
 use crate::churn::{Findings, Outage};
@@ -11,9 +11,9 @@ fn stops(rollout: &Rollout, observed: &Observed) -> bool {
     matches!(steps[..], [Step::Stop { .. }])
 }
 
-/// Only these members of one wave can be seen.
+/// An observation in which only these members of one wave are readable.
 fn partly(wave: u32, of: &[(Bucket, u64)]) -> Observed {
-    let visible = (counts(of), Signs::default());
+    let visible = (counts(of), HealthCounts::default());
     Observed {
         visible: Some([(("agent".to_owned(), wave), visible)].into()),
         offer_open_ms: 600_000,

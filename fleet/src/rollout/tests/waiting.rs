@@ -12,7 +12,7 @@ fn freeze() -> Waiting {
 }
 
 #[test]
-fn members_on_their_way_count_towards_the_pause_only_when_outcomes_stop_coming() {
+fn updating_members_count_towards_the_pause_only_when_outcomes_stop_arriving() {
     let mut r = rollout(vec![role("agent", &[], &[1, 10], 1)]);
     r.inconclusive_ms = 0;
     let observed = seen("agent", vec![counts(&[(Bucket::Applying, 1)])]);
@@ -86,7 +86,7 @@ fn ninety_nine_percent_pass_the_wave_and_do_not_complete_the_rollout() {
 }
 
 #[test]
-fn named_exceptions_complete_and_failures_wait_for_a_person_who_accepts_them() {
+fn named_exceptions_complete_and_failures_wait_until_they_are_accepted() {
     let (r, observed) = last_wave(&[(Bucket::Converged, 62), (Bucket::NotReached, 37)]);
     assert_eq!(plan(&r, &observed, 1_000).steps, [Step::Complete]);
     let (mut r, mut observed) = last_wave(&[
@@ -106,7 +106,7 @@ fn named_exceptions_complete_and_failures_wait_for_a_person_who_accepts_them() {
 }
 
 #[test]
-fn a_rollout_that_stands_still_waits_for_a_person() {
+fn a_paused_or_halted_rollout_waits_for_an_operator() {
     let waiting = |state| {
         let mut r = rollout(vec![role("agent", &[], &[1], 0)]);
         r.state = state;
@@ -118,22 +118,22 @@ fn a_rollout_that_stands_still_waits_for_a_person() {
 }
 
 #[test]
-fn the_answers_of_a_gate_are_shown_check_by_check() {
+fn a_gate_shows_the_verdict_of_each_check() {
     let r = rollout(vec![role("agent", &[], &[1, 10], 1)]);
     let mut observed = seen("agent", vec![counts(&[(Bucket::Converged, 1)])]);
-    let loops = Signs {
+    let loops = HealthCounts {
         restart_loops: 1,
         unhealthy: 1,
     };
-    observed.signs.insert("agent".into(), vec![loops]);
-    let answers = |observed: &Observed| -> Vec<String> {
-        let answers = r.answers(&r.roles[0], 0, observed).into_iter();
-        answers
-            .map(|(spec, answer)| format!("{}: {answer}", spec.check))
+    observed.health.insert("agent".into(), vec![loops]);
+    let check_verdicts = |observed: &Observed| -> Vec<String> {
+        let check_verdicts = r.check_verdicts(&r.roles[0], 0, observed).into_iter();
+        check_verdicts
+            .map(|(spec, result)| format!("{}: {result}", spec.check))
             .collect()
     };
     assert_eq!(
-        answers(&observed),
+        check_verdicts(&observed),
         [
             "converged: pass",
             "healthy: inconclusive: 0 agents are healthy with the new config, but the wave needs 1",
@@ -142,7 +142,7 @@ fn the_answers_of_a_gate_are_shown_check_by_check() {
     );
     observed.evidence_age_ms = Some(EVIDENCE_AGE_MS_MAX + 1);
     let old = "converged: inconclusive: Muster cannot read the current status of some agents, and keeps trying";
-    assert_eq!(answers(&observed)[0], old);
+    assert_eq!(check_verdicts(&observed)[0], old);
 }
 
 #[test]
@@ -154,7 +154,7 @@ fn a_failed_external_check_stops_the_newest_wave() {
         .checks
         .push(CheckSpec::gate(query.clone()));
     let mut observed = seen("agent", vec![counts(&[(Bucket::Converged, 1)])]);
-    let found = Finding::new(query, Answer::Fail("7 errors".into()), 0);
+    let found = Finding::new(query, CheckResult::Fail("7 errors".into()), 0);
     observed.findings.insert(("agent".into(), 0), vec![found]);
     let next = plan(&r, &observed, 1_000);
     let stopped = r.apply(&next);
@@ -181,27 +181,24 @@ fn members_that_arrive_after_the_last_wave_has_passed_do_not_count_towards_the_p
         assert_eq!(next.inconclusive_ms, 0, "{arrived} have arrived");
         r.apply(&next);
     }
-    // From here on nobody does.
+    // No further member converges.
     let (_, stuck) = last_wave(&[(Bucket::Converged, 98), (Bucket::Applying, 1)]);
-    assert_eq!(
-        super::gates::minutes_until_it_stands(&mut r, &stuck),
-        10 + 15
-    );
+    assert_eq!(super::gates::minutes_until_stopped(&mut r, &stuck), 10 + 15);
 }
 
 #[test]
-fn a_member_that_comes_and_goes_does_not_keep_a_wave_from_its_pause() {
+fn a_flapping_member_does_not_prevent_the_pause() {
     let mut r = rollout(vec![role("agent", &[], &[1, 10], 1)]);
-    let mut looks = 0;
-    while r.state == State::Running && looks < 1_000 {
-        let now = [Bucket::Converged, Bucket::Soaking][looks % 2];
+    let mut passes = 0;
+    while r.state == State::Running && passes < 1_000 {
+        let now = [Bucket::Converged, Bucket::Soaking][passes % 2];
         let observed = seen("agent", vec![counts(&[(now, 1)])]);
         // Shorter than the soak.
         let next = plan(&r, &observed, 40_000);
         let opens = |step: &Step| matches!(step, Step::OpenWave { .. });
         assert!(!next.steps.iter().any(opens));
         r.apply(&next);
-        looks += 1;
+        passes += 1;
     }
     assert_eq!(r.state, State::Paused);
 }
@@ -216,7 +213,7 @@ fn a_wave_that_soaks_when_its_deadline_is_over_pauses() {
         plan(&r, &observed, 500).steps[..],
         [Step::Pause { .. }]
     ));
-    // Soaked, it has passed, though something else keeps the next one.
+    // After its soak the wave has passed, even though a freeze delays the next one.
     r.roles[0].soaked_ms = 60_000;
     let frozen = Observed {
         freeze: Some(freeze()),
@@ -226,10 +223,10 @@ fn a_wave_that_soaks_when_its_deadline_is_over_pauses() {
 }
 
 #[test]
-fn who_wakes_up_or_is_retried_in_numbers_and_converges_one_by_one_does_not_pause_the_rollout() {
+fn returning_or_retried_members_that_keep_converging_do_not_pause_the_rollout() {
     for before in [Bucket::NotReached, Bucket::Failed(Failure::NoAnswer)] {
         let mut r = rollout(vec![role("agent", &[], &[1_000, 2_000], 1)]);
-        // Nobody counts failures here.
+        // Keeps the failures from stopping the wave.
         r.plan.waves[0].gate.max_failures = Some(Size::Count(1_000));
         let wave = |of: &[(Bucket, u64)]| seen("agent", vec![counts(of)]);
         let next = plan(&r, &wave(&[(Bucket::Converged, 600), (before, 400)]), 500);

@@ -8,7 +8,7 @@ use crate::reasons::{Cause, Located, Waiting};
 
 /// The members that a rollback covers, by status.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Return {
+pub struct RollbackCounts {
     /// Confirmed to run their previous config.
     pub returned: u64,
     pub in_flight: u64,
@@ -23,12 +23,12 @@ pub struct Return {
 }
 
 /// A role is rolled back once every role after it has been.
-pub(super) fn go_back(rollout: &Rollout, observed: &Observed) -> Plan {
+pub(super) fn plan_rollback(rollout: &Rollout, observed: &Observed) -> Plan {
     let mut plan = Plan {
         inconclusive_ms: rollout.inconclusive_ms,
         ..Plan::default()
     };
-    let Some(back) = &rollout.roll_back else {
+    let Some(rollback) = &rollout.rollback else {
         return plan;
     };
     // Without fresh counts no role finishes. The first still starts, since the revision may be why a partition is down.
@@ -36,51 +36,53 @@ pub(super) fn go_back(rollout: &Rollout, observed: &Observed) -> Plan {
     if !is_fresh {
         plan.waiting.push(Waiting::StatusUnavailable.into());
     }
-    let left = |role: &Role| Return::of_roles([role], &back.scope, observed).in_flight;
-    let goes = |role: &&Role| match &back.scope {
+    let remaining =
+        |role: &Role| RollbackCounts::of_roles([role], &rollback.scope, observed).in_flight;
+    let is_covered = |role: &&Role| match &rollback.scope {
         Scope::All => true,
         Scope::Wave { role: of, .. } => role.name == *of,
     };
-    for role in rollout.in_order().into_iter().rev().filter(goes) {
+    for role in rollout.in_order().into_iter().rev().filter(is_covered) {
         let waiting = |reason| Located::role(&role.name, reason);
-        if back.open_roles.contains(&role.name) {
-            let agents = left(role);
+        if rollback.open_roles.contains(&role.name) {
+            let agents = remaining(role);
             plan.waiting
                 .extend((agents > 0).then(|| waiting(Waiting::Rollback { agents })));
             continue;
         }
         // A failed member counts as in flight only after its role's rollback has opened.
-        let is_back =
-            |other: &Role| is_fresh && back.open_roles.contains(&other.name) && left(other) == 0;
-        let later = rollout.roles.iter().filter(goes).find(|other| {
+        let is_finished = |other: &Role| {
+            is_fresh && rollback.open_roles.contains(&other.name) && remaining(other) == 0
+        };
+        let later = rollout.roles.iter().filter(is_covered).find(|other| {
             let before = rollout.before(other);
-            before.iter().any(|before| before.name == role.name) && !is_back(other)
+            before.iter().any(|before| before.name == role.name) && !is_finished(other)
         });
         match later {
             Some(other) => {
                 let name = other.name.clone();
                 plan.waiting.push(waiting(Waiting::EarlierRole { name }));
             }
-            None => plan.steps.push(Step::OpenRollBack {
+            None => plan.steps.push(Step::OpenRollback {
                 role: role.name.clone(),
             }),
         }
     }
-    if is_fresh && plan.steps.is_empty() && rollout.roles.iter().all(|role| left(role) == 0) {
+    if is_fresh && plan.steps.is_empty() && rollout.roles.iter().all(|role| remaining(role) == 0) {
         plan.steps
-            .push(Step::FinishRollBack(Return::of(rollout, observed)));
+            .push(Step::FinishRollback(RollbackCounts::of(rollout, observed)));
     }
     plan
 }
 
 // === impl Return ===
 
-impl Return {
+impl RollbackCounts {
     /// Zeros if there is no rollback.
     pub fn of(rollout: &Rollout, observed: &Observed) -> Self {
-        let back = rollout.roll_back.as_ref();
-        back.map_or_else(Return::default, |back| {
-            Return::of_roles(&rollout.roles, &back.scope, observed)
+        let rollback = rollout.rollback.as_ref();
+        rollback.map_or_else(RollbackCounts::default, |rollback| {
+            RollbackCounts::of_roles(&rollout.roles, &rollback.scope, observed)
         })
     }
 
@@ -106,7 +108,7 @@ impl Return {
         let unreachable = counts.of(Bucket::NotReached);
         let untouched = counts.of(Bucket::Waiting) + counts.of(Bucket::Unchanged);
         let exceptions = counts.members() - returned - in_flight - failed - unreachable - untouched;
-        Return {
+        RollbackCounts {
             returned,
             in_flight,
             failed,
@@ -116,7 +118,7 @@ impl Return {
         }
     }
 
-    /// What a rollback that ends with these counts reports.
+    /// The reason recorded for a rollback that ends with these counts.
     pub fn cause(&self) -> Cause {
         Cause::RollbackFinished {
             agents: self.returned,
@@ -129,7 +131,7 @@ impl Return {
 // === impl Scope ===
 
 impl Scope {
-    /// Is this wave of this role part of it?
+    /// Whether the rollback covers this wave.
     pub fn has(&self, role: &str, wave: usize) -> bool {
         match self {
             Scope::All => true,

@@ -1,9 +1,8 @@
-//! Interleaved roles: which waves go before which, and whether that is enough.
+//! Orders the waves of interleaved roles, and checks that the order is safe.
 //!
-//! `interleave` is for gateways that are not shared, and only the waves can say what they are not shared across: a wave
-//! with a zone or a selector is a part of the fleet that has gateways of its own, one without takes agents that may use
-//! any gateway. So a wave may go only when everybody of the roles before it has gone that its own zone and selector take.
-//! With `groupBy`, each group is such a part too.
+//! `interleave` is for fleets whose parts do not share gateways, and only the waves define those parts. A wave with a
+//! zone or selector is a part with its own gateways, as is each group of a `groupBy`. The agents of any other wave may
+//! use any gateway. A wave may therefore open only after every member of an earlier role in its part has been updated.
 
 use super::{Role, Rollout, WaveSpec};
 
@@ -13,38 +12,38 @@ use super::{Role, Rollout, WaveSpec};
     "the plan interleaves roles, but wave {wave} of role {role} would go before {} of role {before} in its part of the fleet: give each wave a zone or selector that covers both its agents and their gateways, or remove `interleave`",
     crate::wording::plural(*late, "member")
 )]
-pub struct OutOfStep {
-    /// Who would go too early.
+pub struct OutOfOrder {
+    /// The role that would start too early.
     pub role: String,
-    /// Number from 1.
+    /// Counted from 1.
     pub wave: u32,
-    /// Who has to go first.
+    /// The role that must be updated first.
     pub before: String,
-    /// So many of them would go later.
+    /// How many members of `before` would be updated too late.
     pub late: u64,
 }
 
 impl Rollout {
-    /// How many waves of `before` have to have passed when this wave of `role` begins, in an interleaved rollout. Waves
-    /// are compared by their place in the plan, since each role leaves out those that take nobody of it.
+    /// How many waves of `before` must pass before this wave of `role` opens in an interleaved rollout. Waves are
+    /// compared by their index in the plan, since each role skips those that select none of its members.
     pub(super) fn waves_before(&self, role: &Role, wave: u32, before: &Role) -> usize {
         let latest = role.plan_wave(wave as usize);
-        let goes_first = |at: &usize| before.plan_wave(*at) <= latest;
-        (0..before.wave_ends.len()).take_while(goes_first).count()
+        let is_earlier = |at: &usize| before.plan_wave(*at) <= latest;
+        (0..before.wave_ends.len()).take_while(is_earlier).count()
     }
 
-    /// Refuses an interleaved rollout in which somebody would go before those that have to go first where it is.
+    /// Refuses an interleaved rollout in which an agent would be updated before the agents that it sends to.
     ///
-    /// `late(before, from, spec, (role, wave))`: how many members of role `before` that change, in its waves from `from` on,
-    /// are in the part of the fleet that this wave of `role` takes by its `spec`? See [`crate::waves::takes`].
+    /// `late(before, from, spec, (role, wave))` counts the changing members of `before`, in its waves from `from` on,
+    /// that are in the part of the fleet which `spec` selects for this wave of `role`. See [`crate::waves::takes`].
     ///
     /// # Errors
     ///
-    /// The first wave that would go too early.
-    pub fn check_in_step(
+    /// The first wave that would open too early.
+    pub fn check_interleaving(
         &self,
         late: impl Fn(&Role, usize, &WaveSpec, (&Role, u32)) -> u64,
-    ) -> Result<(), OutOfStep> {
+    ) -> Result<(), OutOfOrder> {
         let roles = self.roles.iter().filter(|_| self.plan.interleave);
         for role in roles {
             let waves = u32::try_from(role.wave_ends.len()).unwrap_or(u32::MAX);
@@ -57,7 +56,7 @@ impl Rollout {
                 }
                 let late = late(before, from, &self.wave(role, wave), (role, wave));
                 if late > 0 {
-                    return Err(OutOfStep {
+                    return Err(OutOfOrder {
                         role: role.name.clone(),
                         wave: wave + 1,
                         before: before.name.clone(),
@@ -71,7 +70,7 @@ impl Rollout {
 }
 
 impl Role {
-    /// Which wave of the plan this wave is.
+    /// This wave's index in the plan.
     fn plan_wave(&self, wave: usize) -> usize {
         self.wave_specs.get(wave).map_or(wave, |at| *at as usize)
     }
