@@ -114,7 +114,7 @@ pub enum Refused {
     },
 }
 
-/// What a sync of `source` does to every object that it has or had, in order; or everything that is against it.
+/// The change that a sync of `source` makes to each object that it writes or prunes, or every reason to refuse the sync.
 pub fn sync(
     source: &str,
     stored: &BTreeMap<Object, Stored>,
@@ -123,35 +123,12 @@ pub fn sync(
 ) -> Result<BTreeMap<Object, Change>, Vec<Refused>> {
     let (mut changes, mut refused) = (BTreeMap::new(), BTreeSet::new());
     for (object, content) in written {
-        let object = object.clone();
-        match stored.get(&object) {
-            None => {
-                changes.insert(object, Change::Create);
+        match write_change(source, object, stored.get(object), content) {
+            Ok(change) => {
+                changes.insert(object.clone(), change);
             }
-            Some(found) if found.source.as_deref() == Some(source) => {
-                let change = match found.content == *content {
-                    true => Change::Keep,
-                    false => Change::Update,
-                };
-                changes.insert(object, change);
-            }
-            Some(Stored {
-                source: Some(owner),
-                ..
-            }) => {
-                let owner = owner.clone();
-                refused.insert(Refused::OtherSource {
-                    object,
-                    source_name: source.to_owned(),
-                    owner,
-                });
-            }
-            Some(_) => {
-                let source_name = source.to_owned();
-                refused.insert(Refused::NotFromGit {
-                    object,
-                    source_name,
-                });
+            Err(refusal) => {
+                refused.insert(refusal);
             }
         }
     }
@@ -177,6 +154,31 @@ pub fn sync(
     match refused.is_empty() {
         true => Ok(changes),
         false => Err(refused.into_iter().collect()),
+    }
+}
+
+/// The change for an object that `source` writes. A source may only overwrite its own objects.
+fn write_change(
+    source: &str,
+    object: &Object,
+    stored: Option<&Stored>,
+    content: &Digest,
+) -> Result<Change, Refused> {
+    let Some(stored) = stored else {
+        return Ok(Change::Create);
+    };
+    match stored.source.as_deref() {
+        Some(owner) if owner != source => Err(Refused::OtherSource {
+            object: object.clone(),
+            source_name: source.to_owned(),
+            owner: owner.to_owned(),
+        }),
+        Some(_) if stored.content == *content => Ok(Change::Keep),
+        Some(_) => Ok(Change::Update),
+        None => Err(Refused::NotFromGit {
+            object: object.clone(),
+            source_name: source.to_owned(),
+        }),
     }
 }
 

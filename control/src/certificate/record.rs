@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use fleet::bucket::Bucket;
-use fleet::desired_state::{Condition, Deliveries, RevisionNumber, SnapshotRole};
+use fleet::desired_state::{Condition, Deliveries, RevisionNumber, Snapshot, SnapshotRole};
 use fleet::offer::Reported;
 use formats::certificate::document::{
     Approval, Group, Kind, Line, Role, Statement, StatusCount, TREE,
@@ -17,7 +17,7 @@ use partition::{Partition, chain, desired_of};
 use proto::store::{self, Link, Write};
 use proto::uid::Uid;
 use state::control::overlays::uses;
-use state::inventory::Row;
+use state::inventory::{List, Row};
 use state::ledger::unchanged;
 
 use super::survey::Survey;
@@ -256,10 +256,6 @@ impl Query for Evidence {
         let concerned = partition.concerned(&self.rollout.family, roles);
         let columns = partition.index().read();
         let mut lines = Vec::with_capacity(members.len());
-        // The certificate of an overlay is about the overlay alone.
-        let is_not_upgraded = |row: Option<&Row>| {
-            self.rollout.parent.is_empty() && row.is_some_and(Row::runs_other_version)
-        };
         for member in members {
             let (row, role) = (
                 columns.rows.get(&member.uid),
@@ -272,7 +268,9 @@ impl Query for Evidence {
             };
             let (kind, status) = match member.bucket {
                 Bucket::Unchanged if !still_runs() => (Kind::Exception, NOT_APPLIED),
-                Bucket::Converged | Bucket::Unchanged | Bucket::Drifted if is_not_upgraded(row) => {
+                Bucket::Converged | Bucket::Unchanged | Bucket::Drifted
+                    if self.is_not_upgraded(row) =>
+                {
                     (Kind::Exception, NOT_UPGRADED)
                 }
                 Bucket::Converged | Bucket::Unchanged => (Kind::Member, member.bucket.name()),
@@ -285,32 +283,7 @@ impl Query for Evidence {
         for row in others
             .filter(|row| !row.alias && listed.is_none_or(|list| list.get(&row.uid).is_none()))
         {
-            let Some(role) = roles.iter().find(|role| role.selector.matches(row)) else {
-                if let Some((_, name)) = row.owner().filter(|(it, _)| *it == self.rollout.family) {
-                    let role = roles.iter().find(|role| role.name == name);
-                    lines.push(line(row.uid, Some(row), role, Kind::LeftOut, NOT_SELECTED));
-                }
-                continue;
-            };
-            let is_late = |condition: &Condition| matches!(condition, Condition::Late { rollout } if rollout == id);
-            let kind = match absent.and_then(|list| list.get(&row.uid)) {
-                Some(_) if row.link == Link::Connected => Kind::LateJoiner,
-                Some(_) => Kind::Absent,
-                None if desired_of(row, None, &snapshot)
-                    .conditions
-                    .iter()
-                    .any(is_late) =>
-                {
-                    Kind::LateJoiner
-                }
-                None => Kind::LeftOut,
-            };
-            let status = match has_applied(row, role) {
-                true if is_not_upgraded(Some(row)) => NOT_UPGRADED,
-                true => "applied",
-                false => NOT_APPLIED,
-            };
-            lines.push(line(row.uid, Some(row), Some(role), kind, status));
+            lines.extend(self.non_member_line(row, roles, absent, &snapshot));
         }
         drop(columns);
         Ok(Observed {
@@ -319,6 +292,43 @@ impl Query for Evidence {
             group: position(&*partition.ledger)?,
             roles: roles.iter().map(certified_role).collect(),
         })
+    }
+}
+
+impl Evidence {
+    /// Never true for the child of an overlay's rollout, whose certificate covers only the overlay.
+    fn is_not_upgraded(&self, row: Option<&Row>) -> bool {
+        self.rollout.parent.is_empty() && row.is_some_and(Row::runs_other_version)
+    }
+
+    /// The line for an agent that is not a member. `None` if no role selects it and the family does not own it.
+    fn non_member_line(
+        &self,
+        row: &Row,
+        roles: &[SnapshotRole],
+        absent: Option<&List>,
+        snapshot: &Snapshot,
+    ) -> Option<Line> {
+        let Some(role) = roles.iter().find(|role| role.selector.matches(row)) else {
+            let (_, name) = row.owner().filter(|(it, _)| *it == self.rollout.family)?;
+            let role = roles.iter().find(|role| role.name == name);
+            return Some(line(row.uid, Some(row), role, Kind::LeftOut, NOT_SELECTED));
+        };
+        let id = &self.rollout.id;
+        let is_late = |it: &Condition| matches!(it, Condition::Late { rollout } if rollout == id);
+        let conditions = || desired_of(row, None, snapshot).conditions;
+        let kind = match absent.and_then(|list| list.get(&row.uid)) {
+            Some(_) if row.link == Link::Connected => Kind::LateJoiner,
+            Some(_) => Kind::Absent,
+            None if conditions().iter().any(is_late) => Kind::LateJoiner,
+            None => Kind::LeftOut,
+        };
+        let status = match has_applied(row, role) {
+            true if self.is_not_upgraded(Some(row)) => NOT_UPGRADED,
+            true => "applied",
+            false => NOT_APPLIED,
+        };
+        Some(line(row.uid, Some(row), Some(role), kind, status))
     }
 }
 

@@ -47,14 +47,7 @@ pub(crate) fn compute(
         ..store::Rollout::default()
     };
     let progress = Progress::new(documents, &parent);
-    let mut families: Vec<_> = progress
-        .families()
-        .into_iter()
-        .map(|it| {
-            let wanted = progress.wanted(&it);
-            Candidate::new(documents, it, &overlay, wanted)
-        })
-        .collect();
+    let mut families = candidates(documents, &progress, &overlay);
     let revisions = families
         .iter()
         .filter_map(|it| Some((it.stored.family.clone(), it.revision.clone()?)));
@@ -69,53 +62,19 @@ pub(crate) fn compute(
         family.add_effects(documents, &mut effects);
         findings.extend(family.check_policies(cx, documents, request.back));
     }
-    // After a preview during an outage, the agents may be back by the start. They still need stages.
-    if families.iter().all(|it| !it.stored.changes) {
-        for family in families.iter_mut().filter(|it| it.stored.agents == 0) {
-            family.stored.changes = !family.shown.roles.is_empty();
-        }
-    }
-    // The smallest family that changes is the canary.
-    families.sort_by_key(|it| (!it.stored.changes, it.stored.agents));
-    let (mut stored, shown): (Vec<_>, Vec<_>) =
-        families.into_iter().map(|it| (it.stored, it.shown)).unzip();
+    let (mut stored, previews) = in_stage_order(families);
     inherit_rollback(documents, &request.family, &mut stored);
 
-    let is_excluded = |name: &&String| {
-        !overlay.is_removal() && !overlay.selects(name) && documents.stable_revision(name).is_some()
-    };
-    let members = shown.iter().map(|it| it.agents).sum();
-    let shown = api::PreviewResponse {
-        id: format!("pv-{}", short_id()),
-        created_ms: now_ms(),
-        family: request.family.clone(),
-        revision: version.number,
-        revision_hash: digest(&version.hash).to_string(),
-        request: Some(api::PreviewRequest {
-            revision: version.number,
-            ..request.clone()
-        }),
-        members,
-        owned: members,
-        reach_limit: reach_limit(members),
-        changed: shown.iter().map(|it| it.changed).sum(),
-        findings,
-        effects: effects.finish(),
-        overlay: Some(api::OverlayPreview {
-            stages: stages::sizes(&progress.for_stages(&stored), is_urgent(&parent)),
-            families: shown,
-            escapes: reach.escapes,
-            excluded: documents
-                .families
-                .keys()
-                .filter(is_excluded)
-                .cloned()
-                .collect(),
-            manifest: redacted_manifest(documents, &overlay.name, version.number),
-            removal: overlay.is_removal(),
-        }),
-        ..api::PreviewResponse::default()
-    };
+    let mut shown = response(request, &version, &previews);
+    (shown.findings, shown.effects) = (findings, effects.finish());
+    shown.overlay = Some(api::OverlayPreview {
+        stages: stages::sizes(&progress.for_stages(&stored), is_urgent(&parent)),
+        families: previews,
+        escapes: reach.escapes,
+        excluded: excluded(documents, &overlay),
+        manifest: redacted_manifest(documents, &overlay.name, version.number),
+        removal: overlay.is_removal(),
+    });
     Ok(Preview {
         kept: record(&shown, &version, &parent, &stored),
         rollout: documents.domain(&parent),
@@ -129,6 +88,61 @@ pub(crate) fn compute(
         blocked: None,
         against: vec![],
     })
+}
+
+/// Composes the next revision of each family that the rollout concerns.
+fn candidates(documents: &Documents, progress: &Progress<'_>, overlay: &Overlay) -> Vec<Candidate> {
+    let candidate = |family: OverlayFamily| {
+        let wanted = progress.wanted(&family);
+        Candidate::new(documents, family, overlay, wanted)
+    };
+    progress.families().into_iter().map(candidate).collect()
+}
+
+fn in_stage_order(mut families: Vec<Candidate>) -> (Vec<OverlayFamily>, Vec<FamilyPreview>) {
+    // After a preview during an outage, the agents may be back by the start. They still need stages.
+    if families.iter().all(|it| !it.stored.changes) {
+        for family in families.iter_mut().filter(|it| it.stored.agents == 0) {
+            family.stored.changes = !family.shown.roles.is_empty();
+        }
+    }
+    // The smallest family that changes is the canary.
+    families.sort_by_key(|it| (!it.stored.changes, it.stored.agents));
+    families.into_iter().map(|it| (it.stored, it.shown)).unzip()
+}
+
+/// A new preview's identity and agent totals.
+fn response(
+    request: &api::PreviewRequest,
+    version: &store::Revision,
+    families: &[FamilyPreview],
+) -> api::PreviewResponse {
+    let members = families.iter().map(|it| it.agents).sum();
+    api::PreviewResponse {
+        id: format!("pv-{}", short_id()),
+        created_ms: now_ms(),
+        family: request.family.clone(),
+        revision: version.number,
+        revision_hash: digest(&version.hash).to_string(),
+        request: Some(api::PreviewRequest {
+            revision: version.number,
+            ..request.clone()
+        }),
+        members,
+        owned: members,
+        reach_limit: reach_limit(members),
+        changed: families.iter().map(|it| it.changed).sum(),
+        ..api::PreviewResponse::default()
+    }
+}
+
+/// The active families that the overlay does not select. Empty for a removal.
+fn excluded(documents: &Documents, overlay: &Overlay) -> Vec<String> {
+    let is_excluded = |name: &&String| {
+        !overlay.is_removal() && !overlay.selects(name) && documents.stable_revision(name).is_some()
+    };
+    let names = documents.families.keys();
+    names.filter(is_excluded).cloned().collect()
 }
 
 fn load(

@@ -98,10 +98,7 @@ async fn advance(
     let mut families = progress.families();
     let statuses = progress.for_stages(&families);
     if let Some(at) = statuses.iter().position(|it| it.status == Status::Failed) {
-        let detail = match (&families[at].error, progress.child(&families[at])) {
-            (error, Some(child)) if error.is_empty() => child.cause.clone(),
-            (error, _) => error.clone(),
-        };
+        let detail = failure_detail(&progress, &families[at]);
         let halt = halt(documents, &parent.id, (&families[at].family, &detail));
         cx.control_ledger.propose(halt).await?;
         return cx.fence().await;
@@ -121,16 +118,9 @@ async fn advance(
         )
         .await;
     }
-    cx.waiting.write(
-        &parent.id,
-        vec![
-            Waiting::Families {
-                done,
-                needed: done + open,
-            }
-            .into(),
-        ],
-    );
+    let needed = done + open;
+    let waiting = Waiting::Families { done, needed };
+    cx.waiting.write(&parent.id, vec![waiting.into()]);
 
     let stages::Next { stage, start } = stages::next(&statuses, is_urgent(parent));
     let mut change = entry(vec![], vec![]);
@@ -152,6 +142,14 @@ async fn advance(
         .writes
         .push(put(table::ROLLOUT, parent.id.as_str(), version, &next));
     cx.control_ledger.propose(change).await.map(drop)
+}
+
+/// Why a family failed: the error that kept its child from starting, or else the reason why the child ended.
+fn failure_detail(progress: &Progress<'_>, family: &OverlayFamily) -> String {
+    match progress.child(family) {
+        Some(child) if family.error.is_empty() => child.cause.clone(),
+        _ => family.error.clone(),
+    }
 }
 
 /// Adds a child to `change`, or sets the family's error. Returns whether it had to run leak tests.
@@ -314,17 +312,7 @@ async fn finish(
 ) -> Result<(), ProposeError> {
     let mut change = entry(vec![], vec![]);
     let action = if parent.roll_back.is_some() {
-        let (earlier, started) = (
-            parent.reasons(),
-            listed(&parent).iter().filter(|it| !it.child.is_empty()),
-        );
-        let done = started.count() as u64;
-        set_state(
-            &mut parent,
-            State::RolledBack,
-            Cause::OverlayRolledBack { done },
-        );
-        parent.set_reasons(earlier.into_iter().chain(parent.reasons()));
+        mark_rolled_back(&mut parent);
         "rollback.finish"
     } else {
         change.writes = crate::certificate::record(cx, &parent, version).await?;
@@ -373,6 +361,15 @@ async fn finish(
     parent.ended_ms = now_ms();
     save(&mut change, version, &parent, action);
     cx.control_ledger.propose(change).await.map(drop)
+}
+
+/// Keeps the earlier reasons, which say why the rollback started.
+fn mark_rolled_back(parent: &mut store::Rollout) {
+    let earlier = parent.reasons();
+    let started = listed(parent).iter().filter(|it| !it.child.is_empty());
+    let done = started.count() as u64;
+    set_state(parent, State::RolledBack, Cause::OverlayRolledBack { done });
+    parent.set_reasons(earlier.into_iter().chain(parent.reasons()));
 }
 
 /// The entry that halts a parent and its other children because of one family. The caller fences after it.

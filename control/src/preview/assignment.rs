@@ -97,7 +97,7 @@ pub fn assign(
     )
 }
 
-/// As [`assign`]; `takes` says whether the selector and zone of a wave take an agent.
+/// As [`assign`]. `takes` returns whether an agent matches a wave's selector and zone.
 fn place(
     candidates: &[Vec<Candidate>],
     revision: &store::Revision,
@@ -114,16 +114,7 @@ fn place(
     let mut placed = BTreeMap::new();
     let mut roles = Vec::new();
     let mut continue_at = Vec::new();
-    let in_order = |role| {
-        // A canary that installs nothing would leave the package untested.
-        let installs = |c: &Candidate| c.need == Some(Need::Package);
-        let is_upgrade = changed(candidates, role).any(installs);
-        let for_waves = |c: &Candidate| waves::Candidate {
-            sound: c.sound && (installs(c) || !is_upgrade),
-            ..c.for_waves()
-        };
-        waves::order(changed(candidates, role).map(for_waves).collect(), &seed)
-    };
+    let in_order = |role| in_wave_order(candidates, role, &seed);
     let by_role: Vec<_> = (0..revision.roles.len()).map(in_order).collect();
     check_groups(candidates, plan, &groups).map_err(Unassignable::Nobody)?;
     groups.order(&by_role, &seed);
@@ -151,6 +142,36 @@ fn place(
     }
     waves::check_everybody(&plan.waves, &found).map_err(Unassignable::Nobody)?;
     let rollout = planned(revision, plan, (back, order), (&roles, &continue_at));
+    let assignment = Assignment {
+        placed,
+        roles,
+        rollout,
+        groups,
+    };
+    check_dependencies(&assignment, candidates, revision, takes)?;
+    Ok(assignment)
+}
+
+/// The changing members of a role, in the order in which they fill its waves.
+fn in_wave_order(candidates: &[Vec<Candidate>], role: usize, seed: &str) -> Vec<waves::Candidate> {
+    // A canary that installs nothing would leave the package untested.
+    let installs = |c: &Candidate| c.need == Some(Need::Package);
+    let is_upgrade = changed(candidates, role).any(installs);
+    let for_waves = |c: &Candidate| waves::Candidate {
+        sound: c.sound && (installs(c) || !is_upgrade),
+        ..c.for_waves()
+    };
+    waves::order(changed(candidates, role).map(for_waves).collect(), seed)
+}
+
+/// Refuses waves that would be updated before the agents that they send to, and a rollout that pins block.
+fn check_dependencies(
+    assignment: &Assignment,
+    candidates: &[Vec<Candidate>],
+    revision: &store::Revision,
+    takes: impl Fn(Uid, &WaveSpec) -> bool,
+) -> Result<(), Unassignable> {
+    let (rollout, placed, groups) = (&assignment.rollout, &assignment.placed, &assignment.groups);
     let members = |role: &Role| {
         let index = revision.roles.iter().position(|r| r.name == role.name);
         changed(candidates, index.unwrap_or(usize::MAX))
@@ -178,12 +199,7 @@ fn place(
             false => members().filter(|c| c.pinned).count() as u64,
         }
     })?;
-    Ok(Assignment {
-        placed,
-        roles,
-        rollout,
-        groups,
-    })
+    Ok(())
 }
 
 /// Refuses a `groupBy` key that no member has. Unchanged members count, since only a role without the key may be changing.

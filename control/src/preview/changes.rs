@@ -101,6 +101,26 @@ impl Written {
     }
 }
 
+impl Before {
+    /// The key into [`RoleChanges::compared`] for agents that get the row `key` with these `values`. `None` for an
+    /// effective config, which is always compared.
+    fn shape(
+        &self,
+        against: &str,
+        key: Option<&str>,
+        values: Option<&Values>,
+    ) -> Option<(String, Vec<String>)> {
+        match self {
+            Before::Written(written, hash) => Some((
+                written.name.clone(),
+                changed(written, written.values(*hash, key), values),
+            )),
+            Before::Reported(_) => None,
+            Before::Unknown { .. } => Some((against.to_owned(), vec![])),
+        }
+    }
+}
+
 impl<'a> RoleChanges<'a> {
     pub fn new(role: &'a str, to: Option<Written>, mask: &'a Mask) -> Self {
         RoleChanges {
@@ -143,14 +163,7 @@ impl<'a> RoleChanges<'a> {
             before,
             Before::Reported(_) | Before::Unknown { reported: true }
         );
-        let shape = match before {
-            Before::Written(written, hash) => Some((
-                written.name.clone(),
-                changed(written, written.values(*hash, key), values),
-            )),
-            Before::Reported(_) => None,
-            Before::Unknown { .. } => Some((against.clone(), vec![])),
-        };
+        let shape = before.shape(&against, key, values);
         let known = shape.as_ref().and_then(|it| self.compared.get(it)).copied();
         let digest = known.unwrap_or_else(|| {
             let names = shape.as_ref().map_or(&[][..], |(_, names)| names);

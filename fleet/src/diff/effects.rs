@@ -161,66 +161,49 @@ fn facts(config: &Value, component: &Component) -> Vec<Fact> {
         true => destination_facts(config, component, &leaves),
         false => vec![],
     };
-    let mut add = |kind, path: &Path, identity, subject| {
-        facts.push(Fact::new(component, kind, path, identity, subject));
-    };
-    let name = component.name();
     for (path, value) in &leaves {
-        if !sends && settings::disables_tls(path, value) {
-            add(
-                EffectKind::TlsOff,
-                path,
-                format!("{name} {path}"),
-                Subject::Text(name.clone()),
-            );
-        }
-        if !sends && settings::disables_verification(path, value) {
-            add(
-                EffectKind::VerificationOff,
-                path,
-                format!("{name} {path}"),
-                Subject::Text(name.clone()),
-            );
-        }
-        let Some(text) = value.as_str().filter(|text| !text.is_empty()) else {
-            continue;
-        };
-        // A secret that moves to another component can reach another destination, so it is new there.
-        for reference in settings::secret_references(&component.path(path), text) {
-            add(
-                EffectKind::NewSecretReference,
-                path,
-                format!("{name} {reference}"),
-                Subject::Text(reference),
-            );
-        }
-        if settings::is_file(component, path, text) {
-            // Likewise, a receiver that reads a key file as logs is new, although an exporter has used the file.
-            add(
-                EffectKind::NewFilePath,
-                path,
-                format!("{} {text}", component.kind),
-                Subject::Setting(path.clone()),
-            );
-        }
-        if !sends && settings::is_listener(component, path, text) {
-            add(
-                EffectKind::NewListener,
-                path,
-                text.to_owned(),
-                Subject::Setting(path.clone()),
-            );
-        }
+        facts.extend(setting_facts(component, path, value, sends));
     }
     if is_server {
         for (path, address) in settings::default_listeners(component) {
-            add(
-                EffectKind::NewListener,
-                &path,
-                address.clone(),
-                Subject::Text(address),
-            );
+            let (kind, subject) = (EffectKind::NewListener, Subject::Text(address.clone()));
+            facts.push(Fact::new(component, kind, &path, address, subject));
         }
+    }
+    facts
+}
+
+/// The facts of one setting. If the component `sends`, its TLS settings and addresses belong to [`destination_facts`].
+fn setting_facts(component: &Component, path: &Path, value: &Value, sends: bool) -> Vec<Fact> {
+    let mut facts = vec![];
+    let mut add = |kind, identity, subject| {
+        facts.push(Fact::new(component, kind, path, identity, subject));
+    };
+    let name = component.name();
+    if !sends && settings::disables_tls(path, value) {
+        let subject = Subject::Text(name.clone());
+        add(EffectKind::TlsOff, format!("{name} {path}"), subject);
+    }
+    if !sends && settings::disables_verification(path, value) {
+        let (identity, subject) = (format!("{name} {path}"), Subject::Text(name.clone()));
+        add(EffectKind::VerificationOff, identity, subject);
+    }
+    let Some(text) = value.as_str().filter(|text| !text.is_empty()) else {
+        return facts;
+    };
+    // A secret that moves to another component can reach another destination, so it is new there.
+    for reference in settings::secret_references(&component.path(path), text) {
+        let (identity, subject) = (format!("{name} {reference}"), Subject::Text(reference));
+        add(EffectKind::NewSecretReference, identity, subject);
+    }
+    let setting = || Subject::Setting(path.clone());
+    if settings::is_file(component, path, text) {
+        // Likewise, a receiver that reads a key file as logs is new, although an exporter has used the file.
+        let identity = format!("{} {text}", component.kind);
+        add(EffectKind::NewFilePath, identity, setting());
+    }
+    if !sends && settings::is_listener(component, path, text) {
+        add(EffectKind::NewListener, text.to_owned(), setting());
     }
     facts
 }

@@ -44,7 +44,23 @@ struct Frame<'a> {
     outer: Purpose,
 }
 
-impl Frame<'_> {
+impl<'a> Frame<'a> {
+    /// The frame that `bracket` opens after the text `before`.
+    fn open(bracket: u8, before: &'a str, outer: Purpose) -> Self {
+        let (closer, function) = match bracket {
+            b'(' => (b')', last_word(before)),
+            b'[' => (b']', ""),
+            _ => (b'}', ""),
+        };
+        Frame {
+            closer,
+            function,
+            position: 0,
+            name: "",
+            outer,
+        }
+    }
+
     fn purpose(&self) -> Purpose {
         let known = PATTERN_ARGUMENTS
             .iter()
@@ -71,10 +87,6 @@ pub(super) fn parse(text: &str) -> Parsed {
     let mut frames: Vec<Frame<'_>> = Vec::new();
     let mut literals: Vec<Literal> = Vec::new();
     let (mut at, mut is_expression) = (0, false);
-    let unbalanced = |is_expression| match is_expression {
-        true => Parsed::Unbalanced,
-        false => Parsed::Other,
-    };
     while let Some(&byte) = text.as_bytes().get(at) {
         let purpose = frames.last().map_or(Purpose::Text, Frame::purpose);
         match byte {
@@ -96,19 +108,9 @@ pub(super) fn parse(text: &str) -> Parsed {
                 at = end;
             }
             b'(' | b'[' | b'{' if frames.len() < DEPTH_MAX => {
-                let (closer, function) = match byte {
-                    b'(' => (b')', last_word(&text[..at])),
-                    b'[' => (b']', ""),
-                    _ => (b'}', ""),
-                };
-                is_expression |= !function.is_empty();
-                frames.push(Frame {
-                    closer,
-                    function,
-                    position: 0,
-                    name: "",
-                    outer: purpose,
-                });
+                let frame = Frame::open(byte, &text[..at], purpose);
+                is_expression |= !frame.function.is_empty();
+                frames.push(frame);
             }
             b')' | b']' | b'}' if frames.pop().is_none_or(|frame| frame.closer != byte) => {
                 return unbalanced(is_expression);
@@ -122,11 +124,7 @@ pub(super) fn parse(text: &str) -> Parsed {
             }
             b'=' if let Some(frame) = frames.last_mut() => {
                 frame.name = last_word(text[..at].trim_end());
-                // A secret without quotes is not OTTL, and would not be hidden.
-                let is_bare = !text[at + 1..]
-                    .trim_start()
-                    .starts_with(['"', char::from(super::hide::MASK)]);
-                if is_bare && class_of(frame.name) == Class::Secret {
+                if is_unquoted_secret(frame.name, &text[at + 1..]) {
                     return Parsed::Other;
                 }
             }
@@ -143,6 +141,19 @@ pub(super) fn parse(text: &str) -> Parsed {
         (true, true) => Parsed::Statement(literals),
         _ => unbalanced(is_expression),
     }
+}
+
+fn unbalanced(is_expression: bool) -> Parsed {
+    match is_expression {
+        true => Parsed::Unbalanced,
+        false => Parsed::Other,
+    }
+}
+
+/// A secret without quotes is not OTTL, and would not be hidden as a literal.
+fn is_unquoted_secret(name: &str, value: &str) -> bool {
+    let starts = ['"', char::from(super::hide::MASK)];
+    !value.trim_start().starts_with(starts) && class_of(name) == Class::Secret
 }
 
 /// The purpose of the literal that follows `before`, given the literal before it: `{"token": "x"}`,

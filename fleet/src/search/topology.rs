@@ -32,21 +32,19 @@ struct Pipeline {
     connectors: Vec<usize>,
 }
 
+/// Numbers a config's connectors by ID. `None` if the section is not a map.
+fn connector_indexes(config: &Value) -> Option<BTreeMap<&str, usize>> {
+    let Some(section) = config.at(&["connectors"]).filter(|it| !it.is_null()) else {
+        return Some(BTreeMap::new());
+    };
+    let names = section.as_map()?.keys().map(String::as_str);
+    Some(names.zip(0..).collect())
+}
+
 impl Topology {
     /// `None` if this is not a collector's config, or if a reference hides a part of its pipelines.
     pub fn of(config: &Value) -> Option<Self> {
-        let section = |name: &str| {
-            config
-                .at(&[name])
-                .filter(|it| !it.is_null())
-                .map_or(Some(None), |it| it.as_map().map(Some))
-        };
-        let connectors: BTreeMap<&str, usize> = section("connectors")?
-            .into_iter()
-            .flat_map(|it| it.keys())
-            .map(String::as_str)
-            .zip(0..)
-            .collect();
+        let connectors = connector_indexes(config)?;
         let extensions = ids(config.at(&["service", "extensions"]))?;
         let mut topology = Topology {
             pipelines: vec![],

@@ -477,7 +477,48 @@ fn wave(stored: &store::Wave) -> WaveSpec {
     }
 }
 
-/// And back, under a name.
+fn wave_to_store(wave: &WaveSpec) -> store::Wave {
+    let WaveSpec {
+        size,
+        selector,
+        zone,
+        soak_ms,
+        max_in_flight,
+        max_unreachable,
+        unreachable_ms,
+        deadline_ms,
+        gate,
+        group_by,
+    } = wave;
+    let Gate {
+        success,
+        max_failures,
+        min_sample,
+        checks,
+    } = gate;
+    store::Wave {
+        size: Some(size_to_store(*size)),
+        selector: selector
+            .as_ref()
+            .map(Selector::to_string)
+            .unwrap_or_default(),
+        zone: zone.clone().unwrap_or_default(),
+        group_by: group_by.clone().unwrap_or_default(),
+        soak_ms: *soak_ms,
+        max_in_flight: *max_in_flight,
+        max_unreachable: max_unreachable.map(size_to_store),
+        unreachable_ms: *unreachable_ms,
+        deadline_ms: deadline_ms.unwrap_or(0),
+        gate: Some(store::Gate {
+            success_percent_milli: *success,
+            max_failures: max_failures.map(size_to_store),
+            min_sample: u32::try_from(*min_sample).unwrap_or(u32::MAX),
+            checks: checks.iter().map(check_to_store).collect(),
+        }),
+    }
+}
+
+/// The stored form of a plan, under this name.
 pub fn plan_to_store(name: &str, plan: &PlanSpec) -> store::Plan {
     let PlanSpec {
         waves,
@@ -485,46 +526,6 @@ pub fn plan_to_store(name: &str, plan: &PlanSpec) -> store::Plan {
         interleave,
         urgent,
     } = plan;
-    let wave = |w: &WaveSpec| {
-        let WaveSpec {
-            size,
-            selector,
-            zone,
-            soak_ms,
-            max_in_flight,
-            max_unreachable,
-            unreachable_ms,
-            deadline_ms,
-            gate,
-            group_by,
-        } = w;
-        let Gate {
-            success,
-            max_failures,
-            min_sample,
-            checks,
-        } = gate;
-        store::Wave {
-            size: Some(size_to_store(*size)),
-            selector: selector
-                .as_ref()
-                .map(Selector::to_string)
-                .unwrap_or_default(),
-            zone: zone.clone().unwrap_or_default(),
-            group_by: group_by.clone().unwrap_or_default(),
-            soak_ms: *soak_ms,
-            max_in_flight: *max_in_flight,
-            max_unreachable: max_unreachable.map(size_to_store),
-            unreachable_ms: *unreachable_ms,
-            deadline_ms: deadline_ms.unwrap_or(0),
-            gate: Some(store::Gate {
-                success_percent_milli: *success,
-                max_failures: max_failures.map(size_to_store),
-                min_sample: u32::try_from(*min_sample).unwrap_or(u32::MAX),
-                checks: checks.iter().map(check_to_store).collect(),
-            }),
-        }
-    };
     let on_stop = match on_stop {
         OnStop::Default => "",
         OnStop::Hold => "hold",
@@ -533,7 +534,7 @@ pub fn plan_to_store(name: &str, plan: &PlanSpec) -> store::Plan {
     };
     store::Plan {
         name: name.to_owned(),
-        waves: waves.iter().map(wave).collect(),
+        waves: waves.iter().map(wave_to_store).collect(),
         on_stop: on_stop.to_owned(),
         interleave: *interleave,
         urgent: *urgent,

@@ -99,47 +99,18 @@ fn family(documents: &Documents, stored: &store::Family) -> SnapshotFamily {
         .get(&stored.rollout)
         .map(|r| &*r.value)
         .filter(|r| r.prepared);
-    let stable = RevisionNumber::stored(stored.stable);
-    // Who has slept since then, or joined late, is told by it from who was relabelled.
-    let before = documents.superseded(&stored.name);
-    // A family that was deactivated gives nothing back any more.
+    // A deactivated family has no rollbacks left to deliver.
     let rolled_back = match stored.rollout.is_empty() && stored.stable == 0 {
         true => vec![],
         false => rolled_back(documents, &stored.name),
     };
-    let needed = [
-        stable,
-        before,
-        rollout.and_then(|r| RevisionNumber::stored(r.from)),
-        rollout.and_then(|r| RevisionNumber::stored(r.way_back)),
-        rollout.and_then(|r| RevisionNumber::stored(r.to)),
-    ];
-    let kept = rollout.into_iter().flat_map(|rollout| &rollout.roles);
-    let kept = kept.filter_map(|role| RevisionNumber::stored(role.way_back));
-    let pinned = documents.pins.values().map(|pin| &pin.value);
-    let pinned = pinned
-        .filter(|pin| !pin.ended && pin.family == stored.name)
-        .map(|pin| RevisionNumber::stored(pin.revision));
-    let revisions: BTreeMap<RevisionNumber, Vec<SnapshotRole>> = needed
-        .into_iter()
-        .chain(pinned)
-        .flatten()
-        .chain(rolled_back.iter().map(|rolled_back| rolled_back.to))
-        .chain(kept)
-        .filter_map(|n| {
-            Some((
-                n,
-                snapshot_roles(&documents.revision(&stored.name, n.0)?.value),
-            ))
-        })
-        .collect();
     SnapshotFamily {
         name: stored.name.clone(),
         precedence: stored.precedence,
         approvals: approvals(documents, stored, rollout),
-        stable,
-        revisions,
-        // Where approvals are asked for, no single person lets agents go, nor by a label.
+        stable: RevisionNumber::stored(stored.stable),
+        revisions: needed_revisions(documents, stored, rollout, &rolled_back),
+        // If the family requires approvals, neither one operator nor a label change may move its agents away.
         owner_change: match documents.asked_for(&stored.name) {
             0 => convert::settings_in_force(stored).owner_change,
             _ => OwnerChange::Ask,
@@ -154,6 +125,42 @@ fn family(documents: &Documents, stored: &store::Family) -> SnapshotFamily {
             since.take(ROLLED_BACK_MAX).map(|r| r.id.clone()).collect()
         },
     }
+}
+
+/// The roles of every revision of a family that the desired-state rules can refer to.
+fn needed_revisions(
+    documents: &Documents,
+    stored: &store::Family,
+    rollout: Option<&store::Rollout>,
+    rolled_back: &[RolledBackRollout],
+) -> BTreeMap<RevisionNumber, Vec<SnapshotRole>> {
+    let needed = [
+        RevisionNumber::stored(stored.stable),
+        // The previous stable revision distinguishes agents that were offline or joined late from relabelled ones.
+        documents.superseded(&stored.name),
+        rollout.and_then(|r| RevisionNumber::stored(r.from)),
+        rollout.and_then(|r| RevisionNumber::stored(r.way_back)),
+        rollout.and_then(|r| RevisionNumber::stored(r.to)),
+    ];
+    let role_targets = rollout.into_iter().flat_map(|rollout| &rollout.roles);
+    let role_targets = role_targets.filter_map(|role| RevisionNumber::stored(role.way_back));
+    let pinned = documents.pins.values().map(|pin| &pin.value);
+    let pinned = pinned
+        .filter(|pin| !pin.ended && pin.family == stored.name)
+        .map(|pin| RevisionNumber::stored(pin.revision));
+    needed
+        .into_iter()
+        .chain(pinned)
+        .flatten()
+        .chain(rolled_back.iter().map(|rolled_back| rolled_back.to))
+        .chain(role_targets)
+        .filter_map(|n| {
+            Some((
+                n,
+                snapshot_roles(&documents.revision(&stored.name, n.0)?.value),
+            ))
+        })
+        .collect()
 }
 
 fn approvals(

@@ -335,50 +335,54 @@ impl Columns {
                     .replace(uid, self.rows.remove(&uid).as_ref(), None);
                 self.touch(&uid);
             }
-            Staged::Chunk((rollout, number), Some(chunk)) => {
-                let chunks = self.chunks.entry(rollout.clone()).or_default();
-                *chunks = number.saturating_add(1).max(*chunks);
-                self.lists_changed = self.moment;
-                let id: Arc<str> = rollout.as_str().into();
-                let absent = self.absent.entry(rollout.clone()).or_default();
-                let list = self.lists.entry(rollout).or_default();
-                // Few families lose agents to one rollout: their names are kept once.
-                let mut owners = Interner::default();
-                for member in chunk.members {
-                    let Ok(uid) = Uid::from_wire(&member.uid) else {
-                        continue;
-                    };
-                    let entry = Member {
-                        role: member.role,
-                        wave: member.wave,
-                        unchanged: member.unchanged,
-                        taken_from: row::owner(member.taken_from.as_ref(), &mut owners),
-                        succession: member.succession.map(Box::new),
-                    };
-                    if member.absent {
-                        absent.insert(uid, entry, self.moment);
-                        continue;
-                    }
-                    list.insert(uid, entry, self.moment);
-                    let listed = self.listed.entry(uid).or_default();
-                    if !listed.contains(&id) {
-                        listed.push(Arc::clone(&id));
-                    }
-                }
+            Staged::Chunk((rollout, number), Some(chunk)) => self.add_chunk(rollout, number, chunk),
+            Staged::Chunk((rollout, _), None) => self.remove_lists(&rollout),
+        }
+    }
+
+    fn add_chunk(&mut self, rollout: String, number: u32, chunk: MemberChunk) {
+        let chunks = self.chunks.entry(rollout.clone()).or_default();
+        *chunks = number.saturating_add(1).max(*chunks);
+        self.lists_changed = self.moment;
+        let id: Arc<str> = rollout.as_str().into();
+        let absent = self.absent.entry(rollout.clone()).or_default();
+        let list = self.lists.entry(rollout).or_default();
+        // A rollout takes agents from only a few families, so members share the names.
+        let mut owners = Interner::default();
+        for member in chunk.members {
+            let Ok(uid) = Uid::from_wire(&member.uid) else {
+                continue;
+            };
+            let entry = Member {
+                role: member.role,
+                wave: member.wave,
+                unchanged: member.unchanged,
+                taken_from: row::owner(member.taken_from.as_ref(), &mut owners),
+                succession: member.succession.map(Box::new),
+            };
+            if member.absent {
+                absent.insert(uid, entry, self.moment);
+                continue;
             }
-            Staged::Chunk((rollout, _), None) => {
-                self.chunks.remove(&rollout);
-                self.lists_changed = self.moment;
-                // Lists go as a whole: every chunk of a rollout is removed in one entry.
-                self.absent.remove(&rollout);
-                let list = self.lists.remove(&rollout).unwrap_or_default();
-                for (uid, _) in list.iter() {
-                    if let Some(listed) = self.listed.get_mut(uid) {
-                        listed.retain(|id| **id != *rollout);
-                        if listed.is_empty() {
-                            self.listed.remove(uid);
-                        }
-                    }
+            list.insert(uid, entry, self.moment);
+            let listed = self.listed.entry(uid).or_default();
+            if !listed.contains(&id) {
+                listed.push(Arc::clone(&id));
+            }
+        }
+    }
+
+    /// Removes a rollout's whole member lists, since one entry deletes all of their chunks.
+    fn remove_lists(&mut self, rollout: &str) {
+        self.chunks.remove(rollout);
+        self.lists_changed = self.moment;
+        self.absent.remove(rollout);
+        let list = self.lists.remove(rollout).unwrap_or_default();
+        for (uid, _) in list.iter() {
+            if let Some(listed) = self.listed.get_mut(uid) {
+                listed.retain(|id| **id != *rollout);
+                if listed.is_empty() {
+                    self.listed.remove(uid);
                 }
             }
         }

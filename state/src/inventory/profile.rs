@@ -13,17 +13,25 @@ use super::{Delivery, Owner, Row, RowFields, SharedFields};
 /// Times are reduced to whether they have passed, so most agents share a few profiles.
 #[derive(PartialEq, Eq, Hash)]
 pub(crate) struct Profile {
-    flags: [bool; 9],
-    capabilities: u64,
+    healthy: bool,
+    has_failed: bool,
     link: Link,
+    delivery: Option<Delivery>,
+    exceptions: Option<Box<Exceptions>>,
+    resolved: u64,
+    shared: SharedProfile,
+}
+
+/// The part of a [`Profile`] that comes from a row's [`SharedFields`].
+#[derive(PartialEq, Eq, Hash)]
+struct SharedProfile {
+    flags: [bool; 7],
+    capabilities: u64,
     health_status: Arc<str>,
     reported: Option<(Digest, Reported)>,
-    delivery: Option<Delivery>,
     refused: Box<[Digest]>,
-    exceptions: Option<Box<Exceptions>>,
     heard_in: u16,
     granted: Option<Owner>,
-    resolved: u64,
     build: Option<Box<[u8]>>,
 }
 
@@ -49,6 +57,31 @@ impl Profile {
             last_seen_ms: _,
             alias: _,
         } = &**row;
+        let has_failed = !healthy && now_ms.saturating_sub(*health_since_ms) >= UNHEALTHY_AFTER_MS;
+        let mut exceptions = exceptions.clone();
+        if let Some(upgrade) = exceptions.as_mut().and_then(|it| it.upgrade.as_mut()) {
+            upgrade.since_ms = 0;
+        }
+        Profile {
+            healthy: *healthy,
+            has_failed,
+            link: *link,
+            delivery: delivery.as_deref().map(|delivery| Delivery {
+                offered_ms: 0,
+                loops_until_ms: u64::from(delivery.loops_until_ms > now_ms),
+                converged_ms: u64::from(delivery.converged_ms != 0),
+                ..delivery.clone()
+            }),
+            exceptions,
+            resolved: *resolved,
+            shared: SharedProfile::of(shared),
+        }
+    }
+}
+
+impl SharedProfile {
+    fn of(shared: &SharedFields) -> Self {
+        // No `..`, as in `Profile::of`.
         let SharedFields {
             many_collectors,
             sdk,
@@ -71,18 +104,11 @@ impl Profile {
             health_error: _,
             config_error: _,
             effective: _,
-        } = &**shared;
-        let has_failed = !healthy && now_ms.saturating_sub(*health_since_ms) >= UNHEALTHY_AFTER_MS;
-        let mut exceptions = exceptions.clone();
-        if let Some(upgrade) = exceptions.as_mut().and_then(|it| it.upgrade.as_mut()) {
-            upgrade.since_ms = 0;
-        }
-        Profile {
+        } = shared;
+        SharedProfile {
             flags: [
                 *many_collectors,
                 *sdk,
-                *healthy,
-                has_failed,
                 *duplicate,
                 *reverted,
                 *stopped,
@@ -90,20 +116,11 @@ impl Profile {
                 *websocket,
             ],
             capabilities: *capabilities,
-            link: *link,
             health_status: health_status.clone(),
             reported: *reported,
-            delivery: delivery.as_deref().map(|delivery| Delivery {
-                offered_ms: 0,
-                loops_until_ms: u64::from(delivery.loops_until_ms > now_ms),
-                converged_ms: u64::from(delivery.converged_ms != 0),
-                ..delivery.clone()
-            }),
             refused: refused.clone(),
-            exceptions,
             heard_in: *heard_in,
             granted: granted.clone(),
-            resolved: *resolved,
             build: build.as_ref().map(|build| build.hash().into()),
         }
     }

@@ -226,11 +226,7 @@ impl Row {
         facts: &[Fact<'_>],
         interner: &mut Interner,
     ) -> Self {
-        let is_bridge =
-            |(key, value, _): &Fact<'_>| (*key, *value) == ("service.name", bridge::SERVICE);
-        let many_collectors = agent.bridge.is_some() || facts.iter().any(is_bridge);
         let health = agent.health.as_ref();
-        let status = agent.status.as_ref();
         let LastFullReport { heard_in, conflict } = last_full_report(agent);
         let exceptions = Exceptions {
             refusals: refused(agent).map(|(_, of)| of).collect(),
@@ -242,33 +238,7 @@ impl Row {
             upgrade: Upgrade::of(agent, &Merged(facts)),
         };
         let (shape, template) = interner.shape(facts);
-        let shared = SharedFields {
-            shape,
-            many_collectors,
-            sdk: crate::bridge::is_sdk(agent, &Merged(facts)),
-            token: interner.get(&agent.token),
-            capabilities: agent.capabilities,
-            inheritable: agent.successor.is_empty()
-                && !(agent.operator_labels.is_empty() && agent.refused.is_empty()),
-            inherited: !agent.predecessor.is_empty(),
-            health_status: interner.get(health.map_or("", |h| h.status.as_str())),
-            health_error: interner.get(short(health.map_or("", |h| h.last_error.as_str()))),
-            reported: status.and_then(reported),
-            config_error: interner.get(short(status.map_or("", |s| s.error.as_str()))),
-            refused: refused(agent).map(|(hash, _)| hash).collect(),
-            duplicate: agent.duplicate,
-            heard_in,
-            reverted: reverted(agent).is_some(),
-            granted: owner(agent.granted.as_ref(), interner),
-            stopped: agent.stopped,
-            restart_pending: agent.restart_pending,
-            websocket: agent.transport == "websocket",
-            build: agent
-                .components
-                .as_ref()
-                .and_then(|c| interner.build(&c.hash)),
-            effective: interner.get(&effective_key(agent)),
-        };
+        let shared = shared_fields(agent, facts, shape, heard_in, interner);
         Row(Box::new(RowFields {
             uid,
             version,
@@ -474,6 +444,47 @@ impl Row {
             part("os.type"),
             part("host.arch")
         )
+    }
+}
+
+fn shared_fields(
+    agent: &store::Agent,
+    facts: &[Fact<'_>],
+    shape: Shape,
+    heard_in: u16,
+    interner: &mut Interner,
+) -> SharedFields {
+    let is_bridge =
+        |(key, value, _): &Fact<'_>| (*key, *value) == ("service.name", bridge::SERVICE);
+    let many_collectors = agent.bridge.is_some() || facts.iter().any(is_bridge);
+    let health = agent.health.as_ref();
+    let status = agent.status.as_ref();
+    SharedFields {
+        shape,
+        many_collectors,
+        sdk: crate::bridge::is_sdk(agent, &Merged(facts)),
+        token: interner.get(&agent.token),
+        capabilities: agent.capabilities,
+        inheritable: agent.successor.is_empty()
+            && !(agent.operator_labels.is_empty() && agent.refused.is_empty()),
+        inherited: !agent.predecessor.is_empty(),
+        health_status: interner.get(health.map_or("", |h| h.status.as_str())),
+        health_error: interner.get(short(health.map_or("", |h| h.last_error.as_str()))),
+        reported: status.and_then(reported),
+        config_error: interner.get(short(status.map_or("", |s| s.error.as_str()))),
+        refused: refused(agent).map(|(hash, _)| hash).collect(),
+        duplicate: agent.duplicate,
+        heard_in,
+        reverted: reverted(agent).is_some(),
+        granted: owner(agent.granted.as_ref(), interner),
+        stopped: agent.stopped,
+        restart_pending: agent.restart_pending,
+        websocket: agent.transport == "websocket",
+        build: agent
+            .components
+            .as_ref()
+            .and_then(|c| interner.build(&c.hash)),
+        effective: interner.get(&effective_key(agent)),
     }
 }
 
