@@ -3,37 +3,37 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::bucket::Bucket;
-use fleet::churn::{Agent, Entry, Findings, Times, reconcile};
+use fleet::churn::{Agent, Entry, Findings, Outcome, Times, reconcile};
 use fleet::family::delivery_hash;
 use fleet::offer::Failure;
 use fleet::rollout::{Observed, Plan, Rollout, State, Step, WaveSpec, plan};
 use proto::store;
 use proto::uid::Uid;
 
-use super::aside;
+use super::run_blocking;
 use crate::Context;
-use partition::Found;
+use partition::ChurnAgent;
 use partition::client::Info;
 use partition::client::rollouts::{ChurnAgents, CountChunks, HasChurn, WaveMatcher};
 use partition::control::{config_map, revision_settings};
 use partition::ledger::{ProposeError, act, entry, now_ms, put, table};
 use partition::runtime::Instant;
 
-/// After a pass, the next routine one waits so many times as long as it took.
-const REST: u32 = 25;
+/// The pause before the next routine churn pass, as a multiple of the last one's duration.
+const PAUSE_FACTOR: u32 = 25;
 
-/// What the controller keeps of a rollout's last pass.
+/// What the controller keeps from a rollout's last churn pass.
 #[derive(Default)]
 pub struct Churn {
     findings: BTreeMap<(String, u32), Findings>,
-    rests_until: Option<Instant>,
+    next_pass: Option<Instant>,
 }
 
-/// What follows from a pass.
+/// What the controller does after a churn pass.
 pub enum Next {
     /// Go on with this plan.
     Plan(Plan),
-    /// A wave was refilled and the rollout's document rewritten: start from that.
+    /// A refill has rewritten the rollout's document, so the controller must read it again.
     Reload,
 }
 
@@ -47,6 +47,25 @@ struct Changes {
     excused: Vec<(String, u32)>,
     refilled: BTreeMap<String, u32>,
     findings: BTreeMap<(String, u32), Findings>,
+}
+
+impl Changes {
+    /// Adds one role's outcome. `member` converts the agent at an index to its partition and list entry.
+    fn add(
+        &mut self,
+        role: &str,
+        outcome: Outcome,
+        member: impl Fn(usize) -> Option<(usize, store::Member)>,
+    ) {
+        let key = |wave: u32| (role.to_owned(), wave);
+        let entries = outcome.changed.into_iter().filter_map(member);
+        self.entries.extend(entries);
+        self.excused.extend(outcome.excused.into_iter().map(key));
+        self.refilled.extend(outcome.refilled.map(key));
+        for (wave, findings) in outcome.waves {
+            self.findings.insert(key(wave), findings);
+        }
+    }
 }
 
 impl Churn {
@@ -65,7 +84,7 @@ impl Churn {
         observed.churn.clone_from(&self.findings);
         let draft = plan(rollout, observed, elapsed_ms);
         let began = Instant::now();
-        let is_due = !draft.steps.is_empty() || self.rests_until.is_none_or(|until| until <= began);
+        let is_due = !draft.steps.is_empty() || self.next_pass.is_none_or(|until| until <= began);
         // A successor excuses nothing but vanishing, so other stops do not wait for a pass.
         let stops = draft.steps.iter().any(|step| matches!(step, Step::Stop { cause, .. } if cause.failure() != Some(Failure::Vanished)));
         let has_evidence = cx.clients().iter().any(|client| !client.is_left_out())
@@ -77,18 +96,18 @@ impl Churn {
         let pass = {
             let (cx, stored, rollout, opening) =
                 (cx.clone(), stored.clone(), rollout.clone(), trimmed.clone());
-            aside(move || {
+            run_blocking(move || {
                 cx.current(|| decide(&cx, &stored, &rollout, &opening).unwrap_or_default())
             })
         };
         let Some(changes) = pass.await else {
-            return Ok(Next::Reload); // the node stops
+            return Ok(Next::Reload); // the node is stopping
         };
         let Ok(mut changes) = changes else {
             (observed.evidence_age_ms, observed.visible) = (None, None);
             return Ok(Next::Plan(plan(rollout, observed, elapsed_ms)));
         };
-        self.rests_until = Some(Instant::now() + began.elapsed() * REST);
+        self.next_pass = Some(Instant::now() + began.elapsed() * PAUSE_FACTOR);
         if !observed.is_fresh() {
             (changes.entries, changes.refilled) = Default::default();
         }
@@ -101,17 +120,7 @@ impl Churn {
             return Ok(Next::Reload);
         }
         amend(cx, &stored.id, &mut changes).await?;
-        for key in changes.excused {
-            let all = observed.roles.get_mut(&key.0);
-            let all = all.and_then(|waves| waves.get_mut(key.1 as usize));
-            let visible = observed
-                .visible
-                .as_mut()
-                .and_then(|waves| waves.get_mut(&key));
-            for counts in all.into_iter().chain(visible.map(|(counts, _)| counts)) {
-                counts.transfer(Bucket::Failed(Failure::Vanished), Bucket::PendingPickup, 1);
-            }
-        }
+        excuse_vanished(observed, changes.excused);
         self.findings = changes.findings;
         observed.churn.clone_from(&self.findings);
         let mut next = plan(rollout, observed, elapsed_ms);
@@ -122,7 +131,22 @@ impl Churn {
     }
 }
 
-/// Roles of which the plan opens a wave.
+/// Counts each vanished member that has a successor as pending instead of failed.
+fn excuse_vanished(observed: &mut Observed, excused: Vec<(String, u32)>) {
+    for key in excused {
+        let all = observed.roles.get_mut(&key.0);
+        let all = all.and_then(|waves| waves.get_mut(key.1 as usize));
+        let visible = observed
+            .visible
+            .as_mut()
+            .and_then(|waves| waves.get_mut(&key));
+        for counts in all.into_iter().chain(visible.map(|(counts, _)| counts)) {
+            counts.transfer(Bucket::Failed(Failure::Vanished), Bucket::PendingPickup, 1);
+        }
+    }
+}
+
+/// The roles in which the plan opens a wave.
 fn opening(plan: &Plan) -> BTreeSet<String> {
     let roles = plan.steps.iter().filter_map(|step| match step {
         Step::OpenWave { role, .. } => Some(role.clone()),
@@ -131,7 +155,7 @@ fn opening(plan: &Plan) -> BTreeSet<String> {
     roles.collect()
 }
 
-/// One pass over all partitions. None if there is nothing to look at.
+/// One churn pass over all partitions. `None` if there is no churn, or the data for a pass is missing.
 fn decide(
     cx: &Context,
     stored: &store::Rollout,
@@ -161,11 +185,7 @@ fn decide(
     let takes = |agent: &Agent, spec: &WaveSpec| {
         Uid::from_wire(&agent.uid).is_ok_and(|uid| matcher.takes(uid, spec))
     };
-    for role in rollout
-        .roles
-        .iter()
-        .filter(|role| !role.wave_ends.is_empty())
-    {
+    for role in rollout.roles.iter().filter(|it| !it.wave_ends.is_empty()) {
         let found = by_role.remove(&role.name).unwrap_or_default().into_iter();
         let (mut agents, rest): (Vec<_>, Vec<_>) = found
             .map(|(partition, found)| (found.agent, (partition, found.role, found.taken_from)))
@@ -179,27 +199,14 @@ fn decide(
             opening.contains(&role.name),
             takes,
         );
-        let key = |wave| (role.name.clone(), wave);
-        changes.entries.extend(
-            outcome
-                .changed
-                .into_iter()
-                .filter_map(|at| to_store(&agents[at], rest[at].clone())),
-        );
-        changes.excused.extend(outcome.excused.into_iter().map(key));
-        changes.refilled.extend(outcome.refilled.map(key));
-        changes.findings.extend(
-            outcome
-                .waves
-                .into_iter()
-                .map(|(wave, findings)| (key(wave), findings)),
-        );
+        let member = |at: usize| to_store(&agents[at], rest[at].clone());
+        changes.add(&role.name, outcome, member);
     }
     Some(changes)
 }
 
 /// Members and newcomers by role name, each with the index of its partition.
-fn gather(cx: &Context, stored: &store::Rollout) -> Option<BTreeMap<String, Vec<(usize, Found)>>> {
+fn gather(cx: &Context, stored: &store::Rollout) -> Option<BTreeMap<String, Vec<(usize, ChurnAgent)>>> {
     let (family, revision, precedence) = {
         let documents = cx.control.read();
         let revision = &documents.revision(&stored.family, stored.to)?.value;
@@ -221,7 +228,7 @@ fn gather(cx: &Context, stored: &store::Rollout) -> Option<BTreeMap<String, Vec<
             .collect(),
     };
     let replies = cx.gather_each(&query).into_iter().enumerate();
-    let found: Vec<(usize, Found)> = replies
+    let found: Vec<(usize, ChurnAgent)> = replies
         .flat_map(|(at, found)| found.into_iter().flatten().map(move |found| (at, found)))
         .collect();
     // The start was approved for takeovers from these families only.
@@ -233,7 +240,7 @@ fn gather(cx: &Context, stored: &store::Rollout) -> Option<BTreeMap<String, Vec<
         .filter_map(|found| Some(found.taken_from.as_ref()?.family.clone()))
         .collect();
     owners.insert(stored.family.clone());
-    let mut by_role: Vec<Vec<(usize, Found)>> = revision.roles.iter().map(|_| vec![]).collect();
+    let mut by_role: Vec<Vec<(usize, ChurnAgent)>> = revision.roles.iter().map(|_| vec![]).collect();
     let layout = cx.layout();
     for (partition, mut found) in found {
         let region = layout.region_of(partition);
@@ -248,14 +255,8 @@ fn gather(cx: &Context, stored: &store::Rollout) -> Option<BTreeMap<String, Vec<
                 .push((partition, found));
         }
     }
-    Some(
-        revision
-            .roles
-            .iter()
-            .map(|role| role.name.clone())
-            .zip(by_role)
-            .collect(),
-    )
+    let names = revision.roles.iter().map(|role| role.name.clone());
+    Some(names.zip(by_role).collect())
 }
 
 fn to_store(
@@ -288,7 +289,7 @@ fn to_store(
     Some((partition, member))
 }
 
-/// Stores replacements before the members that they replace, so that a crash in between loses no place.
+/// Stores replacements before the members that they replace, so that a crash in between does not shrink a wave.
 async fn amend(cx: &Context, rollout: &str, changes: &mut Changes) -> Result<(), ProposeError> {
     for vacated in [false, true] {
         let mut lists = vec![Vec::new(); changes.chunks.len()];
@@ -329,17 +330,11 @@ fn restart_soak(
                 role.role,
                 wave + 1
             );
-            acts.push(act(
-                "controller",
-                "wave.refill",
-                format!("rollout/{}", stored.id),
-                detail,
-            ));
+            let object = format!("rollout/{}", stored.id);
+            acts.push(act("controller", "wave.refill", object, detail));
         }
     }
     stored.inconclusive_ms = 0;
-    entry(
-        vec![put(table::ROLLOUT, stored.id.as_str(), version, &stored)],
-        acts,
-    )
+    let write = put(table::ROLLOUT, stored.id.as_str(), version, &stored);
+    entry(vec![write], acts)
 }

@@ -13,6 +13,7 @@ use fleet::evidence::{self, Agent, CONTROL_MAX, MEMBERS_MAX, Progress, Report};
 use fleet::rollout::{Check, Finding, Rollout, State};
 use fleet::telemetry::{DEFAULT_INTERVAL_MS, Telemetry};
 use prost::Message;
+use proto::store::SampledAgent;
 use proto::{api, store};
 
 use crate::Context;
@@ -36,11 +37,11 @@ pub struct Evidence(Arc<Mutex<BTreeMap<String, BTreeMap<WaveKey, Measured>>>>);
 
 #[derive(Clone, Default)]
 struct Measured {
-    /// Since when passes have followed each other without a pause of the rollout.
+    /// Since when the wave has been measured without interruption.
     watched_ms: u64,
     at_ms: u64,
     /// Members that stand in for departed ones. They are compared with the control group.
-    extra: Vec<store::SampledAgent>,
+    extra: Vec<SampledAgent>,
     topped_up_ms: u64,
     shown: api::WaveEvidence,
 }
@@ -97,7 +98,7 @@ impl Setup {
         role: &str,
         waves: std::ops::Range<u32>,
         limit: usize,
-    ) -> Vec<store::SampledAgent> {
+    ) -> Vec<SampledAgent> {
         let Some((role, _)) = (0..).zip(&self.roles).find(|(_, name)| *name == role) else {
             return vec![];
         };
@@ -150,11 +151,8 @@ pub(super) fn resample(cx: &Context, stored: &mut store::Rollout) {
 
 /// Empties the samples of all other waves. Their evidence stays.
 pub fn drop_baselines(stored: &mut store::Rollout, except: &[WaveKey]) {
-    for sample in stored
-        .samples
-        .iter_mut()
-        .filter(|sample| !except.contains(&key(sample)))
-    {
+    let samples = stored.samples.iter_mut();
+    for sample in samples.filter(|sample| !except.contains(&key(sample))) {
         (sample.members, sample.control) = (vec![], vec![]);
     }
 }
@@ -262,7 +260,7 @@ impl Evidence {
         }
     }
 
-    /// Has the next pass measure this rollout again, and wait for samples as if it had just begun.
+    /// Makes the next pass measure this rollout again, and wait for samples as if it had just begun.
     pub(super) fn measure_again(&self, rollout: &str) {
         for measured in self
             .lock()
@@ -290,6 +288,21 @@ impl Evidence {
 }
 
 impl Measured {
+    /// Chooses stand-ins for the sample's departed members, unless it has chosen some recently.
+    fn top_up(&mut self, sample: &store::WaveSample, choose: impl FnOnce() -> Vec<SampledAgent>) {
+        if self.at_ms < self.topped_up_ms + TOP_UP_MS && !self.extra.is_empty() {
+            return;
+        }
+        self.topped_up_ms = self.at_ms;
+        self.extra = choose();
+        self.extra
+            .retain(|agent| sample.members.iter().all(|known| known.uid != agent.uid));
+        // They may already run the revision, so their usage is no baseline.
+        for agent in &mut self.extra {
+            agent.baseline = None;
+        }
+    }
+
     fn measure(
         &mut self,
         cx: &Context,
@@ -301,7 +314,7 @@ impl Measured {
         // A wave that an older release opened has no sample.
         let none = store::WaveSample::default();
         let sample = find(stored, role, *wave).unwrap_or(&none);
-        let read = |agents: &[store::SampledAgent], wave| -> Vec<Agent> {
+        let read = |agents: &[SampledAgent], wave| -> Vec<Agent> {
             cx.gather(&Read {
                 rollout: stored.clone(),
                 agents: agents.to_vec(),
@@ -316,16 +329,8 @@ impl Measured {
             .filter(|member| member.progress != Progress::Gone)
             .count();
         if present * 2 <= sample.members.len() {
-            if self.at_ms >= self.topped_up_ms + TOP_UP_MS || self.extra.is_empty() {
-                self.topped_up_ms = self.at_ms;
-                self.extra = setup.choose(cx, stored, role, *wave..wave + 1, MEMBERS_MAX - present);
-                self.extra
-                    .retain(|agent| sample.members.iter().all(|known| known.uid != agent.uid));
-                // They may run the revision already.
-                self.extra
-                    .iter_mut()
-                    .for_each(|agent| agent.baseline = None);
-            }
+            let choose = || setup.choose(cx, stored, role, *wave..wave + 1, MEMBERS_MAX - present);
+            self.top_up(sample, choose);
             members.extend(read(&self.extra, Some(*wave)));
         }
         let wave = evidence::Wave {
@@ -340,7 +345,7 @@ impl Measured {
             watched_ms: self.watched_ms,
             now_ms: self.at_ms,
         };
-        // Otherwise a check that the plan asks for would pass although it can never be answered.
+        // Without a source, report nothing. A check in the plan would otherwise pass although it can never be evaluated.
         let has_source =
             setup.is_configured() || sample.members.iter().any(|agent| agent.baseline.is_some());
         let judge = |check, judge: fn(&evidence::Wave) -> Report, accepted| {

@@ -3,7 +3,7 @@
 //! Every node indexes the agents that have something to pass on, in the regions that it has replicas in, so that its
 //! partition leaders can hold back a wrong first offer. The control leader indexes all regions, and writes the changes.
 //!
-//! While no new agent may be a successor, a node asks another node's partition only when its summary shows a change.
+//! While no new agent may be a successor, a node queries a remote partition only when its summary shows a change.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use state::inheritance::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::{aside, moves};
+use super::{run_blocking, moves};
 use crate::Context;
 use partition::client::agents::GetRow;
 use partition::client::{Located, PartitionClient, Query};
@@ -34,17 +34,17 @@ use state::inventory::Row;
 /// The shortest pause between two scans.
 pub(super) const PAUSE: Duration = Duration::from_millis(500);
 
-/// In a large fleet, a pause is so many times as long as the scan.
-pub(super) const REST: u32 = 30;
+/// In a large fleet, the pause is this many times as long as the scan.
+pub(super) const PAUSE_FACTOR: u32 = 30;
 
 /// How long an agent can still inherit after its first offer would have stopped waiting. This covers an outage of the
 /// control group.
 const LATE_MS: u64 = 600_000;
 
-/// Successors that are written at one time, so that they share their fsyncs.
-pub(super) const AT_ONCE: usize = 64;
+/// Concurrent record updates, so that they share their fsyncs.
+pub(super) const CONCURRENCY: usize = 64;
 
-/// Scans and writes until told to stop.
+/// Follows successors and moves between regions until `stop` is cancelled.
 pub async fn run(cx: Context, stop: CancellationToken) {
     let moves = stop.run_until_cancelled(moves::run(&cx));
     futures::future::join(follow_successors(cx.clone(), stop.clone()), moves).await;
@@ -52,24 +52,24 @@ pub async fn run(cx: Context, stop: CancellationToken) {
 
 async fn follow_successors(cx: Context, stop: CancellationToken) {
     let (mut pause, mut schedule) = (Duration::ZERO, Schedule::default());
-    let mut bequests = Bequeathed::new();
+    let mut replies = Replies::new();
     while stop
         .run_until_cancelled(partition::runtime::sleep(pause))
         .await
         .is_some()
     {
         let (began, shared) = (Instant::now(), cx.clone());
-        let scanned = aside(move || (scan(&shared, &mut bequests), bequests));
+        let scanned = run_blocking(move || (scan(&shared, &mut replies), replies));
         let pairs;
-        (pairs, bequests) = scanned.await.unwrap_or_default();
+        (pairs, replies) = scanned.await.unwrap_or_default();
         pause = schedule.pause_after(began.elapsed());
 
-        for agent in returned(&cx, &bequests) {
-            if let Some(Err(error)) = stop.run_until_cancelled(give_back(&cx, agent)).await {
+        for agent in returned(&cx, &replies) {
+            if let Some(Err(error)) = stop.run_until_cancelled(return_pins(&cx, agent)).await {
                 tracing::warn!(error = %chain(&error), "could not give a pin back to its agent; retrying");
             }
         }
-        for batch in pairs.chunks(AT_ONCE) {
+        for batch in pairs.chunks(CONCURRENCY) {
             let mut writes = Vec::new();
             for (old, new) in batch {
                 writes.push(pass_on(&cx, *old, *new));
@@ -94,15 +94,15 @@ impl Schedule {
     /// offers are checked against a stale index for the whole pause.
     fn pause_after(&mut self, scan: Duration) -> Duration {
         let previous = std::mem::replace(&mut self.last_scan, scan);
-        PAUSE.max(scan.min(previous) * REST)
+        PAUSE.max(scan.min(previous) * PAUSE_FACTOR)
     }
 }
 
-/// Each partition's last reply to [`Bequests`], which stands in for it while it does not respond.
-type Bequeathed = BTreeMap<usize, Vec<(Row, u64)>>;
+/// Each partition's last reply to [`Inheritable`], which is used while the partition does not respond.
+type Replies = BTreeMap<usize, Vec<(Row, u64)>>;
 
 /// Publishes the index. On the control leader, returns pairs of predecessor and successor.
-fn scan(cx: &Context, bequests: &mut Bequeathed) -> Vec<(Located, Located)> {
+fn scan(cx: &Context, replies: &mut Replies) -> Vec<(Located, Located)> {
     let (layout, leads) = (cx.layout(), cx.leads());
     let is_wanted = |region: &&state::layout::Region| {
         leads || region.partitions.clone().any(|at| cx.client(at).is_local())
@@ -123,19 +123,19 @@ fn scan(cx: &Context, bequests: &mut Bequeathed) -> Vec<(Located, Located)> {
     // Summaries do not cover when an agent was last seen, which matters only to its possible successors.
     let has_newcomers =
         !with_newcomers.is_empty() || leads && cx.live_clients().iter().any(may_have_newcomers);
-    refresh(cx, bequests, &wanted, has_newcomers);
+    refresh(cx, replies, &wanted, has_newcomers);
 
-    let (predecessors, mut summaries) = (Arc::new(index(cx, bequests)), Vec::new());
+    let (predecessors, mut summaries) = (Arc::new(index(cx, replies)), Vec::new());
     for (at, partition) in &replicas {
         let before = partition.predecessors.swap(predecessors.clone());
         each_newcomer(partition, &before, |row| {
             if row.delivery.is_none() {
-                // Its wait may be over, and an agent without heartbeats would not ask again.
-                partition.tell(row.uid, notice::Kind::Pending);
+                // Its first offer may be due now, and an agent without heartbeats would not check in again.
+                partition.notify_agent(row.uid, notice::Kind::Pending);
             }
         });
         let is_confirmed = partition.leads() && partition.has_lease();
-        let rows = bequests.get(at).filter(|_| is_confirmed);
+        let rows = replies.get(at).filter(|_| is_confirmed);
         summaries.extend(rows.map(|rows| PartitionSummary {
             partition: *at as u32,
             term: partition.ledger.leadership().term,
@@ -145,31 +145,31 @@ fn scan(cx: &Context, bequests: &mut Bequeathed) -> Vec<(Located, Located)> {
     }
     cx.push_summaries(summaries);
     match leads && has_newcomers && !predecessors.is_empty() {
-        true => pair(cx, &predecessors, bequests),
+        true => pair(cx, &predecessors, replies),
         false => vec![],
     }
 }
 
-/// Asks the `wanted` partitions for their bequests: `all` of them, or those that may have changed.
-fn refresh(cx: &Context, bequests: &mut Bequeathed, wanted: &[usize], all: bool) {
-    bequests.retain(|at, _| wanted.contains(at));
+/// Queries the `wanted` partitions for their inheritable agents: `all` of them, or those that may have changed.
+fn refresh(cx: &Context, replies: &mut Replies, wanted: &[usize], all: bool) {
+    replies.retain(|at, _| wanted.contains(at));
     let is_unchanged = |at: usize| {
-        let known = cx.client(at).summary().zip(bequests.get(&at));
+        let known = cx.client(at).summary().zip(replies.get(&at));
         !cx.client(at).is_local()
             && known
                 .is_some_and(|(summary, rows)| summary.bequests[..] == digest(rows).as_bytes()[..])
     };
     let outdated = wanted.iter().filter(|at| all || !is_unchanged(**at));
-    let queries: Vec<_> = outdated.map(|at| (*at, Bequests)).collect();
+    let queries: Vec<_> = outdated.map(|at| (*at, Inheritable)).collect();
     for ((at, _), reply) in queries.iter().zip(cx.scatter(&queries)) {
-        bequests.extend(reply.map(|rows| (*at, rows)));
+        replies.extend(reply.map(|rows| (*at, rows)));
     }
 }
 
 /// Changes when an agent joins or leaves the list, and when its record is written.
-fn digest(bequests: &[(Row, u64)]) -> Digest {
+fn digest(rows: &[(Row, u64)]) -> Digest {
     let mut versions = Vec::new();
-    for (row, _) in bequests {
+    for (row, _) in rows {
         versions.extend_from_slice(row.uid.as_bytes());
         versions.extend_from_slice(&row.version.to_be_bytes());
     }
@@ -188,13 +188,13 @@ fn pin_holders(cx: &Context) -> (BTreeSet<Uid>, BTreeSet<Uid>) {
 }
 
 /// On the control leader, the connected agents from which a pin was inherited.
-fn returned(cx: &Context, bequests: &Bequeathed) -> Vec<Located> {
+fn returned(cx: &Context, replies: &Replies) -> Vec<Located> {
     let (earlier, _) = pin_holders(cx);
     if earlier.is_empty() || !cx.leads() {
         return vec![];
     }
     let mut found = Vec::new();
-    for (at, rows) in bequests {
+    for (at, rows) in replies {
         let connected = rows.iter().filter(|(row, _)| row.link == Link::Connected);
         let uids = connected.map(|(row, _)| row.uid);
         found.extend(
@@ -208,10 +208,10 @@ fn returned(cx: &Context, bequests: &Bequeathed) -> Vec<Located> {
 fn pair(
     cx: &Context,
     predecessors: &Predecessors,
-    bequests: &Bequeathed,
+    replies: &Replies,
 ) -> Vec<(Located, Located)> {
     let mut unclaimed = BTreeMap::new();
-    for (at, rows) in bequests {
+    for (at, rows) in replies {
         unclaimed.extend(rows.iter().map(|(row, _)| (row.uid, *at)));
     }
     let (snapshot, mut pairs) = (cx.snapshot(), Vec::new());
@@ -271,7 +271,7 @@ impl Query for Newcomers {
     }
 }
 
-fn index(cx: &Context, bequests: &Bequeathed) -> Predecessors {
+fn index(cx: &Context, replies: &Replies) -> Predecessors {
     let keys: BTreeMap<String, Vec<String>> = {
         let documents = cx.control.read();
         let families = documents.families.iter().filter_map(|(name, family)| {
@@ -288,8 +288,8 @@ fn index(cx: &Context, bequests: &Bequeathed) -> Predecessors {
     };
     let mut predecessors = Predecessors::default();
     let (earlier, holders) = pin_holders(cx);
-    for (row, seen_ms) in bequests.values().flatten().cloned() {
-        // A pin still holds it, but has been passed on.
+    for (row, seen_ms) in replies.values().flatten().cloned() {
+        // It is listed only for a pin that a successor has already inherited.
         if earlier.contains(&row.uid) && !holders.contains(&row.uid) && !row.inheritable {
             continue;
         }
@@ -301,11 +301,11 @@ fn index(cx: &Context, bequests: &Bequeathed) -> Predecessors {
 
 /// Agents that have something to pass on, with when each was last seen.
 #[derive(serde::Serialize, serde::Deserialize)]
-struct Bequests;
+struct Inheritable;
 
-partition::client::register!(Bequests, "bequests");
+partition::client::register!(Inheritable, "bequests");
 
-impl Query for Bequests {
+impl Query for Inheritable {
     type Reply = Vec<(Row, u64)>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
@@ -360,12 +360,8 @@ async fn pass_on(cx: &Context, (from, old): Located, (to, new): Located) -> Resu
             .map_err(|source| Error::Store { uid: new, source })?;
     }
     let detail = format!("{inherited} of agent {old}");
-    let acts = vec![act(
-        "controller",
-        "agent.inherit",
-        format!("agent/{new}"),
-        detail.clone(),
-    )];
+    let object = format!("agent/{new}");
+    let acts = vec![act("controller", "agent.inherit", object, detail.clone())];
     let inherits = |agent: &mut store::Agent| {
         agent.predecessor.is_empty().then(|| {
             inherit(agent, &predecessor);
@@ -376,13 +372,8 @@ async fn pass_on(cx: &Context, (from, old): Located, (to, new): Located) -> Resu
         to.wake(vec![new]).await;
         let replaced = |agent: &mut store::Agent| {
             agent.successor = new.as_bytes().to_vec();
-            Some(merge::transition(
-                now_ms(),
-                "replaced",
-                "",
-                "",
-                &format!("by agent {new}"),
-            ))
+            let detail = format!("by agent {new}");
+            Some(merge::transition(now_ms(), "replaced", "", "", &detail))
         };
         from.change(old, vec![], replaced).await?;
     }
@@ -390,13 +381,13 @@ async fn pass_on(cx: &Context, (from, old): Located, (to, new): Located) -> Resu
 }
 
 /// Gives an agent that has returned the pins that a successor had inherited from it.
-async fn give_back(cx: &Context, (at, uid): Located) -> Result<(), Error> {
+async fn return_pins(cx: &Context, (at, uid): Located) -> Result<(), Error> {
     let moved = move_pins(cx, |pin| {
         let from = Uid::from_wire(&pin.uid).ok()?;
         let detail = format!("from agent {from} back to agent {uid}, which has returned");
         Some((return_pin(pin, uid)?, detail))
     });
-    // First, since only the pins cause a retry.
+    // The record is written first, because only pins that have not moved back yet cause a retry.
     let returned = |agent: &mut store::Agent| {
         let successor = Uid::from_wire(&std::mem::take(&mut agent.successor)).ok()?;
         let detail = format!("not replaced by agent {successor}");

@@ -1,4 +1,4 @@
-//! What the controller counts between two writes, and how often it writes that down.
+//! A rollout's progress since it was last stored, and when to store it again.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,33 +10,33 @@ use super::churn::Churn;
 use partition::control::forgive;
 use partition::runtime::Instant;
 
-/// Soak and patience that a crash of the controller may lose.
-const KEEP: Duration = Duration::from_secs(5);
+/// The soak time and inconclusive time that a failover may lose.
+const SAVE_INTERVAL: Duration = Duration::from_secs(5);
 
-/// What it may lose of the time that a wave has been open, where nothing else is counted: a rollout may wait for days.
-const KEEP_CLOCKS: Duration = Duration::from_secs(60);
+/// The same for a wave's clocks if nothing else changes. It is longer because a rollout may wait for days.
+const CLOCKS_SAVE_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Of one rollout.
+/// The controller's in-memory state for one rollout.
 pub struct Memory {
-    /// The last pass over its departures.
+    /// The result of the last churn pass.
     pub churn: Churn,
-    looked: Instant,
-    kept: Instant,
-    /// Of the document it belongs to.
+    last_pass: Instant,
+    last_write: Instant,
+    /// The version of the rollout document that this state extends.
     version: u64,
-    /// What that document says of it; another word, as of who resumes, makes it void.
-    counted: Counted,
-    /// What is being written, and may be stored or not.
-    attempted: Option<Counted>,
+    /// The progress in that document. If another writer changes it, as a resume does, this state is discarded.
+    saved: Progress,
+    /// The progress in the last proposal, whose outcome may be unknown.
+    attempted: Option<Progress>,
     soaked_ms: BTreeMap<String, u64>,
     clocks: BTreeMap<String, Clock>,
     forgiven: BTreeMap<String, Vec<Forgiven>>,
     inconclusive_ms: u64,
 }
 
-/// Where a stored rollout stands, and what was counted of that when it was written.
+/// A rollout's state and progress as they are stored.
 #[derive(PartialEq)]
-struct Counted {
+struct Progress {
     state: i32,
     roles: Vec<store::RoleProgress>,
     inconclusive_ms: u64,
@@ -45,7 +45,7 @@ struct Counted {
 // === impl Memory ===
 
 impl Memory {
-    /// Of a rollout that this controller has not looked at yet.
+    /// Starts from the stored progress.
     pub fn of(stored: &store::Rollout, version: u64, now: Instant) -> Self {
         let soaked_ms = stored
             .roles
@@ -54,10 +54,10 @@ impl Memory {
             .collect();
         Memory {
             churn: Churn::default(),
-            looked: now,
-            kept: now,
+            last_pass: now,
+            last_write: now,
             version,
-            counted: Counted::of(stored),
+            saved: Progress::of(stored),
             attempted: None,
             soaked_ms,
             clocks: BTreeMap::new(),
@@ -66,28 +66,28 @@ impl Memory {
         }
     }
 
-    /// Somebody may have written the rollout. Who has written something else, as an answer to a check, has not seen what was
-    /// counted since: it is not forgotten for that.
-    pub fn follow(&mut self, stored: &store::Rollout, version: u64, now: Instant) {
+    /// Follows a new version of the document. Unsaved progress survives a write that left the stored progress unchanged,
+    /// such as the result of a manual approval.
+    pub fn sync_with(&mut self, stored: &store::Rollout, version: u64, now: Instant) {
         if self.version == version {
             return;
         }
-        let counted = Counted::of(stored);
-        if self.counted == counted || self.attempted.as_ref() == Some(&counted) {
+        let saved = Progress::of(stored);
+        if self.saved == saved || self.attempted.as_ref() == Some(&saved) {
             self.version = version;
-            self.counted = counted;
+            self.saved = saved;
         } else {
             *self = Memory::of(stored, version, now);
         }
     }
 
-    /// How long ago the last look was.
-    pub fn looks(&mut self, now: Instant) -> Duration {
-        now.duration_since(std::mem::replace(&mut self.looked, now))
+    /// Returns the time since the previous pass.
+    pub fn start_pass(&mut self, now: Instant) -> Duration {
+        now.duration_since(std::mem::replace(&mut self.last_pass, now))
     }
 
-    /// Puts what was counted since the last write into the rollout.
-    pub fn count_in(&self, rollout: &mut Rollout) {
+    /// Overlays the unsaved progress on the rollout.
+    pub fn apply_to(&self, rollout: &mut Rollout) {
         for role in &mut rollout.roles {
             if let Some(clock) = self.clocks.get(&role.name) {
                 role.clock = *clock;
@@ -102,51 +102,51 @@ impl Memory {
         rollout.inconclusive_ms = self.inconclusive_ms;
     }
 
-    /// Remembers what a plan has counted.
-    pub fn learn(&mut self, plan: &Plan) {
+    /// Keeps the progress that a plan has calculated.
+    pub fn record_plan(&mut self, plan: &Plan) {
         self.soaked_ms.extend(plan.soaked_ms.clone());
         self.clocks.extend(plan.clocks.clone());
         self.forgiven.extend(plan.forgiven.clone());
         self.inconclusive_ms = plan.inconclusive_ms;
     }
 
-    /// This is being written, and may be stored without an answer.
-    pub fn writes(&mut self, kept: &store::Rollout, now: Instant) {
-        self.kept = now;
-        self.attempted = Some(Counted::of(kept));
+    /// Call it before proposing a checkpoint, which may be stored even if the proposal fails.
+    pub fn begin_write(&mut self, updated: &store::Rollout, now: Instant) {
+        self.last_write = now;
+        self.attempted = Some(Progress::of(updated));
     }
 
-    /// It is stored, as this version.
-    pub fn wrote(&mut self, kept: &store::Rollout, version: u64) {
+    /// Call it once the checkpoint is committed as `version`.
+    pub fn end_write(&mut self, updated: &store::Rollout, version: u64) {
         self.version = version;
-        self.counted = Counted::of(kept);
+        self.saved = Progress::of(updated);
     }
 
-    /// The rollout with what was counted since it was written last, so that whoever controls it next goes on from there:
-    /// soak, patience, clocks. None: nothing was, or it is not time yet.
-    pub fn to_keep(&self, stored: &store::Rollout, now: Instant) -> Option<store::Rollout> {
-        let mut kept = stored.clone();
-        self.write_to(&mut kept);
-        let mut roles = kept.roles.iter().zip(&stored.roles);
-        let decides = kept.inconclusive_ms != stored.inconclusive_ms
+    /// The rollout with its unsaved progress, from which the next controller can continue. `None` if nothing has changed
+    /// or no write is due yet.
+    pub fn checkpoint(&self, stored: &store::Rollout, now: Instant) -> Option<store::Rollout> {
+        let mut updated = stored.clone();
+        self.write_to(&mut updated);
+        let mut roles = updated.roles.iter().zip(&stored.roles);
+        let affects_gates = updated.inconclusive_ms != stored.inconclusive_ms
             || roles.any(|(now, before)| {
                 now.soaked_ms != before.soaked_ms || forgiven(now) != forgiven(before)
             });
-        // Who recovers is forgiven no more: whoever fails next must not be, whoever controls then.
-        let forgives_less = kept.roles.iter().zip(&stored.roles).any(|(now, before)| {
+        // When an accepted failure recovers, store that at once, or after a failover it would excuse the next failure.
+        let forgives_less = updated.roles.iter().zip(&stored.roles).any(|(now, before)| {
             let (now, before) = (forgiven(now), forgiven(before));
             let mut kinds = now.into_iter().zip(before);
             kinds.any(|(now, before)| now.iter().zip(before).any(|(now, before)| now < before))
         });
-        let every = match (forgives_less, decides) {
+        let interval = match (forgives_less, affects_gates) {
             (true, _) => Duration::ZERO,
-            (false, true) => KEEP,
-            (false, false) => KEEP_CLOCKS,
+            (false, true) => SAVE_INTERVAL,
+            (false, false) => CLOCKS_SAVE_INTERVAL,
         };
-        (now.duration_since(self.kept) >= every && kept != *stored).then_some(kept)
+        (now.duration_since(self.last_write) >= interval && updated != *stored).then_some(updated)
     }
 
-    /// Puts what was counted into the document.
+    /// Copies the unsaved progress into the document.
     pub fn write_to(&self, stored: &mut store::Rollout) {
         for role in &mut stored.roles {
             role.soaked_ms = self
@@ -170,7 +170,7 @@ impl Memory {
     }
 }
 
-/// By wave, what a person has resumed in spite of: failures, those that spread, restart loops, drifted members.
+/// What an operator has accepted by resuming, by wave: failures, spreading failures, restart loops and drifted members.
 fn forgiven(role: &store::RoleProgress) -> [&[u64]; 4] {
     [
         &role.forgiven,
@@ -180,9 +180,9 @@ fn forgiven(role: &store::RoleProgress) -> [&[u64]; 4] {
     ]
 }
 
-impl Counted {
+impl Progress {
     fn of(stored: &store::Rollout) -> Self {
-        Counted {
+        Progress {
             state: stored.state,
             roles: stored.roles.clone(),
             inconclusive_ms: stored.inconclusive_ms,
@@ -216,13 +216,13 @@ mod tests {
     }
 
     #[test]
-    fn whoever_controls_a_rollout_next_goes_on_with_its_patience_and_its_deadline() {
+    fn the_next_controller_continues_the_timeout_and_the_deadline() {
         let stored = stored();
         let now = Instant::now();
         let mut memory = Memory::of(&stored, 1, now);
-        let kept_by = |memory: &Memory, ago| memory.to_keep(&stored, now + ago);
-        assert_eq!(kept_by(&memory, KEEP_CLOCKS), None, "nothing was counted");
-        // The soak stands still, as it does without evidence.
+        let checkpoint_after = |memory: &Memory, ago| memory.checkpoint(&stored, now + ago);
+        assert_eq!(checkpoint_after(&memory, CLOCKS_SAVE_INTERVAL), None, "nothing was counted");
+        // The soak time does not advance, as when evidence is missing.
         memory.inconclusive_ms = 840_000;
         let clock = Clock {
             open_ms: 3_000_000,
@@ -230,32 +230,32 @@ mod tests {
             outcomes: 3,
         };
         memory.clocks.insert("agent".into(), clock);
-        assert_eq!(kept_by(&memory, KEEP / 2), None, "it is not time yet");
+        assert_eq!(checkpoint_after(&memory, SAVE_INTERVAL / 2), None, "it is not time yet");
         memory.forgiven.insert("agent".into(), vec![failed(1)]);
-        let kept = kept_by(&memory, KEEP).expect("it is kept");
-        let next = Memory::of(&kept, 2, now);
+        let updated = checkpoint_after(&memory, SAVE_INTERVAL).expect("it is kept");
+        let next = Memory::of(&updated, 2, now);
         assert_eq!(next.inconclusive_ms, 840_000);
         assert_eq!(
-            (kept.roles[0].open_ms, kept.roles[0].quiet_ms),
+            (updated.roles[0].open_ms, updated.roles[0].quiet_ms),
             (3_000_000, 500)
         );
-        assert_eq!(kept.roles[0].forgiven, [1]);
-        assert_eq!(memory.to_keep(&kept, now + KEEP_CLOCKS), None);
-        // Who recovers is forgiven no more, at once.
+        assert_eq!(updated.roles[0].forgiven, [1]);
+        assert_eq!(memory.checkpoint(&updated, now + CLOCKS_SAVE_INTERVAL), None);
+        // The recovery of an accepted failure is stored at once.
         memory.forgiven.insert("agent".into(), vec![failed(0)]);
-        assert!(memory.to_keep(&kept, now).is_some());
+        assert!(memory.checkpoint(&updated, now).is_some());
         memory.forgiven.insert("agent".into(), vec![failed(1)]);
-        // In a freeze of days the clocks alone go on.
+        // During a long freeze only the clocks advance.
         let open_ms = clock.open_ms + 5_000;
         memory
             .clocks
             .insert("agent".into(), Clock { open_ms, ..clock });
-        assert_eq!(memory.to_keep(&kept, now + KEEP), None);
-        assert!(memory.to_keep(&kept, now + KEEP_CLOCKS).is_some());
+        assert_eq!(memory.checkpoint(&updated, now + SAVE_INTERVAL), None);
+        assert!(memory.checkpoint(&updated, now + CLOCKS_SAVE_INTERVAL).is_some());
     }
 
     #[test]
-    fn who_writes_something_else_of_a_rollout_does_not_set_its_clocks_back() {
+    fn an_unrelated_write_does_not_reset_unsaved_progress() {
         let stored = stored();
         let now = Instant::now();
         let mut memory = Memory::of(&stored, 1, now);
@@ -264,22 +264,22 @@ mod tests {
             cause: "ben says pass".into(),
             ..stored.clone()
         };
-        memory.follow(&answered, 2, now);
+        memory.sync_with(&answered, 2, now);
         assert_eq!((memory.version, memory.inconclusive_ms), (2, 840_000));
-        // What it has written itself may be stored without an answer.
-        let kept = store::Rollout {
+        // The controller's own write may be stored even though its proposal failed.
+        let updated = store::Rollout {
             inconclusive_ms: 840_000,
             ..answered.clone()
         };
-        memory.attempted = Some(Counted::of(&kept));
-        memory.follow(&answered, 3, now);
-        memory.follow(&kept, 4, now);
+        memory.attempted = Some(Progress::of(&updated));
+        memory.sync_with(&answered, 3, now);
+        memory.sync_with(&updated, 4, now);
         assert_eq!((memory.version, memory.inconclusive_ms), (4, 840_000));
         let resumed = store::Rollout {
             state: RolloutState::Halted.into(),
             ..stored
         };
-        memory.follow(&resumed, 5, now);
+        memory.sync_with(&resumed, 5, now);
         assert_eq!((memory.version, memory.inconclusive_ms), (5, 0));
     }
 }

@@ -1,4 +1,5 @@
-//! Whom a rollout has missed that was to bring it elsewhere: it goes there by itself.
+//! Gives an ownership override to agents that a completed rollout should have moved to another family or role, but
+//! missed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,13 +16,13 @@ use partition::ledger::now_ms;
 use partition::{Partition, chain, merge};
 use state::inventory::Said;
 
-/// Agents that are changed at one time, so that they share their fsyncs.
-const AT_ONCE: usize = 256;
+/// Concurrent record updates, so that they share their fsyncs.
+const CONCURRENCY: usize = 256;
 
-/// Longer than another leader needs to take over.
+/// A rollout counts as just ended for this long, which exceeds a failover of the control leader.
 const JUST_ENDED_MS: u64 = 60_000;
 
-/// An agent that is still where it was, and the index of its role in the revision that this rollout has brought.
+/// An agent that still has its previous family and role, with the index of its role in the rollout's target revision.
 #[derive(serde::Serialize, serde::Deserialize)]
 struct Missed {
     uid: Uid,
@@ -29,16 +30,17 @@ struct Missed {
     role: usize,
 }
 
-/// Once a rollout is complete, its list decides no more. Its start has named how many agents it takes over, so that nobody
-/// has to say it again for each that was away: it is let go to who claims it.
-pub async fn let_go(cx: &Context, stored: &store::Rollout) {
-    let_go_where(cx, stored, &Sleepers(stored.id.clone()), "it was away in").await;
+/// Moves the members that were offline, since a completed rollout's member list no longer applies. The takeover was
+/// confirmed at the start, so an operator need not confirm it again for each agent.
+pub async fn move_offline_members(cx: &Context, stored: &store::Rollout) {
+    let query = OfflineMembers(stored.id.clone());
+    move_missed(cx, stored, &query, "it was away in").await;
 }
 
-/// Who is on no list, as it joined late, stays in its role, also where the revision gives that to others now; and with the
-/// family that had a stable revision to give it, also where this one claims it above that. This moment tells it from who is
-/// relabelled afterwards.
-pub async fn let_follow(cx: &Context, stored: &store::Rollout) {
+/// Moves late joiners, which are on no member list. They would otherwise keep a role that no longer selects them, or
+/// stay with a family of lower precedence. Only at completion can they be told apart from agents that are relabelled
+/// later.
+pub async fn move_late_joiners(cx: &Context, stored: &store::Rollout) {
     let roles = |revision| -> Vec<Role> {
         let documents = cx.control.read();
         let revision = documents.revision(&stored.family, revision);
@@ -46,9 +48,9 @@ pub async fn let_follow(cx: &Context, stored: &store::Rollout) {
         roles.filter_map(role).collect()
     };
     let (before, now) = (roles(stored.from), roles(stored.to));
-    // Who has lost its role altogether follows without a word.
+    // An agent whose role was removed moves without an override.
     let narrowed = before.into_iter().filter(|before| {
-        let still = named(&now, &before.name);
+        let still = role_index(&now, &before.name);
         still.is_some_and(|still| now[still].selector != before.selector)
     });
     let narrowed: Vec<Role> = narrowed.collect();
@@ -60,20 +62,20 @@ pub async fn let_follow(cx: &Context, stored: &store::Rollout) {
         names.filter(|name| precedence(name) < own).collect()
     };
     if narrowed.is_empty() && lower.is_empty() {
-        return; // nobody can be elsewhere: the whole fleet need not be looked at
+        return; // no agent can have the wrong owner, so skip the scan of the fleet
     }
-    let moved = Moved {
+    let moved = LateJoiners {
         stored: stored.clone(),
         narrowed,
         now,
         lower,
     };
-    let_go_where(cx, stored, &moved, "it joined late in").await;
+    move_missed(cx, stored, &moved, "it joined late in").await;
 }
 
 /// Late joiners that the completed rollout's revision gives to another role or family.
 #[derive(serde::Serialize, serde::Deserialize)]
-struct Moved {
+struct LateJoiners {
     stored: store::Rollout,
     /// Roles of the earlier revision whose selector has changed.
     narrowed: Vec<Role>,
@@ -82,20 +84,20 @@ struct Moved {
     lower: BTreeSet<String>,
 }
 
-partition::client::register!(Moved, "moved");
+partition::client::register!(LateJoiners, "moved");
 
-impl Query for Moved {
+impl Query for LateJoiners {
     type Reply = Vec<Missed>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
-        let Moved {
+        let LateJoiners {
             stored,
             narrowed,
             now,
             lower,
         } = self;
         let columns = partition.index().read();
-        // Members had their wave: who was relabelled since is asked about.
+        // Members were moved by their wave. If one was relabelled since, an operator decides.
         let listed = columns.lists.get(&stored.id);
         let rows = columns.rows.values();
         let rows = rows.filter(|row| listed.is_none_or(|list| list.get(&row.uid).is_none()));
@@ -103,7 +105,7 @@ impl Query for Moved {
             let (family, role) = row.owner()?;
             let since = row.delivery.as_ref().map_or(0, |d| d.owned_since);
             let was_moved = match family == stored.family {
-                true => narrowed[named(narrowed, role)?].selector.matches(row),
+                true => narrowed[role_index(narrowed, role)?].selector.matches(row),
                 false => since >= stored.opening_epoch && lower.contains(family),
             };
             if !was_moved {
@@ -112,8 +114,8 @@ impl Query for Moved {
             let mut matching = (0..now.len()).filter(|at| now[*at].selector.matches(row));
             let only = matching.next()?;
             let stays = family == stored.family && now[only].name == role;
-            let goes = matching.next().is_none() && !stays;
-            goes.then(|| Missed {
+            let moves = matching.next().is_none() && !stays;
+            moves.then(|| Missed {
                 uid: row.uid,
                 from: (family.to_owned(), role.to_owned()),
                 role: only,
@@ -123,11 +125,11 @@ impl Query for Moved {
     }
 }
 
-fn named(roles: &[Role], name: &str) -> Option<usize> {
+fn role_index(roles: &[Role], name: &str) -> Option<usize> {
     roles.iter().position(|role| role.name == name)
 }
 
-async fn let_go_where(
+async fn move_missed(
     cx: &Context,
     stored: &store::Rollout,
     missed: &impl Query<Reply = Vec<Missed>>,
@@ -155,29 +157,17 @@ async fn let_go_where(
             family: stored.family.clone(),
             role: role.clone(),
         };
-        let goes = |agent: &mut store::Agent| {
+        let reassign = |agent: &mut store::Agent| {
             let owner = agent.delivery.as_ref().map(|d| (&d.family, &d.role));
-            let is_there = owner == Some((&missed.from.0, &missed.from.1));
-            if !is_there || agent.resolved_epoch >= stored.opening_epoch {
+            let has_old_owner = owner == Some((&missed.from.0, &missed.from.1));
+            if !has_old_owner || agent.resolved_epoch >= stored.opening_epoch {
                 return None;
             }
             let detail = format!("{}/{}: {why} rollout {}", to.family, to.role, stored.id);
-            let said = Said {
-                granted: Some(to.clone()),
-                epoch,
-                ..Said::default()
-            };
-            said.write(agent);
-            Some(merge::transition(
-                now_ms(),
-                "owner resolved",
-                "",
-                "",
-                &detail,
-            ))
+            Some(write_override(agent, &to, epoch, &detail))
         };
-        match cx.client(at).change(missed.uid, vec![], goes).await {
-            // It may be there, and say nothing new for long.
+        match cx.client(at).change(missed.uid, vec![], reassign).await {
+            // Wake the agent: it may be connected and have nothing to report for a long time.
             Ok(_) => Some((at, missed.uid)),
             Err(error) => {
                 tracing::warn!(agent = %missed.uid, rollout = stored.id, error = %chain(&error),
@@ -187,14 +177,29 @@ async fn let_go_where(
         }
     };
     let changes = futures::stream::iter(found).map(change);
-    let changed: Vec<Option<Located>> = changes.buffer_unordered(AT_ONCE).collect().await;
+    let changed: Vec<Option<Located>> = changes.buffer_unordered(CONCURRENCY).collect().await;
     let changed: Vec<Located> = changed.into_iter().flatten().collect();
     cx.wake(&changed).await;
 }
 
-/// The same for the last rollout of each family: who led before may have died before it was done. Whoever was relabelled long
-/// after its end did not join late in it.
-pub async fn let_go_of_all(cx: &Context) {
+fn write_override(
+    agent: &mut store::Agent,
+    to: &store::Owner,
+    epoch: u64,
+    detail: &str,
+) -> store::Transition {
+    let ownership = Said {
+        granted: Some(to.clone()),
+        epoch,
+        ..Said::default()
+    };
+    ownership.write(agent);
+    merge::transition(now_ms(), "owner resolved", "", "", detail)
+}
+
+/// Repeats both moves for each family's last rollout, in case the previous leader died before finishing them. Late
+/// joiners are moved only if the rollout has just ended, because later a mismatch may come from relabelling.
+pub async fn catch_up(cx: &Context) {
     let mut last: BTreeMap<String, Arc<store::Rollout>> = BTreeMap::new();
     for rollout in cx.control.read().rollouts.values() {
         let found = last.entry(rollout.value.family.clone());
@@ -207,46 +212,47 @@ pub async fn let_go_of_all(cx: &Context) {
         if rollout.state() != store::RolloutState::Completed {
             continue;
         }
-        let_go(cx, rollout).await;
+        move_offline_members(cx, rollout).await;
         if now_ms().saturating_sub(rollout.ended_ms) < JUST_ENDED_MS {
-            let_follow(cx, rollout).await;
+            move_late_joiners(cx, rollout).await;
         }
     }
 }
 
 #[derive(serde::Serialize, serde::Deserialize)]
-struct Sleepers(String);
+struct OfflineMembers(String);
 
-partition::client::register!(Sleepers, "sleepers");
+partition::client::register!(OfflineMembers, "sleepers");
 
-impl Query for Sleepers {
+impl Query for OfflineMembers {
     type Reply = Vec<Missed>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
-        sleepers(partition, &self.0)
+        offline_members(partition, &self.0)
     }
 }
 
-/// Members that are away, or were absent at the start, and still with whom this rollout was to take them from.
-fn sleepers(partition: &Partition, rollout: &str) -> Vec<Missed> {
+/// Members that are offline or were absent at the start, and still have the owner that the rollout was to take them
+/// from.
+fn offline_members(partition: &Partition, rollout: &str) -> Vec<Missed> {
     let columns = partition.index().read();
     let members = columns
         .lists_with_absent(rollout)
         .flat_map(|list| list.iter());
-    let asleep = members.filter_map(|(uid, member)| {
+    let offline = members.filter_map(|(uid, member)| {
         let from = member.taken_from.as_ref()?;
         let row = columns.rows.get(uid)?;
-        let was_away = row.link != Link::Connected
+        let was_offline = row.link != Link::Connected
             || columns
                 .absent
                 .get(rollout)
                 .is_some_and(|list| list.get(uid).is_some());
-        let is_there = was_away && row.owner() == Some((&*from.0, &*from.1));
-        is_there.then(|| Missed {
+        let has_old_owner = was_offline && row.owner() == Some((&*from.0, &*from.1));
+        has_old_owner.then(|| Missed {
             uid: *uid,
             from: (from.0.to_string(), from.1.to_string()),
             role: member.role as usize,
         })
     });
-    asleep.collect()
+    offline.collect()
 }

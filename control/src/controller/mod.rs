@@ -1,9 +1,8 @@
-//! Moves rollouts: observe, plan, propose. All it holds in memory can be lost and is rebuilt from the documents.
+//! The rollout controller: observes, plans and proposes. Its in-memory state can be rebuilt from the documents.
 
-pub mod ask;
-mod board;
 mod churn;
 pub mod evidence;
+pub mod external_checks;
 pub mod inheritance;
 mod memory;
 mod missed;
@@ -11,22 +10,23 @@ mod moves;
 mod observe;
 pub mod prepare;
 mod quotas;
+mod status;
 mod steps;
 pub mod tally;
 pub mod verbs;
 pub mod window;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use fleet::desired_state::Epoch;
 use fleet::reasons::{Located, Waiting};
-use fleet::rollout::{Observed, Plan, State, Step};
+use fleet::rollout::{Observed, Plan, Rollout, State, Step};
 use proto::store::{self, RolloutState};
 use tokio_util::sync::CancellationToken;
 
-pub use board::Board;
 pub use observe::{observe, observe_paced};
+pub use status::StatusCache;
 pub(crate) use steps::promote;
 pub use steps::{restored, set_state};
 pub use verbs::{Verb, VerbError};
@@ -44,24 +44,23 @@ use partition::{chain, millis};
 use state::layout::Region;
 use steps::apply;
 
-/// How often it looks.
+/// The target time between the starts of two reconcile passes.
 const PASS_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The controller.
+/// Reconciles open rollouts while this node leads the control group.
 pub struct Controller {
     cx: Context,
     memory: BTreeMap<String, Memory>,
     divider: quotas::Divider,
-    /// In which it led last.
+    /// The last term in which this node led.
     term: u64,
-    /// Judged in the look that is under way.
+    /// Gate verdicts of the current pass.
     gates: tally::Gates,
 }
 
 // === impl Controller ===
 
 impl Controller {
-    /// Over this node's groups.
     pub fn new(cx: Context) -> Self {
         Controller {
             cx,
@@ -72,7 +71,7 @@ impl Controller {
         }
     }
 
-    /// Looks and moves until told to stop.
+    /// Runs reconcile passes until `stop` is cancelled.
     pub async fn run(mut self, stop: CancellationToken) {
         let mut pause = PASS_INTERVAL;
         while stop
@@ -81,19 +80,19 @@ impl Controller {
             .is_some()
         {
             let leadership = self.cx.control_ledger.leadership();
-            // Also who has just been elected: it may not have everything yet that was decided before.
+            // A newly elected leader may not have applied all earlier entries yet, hence the sync.
             if !leadership.leads || self.cx.control_ledger.sync().await.is_err() {
-                // Whoever moves them next has it from the documents, and so has this node when it is its turn again.
+                // The next leader rebuilds this state from the documents, even if it is this node again.
                 self.memory = BTreeMap::new();
-                *self.cx.waiting.rooms() = board::Rooms::default();
+                *self.cx.waiting.quotas() = status::QuotaStatus::default();
                 self.cx.evidence.keep(&[]);
-                self.cx.tally.rests();
+                self.cx.tally.clear_gates();
                 pause = PASS_INTERVAL;
                 continue;
             }
-            self.divider.leads_in(leadership.term);
+            self.divider.set_term(leadership.term);
             if std::mem::replace(&mut self.term, leadership.term) != leadership.term {
-                missed::let_go_of_all(&self.cx).await;
+                missed::catch_up(&self.cx).await;
             }
             let began = Instant::now();
             if let Err(error) = expire_pins(&self.cx).await {
@@ -101,20 +100,20 @@ impl Controller {
             }
             self.gates = tally::Gates::default();
             let unread = if self.is_idle() {
-                *self.cx.waiting.rooms() = board::Rooms::default();
+                *self.cx.waiting.quotas() = status::QuotaStatus::default();
                 self.cx.sync_unsummarized().await
             } else {
                 self.reconcile(began).await
             };
             let took = began.elapsed();
-            self.cx.tally.looked(took, &unread, self.gates);
-            pause = rest(took);
+            self.cx.tally.record_pass(took, &unread, self.gates);
+            pause = pause_after(took);
         }
     }
 
     /// With no open rollout and no budget, nothing is decided from the partitions' data.
     fn is_idle(&mut self) -> bool {
-        self.open().is_empty() && Limits::of(&self.cx.control.read()).is_empty()
+        self.open_rollouts().is_empty() && Limits::of(&self.cx.control.read()).is_empty()
     }
 
     /// Divides the quotas and advances each open rollout. Returns the partitions that could not be read.
@@ -122,16 +121,17 @@ impl Controller {
         let unread = self.cx.sync_all().await;
         quotas::divide(&self.cx, &mut self.divider, &unread, began).await;
         let unavailable = regions::of_partitions(&self.cx, &unread);
-        for id in self.open() {
+        for id in self.open_rollouts() {
             if let Err(error) = self.step(&id, &unavailable).await {
-                self.cx.tally.failed();
+                self.cx.tally.record_error();
                 tracing::warn!(rollout = id, error = %chain(&error), "could not advance the rollout; retrying");
             }
         }
         unread
     }
 
-    fn open(&mut self) -> Vec<String> {
+    /// Lists the open rollouts, and drops the in-memory state of all others.
+    fn open_rollouts(&mut self) -> Vec<String> {
         let documents = self.cx.control.read();
         let open: Vec<_> = documents
             .rollouts
@@ -142,7 +142,7 @@ impl Controller {
         drop(documents);
         self.memory.retain(|id, _| open.contains(id));
         self.cx.waiting.keep(&open);
-        self.cx.asker.keep(&open);
+        self.cx.check_runner.keep(&open);
         self.cx.evidence.keep(&open);
         open
     }
@@ -170,62 +170,47 @@ impl Controller {
             }
             RolloutState::Planned => return prepare::prepare(&cx, version, stored).await,
             RolloutState::AwaitingApproval => return await_approval(&cx, version, stored).await,
-            // As a restore leaves it. There are no lists to be looked at.
+            // A restore halted it before it had member lists, so there is nothing to count.
             RolloutState::Halted if !stored.prepared => {
                 self.cx.waiting.write(id, vec![Waiting::NotStarted.into()]);
                 return Ok(());
             }
             _ => {}
         }
+        self.advance(&cx, version, stored, awaited).await
+    }
+
+    /// Observes a rollout that has its member lists, plans its next steps and commits them.
+    async fn advance(
+        &mut self,
+        cx: &Context,
+        version: u64,
+        stored: store::Rollout,
+        awaited: Option<Located<Waiting>>,
+    ) -> Result<(), ProposeError> {
+        let id = &stored.id.clone();
         let now = Instant::now();
         let (elapsed_ms, mut rollout) = {
             let memory = self
                 .memory
                 .entry(id.to_owned())
                 .or_insert_with(|| Memory::of(&stored, version, now));
-            memory.follow(&stored, version, now);
-            let elapsed = memory.looks(now);
+            memory.sync_with(&stored, version, now);
+            let elapsed = memory.start_pass(now);
             let mut rollout = self.cx.control.read().domain(&stored);
-            memory.count_in(&mut rollout);
-            // A pause of our own, e.g. a suspended machine, is no soak.
+            memory.apply_to(&mut rollout);
+            // Capped, so that a stall of this process, such as a suspended machine, does not count as soak time.
             (millis(elapsed.min(4 * PASS_INTERVAL)), rollout)
         };
-        // One that a person has stand still decides nothing: its members need not be looked at.
-        let moves = matches!(rollout.state, State::Running | State::RollingBack);
-        let stored_in = Epoch::new(cx.control.read().incarnation(), version);
-        let (mut observed, incomplete) = match moves || rollout.is_watched() {
-            true => {
-                let (cx, stored) = (cx.clone(), stored.clone());
-                let seen = aside(move || observe_paced(&cx, &stored, stored_in)).await;
-                seen.unwrap_or_default()
-            }
-            false => Default::default(),
+        let seen = collect_evidence(cx, version, &stored, &rollout).await;
+        let Some((mut observed, incomplete)) = seen else {
+            return Ok(()); // the node is stopping
         };
-        cx.asker.look(&stored, &rollout, &observed);
-        observed.findings = cx.asker.findings(&stored);
-        let measured = {
-            let (cx, stored, rollout) = (cx.clone(), stored.clone(), rollout.clone());
-            aside(move || track(|| cx.evidence.pass(&cx, &stored, &rollout))).await
-        };
-        let Some((measured, missed)) = measured else {
-            return Ok(()); // the node stops
-        };
-        evidence::add_findings(&measured, &mut observed.findings);
-        // A part of a sample can fail a check, but not pass it.
-        if !missed.is_empty() {
-            cx.evidence.measure_again(id);
-            observed.evidence_age_ms = None;
-        }
-        observed.freeze =
-            self.cx
-                .control
-                .read()
-                .freeze(&stored.family, &stored.takes_from, &rollout, now_ms());
-        // Put back only with a plan: after a refill, or an error in one, the remembered soak is void.
+        // Reinserted only if there is a plan: a refill, even one that failed, invalidates the soak time in memory.
         let Some(mut memory) = self.memory.remove(id) else {
             return Ok(());
         };
-        let complete_regions = regions::without(&cx, |region| incomplete.contains(&region.name));
+        let complete_regions = regions::without(cx, |region| incomplete.contains(&region.name));
         let next = memory.churn.plan(
             &complete_regions,
             (version, &stored),
@@ -239,19 +224,20 @@ impl Controller {
         self.memory.insert(id.to_owned(), memory);
         self.gates.add(&next.verdicts);
         rollout.inconclusive_ms = next.inconclusive_ms;
-        let awaited = awaited.filter(|_| moves);
+        let awaited = awaited.filter(|_| is_active(&rollout));
         let waiting = awaited.into_iter().chain(next.waiting.iter().cloned());
         cx.waiting.write(id, waiting.collect());
         cx.waiting.write_churn(id, observed.churn.clone());
-        self.remember(&cx, version, stored, next, observed, now)
+        self.commit(cx, version, stored, next, observed, now)
             .await
     }
 
-    async fn remember(
+    /// Commits a plan's steps, or only the rollout's progress if it has none.
+    async fn commit(
         &mut self,
         cx: &Context,
         version: u64,
-        stored: store::Rollout,
+        mut stored: store::Rollout,
         next: Plan,
         observed: Observed,
         now: Instant,
@@ -260,40 +246,24 @@ impl Controller {
         let Some(memory) = self.memory.get_mut(id) else {
             return Ok(());
         };
-        memory.learn(&next);
+        memory.record_plan(&next);
         if next.steps.is_empty() {
-            if let Some(mut kept) = memory.to_keep(&stored, now) {
-                cx.evidence.record(&mut kept);
-                memory.writes(&kept, now);
-                let change = entry(
-                    vec![put(table::ROLLOUT, id.as_str(), version, &kept)],
-                    vec![],
-                );
-                let version = cx.control_ledger.propose(change).await?;
-                memory.wrote(&kept, version);
-            }
-            return Ok(());
+            return save_progress(cx, memory, (version, &stored), now).await;
         }
-        let mut stored = stored;
         memory.write_to(&mut stored);
         let fences = next
             .steps
             .iter()
             .any(|step| matches!(step, Step::Stop { .. } | Step::Pause { .. }));
         let completes = next.steps.contains(&Step::Complete);
-        let stop = next.steps.iter().find_map(|step| match step {
-            Step::Stop {
-                role, wave, cause, ..
-            } => Some(Located::wave(role, *wave, cause).to_string()),
-            _ => None,
-        });
+        let stop = next.steps.iter().find_map(stop_cause);
         let ended = stored.clone();
         let steps: Vec<_> = next.steps.iter().map(tally::step_name).collect();
         let shared = cx.clone();
         let change =
-            aside(move || track(|| apply(&shared, stored, version, &next.steps, &observed)));
+            run_blocking(move || track(|| apply(&shared, stored, version, &next.steps, &observed)));
         let Some((mut change, missed)) = change.await else {
-            return Ok(()); // the node stops
+            return Ok(()); // the node is stopping
         };
         // Only a stop or a pause may go ahead without some partition.
         if !fences && !missed.is_empty() {
@@ -310,17 +280,83 @@ impl Controller {
             change.acts.extend(halt.acts);
         }
         cx.control_ledger.propose(change).await?;
-        cx.tally.stepped(&steps);
+        cx.tally.record_steps(&steps);
         self.memory.remove(id);
         // The child of an overlay's rollout changes no agent's family or role.
         if completes && ended.parent.is_empty() {
-            missed::let_go(cx, &ended).await;
-            missed::let_follow(cx, &ended).await;
+            missed::move_offline_members(cx, &ended).await;
+            missed::move_late_joiners(cx, &ended).await;
         }
         if fences {
             cx.fence().await?;
         }
         Ok(())
+    }
+}
+
+fn is_active(rollout: &Rollout) -> bool {
+    matches!(rollout.state, State::Running | State::RollingBack)
+}
+
+/// Collects what a plan depends on, and names the regions that lack evidence. `None` if the node is stopping.
+async fn collect_evidence(
+    cx: &Context,
+    version: u64,
+    stored: &store::Rollout,
+    rollout: &Rollout,
+) -> Option<(Observed, BTreeSet<String>)> {
+    // A rollout that an operator has paused or halted decides nothing, so its members are not counted.
+    let stored_in = Epoch::new(cx.control.read().incarnation(), version);
+    let (mut observed, incomplete) = match is_active(rollout) || rollout.is_watched() {
+        true => {
+            let (cx, stored) = (cx.clone(), stored.clone());
+            let seen = run_blocking(move || observe_paced(&cx, &stored, stored_in)).await;
+            seen.unwrap_or_default()
+        }
+        false => Default::default(),
+    };
+    cx.check_runner.start_due(stored, rollout, &observed);
+    observed.findings = cx.check_runner.findings(stored);
+    let measured = {
+        let (cx, stored, rollout) = (cx.clone(), stored.clone(), rollout.clone());
+        run_blocking(move || track(|| cx.evidence.pass(&cx, &stored, &rollout))).await
+    };
+    let (measured, missed) = measured?;
+    evidence::add_findings(&measured, &mut observed.findings);
+    // An incomplete sample can fail a check, but not pass it.
+    if !missed.is_empty() {
+        cx.evidence.measure_again(&stored.id);
+        observed.evidence_age_ms = None;
+    }
+    let documents = cx.control.read();
+    observed.freeze = documents.freeze(&stored.family, &stored.takes_from, rollout, now_ms());
+    Some((observed, incomplete))
+}
+
+/// Stores the rollout's unsaved progress, if a write is due.
+async fn save_progress(
+    cx: &Context,
+    memory: &mut Memory,
+    (version, stored): (u64, &store::Rollout),
+    now: Instant,
+) -> Result<(), ProposeError> {
+    if let Some(mut updated) = memory.checkpoint(stored, now) {
+        cx.evidence.record(&mut updated);
+        memory.begin_write(&updated, now);
+        let write = put(table::ROLLOUT, stored.id.as_str(), version, &updated);
+        let change = entry(vec![write], vec![]);
+        let version = cx.control_ledger.propose(change).await?;
+        memory.end_write(&updated, version);
+    }
+    Ok(())
+}
+
+fn stop_cause(step: &Step) -> Option<String> {
+    match step {
+        Step::Stop {
+            role, wave, cause, ..
+        } => Some(Located::wave(role, *wave, cause).to_string()),
+        _ => None,
     }
 }
 
@@ -361,26 +397,26 @@ fn awaited_regions(
     (!name.is_empty()).then(|| Waiting::RegionUnavailable { name }.into())
 }
 
-/// How long to rest after a pass that took so long: a large fleet must not keep a processor busy. The rest is capped,
-/// because a pass that took seconds has been waiting for a leader, and rollouts are already late.
-fn rest(looked: Duration) -> Duration {
+/// The pause after a pass grows with its duration, so that a large fleet does not occupy a whole core. It is capped,
+/// because a pass that took seconds was waiting for a leader, and rollouts are already late.
+fn pause_after(took: Duration) -> Duration {
     PASS_INTERVAL
-        .saturating_sub(looked)
-        .max(3 * looked.min(PASS_INTERVAL))
+        .saturating_sub(took)
+        .max(3 * took.min(PASS_INTERVAL))
 }
 
-/// Looks at every agent, off the threads that answer them; none: the node stops.
-async fn aside<T: Send + 'static>(look: impl FnOnce() -> T + Send + 'static) -> Option<T> {
-    partition::runtime::unblock(look).await.ok()
+/// Runs a scan off the threads that serve agents. `None` if the node is stopping.
+async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
+    partition::runtime::unblock(work).await.ok()
 }
 
-/// Ends the pins whose time is over: the program names them no more.
+/// Marks expired pins as ended, which removes them from the desired state.
 async fn expire_pins(cx: &Context) -> Result<(), ProposeError> {
     let now = now_ms();
     let (writes, acts): (Vec<_>, Vec<_>) = {
         let documents = cx.control.read();
         let pins = documents.pins.values();
-        let over = pins.filter(|pin| !pin.value.ended && pin.value.until_ms <= now);
+        let expired = pins.filter(|pin| !pin.value.ended && pin.value.until_ms <= now);
         let end = |pin: &Doc<store::Pin>| {
             let ended = store::Pin {
                 ended: true,
@@ -388,20 +424,16 @@ async fn expire_pins(cx: &Context) -> Result<(), ProposeError> {
             };
             let object = format!("pin/{}", ended.name);
             let write = put(table::PIN, ended.name.as_str(), pin.version, &ended);
-            (
-                write,
-                act("controller", "pin.expire", object, String::new()),
-            )
+            let event = act("controller", "pin.expire", object, String::new());
+            (write, event)
         };
-        over.map(end).unzip()
+        expired.map(end).unzip()
     };
     if writes.is_empty() {
         return Ok(());
     }
-    cx.control_ledger
-        .propose(entry(writes, acts))
-        .await
-        .map(|_| ())
+    cx.control_ledger.propose(entry(writes, acts)).await?;
+    Ok(())
 }
 
 #[cfg(test)]
@@ -409,8 +441,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pass_that_waited_for_a_leader_is_not_followed_by_a_long_rest() {
-        let rest_ms = |pass_ms| rest(Duration::from_millis(pass_ms)).as_millis();
-        assert_eq!([10, 200, 5_000].map(rest_ms), [490, 600, 1_500]);
+    fn a_pass_that_waited_for_a_leader_is_not_followed_by_a_long_pause() {
+        let pause_ms = |pass_ms| pause_after(Duration::from_millis(pass_ms)).as_millis();
+        assert_eq!([10, 200, 5_000].map(pause_ms), [490, 600, 1_500]);
     }
 }

@@ -17,8 +17,8 @@ use proto::uid::Uid;
 use serde::{Deserialize, Serialize};
 use state::inheritance::{carry_over, has_moved, rank};
 
-use super::aside;
-use super::inheritance::{AT_ONCE, PAUSE, REST};
+use super::run_blocking;
+use super::inheritance::{CONCURRENCY, PAUSE, PAUSE_FACTOR};
 use crate::Context;
 
 /// The longest pause between two scans. It is shorter than the time for which a moved agent's first offer waits.
@@ -38,9 +38,9 @@ type Cursor = (u64, [u8; 16]);
 type Cursors = BTreeMap<usize, Cursor>;
 
 #[derive(Default)]
-struct Found {
-    /// Agents with their records' partitions.
-    twice: BTreeSet<(Uid, [usize; 2])>,
+struct ScanResult {
+    /// Agents that have two records, with the partitions of both.
+    duplicates: BTreeSet<(Uid, [usize; 2])>,
     /// See [`Changes::stopped`].
     stopped: Vec<(usize, Uid)>,
 }
@@ -54,16 +54,16 @@ pub(super) async fn run(cx: &Context) {
             continue;
         }
         let (began, shared) = (Instant::now(), cx.clone());
-        let scanned = aside(move || (scan(&shared, &mut cursors), cursors));
-        let found: Found;
+        let scanned = run_blocking(move || (scan(&shared, &mut cursors), cursors));
+        let found: ScanResult;
         (found, cursors) = scanned.await.unwrap_or_default();
-        pause = (began.elapsed() * REST).clamp(PAUSE, PAUSE_MAX);
+        pause = (began.elapsed() * PAUSE_FACTOR).clamp(PAUSE, PAUSE_MAX);
 
         let mut merges = Vec::new();
-        for (uid, partitions) in found.twice {
+        for (uid, partitions) in found.duplicates {
             merges.push(async move { (partitions, merge_records(cx, uid, partitions).await) });
         }
-        let mut merges = futures::stream::iter(merges).buffer_unordered(AT_ONCE);
+        let mut merges = futures::stream::iter(merges).buffer_unordered(CONCURRENCY);
         while let Some((partitions, merged)) = merges.next().await {
             if let Err(error) = merged {
                 tracing::warn!(error = %chain(&error), "could not merge the records of an agent that moved; retrying");
@@ -79,11 +79,11 @@ pub(super) async fn run(cx: &Context) {
     }
 }
 
-fn scan(cx: &Context, cursors: &mut Cursors) -> Found {
-    let (layout, mut found) = (cx.layout(), Found::default());
+fn scan(cx: &Context, cursors: &mut Cursors) -> ScanResult {
+    let (layout, mut found) = (cx.layout(), ScanResult::default());
     let since = |at| (at, ChangedSince(cursors.remove(&at).unwrap_or_default()));
     let queries: Vec<_> = layout.partitions().map(since).collect();
-    // By the partition that is asked, and the one that knows the agents.
+    // Keyed by the partition to query and the partition that reported the agents.
     let mut lookups: BTreeMap<(usize, usize), Vec<Uid>> = BTreeMap::new();
     for ((at, _), reply) in queries.iter().zip(cx.scatter(&queries)) {
         let Some(changes) = reply else { continue };
@@ -106,7 +106,7 @@ fn scan(cx: &Context, cursors: &mut Cursors) -> Found {
         let partitions = [other.min(at), other.max(at)];
         match reply {
             Some(uids) => found
-                .twice
+                .duplicates
                 .extend(uids.into_iter().map(|uid| (uid, partitions))),
             None => _ = cursors.remove(&other),
         }
@@ -134,12 +134,7 @@ async fn merge_records(cx: &Context, uid: Uid, partitions: [usize; 2]) -> Result
     let (from, to, object) = (cx.client(from), cx.client(to), format!("agent/{uid}"));
 
     let detail = format!("orders, labels and refusals of its record in region {left}");
-    let acts = vec![act(
-        "controller",
-        "agent.inherit",
-        object.clone(),
-        detail.clone(),
-    )];
+    let acts = vec![act("controller", "agent.inherit", object.clone(), detail.clone())];
     let inherits = |agent: &mut store::Agent| {
         let before = agent.clone();
         carry_over(agent, &old);
@@ -166,12 +161,8 @@ async fn merge_records(cx: &Context, uid: Uid, partitions: [usize; 2]) -> Result
 /// The record that has the order may be in a region that is down, so the agent's own report stands in for it.
 async fn keep_stopped(cx: &Context, at: usize, uid: Uid) -> Result<(), Error> {
     let detail = "it was already stopped when it registered";
-    let acts = vec![act(
-        "controller",
-        "agent.stop",
-        format!("agent/{uid}"),
-        detail.to_owned(),
-    )];
+    let object = format!("agent/{uid}");
+    let acts = vec![act("controller", "agent.stop", object, detail.to_owned())];
     let stop = |agent: &mut store::Agent| {
         (agent.delivery.is_none() && agent.predecessor.is_empty()).then(|| {
             agent.stopped = true;
@@ -182,7 +173,7 @@ async fn keep_stopped(cx: &Context, at: usize, uid: Uid) -> Result<(), Error> {
     cx.client(at).change(uid, acts, stop).await.map(drop)
 }
 
-/// Asks for the agents that have connected, left or been lost after this cursor.
+/// Finds the agents that have connected, left or been lost after this cursor.
 #[derive(Serialize, Deserialize)]
 struct ChangedSince(Cursor);
 
@@ -233,7 +224,7 @@ impl Query for ChangedSince {
     }
 }
 
-/// Asks which of these agents have a record.
+/// Finds those of these agents that have a record.
 #[derive(Serialize, Deserialize)]
 struct Known(Vec<Uid>);
 
@@ -249,7 +240,7 @@ impl Query for Known {
     }
 }
 
-/// Asks when an agent was last seen, and how long a silent one takes to be lost.
+/// Returns when an agent was last seen, and how long a silent one takes to be lost.
 #[derive(Serialize, Deserialize)]
 struct Seen(Uid);
 

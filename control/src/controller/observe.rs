@@ -1,4 +1,4 @@
-//! What the partitions see of a rollout's members.
+//! Counts a rollout's members across the partitions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,11 +15,11 @@ use partition::client::rollouts::Observe;
 use partition::client::{PartitionInfo, track};
 use partition::runtime::Instant;
 
-/// Members of whom one look finds anew where they stand, once what all of them rest on has changed: a million after the
-/// opening of a wave are eight looks, and none of them holds up the other rollouts for long.
+/// Members whose status one pass recomputes after a change that invalidates all of them, such as opening a wave. A
+/// million members take eight passes, none of which delays other rollouts for long.
 const RECOUNT_MAX: usize = 125_000;
 
-/// What the partitions see of the members, by role name and wave.
+/// Counts the members by role name and wave.
 pub fn observe(cx: &Context, stored: &store::Rollout) -> Observed {
     count(cx, stored, Pace::whole(), Epoch(0)).0
 }
@@ -41,7 +41,7 @@ pub fn observe_paced(
 struct Part {
     info: PartitionInfo,
     counts: MemberCounts,
-    /// None if the reply is no evidence.
+    /// `None` if the reply does not count as evidence.
     age_ms: Option<u64>,
 }
 
@@ -51,14 +51,14 @@ impl Part {
     }
 }
 
-/// By partition. None if it does not respond.
-fn ask(cx: &Context, stored: &store::Rollout, pace: Pace, stored_in: Epoch) -> Vec<Option<Part>> {
-    let (asked, query) = (Instant::now(), Observe(stored.clone(), pace.into()));
+/// The reply of each partition, or `None` if it does not respond.
+fn query_partitions(cx: &Context, stored: &store::Rollout, pace: Pace, stored_in: Epoch) -> Vec<Option<Part>> {
+    let (sent, query) = (Instant::now(), Observe(stored.clone(), pace.into()));
     let (replies, missed) = track(|| cx.gather_each(&query));
-    let took_ms = partition::millis(asked.elapsed());
+    let took_ms = partition::millis(sent.elapsed());
     let part = |(at, reply): (usize, Option<(PartitionInfo, MemberCounts, bool)>)| {
         let (info, counts, is_whole) = reply?;
-        // A replica that was read a moment ago may not have the list yet: what it lacks is no member that is gone.
+        // A lagging replica may not have the whole member list yet. Its missing members must not count as gone.
         let listed = stored.members_by_partition.get(at);
         let is_evidence = is_whole
             && listed.is_none_or(|listed| counts.listed >= *listed)
@@ -91,7 +91,7 @@ fn count(
     let mut observed = without_members(stored);
     let (mut visible, mut incomplete) = (BTreeMap::new(), BTreeSet::new());
     let mut listed = 0;
-    let parts = ask(cx, stored, pace, stored_in);
+    let parts = query_partitions(cx, stored, pace, stored_in);
     for region in cx.layout().regions() {
         let part = |at: usize| parts.get(at).and_then(Option::as_ref);
         let parts: Vec<Option<&Part>> = region.partitions.clone().map(part).collect();
@@ -135,7 +135,7 @@ fn count(
     (observed, incomplete)
 }
 
-/// Every wave is there, because a wave can have given all its members to earlier ones.
+/// Zero counts for every wave, because a wave may have given all its members to earlier ones.
 fn without_members(stored: &store::Rollout) -> Observed {
     let mut observed = Observed {
         evidence_age_ms: Some(0),
@@ -201,7 +201,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn members_whose_list_has_not_come_yet_are_no_evidence() {
+    async fn a_missing_member_list_is_not_evidence() {
         let cx = Context::in_memory().await;
         let rollout = |members| store::Rollout {
             id: "ro-1".into(),

@@ -1,5 +1,5 @@
-//! Divides what may be in work at once among partitions, twice a second: asks them, and tells them what they get. What
-//! that is, [`state::partition::quotas`] says.
+//! Divides the limits on updating agents among the partitions: collects their counts and sends them their quotas.
+//! [`state::partition::quotas`] calculates the division.
 
 use std::collections::BTreeMap;
 
@@ -9,17 +9,17 @@ use state::partition::occupancy::Occupancy;
 use state::partition::quotas::{Given, Rules, loads, quotas};
 use state::partition::room::Lane;
 
-use super::board::Rooms;
+use super::status::QuotaStatus;
 use crate::Context;
 use partition::client::{Info, Query, Uncounted};
 use partition::control::rollout_state;
 use partition::runtime::Instant;
 use partition::{Counted, Partition};
 
-/// What this controller has given, by a clock that begins with it.
+/// The quotas that this controller has granted. Times are relative to `began`.
 pub struct Divider {
     began: Instant,
-    given: Given,
+    granted: Given,
     /// By partition, what its leader counted last. It stands in for a partition of which no replica responds.
     last: BTreeMap<usize, LastCount>,
 }
@@ -31,19 +31,18 @@ struct LastCount {
 }
 
 impl Divider {
-    /// It has given nothing yet.
     pub fn new() -> Self {
         Divider {
             began: Instant::now(),
-            given: Given::nothing(0),
+            granted: Given::nothing(0),
             last: BTreeMap::new(),
         }
     }
 
-    /// This node leads the control group in this term.
-    pub fn leads_in(&mut self, term: u64) {
+    /// Records that this node leads the control group in `term`.
+    pub fn set_term(&mut self, term: u64) {
         let now_ms = self.ms(Instant::now());
-        self.given.leads_in(term, now_ms);
+        self.granted.leads_in(term, now_ms);
     }
 
     fn ms(&self, at: Instant) -> u64 {
@@ -51,54 +50,32 @@ impl Divider {
     }
 }
 
-/// Counts, divides, and lets go. `unread`: partitions, by name, whose stored offers are not known here up to `read`.
+/// Suspends the partitions' quotas, counts, and grants new ones. `unread` names the partitions that could not be synced
+/// in the pass that began at `read`.
 pub async fn divide(cx: &Context, divider: &mut Divider, unread: &[String], read: Instant) {
     let infos: Vec<_> = cx.gather(&Info).collect();
     let limited = infos.iter().any(|info| info.has_quotas);
     if !limited {
-        *cx.waiting.rooms() = Rooms::default();
+        *cx.waiting.quotas() = QuotaStatus::default();
         return;
     }
     let rules = rules(cx);
-    // From here to the new quotas nothing is granted.
-    let count = divider.given.count();
+    // No limited offer is made from here until the new quotas arrive.
+    let count = divider.granted.count();
     let counting = (0..cx.clients().len()).map(|at| cx.hold_rooms(at, count));
     let counted = futures::future::join_all(counting).await;
-    // Somebody else divides by now, and has counted all of them or will.
+    // A newer controller has counted every partition, or is about to.
     if counted.iter().any(|c| matches!(c, Err(Uncounted::Older))) {
-        let term = divider.given.term();
+        let term = divider.granted.term();
         tracing::info!(term, "a newer controller has taken over the quotas");
         return;
     }
-    let offer_open_ms = infos
-        .iter()
-        .map(|info| info.offer_open_ms)
-        .max()
-        .unwrap_or(0);
-    let mut silent = Vec::new();
-    for (at, counted) in counted.iter().enumerate() {
-        if let Ok(counted) = counted {
-            let (domains, bounds) = (counted.occupancy.domains.clone(), counted.bounds.clone());
-            divider.last.insert(at, LastCount { domains, bounds });
-            continue;
-        }
-        // If it could be read a moment ago, it is busy and not cut off, and what it has offered is stored. Otherwise
-        // another node may have begun to lead it, and open offers had their time again.
-        let offers_live_ms = if unread.contains(&cx.client(at).name()) {
-            2 * offer_open_ms
-        } else {
-            0
-        };
-        let given = divider.given.to(at, offers_live_ms, divider.ms(read));
-        let Some(quotas) = given.or_else(|| is_region_down(cx, at, unread).then(BTreeMap::new))
-        else {
-            // Nothing that is limited is offered until that is known.
-            *cx.waiting.rooms() = Rooms::default();
-            return;
-        };
-        silent.push((at, StoredOffers(quotas)));
-    }
-    let Some(unanswered) = estimate(cx, divider, silent).await else {
+    let offer_open_ms = infos.iter().map(|it| it.offer_open_ms).max().unwrap_or(0);
+    let Some(unreachable) = record_counts(cx, divider, &counted, (unread, read), offer_open_ms) else {
+        *cx.waiting.quotas() = QuotaStatus::default();
+        return;
+    };
+    let Some(unanswered) = estimate(cx, divider, unreachable).await else {
         return;
     };
     let mut unanswered = unanswered.into_iter();
@@ -113,18 +90,48 @@ pub async fn divide(cx: &Context, divider: &mut Divider, unread: &[String], read
     let (occupied, bounds): (Vec<_>, Vec<_>) =
         seen.into_iter().map(|c| (c.occupancy, c.bounds)).unzip();
     let quotas = quotas(&rules, &occupied, &bounds);
-    *cx.waiting.rooms() = Rooms {
-        crowded: crowded(&occupied, &bounds, &quotas),
+    *cx.waiting.quotas() = QuotaStatus {
+        blocked: blocked(&occupied, &bounds, &quotas),
         loads: Some(loads(&occupied, &bounds)),
     };
     let now_ms = divider.ms(Instant::now());
-    divider.given.renew(&answered, &bounds, &quotas, now_ms);
-    let opening = answered.iter().enumerate().zip(&quotas);
-    let opening = opening.filter_map(|((at, answered), quotas)| {
+    divider.granted.renew(&answered, &bounds, &quotas, now_ms);
+    let grants = answered.iter().enumerate().zip(&quotas);
+    let grants = grants.filter_map(|((at, answered), quotas)| {
         let count = (*answered)?;
         Some(cx.open_rooms(at, count, quotas))
     });
-    futures::future::join_all(opening).await;
+    futures::future::join_all(grants).await;
+}
+
+/// Remembers the counts that arrived, and returns the other partitions with the quotas that they may still be using.
+/// `None` if those are unknown, in which case no limited offer may be made.
+fn record_counts(
+    cx: &Context,
+    divider: &mut Divider,
+    counted: &[Result<Counted, Uncounted>],
+    (unread, read): (&[String], Instant),
+    offer_open_ms: u64,
+) -> Option<Vec<(usize, StoredOffers)>> {
+    let mut unreachable = Vec::new();
+    for (at, counted) in counted.iter().enumerate() {
+        if let Ok(counted) = counted {
+            let (domains, bounds) = (counted.occupancy.domains.clone(), counted.bounds.clone());
+            divider.last.insert(at, LastCount { domains, bounds });
+            continue;
+        }
+        // A partition that was just synced is busy rather than cut off, and its offers are visible. Otherwise another
+        // node may have taken it over, which restarts the timeout of its open offers.
+        let offers_live_ms = if unread.contains(&cx.client(at).name()) {
+            2 * offer_open_ms
+        } else {
+            0
+        };
+        let granted = divider.granted.to(at, offers_live_ms, divider.ms(read));
+        let quotas = granted.or_else(|| is_region_down(cx, at, unread).then(BTreeMap::new))?;
+        unreachable.push((at, StoredOffers(quotas)));
+    }
+    Some(unreachable)
 }
 
 /// Whether this partition's whole region is unavailable. What it may have in flight must not hold up the other regions.
@@ -140,35 +147,32 @@ fn is_region_down(cx: &Context, partition: usize, unread: &[String]) -> bool {
     })
 }
 
-/// What partitions whose leaders do not answer may have in flight, by any replica or else by their last count. They ask
-/// for nothing. None: the node stops.
+/// Estimates what partitions with an unresponsive leader have in flight, from any replica or else from their last count.
+/// The estimates have no waiting agents. `None` if the node is stopping.
 async fn estimate(
     cx: &Context,
     divider: &Divider,
-    silent: Vec<(usize, StoredOffers)>,
+    unreachable: Vec<(usize, StoredOffers)>,
 ) -> Option<Vec<Counted>> {
-    if silent.is_empty() {
+    if unreachable.is_empty() {
         return Some(vec![]);
     }
     let cx = cx.clone();
-    let (stored, silent) = super::aside(move || (cx.scatter(&silent), silent)).await?;
+    let (stored, unreachable) = super::run_blocking(move || (cx.scatter(&unreachable), unreachable)).await?;
     let estimate = |(stored, (at, quotas)): (Option<Counted>, (usize, StoredOffers))| {
         stored.unwrap_or_else(|| {
             let LastCount { domains, bounds } = divider.last.get(&at).cloned().unwrap_or_default();
-            Counted::unanswered(
-                Occupancy {
-                    domains,
-                    ..Occupancy::default()
-                },
-                bounds,
-                &quotas.0,
-            )
+            let occupancy = Occupancy {
+                domains,
+                ..Occupancy::default()
+            };
+            Counted::unanswered(occupancy, bounds, &quotas.0)
         })
     };
-    Some(stored.into_iter().zip(silent).map(estimate).collect())
+    Some(stored.into_iter().zip(unreachable).map(estimate).collect())
 }
 
-/// The offers that are stored for a partition whose leader does not answer, bounded by the quotas it was given.
+/// The offers that are stored for a partition whose leader does not respond, bounded by the quotas it was given.
 #[derive(serde::Serialize, serde::Deserialize)]
 struct StoredOffers(BTreeMap<Lane, u64>);
 
@@ -178,28 +182,28 @@ impl Query for StoredOffers {
     type Reply = Counted;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
-        partition.seen_here(&self.0)
+        partition.count_on_replica(&self.0)
     }
 }
 
-/// By rollout and role, for how many members there was no room.
-fn crowded(
+/// The number of waiting members that the new quotas do not cover, by rollout and role.
+fn blocked(
     occupied: &[Occupancy],
     bounds: &[BTreeMap<Lane, u64>],
     quotas: &[BTreeMap<Lane, u64>],
 ) -> BTreeMap<(String, String), u64> {
-    let mut crowded = BTreeMap::new();
+    let mut blocked = BTreeMap::new();
     for ((occupied, bounds), quotas) in occupied.iter().zip(bounds).zip(quotas) {
-        for (lane, (due, _)) in &occupied.waiting {
-            let of = |lanes: &BTreeMap<Lane, u64>| lanes.get(lane).copied().unwrap_or(0);
+        for (key, (due, _)) in &occupied.waiting {
+            let of = |by_key: &BTreeMap<Lane, u64>| by_key.get(key).copied().unwrap_or(0);
             let missing = due.saturating_sub(of(quotas).saturating_sub(of(bounds)));
-            if missing > 0 && !lane.rollout.is_empty() {
-                let key = (lane.rollout.clone(), lane.role.clone());
-                *crowded.entry(key).or_default() += missing;
+            if missing > 0 && !key.rollout.is_empty() {
+                let role = (key.rollout.clone(), key.role.clone());
+                *blocked.entry(role).or_default() += missing;
             }
         }
     }
-    crowded
+    blocked
 }
 
 fn rules(cx: &Context) -> Rules {

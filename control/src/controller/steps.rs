@@ -55,12 +55,8 @@ pub fn apply(
         next.target = documents.target(&next, &stored.id);
         stored.ended_ms = now_ms();
         stored.ended_counts = ended_counts(observed);
-        writes.push(put(
-            table::FAMILY,
-            stored.family.as_str(),
-            family.version,
-            &next,
-        ));
+        let name = stored.family.as_str();
+        writes.push(put(table::FAMILY, name, family.version, &next));
     }
     writes.push(put(table::ROLLOUT, stored.id.as_str(), version, &stored));
     entry(writes, acts)
@@ -133,21 +129,7 @@ fn perform(
             }
             ("role.finish", role.clone())
         }
-        Step::Complete => {
-            let (counts, revision) = (observed.total(), stored.to);
-            let agents = counts.of(Bucket::Converged) + counts.of(Bucket::Unchanged);
-            let total = counts.members();
-            set_state(
-                stored,
-                State::Completed,
-                Cause::Completed {
-                    agents,
-                    total,
-                    revision,
-                },
-            );
-            ("rollout.complete", format!("revision {revision} is stable"))
-        }
+        Step::Complete => ("rollout.complete", complete(stored, observed)),
         Step::Stop {
             role,
             wave,
@@ -178,15 +160,25 @@ fn perform(
         }
         Step::FinishRollBack(result) => {
             let next = finish_rollback(stored, result);
-            (
-                "rollback.finish",
-                format!("{}: {}", next.name(), stored.cause),
-            )
+            let detail = format!("{}: {}", next.name(), stored.cause);
+            ("rollback.finish", detail)
         }
     }
 }
 
-/// Returns how many agents this opens. After `--supersede continue`, the waves before it may open too.
+/// Returns the detail of the audit event.
+fn complete(stored: &mut store::Rollout, observed: &Observed) -> String {
+    let (counts, revision) = (observed.total(), stored.to);
+    let cause = Cause::Completed {
+        agents: counts.of(Bucket::Converged) + counts.of(Bucket::Unchanged),
+        total: counts.members(),
+        revision,
+    };
+    set_state(stored, State::Completed, cause);
+    format!("revision {revision} is stable")
+}
+
+/// Returns the number of agents in the opened waves. After `--supersede continue`, earlier waves may open too.
 fn open_wave(progress: &mut store::RoleProgress, wave: u32) -> u64 {
     let first = std::mem::replace(&mut progress.open_waves, wave + 1).min(wave);
     (progress.soaked_ms, progress.open_ms, progress.quiet_ms) = (0, 0, 0);

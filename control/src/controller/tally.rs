@@ -1,4 +1,4 @@
-//! What the controller counts of its own looks, for whoever watches it. Nothing is decided by it.
+//! The controller's metrics. No decision depends on them.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
@@ -8,45 +8,41 @@ use fleet::reasons::Waiting;
 use fleet::rollout::{Step, Verdict};
 use proto::api::WaitingKind;
 
-/// Shared with who shows it. It is written twice a second.
+/// Written by the controller after each pass, and read when metrics are collected.
 #[derive(Default)]
 pub struct Tally {
     counts: Mutex<Counts>,
     observer: OnceLock<Box<dyn Fn(Duration) + Send + Sync>>,
 }
 
-/// Since this node runs.
+/// Totals since this node started.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Looks at every open rollout.
-    pub looks: u64,
-    /// What they took, all together.
-    pub looking: Duration,
-    /// Looks in which a partition could not be read, by its name.
+    /// Completed reconcile passes.
+    pub passes: u64,
+    /// Their total duration.
+    pub pass_time: Duration,
+    /// Passes in which a partition could not be read, by partition name.
     pub unread: BTreeMap<String, u64>,
-    /// Steps of rollouts that were stored, by their names.
+    /// Committed rollout steps, by name.
     pub steps: BTreeMap<&'static str, u64>,
-    /// Looks at one rollout that ended in an error; they are tried again.
+    /// Attempts to advance a rollout that ended in an error. The next pass retries.
     pub failed: u64,
-    /// The gates that decide now, as they were judged last; none while this node does not move rollouts.
+    /// The gate verdicts of the last pass. All zero while this node does not lead.
     pub gates: Gates,
 }
 
-/// Gates by their answer.
+/// The number of gates with each verdict.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Gates {
-    /// Enough converged, and every check passes.
     pub pass: u64,
-    /// Too many failed.
     pub fail: u64,
-    /// Neither can be said.
     pub inconclusive: u64,
 }
 
 // === impl Tally ===
 
 impl Tally {
-    /// Everything that was counted.
     pub fn counts(&self) -> Counts {
         self.state().clone()
     }
@@ -56,35 +52,32 @@ impl Tally {
         self.observer.get_or_init(|| Box::new(observer));
     }
 
-    /// A look has ended.
-    pub(super) fn looked(&self, took: Duration, unread: &[String], gates: Gates) {
+    pub(super) fn record_pass(&self, took: Duration, unread: &[String], gates: Gates) {
         if let Some(observer) = self.observer.get() {
             observer(took);
         }
         let mut counts = self.state();
-        counts.looks += 1;
-        counts.looking += took;
+        counts.passes += 1;
+        counts.pass_time += took;
         counts.gates = gates;
         for partition in unread {
             *counts.unread.entry(partition.clone()).or_default() += 1;
         }
     }
 
-    /// Another node moves rollouts: nothing is judged here.
-    pub(super) fn rests(&self) {
+    /// Call it while this node does not lead.
+    pub(super) fn clear_gates(&self) {
         self.state().gates = Gates::default();
     }
 
-    /// These steps were stored.
-    pub(super) fn stepped(&self, steps: &[&'static str]) {
+    pub(super) fn record_steps(&self, steps: &[&'static str]) {
         let mut counts = self.state();
         for step in steps {
             *counts.steps.entry(*step).or_default() += 1;
         }
     }
 
-    /// A rollout was not moved.
-    pub(super) fn failed(&self) {
+    pub(super) fn record_error(&self) {
         self.state().failed += 1;
     }
 
@@ -96,7 +89,6 @@ impl Tally {
 // === impl Gates ===
 
 impl Gates {
-    /// Adds what the gates of a rollout have said.
     pub(super) fn add(&mut self, verdicts: &[Verdict]) {
         for verdict in verdicts {
             match verdict {
@@ -108,7 +100,7 @@ impl Gates {
     }
 }
 
-/// Every name that a step has in counts.
+/// The keys of [`Counts::steps`].
 pub const STEPS: [&str; 7] = [
     "open wave",
     "finish role",
@@ -119,7 +111,6 @@ pub const STEPS: [&str; 7] = [
     "finish roll back",
 ];
 
-/// What a step is called in counts.
 pub(super) fn step_name(step: &Step) -> &'static str {
     match step {
         Step::OpenWave { .. } => STEPS[0],
@@ -152,20 +143,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn looks_add_up_and_gates_are_those_of_the_last_one() {
+    fn passes_accumulate_and_gates_are_those_of_the_last_pass() {
         let tally = Tally::default();
         let gates = Gates {
             pass: 1,
             ..Gates::default()
         };
-        tally.looked(Duration::from_millis(3), &[], gates);
+        tally.record_pass(Duration::from_millis(3), &[], gates);
         let unread = ["inventory-2".to_owned()];
-        tally.looked(Duration::from_millis(4), &unread, Gates::default());
-        tally.stepped(&["open wave", "open wave"]);
-        tally.failed();
+        tally.record_pass(Duration::from_millis(4), &unread, Gates::default());
+        tally.record_steps(&["open wave", "open wave"]);
+        tally.record_error();
         let expected = Counts {
-            looks: 2,
-            looking: Duration::from_millis(7),
+            passes: 2,
+            pass_time: Duration::from_millis(7),
             unread: BTreeMap::from([("inventory-2".to_owned(), 1)]),
             steps: BTreeMap::from([("open wave", 2)]),
             failed: 1,
@@ -175,15 +166,15 @@ mod tests {
     }
 
     #[test]
-    fn who_does_not_move_rollouts_judges_no_gate() {
+    fn a_node_that_does_not_lead_reports_no_gates() {
         let tally = Tally::default();
         let gates = Gates {
             inconclusive: 2,
             ..Gates::default()
         };
-        tally.looked(Duration::ZERO, &[], gates);
+        tally.record_pass(Duration::ZERO, &[], gates);
         assert_eq!(tally.counts().gates, gates);
-        tally.rests();
+        tally.clear_gates();
         assert_eq!(tally.counts().gates, Gates::default());
     }
 }

@@ -11,7 +11,7 @@ use proto::store::{self, Entry};
 pub(super) use self::overlay::undo_child;
 use self::overlay::{for_child, retry_families, target_of};
 use super::steps::set_state;
-use super::{aside, observe};
+use super::{run_blocking, observe};
 use crate::Context;
 use crate::approvals::still_missing;
 use crate::overlays::progress;
@@ -103,7 +103,7 @@ pub async fn order(
     let mut attempts = 0;
     loop {
         attempts += 1;
-        if let Some(id) = done_to(cx, id, verb.action(), key)? {
+        if let Some(id) = already_applied_to(cx, id, verb.action(), key)? {
             // The call that stored the order may have failed before its fence.
             cx.fence().await?;
             return Ok(id);
@@ -178,31 +178,18 @@ async fn stage(
     if matches!(verb, Verb::Resume | Verb::RollBack) {
         retry_families(documents, &mut stored, (verb, actor, reason));
     }
-    change(
-        cx,
-        &mut stored,
-        (verb, next),
-        accepted.as_ref(),
-        actor,
-        reason,
-    );
+    let accepted = accepted.as_ref();
+    change(cx, &mut stored, (verb, next), accepted, actor, reason);
     let detail = if reason.is_empty() {
         &stored.cause
     } else {
         reason
     };
-    update.acts.push(act(
-        actor,
-        verb.action(),
-        format!("rollout/{}", stored.id),
-        detail.to_owned(),
-    ));
-    update.writes.push(put(
-        table::ROLLOUT,
-        stored.id.as_str(),
-        doc.version,
-        &stored,
-    ));
+    let object = format!("rollout/{}", stored.id);
+    let event = act(actor, verb.action(), object, detail.to_owned());
+    update.acts.push(event);
+    let write = put(table::ROLLOUT, stored.id.as_str(), doc.version, &stored);
+    update.writes.push(write);
     Ok(())
 }
 
@@ -214,7 +201,7 @@ fn has_not_begun(stored: &store::Rollout) -> bool {
 fn has_effect(verb: Verb, stored: &store::Rollout, next: State) -> Result<bool, VerbError> {
     let state = rollout_state(stored.state());
     let begins_anyway = verb == Verb::Resume && has_not_begun(stored) && state != State::Halted;
-    // A gate stopped it. From now on the operator holds it, and no gate judges it until it is resumed.
+    // If a gate stopped the rollout, the operator now holds it, and no gate is evaluated until it is resumed.
     let takes_over = matches!(verb, Verb::Halt | Verb::Pause) && !stored.held_by_person;
     if begins_anyway || state == next && !takes_over {
         return Ok(false);
@@ -243,14 +230,14 @@ async fn failures_to_accept(cx: &Context, stored: &mut store::Rollout) -> Option
 }
 
 /// The rollout on which this action was already performed with the caller's key. `id` may name a family, whose newest
-/// rollout can be another one by the time of a retry.
-pub fn done_to(cx: &Context, id: &str, action: &str, key: &str) -> Result<Option<String>, Fatal> {
-    let meant: Vec<String> = {
+/// rollout can be a different one by the time of a retry.
+pub fn already_applied_to(cx: &Context, id: &str, action: &str, key: &str) -> Result<Option<String>, Fatal> {
+    let candidates: Vec<String> = {
         let documents = cx.control.read();
-        let meant = documents.of_family(id).chain(documents.rollouts.get(id));
-        meant.map(|rollout| rollout.value.id.clone()).collect()
+        let candidates = documents.of_family(id).chain(documents.rollouts.get(id));
+        candidates.map(|rollout| rollout.value.id.clone()).collect()
     };
-    for id in meant {
+    for id in candidates {
         if cx.control_ledger.has_done(&once(action, &id, key))? {
             return Ok(Some(id));
         }
@@ -273,12 +260,8 @@ pub(crate) async fn abort(
     };
     set_state(&mut stored, State::Aborted, cause);
     stored.ended_ms = partition::ledger::now_ms();
-    let act = act(
-        actor,
-        "rollout.abort",
-        format!("rollout/{}", stored.id),
-        stored.cause.clone(),
-    );
+    let object = format!("rollout/{}", stored.id);
+    let event = act(actor, "rollout.abort", object, stored.cause.clone());
     let mut writes = vec![put(table::ROLLOUT, stored.id.as_str(), version, &stored)];
     {
         let documents = cx.control.read();
@@ -294,7 +277,7 @@ pub(crate) async fn abort(
     }
     let change = Entry {
         idempotency_key: key.to_owned(),
-        ..entry(writes, vec![act])
+        ..entry(writes, vec![event])
     };
     cx.control_ledger.propose(change).await.map(|_| ())
 }
@@ -327,7 +310,7 @@ pub(super) fn is_halted_in_rollback(stored: &store::Rollout) -> bool {
 /// Empty if the node is stopping, in which case nothing gets stored either.
 async fn count_members(cx: &Context, stored: &store::Rollout) -> Observed {
     let (cx, stored) = (cx.clone(), stored.clone());
-    let seen = aside(move || observe(&cx, &stored)).await;
+    let seen = run_blocking(move || observe(&cx, &stored)).await;
     seen.unwrap_or_default()
 }
 
@@ -385,7 +368,7 @@ fn resume(
     actor: &str,
     reason: &str,
 ) {
-    cx.asker.forget(&stored.id);
+    cx.check_runner.forget(&stored.id);
     if seen.is_some() {
         stored.departures_since_ms = partition::ledger::now_ms();
     }
@@ -405,9 +388,9 @@ fn resume(
         role.soaked_ms = 0;
         (role.open_ms, role.quiet_ms, role.outcomes) = (0, 0, 0);
     }
-    // A failed manual check that stopped the rollout is asked again. One that failed during a pause still counts.
+    // A refused manual approval that stopped the rollout is requested again. One refused during a pause still counts.
     if !rollout_state(stored.state()).keeps_a_no() {
-        stored.answers.retain(|said| said.pass);
+        stored.answers.retain(|answer| answer.pass);
     }
     stored.inconclusive_ms = 0;
     stored.stopped_by.clear();
@@ -471,7 +454,7 @@ mod tests {
             family: "web".into(),
             ..store::Rollout::default()
         };
-        let says = |verb, state| advice(verb, state, &stored);
+        let advice_for = |verb, state| advice(verb, state, &stored);
         for (verb, state, command) in [
             (Verb::RollBack, State::Completed, "back web REVISION"),
             (Verb::Resume, State::Completed, "start web"),
@@ -481,7 +464,7 @@ mod tests {
             (Verb::Resume, State::Running, "get ro-1"),
         ] {
             let command = format!("`muster rollout {command}`");
-            assert!(says(verb, state).contains(&command), "{verb:?} {state:?}");
+            assert!(advice_for(verb, state).contains(&command), "{verb:?} {state:?}");
         }
     }
 

@@ -1,4 +1,4 @@
-//! A rollout's compliance window as it is stored and shown: how long its members took, by [`fleet::compliance`].
+//! Stores and shows a rollout's compliance window: how long its members took to converge. See [`fleet::compliance`].
 
 use fleet::compliance;
 use proto::uid::Uid;
@@ -7,7 +7,7 @@ use proto::{api, store};
 use crate::Context;
 use partition::client::rollouts::Converged;
 
-/// How long the members of this rollout took until now. Reads every member.
+/// How long this rollout's members have taken so far. Reads every member.
 pub fn of(cx: &Context, stored: &store::Rollout) -> store::Window {
     let (converged, open) = converged(cx, stored);
     window(stored.started_ms, &converged, open)
@@ -16,15 +16,11 @@ pub fn of(cx: &Context, stored: &store::Rollout) -> store::Window {
 /// How many members had converged at each time. Reads every member.
 pub fn curve(cx: &Context, stored: &store::Rollout) -> Vec<api::ConvergencePoint> {
     let (converged, _) = converged(cx, stored);
-    points(
-        converged
-            .iter()
-            .map(|(at, _)| at.saturating_sub(stored.started_ms))
-            .collect(),
-    )
+    let elapsed_ms = |(at, _): &(u64, Uid)| at.saturating_sub(stored.started_ms);
+    points(converged.iter().map(elapsed_ms).collect())
 }
 
-/// Points of a curve, at most.
+/// The most points in a curve.
 const POINTS: usize = 100;
 
 fn points(mut elapsed_ms: Vec<u64>) -> Vec<api::ConvergencePoint> {
@@ -54,7 +50,7 @@ fn converged(cx: &Context, stored: &store::Rollout) -> (Vec<(u64, Uid)>, u64) {
     (converged, open)
 }
 
-/// For people: as it was stored when the rollout ended, else as it is now.
+/// The window for the API: the stored one if the rollout has ended, otherwise the current one.
 pub fn view(cx: &Context, stored: &store::Rollout) -> api::Window {
     let window = stored.window.clone();
     let store::Window {

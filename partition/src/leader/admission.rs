@@ -1,7 +1,7 @@
 //! Sheds registrations under load.
 //!
-//! Gateways and nodes limit the reports in flight without knowing whose they are. A leader refuses new agents at a lower
-//! limit, which leaves the rest of those limits to the agents that it already manages.
+//! Gateways and nodes limit the reports in flight without distinguishing new agents from known ones. A leader refuses
+//! new agents at a lower limit, which leaves the remaining capacity to the agents that it already manages.
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 

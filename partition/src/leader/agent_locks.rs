@@ -33,7 +33,7 @@ impl AgentLocks {
             entry.users += 1;
             entry.mutex.clone()
         };
-        // Made before the wait, so that a cancelled caller is counted out too.
+        // Created before the wait, so that a cancelled caller also decrements `users`.
         let mut guard = AgentGuard {
             locks: self,
             uid,

@@ -39,7 +39,7 @@ pub(super) struct Cache(ArcSwap<Generation>);
 
 #[derive(Default)]
 pub(super) struct Generation {
-    /// Of the generation document; 0 before the first collection.
+    /// The version of the generation document, or 0 before the first collection.
     version: u64,
     pub(super) remembered: body::Remembered,
 }
@@ -77,7 +77,7 @@ impl Cache {
 impl Partition {
     /// Removes unreferenced bodies and returns their number. Every node that can lead must fence its reports.
     pub async fn collect_bodies(&self) -> Result<u64, CollectError> {
-        let term = self.leads_in.load(Ordering::SeqCst);
+        let term = self.leader_term.load(Ordering::SeqCst);
         // A new generation rewrites the bodies in use, so it begins only if there is something to gain.
         if self.unreferenced(u64::MAX).await?.is_empty() {
             return Ok(0);
@@ -111,7 +111,7 @@ impl Partition {
         let mut removed = 0;
         for batch in deletes.chunks(BATCH) {
             // A leader in between may have been downgraded to a release that does not fence.
-            if !self.leads() || self.leads_in.load(Ordering::SeqCst) != term {
+            if !self.leads() || self.leader_term.load(Ordering::SeqCst) != term {
                 break;
             }
             let removal = entry(batch.to_vec(), vec![]);
@@ -236,7 +236,7 @@ mod tests {
         let deletes = partition.unreferenced(generation).await.unwrap();
         assert_eq!(deletes.len(), 2);
         report(partition, 2, 0, "old").await;
-        let term = partition.leads_in.load(Ordering::SeqCst);
+        let term = partition.leader_term.load(Ordering::SeqCst);
         assert_eq!(partition.remove_bodies(&deletes, term).await.unwrap(), 0);
         assert_has_its_bodies(partition, 2);
     }

@@ -12,7 +12,7 @@ use state::inventory::{Columns, Row};
 use super::Partition;
 use crate::ledger::now_ms;
 
-/// For so long after a query, presence is read in the background, so that the next query need not wait for it.
+/// For this long after a query, presence is read in the background, so that the next query need not wait for it.
 const IN_USE_MS: u64 = 60_000;
 
 /// Agents whose presence is read under one lock, which check-ins need too.
@@ -21,11 +21,11 @@ const BATCH: usize = 4096;
 /// With fewer families, each has so large a share of the agents that reading every row costs less than finding them.
 const MANY_FAMILIES: usize = 8;
 
-/// At least the agents that one family owns or selects. None: all agents.
+/// A superset of the agents that one family owns or selects. `None` means all agents.
 pub struct Concerned(Option<Vec<Uid>>);
 
 impl Concerned {
-    /// In rising order.
+    /// In uid order.
     pub fn rows<'c>(&self, columns: &'c Columns) -> impl Iterator<Item = (&'c Uid, &'c Row)> {
         let mut rows = Rising::of(&columns.rows);
         let found = self
@@ -64,7 +64,7 @@ impl Partition {
         self.queried_ms
             .store(self.monotonic_ms(), Ordering::Relaxed);
         if catalog.needs_presence(self.monotonic_ms()) {
-            let overdue = self.not_heard(catalog.uids());
+            let overdue = self.not_seen_recently(catalog.uids());
             catalog.set_presence(overdue, self.monotonic_ms());
         }
         catalog
@@ -85,7 +85,7 @@ impl Partition {
             // Without the lock, or queries would follow this pass from partition to partition.
             let uids = catalog.uids().to_vec();
             drop(catalog);
-            let overdue = self.not_heard(&uids);
+            let overdue = self.not_seen_recently(&uids);
             self.locked_catalog()
                 .set_presence(overdue, self.monotonic_ms());
         }
@@ -97,13 +97,13 @@ impl Partition {
         catalog
     }
 
-    /// Those of these agents that have not been heard for two intervals, each with whether its connection is open.
-    fn not_heard(&self, uids: &[Uid]) -> Vec<(Uid, bool)> {
+    /// The agents among `uids` that were not seen for two intervals, each with whether its connection is open.
+    fn not_seen_recently(&self, uids: &[Uid]) -> Vec<(Uid, bool)> {
         let (now_ms, limit_ms) = (self.monotonic_ms(), self.silent_after_ms());
         let mut overdue = Vec::new();
         for batch in uids.chunks(BATCH) {
-            let heard = batch.iter().zip(self.core().heard_at(batch));
-            let late = heard.filter(|(_, (at_ms, _))| now_ms.saturating_sub(*at_ms) >= limit_ms);
+            let last_seen = batch.iter().zip(self.core().heard_at(batch));
+            let late = last_seen.filter(|(_, (at_ms, _))| now_ms.saturating_sub(*at_ms) >= limit_ms);
             overdue.extend(late.map(|(uid, (_, open))| (*uid, open)));
         }
         overdue

@@ -1,4 +1,4 @@
-//! Changes of single records, each decided on the very version that it replaces.
+//! Read-modify-write of one agent's record, retried on conflict.
 
 use proto::edge::notice;
 use proto::store;
@@ -8,23 +8,23 @@ use state::partition::history_key;
 use super::{Error, Partition, TRIES};
 use crate::ledger::{ProposeError, entry, put, put_any, table};
 
-/// What was decided on a record.
+/// The outcome of a change to a record.
 pub struct Decided<T> {
-    /// For its history.
+    /// Appended to the agent's history.
     pub transition: store::Transition,
-    /// For the audit chain.
+    /// Appended to the audit chain.
     pub acts: Vec<store::Act>,
-    /// For who asked.
-    pub said: T,
+    /// Returned to the caller.
+    pub output: T,
 }
 
-/// By whose lead is a record changed?
+/// Which leader may commit a change.
 #[derive(Clone, Copy)]
 pub(super) enum Through {
-    /// Wherever the leader is.
+    /// The current leader, on any node.
     Leader,
-    /// Only if it is this node: whom it has heard is worth nothing to who leads after it. A leader that was cut off finds
-    /// everybody silent, and may learn of its successor before that is stored.
+    /// Only this node, for changes based on its presence data. A leader that was cut off finds every agent silent, and
+    /// must not forward that conclusion to its successor.
     ThisNode,
 }
 
@@ -37,7 +37,7 @@ impl Partition {
     }
 
     pub(super) fn stored(&self, uid: Uid) -> Result<Option<(u64, store::Agent)>, Error> {
-        // Most first messages come from agents that the index does not know: no need to ask the database.
+        // Most first messages come from agents that are not in the index, which saves the database read.
         if !self.index.read().rows.contains_key(&uid) {
             return Ok(None);
         }
@@ -53,8 +53,8 @@ impl Partition {
         read().map_err(|source| Error::Read { uid, source })
     }
 
-    /// Changes a record, once for a key that is not empty, and adds `acts` to the audit chain. `None` from the closure
-    /// leaves the record as it is. Returns whether it changed.
+    /// Changes a record and adds `acts` to the audit chain. A non-empty `key` makes the call idempotent. If `change`
+    /// returns `None`, nothing is written. Returns whether the record changed.
     pub async fn change_with(
         &self,
         uid: Uid,
@@ -78,7 +78,7 @@ impl Partition {
             let decided = |transition| Decided {
                 transition,
                 acts: acts.clone(),
-                said: (),
+                output: (),
             };
             Ok(change(agent).map(decided))
         };
@@ -86,9 +86,9 @@ impl Partition {
         done.map(|done| done.is_some())
     }
 
-    /// Changes a record by what is decided on it, once for a key that is not empty; answers what was said of that. `None`
-    /// from the closure: leave it. It is asked anew when the record has changed meanwhile: what is stored was decided on
-    /// the very version that it replaces.
+    /// Changes a record and returns the decision's output. A non-empty `key` makes the call idempotent. If `decide`
+    /// returns `None`, nothing is written. It runs again after a conflict, so it always sees the version that is
+    /// replaced.
     pub async fn decide<T, E: From<Error>>(
         &self,
         uid: Uid,
@@ -117,7 +117,7 @@ impl Partition {
             let Decided {
                 transition,
                 acts,
-                said,
+                output,
             } = decided;
             let history = put_any(
                 table::HISTORY,
@@ -134,16 +134,16 @@ impl Partition {
                 Through::ThisNode => self.ledger.propose_here(change).await,
             };
             match stored {
-                Ok(_) => return Ok(Some(said)),
+                Ok(_) => return Ok(Some(output)),
                 Err(ProposeError::Conflict(_)) if tries < TRIES => {}
                 Err(source) => return Err(Error::Store { uid, source }.into()),
             }
         }
     }
 
-    /// The agent's record is gone: its conversation is, too.
+    /// Drops the session of an agent whose record was removed.
     pub fn forget(&self, uid: Uid) {
         self.core().forget(uid);
-        self.tell(uid, notice::Kind::Drop);
+        self.notify_agent(uid, notice::Kind::Drop);
     }
 }

@@ -1,4 +1,4 @@
-//! A partition's part in churn: its agents as [`fleet::churn`] sees them, and changes to a stored member list.
+//! Supplies [`fleet::churn`] with a partition's agents, and amends stored member lists.
 
 use fleet::bucket::Bucket;
 use fleet::churn::{Agent, Identity};
@@ -16,9 +16,8 @@ use super::{Partition, is_quiet, millis};
 use crate::ledger::{ProposeError, entry, now_ms, put, table};
 use state::inventory::{Columns, Member, Row, chunk};
 
-/// What a pass needs to know of a rollout's target revision.
+/// What a churn pass needs to know about a rollout's target revision.
 pub struct Target<'a> {
-    /// The revision itself.
     pub revision: &'a store::Revision,
     /// The precedence that it gives its family.
     pub precedence: i64,
@@ -30,8 +29,7 @@ pub struct Target<'a> {
 
 /// A member or newcomer, with the parts of a list entry that churn does not change.
 #[derive(serde::Serialize, serde::Deserialize)]
-pub struct Found {
-    /// What churn decides by.
+pub struct ChurnAgent {
     pub agent: Agent,
     /// Index into the revision's roles.
     pub role: u32,
@@ -50,7 +48,7 @@ impl Partition {
         self.lost_after_ms() + 30_000
     }
 
-    /// Must this offer wait until it is known what the agent inherits? `record` is none while it registers.
+    /// Whether this offer must wait until the agent's inheritance is decided. `record` is `None` during registration.
     pub(super) fn awaits_inheritance(
         &self,
         record: Option<&store::Agent>,
@@ -76,15 +74,15 @@ impl Partition {
                 .holds_back(&new, desired, &self.snapshot())
     }
 
-    /// When each of these agents, in rising order, was last seen, wall clock. An open connection without heartbeats counts
-    /// as seen now.
+    /// When each agent was last seen, by the wall clock. `uids` must be sorted. An open connection without heartbeats
+    /// counts as seen now.
     pub fn seen_ms(&self, uids: &[Uid]) -> Vec<u64> {
-        let heard = self.core().heard_at(uids);
+        let presence = self.core().heard_at(uids);
         let (wall, monotonic) = (now_ms(), self.monotonic_ms());
         let columns = self.index.read();
         let seen = uids
             .iter()
-            .zip(heard)
+            .zip(presence)
             .map(|(uid, (at, open))| match columns.rows.get(uid) {
                 Some(row) if open && row.link == Link::Connected && is_quiet(row) => wall,
                 row => wall
@@ -94,8 +92,8 @@ impl Partition {
         seen.collect()
     }
 
-    /// Has a member gone or let its offer time out, or an agent arrived since just before the rollout opened? Much cheaper than
-    /// a pass.
+    /// Whether a member has gone or let its offer time out, or an agent has arrived since just before the rollout
+    /// opened. Much cheaper than a churn pass.
     pub fn has_churn(&self, rollout: &store::Rollout) -> bool {
         let since_ms = rollout.started_ms.saturating_sub(self.lost_after_ms());
         let columns = self.index.read();
@@ -114,7 +112,7 @@ impl Partition {
     }
 
     /// The members whose config changes, and the connected agents that could become members.
-    pub fn churn_agents(&self, rollout: &store::Rollout, target: &Target<'_>) -> Vec<Found> {
+    pub fn churn_agents(&self, rollout: &store::Rollout, target: &Target<'_>) -> Vec<ChurnAgent> {
         let mut found = Vec::new();
         let owner = |family: &str, role: &str| store::Owner {
             family: family.to_owned(),
@@ -131,14 +129,12 @@ impl Partition {
                     .taken_from
                     .as_ref()
                     .map(|from| owner(&from.0, &from.1));
-                found.push((
-                    uid,
-                    Found {
-                        agent,
-                        role: member.role,
-                        taken_from,
-                    },
-                ));
+                let agent = ChurnAgent {
+                    agent,
+                    role: member.role,
+                    taken_from,
+                };
+                found.push((uid, agent));
             }
         });
         let is_newcomer = |columns: &Columns, row: &Row| {
@@ -157,17 +153,20 @@ impl Partition {
             let mut agent = target.agent(new.uid, self.index.read().rows.get(&new.uid), role);
             agent.eligible &= !new.pinned;
             let taken_from = new.taken_from.map(|from| owner(&from.0, &from.1));
-            found.push((
-                new.uid,
-                Found {
-                    agent,
-                    role,
-                    taken_from,
-                },
-            ));
+            let agent = ChurnAgent {
+                agent,
+                role,
+                taken_from,
+            };
+            found.push((new.uid, agent));
         }
+        self.with_presence(found)
+    }
+
+    /// Sorts the agents by uid, and fills in when each was last seen and last returned.
+    fn with_presence(&self, mut found: Vec<(Uid, ChurnAgent)>) -> Vec<ChurnAgent> {
         found.sort_by_key(|(uid, _)| *uid);
-        let (uids, mut found): (Vec<Uid>, Vec<Found>) = found.into_iter().unzip();
+        let (uids, mut found): (Vec<Uid>, Vec<ChurnAgent>) = found.into_iter().unzip();
         for (found, seen_ms) in found.iter_mut().zip(self.seen_ms(&uids)) {
             found.agent.seen_ms = seen_ms.max(found.agent.arrived_ms);
         }
@@ -257,7 +256,7 @@ impl Target<'_> {
     }
 }
 
-/// A stamp of a node whose clock is ahead counts as being as old as it is ahead, so that nothing waits for it.
+/// A timestamp in the future counts as equally far in the past, so that nothing waits for a node whose clock is ahead.
 fn past(stamp_ms: u64, now_ms: u64) -> u64 {
     now_ms.saturating_sub(now_ms.abs_diff(stamp_ms))
 }

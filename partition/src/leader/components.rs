@@ -1,4 +1,4 @@
-//! Component lists of builds: read once on this node, for all agents that name them.
+//! Loads the component list of each collector build once, for all agents that report its hash.
 
 use fleet::components::Available;
 use prost::Message;
@@ -10,8 +10,8 @@ use super::{Partition, body, chain};
 use crate::ledger::table;
 
 impl Partition {
-    /// Reads the component lists that some agent has told and nobody has read here yet. What is no list counts as if
-    /// nobody had told it.
+    /// Loads the component lists that agents have reported and the index lacks. A list that is missing or does not
+    /// decode counts as not reported.
     ///
     /// # Errors
     /// The database failed.
@@ -28,7 +28,7 @@ impl Partition {
         Ok(())
     }
 
-    /// As [`Partition::read_components`], for who goes on without them: they are unknown until they are read.
+    /// As [`Partition::read_components`], but only logs an error. The lists stay unknown until a later call succeeds.
     pub fn try_read_components(&self) {
         if let Err(error) = self.read_components() {
             tracing::warn!(partition = self.ledger.name(), error = %chain(&error), "component lists cannot be read; tried again");

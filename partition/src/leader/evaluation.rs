@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 
 use fleet::desired_state::{Desired, Snapshot};
 use fleet::digest::Digest;
+use fleet::family::ConfigMap;
 use fleet::selector::Facts;
 use proto::edge::Report;
 use proto::store::{self, Entry};
@@ -186,21 +187,14 @@ impl Partition {
         let re_offering = self.re_offering.load();
         let stored = self.stored(uid)?;
         let record = stored.as_ref().map(|(_, agent)| agent);
-        let (mut token_labels, mut tombstone) = (BTreeMap::new(), None);
-        if let Some(agent) = record {
-            check_token(uid, agent, report)?;
-        } else {
-            token_labels = self.token_labels(uid, &report.token)?;
-            self.label_region(&mut token_labels);
-            tombstone = self.document(uid, table::TOMBSTONE)?;
-        }
+        let (token_labels, tombstone) = self.check_enrolment(uid, record, report)?;
         let ownership = record.map(ownership).unwrap_or_default();
         let assignment =
             assignment_of(&self.index.read(), snapshot, uid, ownership).map(OwnedAssignment::of);
-        self.expire_rooms();
+        self.expire_quotas();
         let quota = RefCell::new(Reservation {
-            rooms: &self.rooms,
-            lane: None,
+            quotas: &self.quotas,
+            key: None,
             outcome: Outcome::Nothing,
         });
         let reserve = |desired: &Desired, facts: &dyn Facts, unhealthy: bool| {
@@ -209,18 +203,6 @@ impl Partition {
             // Quotas come from the control leader, and an agent without a config has no traffic to disrupt.
             !waits
                 && (basis.isolated.is_some() || quota.borrow_mut().take(desired, facts, unhealthy))
-        };
-        let config = |delivery: &store::Delivery| {
-            let store::Delivery { family, role, .. } = delivery;
-            let (documents, hash) = (self.control.read(), crate::control::digest(&delivery.hash));
-            delivered_config(
-                &documents,
-                family,
-                role,
-                delivery.revision,
-                &delivery.rollout,
-                hash,
-            )
         };
         let context = evaluate::Context {
             snapshot,
@@ -235,7 +217,7 @@ impl Partition {
             full_asked_ms_ago: known.asked_ago,
             has_lost: known.has_lost,
             may_ask_full: &|| self.core().may_ask_full(self.monotonic_ms()),
-            config: &config,
+            config: &|delivery| self.config_of(delivery),
             desired_config: &|desired| desired_config(&self.control.read(), desired),
             re_offers: &|family| re_offering.contains(family),
             has_room: &reserve,
@@ -250,9 +232,32 @@ impl Partition {
             duplicate: known.duplicate,
         };
         let stored = stored.as_ref().map(|(version, agent)| (*version, agent));
-        let tombstone = tombstone.as_ref().map(|(_, agent)| agent);
-        let evaluation = evaluate::evaluate(uid, report, stored, tombstone, &context);
+        let evaluation = evaluate::evaluate(uid, report, stored, tombstone.as_ref(), &context);
         Ok((evaluation, quota.into_inner()))
+    }
+
+    /// Checks a known agent's token. For a new agent, returns its trusted labels and its tombstone, if it has one.
+    fn check_enrolment(
+        &self,
+        uid: Uid,
+        record: Option<&store::Agent>,
+        report: &Report,
+    ) -> Result<(BTreeMap<String, String>, Option<store::Agent>), Error> {
+        if let Some(agent) = record {
+            check_token(uid, agent, report)?;
+            return Ok((BTreeMap::new(), None));
+        }
+        let mut labels = self.token_labels(uid, &report.token)?;
+        self.label_region(&mut labels);
+        let tombstone = self.document(uid, table::TOMBSTONE)?;
+        Ok((labels, tombstone.map(|(_, agent)| agent)))
+    }
+
+    fn config_of(&self, delivery: &store::Delivery) -> Option<ConfigMap> {
+        let store::Delivery { family, role, .. } = delivery;
+        let (revision, rollout) = (delivery.revision, &delivery.rollout);
+        let (documents, hash) = (self.control.read(), crate::control::digest(&delivery.hash));
+        delivered_config(&documents, family, role, revision, rollout, hash)
     }
 
     /// The labels that a token binds to the agents that it enrols. If the token has not reached this node yet, the gateway
@@ -284,18 +289,18 @@ fn check_token(uid: Uid, agent: &store::Agent, report: &Report) -> Result<(), Er
 
 /// The quota that an offer uses until its entry's outcome is known: see [`Partition::learn_outcomes`].
 struct Reservation<'a> {
-    rooms: &'a room::Rooms,
-    lane: Option<room::Lane>,
+    quotas: &'a room::Rooms,
+    key: Option<room::Lane>,
     outcome: Outcome,
 }
 
 impl Reservation<'_> {
     /// False if the quota is used up.
     fn take(&mut self, desired: &Desired, facts: &dyn Facts, unhealthy: bool) -> bool {
-        match self.rooms.take(desired, facts, unhealthy) {
+        match self.quotas.take(desired, facts, unhealthy) {
             room::Taken::Full => return false,
             room::Taken::Unlimited => {}
-            room::Taken::In(lane) => self.lane = Some(lane),
+            room::Taken::In(key) => self.key = Some(key),
         }
         true
     }
@@ -303,13 +308,13 @@ impl Reservation<'_> {
 
 impl Drop for Reservation<'_> {
     fn drop(&mut self) {
-        if let Some(lane) = &self.lane {
-            self.rooms.settle(lane, self.outcome);
+        if let Some(key) = &self.key {
+            self.quotas.settle(key, self.outcome);
         }
     }
 }
 
-/// A new uid of version 7 in the slot of the old one, so that record, alias and retry answer are one entry.
+/// A new UUIDv7 in the old uid's slot, so that one entry can hold the record, the alias and the response to a retry.
 fn new_uid(old: Uid) -> Uid {
     let mut bytes = runtime::new_uuid();
     bytes[14] = (bytes[14] & !0x03) | (old.as_bytes()[14] & 0x03);

@@ -35,14 +35,11 @@ impl Partition {
             ..store::Agent::default()
         };
         let transition = merge::transition(at_ms, "forgotten", "", "", &event.actor);
+        let key = history_key(uid, at_ms, version, 0);
         let writes = vec![
             delete(table::AGENT, *uid.as_bytes(), version),
             put_any(table::TOMBSTONE, *uid.as_bytes(), &tombstone),
-            put_any(
-                table::HISTORY,
-                history_key(uid, at_ms, version, 0),
-                &transition,
-            ),
+            put_any(table::HISTORY, key, &transition),
         ];
         self.ledger
             .propose(store::Entry {
@@ -78,7 +75,7 @@ impl Partition {
         }
     }
 
-    /// Leaves a record that has changed since the scan: its agent may be back.
+    /// Keeps a record that has changed since the scan, because its agent may be back.
     async fn expire_one(&self, uid: Uid, version: u64, keep: Duration) -> Result<(), Error> {
         let Some(record) = self.stored(uid)?.filter(|(found, _)| *found == version) else {
             return Ok(());

@@ -1,4 +1,4 @@
-//! Leading a partition: what it rests on, the program that is decided by, and how far it may grant.
+//! Leadership of a partition: taking it, following the desired state, and the lease and fencing epoch that limit offers.
 
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
@@ -16,34 +16,34 @@ use super::{GRANT_LIFE, LEASE, LEASE_OVER, Partition, chain};
 use crate::ledger::{ProposeError, entry, now_ms};
 use crate::runtime::Instant;
 
-/// Agents that are named in one message: a quarter of a MiB.
+/// Notices in one message, about 256 KiB.
 const NOTICES_PER_BATCH: usize = 10_000;
 
 /// Rows that are read under one lock. Applying an entry needs that lock, and every report waits for its entry.
 const ROWS_PER_LOCK: usize = 1024;
 
-/// A program lease: when the read was sent that confirmed it, on the partition's monotonic clock; 0: there was none.
+/// A lease on the desired state: when its confirming read was sent, on the partition's monotonic clock. 0 means none.
 #[derive(Clone, Copy, Debug)]
 pub struct Lease(u64);
 
 impl Partition {
-    /// Does this node lead the partition, and is it ready to?
+    /// Whether this node is the Raft leader and has finished [`Partition::take_lead`] for its term.
     pub fn leads(&self) -> bool {
         let leadership = self.ledger.leadership();
-        let term = self.leads_in.load(Ordering::SeqCst);
+        let term = self.leader_term.load(Ordering::SeqCst);
         leadership.leads && leadership.term == term
     }
 
-    /// Does it lead without a majority, as far as it knows? Then nobody is answered.
+    /// Whether this node leads but has lost contact with a majority. It then refuses all reports.
     pub fn lacks_quorum(&self) -> bool {
         self.without_quorum.load(Ordering::Relaxed) && self.leads()
     }
 
-    /// Looks whether it is. Call it every second.
+    /// Updates [`Partition::lacks_quorum`]. Call it every second.
     pub fn check_quorum(&self) {
         let without_quorum = self.ledger.quorum_silence() > Some(self.config.timing.quorum);
         if without_quorum {
-            // As if it began to lead when it is over: gateways keep from it who speaks, and offers cannot be answered.
+            // Restart the timers as for a new leader: without quorum, it sees neither presence nor responses to offers.
             let now = self.monotonic_ms();
             self.core().may_miss(now);
             self.led_since_ms.store(now, Ordering::SeqCst);
@@ -51,28 +51,28 @@ impl Partition {
         self.without_quorum.store(without_quorum, Ordering::Relaxed);
     }
 
-    /// Begins to lead in this term: what was committed before is applied, agents have a right to be heard again, and
-    /// what an earlier leader has granted is waited for like grants of its own.
+    /// Starts leading in `term`. Applies all committed entries, gives agents a grace period, and assumes that the
+    /// previous leader's grants are still live.
     ///
     /// # Errors
-    /// The lead was lost again, or is not sure yet.
+    /// Leadership was lost again, or is not confirmed yet.
     pub async fn take_lead(&self, term: u64) -> Result<(), crate::ledger::ReadError> {
         self.ledger.linearize().await?;
         let now = self.monotonic_ms();
         self.core().begin(now);
         self.led_since_ms.store(now, Ordering::SeqCst);
-        if self.others {
-            // An earlier leader may still have its lease, and then hands out what it has stored; and it hears agents.
+        if self.has_peers {
+            // The previous leader may still hold its lease, grant the offers that it stored, and receive presence.
             self.last_grant_ms
                 .fetch_max(now + millis(LEASE_OVER), Ordering::SeqCst);
             self.core()
                 .may_miss(now + millis(self.config.timing.deposed()));
         }
-        self.rooms.begin();
+        self.quotas.begin();
         *self.waiting() = None;
         self.try_read_components();
         self.sync_desired_state();
-        self.leads_in.store(term, Ordering::SeqCst);
+        self.leader_term.store(term, Ordering::SeqCst);
         if let Err(error) = self.load_sessions().await {
             tracing::warn!(partition = self.ledger.name(), error = %chain(&error), "written-down conversations cannot be read: agents will be asked for full state");
         }
@@ -92,20 +92,20 @@ impl Partition {
         self.led_ms().min(overloaded_ago_ms.unwrap_or(u64::MAX))
     }
 
-    /// Takes the control group's newest program; agents that it has something for are named to their gateways.
+    /// Loads the control group's newest desired state, and notifies the gateways of agents that now have pending work.
     pub fn sync_desired_state(&self) {
         let (before, snapshot, same_policy) = {
-            let _one = self
-                .taking
+            let _guard = self
+                .snapshot_update
                 .lock()
                 .unwrap_or_else(std::sync::PoisonError::into_inner);
             let before = self.snapshot();
-            // Before the program that may need it, so that nothing of it is offered without limit.
+            // Load the limits before the snapshot that needs them, so that none of its offers escapes them.
             let limits = room::Limits::of(&self.control.read());
             {
-                // Quotas on their way may be for a wave that is over.
+                // Quotas that are still in transit may be for a wave that has ended.
                 let mut counted = self.waiting();
-                if self.rooms.follow(limits) {
+                if self.quotas.follow(limits) {
                     *counted = None;
                 }
             }
@@ -134,7 +134,7 @@ impl Partition {
         }
     }
 
-    /// Tells the gateways which agents have something pending, or are to say whether they have received their offer.
+    /// Notifies the gateways of agents that have pending work, or must confirm that they received their offer.
     pub fn notify_pending(&self, snapshot: &Snapshot) {
         self.notify_affected(snapshot, &Difference::everything());
     }
@@ -196,31 +196,30 @@ impl Partition {
         }
     }
 
-    /// The program was confirmed with the control group by a read sent at `sent`.
+    /// Records that a read of the control group, sent at `sent`, confirmed the desired state.
     pub fn confirm(&self, sent: Instant) {
         let at = millis(sent.duration_since(self.started)).max(1);
         self.confirmed_ms.fetch_max(at, Ordering::SeqCst);
     }
 
-    /// May this node's leader authorise offers now?
+    /// Whether this node may authorise offers now.
     pub fn has_lease(&self) -> bool {
         self.holds(self.lease())
     }
 
-    /// The lease that it has now, or had last. It is for the program that is taken afterwards, and for no later one: whoever
-    /// decides by a program asks for the lease first, and whether it holds still when the decision is stored.
+    /// The latest lease, which may have expired. Read it before the snapshot that it is to cover, and check the same
+    /// lease again once the decision is committed.
     pub fn lease(&self) -> Lease {
         Lease(self.confirmed_ms.load(Ordering::SeqCst))
     }
 
-    /// Does this lease hold still? A younger one of the same leader does not renew it.
+    /// Whether this lease is still valid. A later lease of the same leader does not extend it.
     pub fn holds(&self, Lease(confirmed_ms): Lease) -> bool {
         confirmed_ms != 0 && self.monotonic_ms().saturating_sub(confirmed_ms) < millis(LEASE)
     }
 
-    /// Answers when no offer of an older program can be written any more: new ones are refused by the group, and the
-    /// grants that are out have run out.
-    pub async fn raise_floor(&self, epoch: u64) -> Result<(), ProposeError> {
+    /// Returns once no offer from before `epoch` can be sent: the group refuses new ones, and all grants have expired.
+    pub async fn raise_fencing_epoch(&self, epoch: u64) -> Result<(), ProposeError> {
         self.sync_desired_state();
         let entry = store::Entry {
             raise_floor: epoch,
@@ -228,10 +227,10 @@ impl Partition {
         };
         self.ledger.propose_here(entry).await?;
         let last = self.last_grant_ms.load(Ordering::SeqCst);
-        let over = last + millis(GRANT_LIFE);
+        let expires_ms = last + millis(GRANT_LIFE);
         let now = self.monotonic_ms();
-        if last != 0 && over > now {
-            crate::runtime::sleep(Duration::from_millis(over - now)).await;
+        if last != 0 && expires_ms > now {
+            crate::runtime::sleep(Duration::from_millis(expires_ms - now)).await;
         }
         Ok(())
     }
@@ -243,16 +242,16 @@ mod tests {
     use crate::testing;
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_floor_is_raised_when_no_grant_of_before_can_be_written_any_more() {
+    async fn raising_the_fencing_epoch_waits_for_earlier_grants_to_expire() {
         let partition = testing::leader().await;
         let epoch = partition.snapshot().epoch.0;
         partition.last_grant_ms.store(0, Ordering::SeqCst);
-        let begun = Instant::now();
-        partition.raise_floor(epoch).await.unwrap();
-        assert!(begun.elapsed() < GRANT_LIFE, "there was none");
+        let began = Instant::now();
+        partition.raise_fencing_epoch(epoch).await.unwrap();
+        assert!(began.elapsed() < GRANT_LIFE, "there was none");
         let granted = partition.monotonic_ms().max(1);
         partition.last_grant_ms.store(granted, Ordering::SeqCst);
-        partition.raise_floor(epoch).await.unwrap();
+        partition.raise_fencing_epoch(epoch).await.unwrap();
         assert!(partition.monotonic_ms() >= granted + millis(GRANT_LIFE));
     }
 }

@@ -1,4 +1,4 @@
-//! Who is there: what gateways say of agents, who falls silent, and whose offers run out of time.
+//! Tracks liveness from the gateways' presence updates, and detects lost agents and overdue offers.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,68 +17,68 @@ use super::{Partition, chain};
 use crate::ledger::now_ms;
 use crate::runtime::Instant;
 
-/// Agents whose records are changed at once because time has passed.
+/// Concurrent record updates, so that they share their fsyncs.
 const CONCURRENCY: usize = 256;
 
-/// Offers whose time has passed between two looks are asked about by one of them at least: better by both than by none.
-const TWICE_MS: u64 = 500;
+/// Consecutive scans for overdue offers overlap by this much. Reporting an offer twice is better than missing it.
+const SCAN_OVERLAP_MS: u64 = 500;
 
-/// What the record of an agent should say of it from now on, as its gateway has told.
+/// A change of an agent's link state that a gateway has reported and that is not stored yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Sign {
-    /// It was silent, or had left, and has spoken.
-    Back,
-    /// It has left, and closed this connection.
+pub enum LinkChange {
+    /// The agent was lost or had left, and has sent a message.
+    Returned,
+    /// The agent closed its connection cleanly.
     Left {
-        /// Of its gateway.
+        /// The gateway's ID for that connection.
         connection: u64,
     },
 }
 
 impl Partition {
-    /// Agents spoke without saying anything new. Who is back by that is to be [noted](Partition::note).
-    pub fn heard(&self, gateway: &str, batch: &[Presence]) -> Vec<(Uid, Sign)> {
+    /// Records heartbeats. Returns the agents that have reconnected, for [`Partition::store_link_changes`].
+    pub fn record_presence(&self, gateway: &str, batch: &[Presence]) -> Vec<(Uid, LinkChange)> {
         let leads = self.leads();
-        let heard = self
+        let seen = self
             .core()
             .heard(gateway, batch, leads, self.monotonic_ms());
-        self.told.notify_waiters();
+        self.presence_updated.notify_waiters();
         if !leads {
             return Vec::new();
         }
         let columns = self.index.read();
         // A gateway's sessions outlive a partition that was abandoned or restored empty. It would answer them from memory
         // for ever, so it has to report them.
-        let uids = heard.iter().map(|(uid, _)| *uid);
+        let uids = seen.iter().map(|(uid, _)| *uid);
         let unknown: Vec<Uid> = uids.filter(|uid| !columns.rows.contains_key(uid)).collect();
-        let back = liveness::back(&columns, heard);
+        let back = liveness::back(&columns, seen);
         drop(columns);
         for uid in unknown {
-            self.tell(uid, notice::Kind::Pending);
+            self.notify_agent(uid, notice::Kind::Pending);
         }
-        back.into_iter().map(|uid| (uid, Sign::Back)).collect()
+        back.into_iter().map(|uid| (uid, LinkChange::Returned)).collect()
     }
 
-    /// Where the conversations of a gateway stand that was not heard before. Nobody is back for that: who has gone stays
-    /// in its gateway's memory for a while.
-    pub fn introduced(&self, gateway: &str, batch: &[Presence]) {
+    /// Records the sessions of a newly connected gateway. They reconnect no agent, because a gateway keeps the session
+    /// of a departed agent for a while.
+    pub fn record_sessions(&self, gateway: &str, batch: &[Presence]) {
         let leads = self.leads();
         let now = self.monotonic_ms();
         let _known = self.core().heard(gateway, batch, leads, now);
-        self.told.notify_waiters();
+        self.presence_updated.notify_waiters();
     }
 
-    /// A gateway can be heard from now on, or cannot be for now: its silence says nothing of its agents.
-    pub fn gateway_is_here(&self, gateway: &str, here: bool) {
+    /// While a gateway is unreachable, a lack of presence updates is no evidence about its agents.
+    pub fn set_gateway_reachable(&self, gateway: &str, reachable: bool) {
         let now = self.monotonic_ms();
-        self.core().gateway_is_here(gateway, here, now);
+        self.core().gateway_is_here(gateway, reachable, now);
     }
 
-    /// A connection ended. Only a clean end says that the agent has left, which is to be [noted](Partition::note).
-    pub fn closed(&self, uid: Uid, connection: u64, clean: bool) -> Option<(Uid, Sign)> {
+    /// Records the end of a connection. Only a clean close means that the agent left, and yields a change to store.
+    pub fn closed(&self, uid: Uid, connection: u64, clean: bool) -> Option<(Uid, LinkChange)> {
         self.core().closed(uid, connection);
         let left = clean && self.owns(uid, connection) && self.leads();
-        left.then_some((uid, Sign::Left { connection }))
+        left.then_some((uid, LinkChange::Left { connection }))
     }
 
     /// A newer connection may own the agent already.
@@ -87,18 +87,18 @@ impl Partition {
         owner.is_none_or(|owner| owner == connection)
     }
 
-    /// Writes down what gateways have told; of each agent the last word counts. Without a quorum it takes until the group
-    /// gives up: nobody who listens to a gateway may wait for it.
-    pub async fn note(&self, signs: impl IntoIterator<Item = (Uid, Sign)>) {
-        let last: BTreeMap<Uid, Sign> = signs.into_iter().collect();
+    /// Stores the last change of each agent. Without quorum this blocks until the proposals fail, so a task that reads a
+    /// gateway's stream must not await it.
+    pub async fn store_link_changes(&self, changes: impl IntoIterator<Item = (Uid, LinkChange)>) {
+        let last: BTreeMap<Uid, LinkChange> = changes.into_iter().collect();
         futures::stream::iter(last)
-            .for_each_concurrent(CONCURRENCY, |(uid, sign)| async move {
-                match sign {
-                    Sign::Back => self.link(uid, Link::Connected, "heard again").await,
-                    Sign::Left { connection } => {
+            .for_each_concurrent(CONCURRENCY, |(uid, change)| async move {
+                match change {
+                    LinkChange::Returned => self.set_link(uid, Link::Connected, "heard again").await,
+                    LinkChange::Left { connection } => {
                         let detail = "connection closed by the agent";
-                        let came_elsewhere = |_: &Agent| !self.owns(uid, connection);
-                        self.link_unless(came_elsewhere, uid, Link::Left, detail)
+                        let reconnected = |_: &Agent| !self.owns(uid, connection);
+                        self.set_link_unless(reconnected, uid, Link::Left, detail)
                             .await;
                     }
                 }
@@ -106,19 +106,20 @@ impl Partition {
             .await;
     }
 
-    /// A gateway has been gone for a while: whoever it held is silent from now on if it does not come elsewhere.
+    /// Closes the connections of a gateway that is gone. Its agents have a grace period to connect to another one.
     pub fn gateway_gone(&self, gateway: &str) {
         let now = self.monotonic_ms();
         self.core().gateway_gone(gateway, now);
     }
 
-    /// A gateway has told agents to come back later. Which ones it does not know, so that silence until now proves little.
-    pub fn turned_away(&self) {
+    /// Records that a gateway shed load. It does not know which agents that affected, so silence until now proves
+    /// little.
+    pub fn record_gateway_overload(&self) {
         let now = self.monotonic_ms();
         self.core().turned_away(now);
     }
 
-    /// Whether Muster's own load keeps agents from being heard.
+    /// Whether Muster's own load keeps agents' messages from arriving.
     pub fn load(&self) -> Load {
         let (now, core) = (self.monotonic_ms(), self.core());
         match (core.is_liveness_suspended(now), core.is_overloaded(now)) {
@@ -128,13 +129,13 @@ impl Partition {
         }
     }
 
-    /// Would somebody who says nothing for so long from now on be lost?
+    /// Whether the agent would be lost after a further `silent_ms` without a message.
     pub fn is_lost_after(&self, uid: Uid, silent_ms: u64) -> bool {
         let then = self.monotonic_ms() + silent_ms;
         self.core().is_lost(uid, then)
     }
 
-    /// Looks for silent agents and for offers whose time has passed. Call it every second.
+    /// Scans for lost agents and overdue offers. Call it every second.
     pub async fn tick(&self) {
         let now = self.monotonic_ms();
         let before = self.scanned_ms.load(Ordering::SeqCst);
@@ -144,23 +145,22 @@ impl Partition {
             core.looks(before, now);
         }
         let (lost, late) = self.overdue();
-        self.link_all(lost, Link::Lost, "silent").await;
+        self.set_links(lost, Link::Lost, "silent").await;
         let now = self.monotonic_ms();
         self.scanned_ms.store(now, Ordering::SeqCst);
         for uid in late.asked {
-            self.tell(uid, notice::Kind::Pending);
+            self.notify_agent(uid, notice::Kind::Pending);
         }
-        // Many at a time, so that they share their fsyncs.
         futures::stream::iter(late.over)
-            .for_each_concurrent(CONCURRENCY, |uid| self.close_late(uid))
+            .for_each_concurrent(CONCURRENCY, |uid| self.close_overdue_offer(uid))
             .await;
     }
 
     fn overdue(&self) -> (Vec<Uid>, Late) {
         let timeout_ms = millis(self.config.offer_timeout);
         let now = self.monotonic_ms();
-        let before = self.late_from_ms.swap(now, Ordering::SeqCst);
-        let since_ms = now.saturating_sub(before) + TWICE_MS;
+        let before = self.overdue_scan_ms.swap(now, Ordering::SeqCst);
+        let since_ms = now.saturating_sub(before) + SCAN_OVERLAP_MS;
         let suspects = self.core().suspects(now);
         let age_max_ms = self.offer_age_max_ms();
         let (mut connected, late) = {
@@ -183,11 +183,11 @@ impl Partition {
         (liveness::lost(&self.core(), connected, now), late)
     }
 
-    /// An offer's time has passed: it has no answer.
-    async fn close_late(&self, uid: Uid) {
+    /// Closes an overdue offer as *no answer*.
+    async fn close_overdue_offer(&self, uid: Uid) {
         let _lock = self.agent_locks.lock(uid).await;
         match self.submit(Request::timeout(uid)).await {
-            // As with liveness: whoever leads next sees it anew.
+            // The next leader's scan finds the offer again.
             Err(error) if error.is_leaderless() => {
                 tracing::debug!(%uid, "that an offer's time has passed was left to the next leader");
             }
@@ -198,27 +198,26 @@ impl Partition {
         }
     }
 
-    /// Many at a time, so that they share their fsyncs.
-    async fn link_all(&self, uids: Vec<Uid>, link: Link, detail: &str) {
+    async fn set_links(&self, uids: Vec<Uid>, link: Link, detail: &str) {
         futures::stream::iter(uids)
-            .for_each_concurrent(CONCURRENCY, |uid| self.link(uid, link, detail))
+            .for_each_concurrent(CONCURRENCY, |uid| self.set_link(uid, link, detail))
             .await;
     }
 
-    async fn link(&self, uid: Uid, link: Link, detail: &str) {
-        let is_past = |agent: &Agent| match link {
+    async fn set_link(&self, uid: Uid, link: Link, detail: &str) {
+        let is_outdated = |agent: &Agent| match link {
             Link::Lost => !self.is_still_lost(uid, agent),
-            _ => self.was_heard_before_goodbye(uid, agent),
+            _ => self.predates_goodbye(uid, agent),
         };
-        self.link_unless(is_past, uid, link, detail).await;
+        self.set_link_unless(is_outdated, uid, link, detail).await;
     }
 
     /// Heartbeats arrive in batches, so a goodbye can overtake them. The time limit covers an agent that has restarted its
     /// sequence numbers.
-    fn was_heard_before_goodbye(&self, uid: Uid, agent: &Agent) -> bool {
-        let heard = self.core().last(uid);
+    fn predates_goodbye(&self, uid: Uid, agent: &Agent) -> bool {
+        let last = self.core().last(uid);
         agent.link() == Link::Left
-            && heard.is_some_and(|(number, _)| number <= agent.number)
+            && last.is_some_and(|(number, _)| number <= agent.number)
             && now_ms().abs_diff(agent.link_since_ms) < self.lost_after_ms()
     }
 
@@ -228,56 +227,55 @@ impl Partition {
             && self.core().is_lost(uid, self.monotonic_ms())
     }
 
-    /// `is_past`: it is not so any more. Asked each time before it is stored.
-    async fn link_unless(
+    /// Stores the link state, unless `is_outdated` holds. That is checked before each attempt.
+    async fn set_link_unless(
         &self,
-        is_past: impl Fn(&Agent) -> bool,
+        is_outdated: impl Fn(&Agent) -> bool,
         uid: Uid,
         link: Link,
         detail: &str,
     ) {
         let through = match link {
-            // It has said so itself.
+            // The agent reported this itself, so it does not depend on this node's presence data.
             Link::Left => Through::Leader,
             _ => Through::ThisNode,
         };
         let changed = self
             .change_through(through, uid, (String::new(), vec![]), |agent| {
-                if is_past(agent) {
+                if is_outdated(agent) {
                     return None;
                 }
                 liveness::link(agent, link, detail, now_ms())
             })
             .await;
         match changed {
-            // Another node leads now, or nobody does: whoever leads next sees it anew.
+            // The next leader detects the change again.
             Err(error) if error.is_leaderless() => {
                 tracing::debug!(%uid, "liveness change was left to the next leader");
             }
             Err(error) => {
                 tracing::warn!(%uid, error = %chain(&error), "liveness change was not stored");
             }
-            // Nothing was pushed to it meanwhile, and it may have no reason to speak.
-            Ok(true) if link == Link::Connected => self.tell(uid, notice::Kind::Pending),
+            // Nothing was pushed to the agent while it was away, and it may have nothing to report.
+            Ok(true) if link == Link::Connected => self.notify_agent(uid, notice::Kind::Pending),
             Ok(_) => {}
         }
     }
 
-    /// Those of another node's: its leader looked so long before the question, which was sent at `sent`, reached it.
+    /// Records that a leader on another node scanned `scanned_ms` before it received a request that was sent at `sent`.
     pub fn record_remote_scan(&self, sent: Instant, scanned_ms: u64) {
         let sent = millis(sent.duration_since(self.started));
         self.remote_scan_ms
             .fetch_max(sent.saturating_sub(scanned_ms), Ordering::SeqCst);
     }
 
-    /// How long ago this partition looked at its agents last: what it says of them is no younger. Who was cut off believes
-    /// that it leads until it hears otherwise, so that its looks count, then and later, only as far as a quorum has confirmed
-    /// the lead.
+    /// The time since the leader's last liveness scan, which dates everything it reports about agents. A leader that is
+    /// cut off may not know that it was deposed, so its scans count only up to the last time that a quorum confirmed it.
     pub fn evidence_age_ms(&self) -> u64 {
-        let [looked, sure, told] = [&self.scanned_ms, &self.confirmed_ms, &self.remote_scan_ms]
+        let [scanned, confirmed_at, remote] = [&self.scanned_ms, &self.confirmed_ms, &self.remote_scan_ms]
             .map(|at| at.load(Ordering::SeqCst));
         self.monotonic_ms()
-            .saturating_sub(looked.min(sure).max(told))
+            .saturating_sub(scanned.min(confirmed_at).max(remote))
     }
 
     /// Whether no leader has confirmed this replica since it started. Its evidence age is then only its uptime.
@@ -286,8 +284,8 @@ impl Partition {
         never(&self.confirmed_ms) && never(&self.remote_scan_ms)
     }
 
-    /// Agents that have lost a message and are still to be asked for full state.
-    pub fn full_asks_postponed(&self) -> u64 {
+    /// The number of agents with a sequence gap whose full-state request is still postponed.
+    pub fn postponed_full_state_requests(&self) -> u64 {
         self.core().full_asks_postponed() as u64
     }
 }
@@ -304,7 +302,7 @@ mod tests {
         Uid::from_wire(&[7; 16]).unwrap()
     }
 
-    fn speaks(number: u64, connection: u64) -> [Presence; 1] {
+    fn heartbeat(number: u64, connection: u64) -> [Presence; 1] {
         [Presence {
             instance_uid: uid().as_bytes().to_vec().into(),
             number,
@@ -332,28 +330,28 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn who_has_left_and_has_come_again_before_that_is_written_down_has_not_left() {
+    async fn a_departure_is_not_stored_if_the_agent_has_reconnected_meanwhile() {
         let partition = with_agent().await;
         let link = || partition.agent(uid()).unwrap().unwrap().1.link();
-        assert_eq!(partition.heard("g", &speaks(1, 1)), []);
+        assert_eq!(partition.record_presence("g", &heartbeat(1, 1)), []);
         let left = partition.closed(uid(), 1, true);
-        assert_eq!(left, Some((uid(), Sign::Left { connection: 1 })));
-        assert_eq!(partition.heard("g", &speaks(2, 2)), []);
-        partition.note(left).await;
+        assert_eq!(left, Some((uid(), LinkChange::Left { connection: 1 })));
+        assert_eq!(partition.record_presence("g", &heartbeat(2, 2)), []);
+        partition.store_link_changes(left).await;
         assert_eq!(link(), Link::Connected);
         assert_eq!(partition.closed(uid(), 1, true), None, "it came elsewhere");
         assert_eq!(partition.closed(uid(), 2, false), None, "it only broke");
-        partition.note(partition.closed(uid(), 2, true)).await;
+        partition.store_link_changes(partition.closed(uid(), 2, true)).await;
         assert_eq!(link(), Link::Left);
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_connection_that_stands_brings_back_who_was_lost_and_not_who_has_said_goodbye() {
+    async fn an_open_connection_reconnects_a_lost_agent_but_not_one_that_left() {
         let partition = with_agent().await;
-        partition.heard("g", &speaks(1, 1));
+        partition.record_presence("g", &heartbeat(1, 1));
         for (link, back) in [(Link::Left, 0), (Link::Lost, 1)] {
-            partition.link_unless(|_| false, uid(), link, "").await;
-            assert_eq!(partition.heard("g", &speaks(1, 1)).len(), back, "{link:?}");
+            partition.set_link_unless(|_| false, uid(), link, "").await;
+            assert_eq!(partition.record_presence("g", &heartbeat(1, 1)).len(), back, "{link:?}");
         }
     }
 
@@ -377,9 +375,9 @@ mod tests {
         }
         assert_eq!(link(), Link::Left);
         for (number, expected) in [(2, Link::Left), (3, Link::Left), (4, Link::Connected)] {
-            let signs = partition.heard("g", &speaks(number, 1));
-            assert_eq!(signs, [(uid(), Sign::Back)]);
-            partition.note(signs).await;
+            let changes = partition.record_presence("g", &heartbeat(number, 1));
+            assert_eq!(changes, [(uid(), LinkChange::Returned)]);
+            partition.store_link_changes(changes).await;
             assert_eq!(link(), expected, "after message {number}");
         }
     }
@@ -406,34 +404,34 @@ mod tests {
             let stored = partition.ledger.propose(entry(vec![write], vec![]));
             stored.await.unwrap();
             assert!(partition.is_lost_after(uid, 0), "presence has not seen it");
-            partition.link(uid, Link::Lost, "silent").await;
+            partition.set_link(uid, Link::Lost, "silent").await;
             assert_eq!(partition.agent(uid).unwrap().unwrap().1.link(), link);
         }
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn looks_of_a_leader_that_was_not_confirmed_are_no_evidence_also_when_it_leads_no_more() {
+    async fn scans_after_the_last_confirmation_are_not_evidence() {
         let partition = with_agent().await;
         let confirmed = partition.confirmed_ms.load(Ordering::SeqCst);
         tokio::time::sleep(Duration::from_millis(300)).await;
         let now = partition.monotonic_ms();
         partition.scanned_ms.store(now, Ordering::SeqCst);
         assert!(partition.evidence_age_ms() >= now - confirmed);
-        // Whoever leads has looked just now.
+        // The current leader has just scanned.
         partition.record_remote_scan(Instant::now(), 0);
         assert!(partition.evidence_age_ms() < now - confirmed);
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn of_what_is_written_down_together_the_last_word_counts() {
+    async fn the_last_link_change_of_a_batch_wins() {
         let partition = with_agent().await;
         let link = || partition.agent(uid()).unwrap().unwrap().1.link();
-        let left = (uid(), Sign::Left { connection: 1 });
-        partition.note([(uid(), Sign::Back), left]).await;
+        let left = (uid(), LinkChange::Left { connection: 1 });
+        partition.store_link_changes([(uid(), LinkChange::Returned), left]).await;
         assert_eq!(link(), Link::Left);
-        let back = partition.heard("g", &speaks(1, 2));
-        assert_eq!(back, [(uid(), Sign::Back)]);
-        partition.note([left].into_iter().chain(back)).await;
+        let back = partition.record_presence("g", &heartbeat(1, 2));
+        assert_eq!(back, [(uid(), LinkChange::Returned)]);
+        partition.store_link_changes([left].into_iter().chain(back)).await;
         assert_eq!(link(), Link::Connected);
     }
 }

@@ -1,6 +1,7 @@
-//! A partition leader: it keeps the agents of one inventory group, answers their reports, and knows who is there.
+//! The partition leader: stores the agents of one inventory group, responds to their reports and tracks their liveness.
 //!
-//! The decisions are those of [`state::partition`]; this file performs them: turns, proposals, leases, notices.
+//! [`state::partition`] makes the decisions. This module carries them out with per-agent locks, proposals, leases and
+//! notices.
 
 mod admission;
 mod agent_locks;
@@ -42,10 +43,10 @@ pub use admission::SHED_REGISTRATIONS_AT;
 pub use bodies::CollectError;
 pub use catalog::Concerned;
 pub use changes::Decided;
-pub use churn::{Found, Target};
-pub use liveness::Sign;
+pub use churn::{ChurnAgent, Target};
+pub use liveness::LinkChange;
 pub use members::{Candidate, Counted as MemberCounts, MemberView};
-pub use occupancy::{Count, Counted, Occupancy, Older, Room};
+pub use occupancy::{Count, Counted, Occupancy, Older, QuotaUsage};
 pub use state::inventory::state_name;
 pub use state::partition::timing::{GRANT_LIFE, LEASE, LEASE_OVER};
 pub use state::partition::{
@@ -61,21 +62,21 @@ use crate::ledger::{Log, ProposeError, now_ms};
 use crate::runtime::Instant;
 use state::inventory::Index;
 
-/// Tries after a conflicting change. More than three writers of one agent at once do not exist.
+/// Attempts at a write that conflicts. One agent's record has at most three concurrent writers.
 const TRIES: usize = 5;
 
-/// Settings.
+/// A partition leader's settings.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// Failure-detection timers of the cluster.
     pub timing: proto::timing::Timing,
-    /// Expected time between two messages of an agent. Default 30 s: what supervisors use.
+    /// Expected time between an agent's messages. Default 30 s, the Supervisor's interval.
     pub agent_interval: Duration,
-    /// Silent for so many intervals: lost. Default 3.
+    /// An agent is lost after this many intervals without a message. Default 3.
     pub lost_after_intervals: u32,
-    /// An offer that is not answered for so long is *no answer*. Longer than poll, validate and apply. Default 3 min.
+    /// How long an offer waits for a response. Must cover a poll, validation and apply. Default 3 min.
     pub offer_timeout: Duration,
-    /// Transitions are kept for so long. Default 30 days.
+    /// Retention of an agent's transitions. Default 30 days.
     pub history: Duration,
     /// Retention of audit events and ended rollouts. Default: forever.
     pub retention: Retention,
@@ -100,55 +101,48 @@ impl Default for Config {
 /// Why a report was not handled.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// Not 16 bytes.
+    /// The uid is not 16 bytes long.
     #[error(transparent)]
     Uid(#[from] proto::uid::UidError),
-    /// Not stored: nothing was answered.
+    /// The proposal failed, so the agent gets no response.
     #[error("agent {uid}: its record was not stored")]
     Store {
-        /// Whose.
         uid: Uid,
-        /// Why.
         #[source]
         source: ProposeError,
     },
     /// The database failed.
     #[error("agent {uid}: its record cannot be read")]
     Read {
-        /// Whose.
         uid: Uid,
-        /// Why.
         #[source]
         source: crate::ledger::Fatal,
     },
     /// This node does not lead the partition.
     #[error("agent {uid}: its partition is not led here")]
     NotLeader {
-        /// Whose.
         uid: Uid,
     },
     /// A registration was shed.
     #[error("agent {uid}: its partition is overloaded and registers no new agents for now")]
     Overloaded {
-        /// The agent.
         uid: Uid,
     },
-    /// Another token speaks for this uid.
+    /// The agent enrolled with a different token.
     #[error(
         "agent {uid} enrolled with token `{enrolled}`, not with `{token}`: forget the agent first, or replace the secret with `muster tokens rotate {enrolled}`"
     )]
     Token {
-        /// Whose.
         uid: Uid,
-        /// Of the record.
+        /// The token in the agent's record.
         enrolled: String,
-        /// Of the connection.
+        /// The token that the connection presented.
         token: String,
     },
 }
 
 impl Error {
-    /// Was there no leader here, so that nothing has happened and a moment later, or elsewhere, it may work?
+    /// Whether the call had no effect for lack of a leader, so that a retry here or on another node may succeed.
     pub fn is_leaderless(&self) -> bool {
         match self {
             Error::NotLeader { .. } => true,
@@ -158,9 +152,9 @@ impl Error {
     }
 }
 
-/// One partition on this node.
+/// This node's replica of one partition.
 pub struct Partition {
-    /// The group below.
+    /// The partition's Raft group.
     pub ledger: Arc<dyn Log>,
     /// Its index in the cluster's layout.
     number: usize,
@@ -172,57 +166,56 @@ pub struct Partition {
     snapshot: ArcSwap<Snapshot>,
     /// Cache of [`Partition::isolated`].
     paused_snapshot: ArcSwap<Snapshot>,
-    /// Agents that have something to pass on, of every region in which this node stores a partition.
+    /// Agents with state that a successor would inherit, from every region in which this node stores a partition.
     pub predecessors: ArcSwap<Predecessors>,
-    /// Families that send once more what an agent has drifted from; as new as the program.
+    /// Families that offer the config again after an agent drifts. Updated together with `snapshot`.
     re_offering: ArcSwap<BTreeSet<String>>,
-    /// Held while a newer program is taken, so that it never goes backwards.
-    taking: Mutex<()>,
-    /// The term in which this node leads and is ready to; 0: it does not.
-    leads_in: AtomicU64,
-    /// Since when it leads, on its monotonic clock.
+    /// Held while `snapshot` is replaced, so that its epoch never decreases.
+    snapshot_update: Mutex<()>,
+    /// The term in which this node finished taking the lead, or 0 if it never has.
+    leader_term: AtomicU64,
+    /// When this node began to lead or last lacked quorum, in milliseconds since `started`.
     led_since_ms: AtomicU64,
-    /// It leads, and has heard no majority of the voters for the quorum timeout.
+    /// This node leads, but no majority of voters has responded within the quorum timeout.
     without_quorum: AtomicBool,
-    /// When the program, and this node's lead, were last confirmed; in milliseconds since `started`, 0 = never.
+    /// When the desired state and the leadership were last confirmed, in milliseconds since `started`. 0 means never.
     confirmed_ms: AtomicU64,
     last_grant_ms: AtomicU64,
-    /// When this node last looked for silence and overdue offers.
+    /// When this node's last scan for lost agents ended.
     scanned_ms: AtomicU64,
-    /// When it last began to look for offers whose time has passed.
-    late_from_ms: AtomicU64,
-    /// When a leader elsewhere last did, as far as it has been asked.
+    /// When its last scan for overdue offers began.
+    overdue_scan_ms: AtomicU64,
+    /// The latest known scan by a leader on another node.
     remote_scan_ms: AtomicU64,
     bodies: bodies::Cache,
     admission: admission::Admission,
     writer: writer::Writer,
-    rooms: room::Rooms,
-    /// What the controller has found of members, by rollout. Never taken while another lock is held.
+    quotas: room::Rooms,
+    /// Cached member status, by rollout. Never taken while another lock is held.
     verdicts: Mutex<HashMap<String, Verdicts>>,
     /// Never taken while another lock is held.
     catalog: Mutex<state::catalog::Catalog>,
     /// When the catalog was last queried, in milliseconds since `started`.
     queried_ms: AtomicU64,
-    /// Until when the quotas hold, in milliseconds since `started`.
+    /// When the quotas expire, in milliseconds since `started`.
     quotas_until_ms: AtomicU64,
-    /// Who waited when rooms were counted last; none: they were not, since this node leads.
+    /// The agents that waited for quota in the last count. `None` unless that count still awaits its quotas.
     waiting: Mutex<Option<Waiting>>,
     counting: Mutex<Counting>,
-    /// Number of the next count that none has numbered. It begins with the wall clock, so that no process repeats those of
-    /// one before it.
-    counts: AtomicU64,
-    /// The sum of the quotas that were given last, and how many agents had something due when they were counted.
-    given: AtomicU64,
-    wanted: AtomicU64,
-    /// Conversations that other gateways were asked for, and those that none of them knew of in time.
+    /// The number for the next unnumbered count. It starts at the wall clock, so that a restart does not reuse numbers.
+    next_count: AtomicU64,
+    /// The sum of the latest quotas, and the number of agents that had an offer due in the last count.
+    granted_quota: AtomicU64,
+    wanted_quota: AtomicU64,
+    /// Sessions requested from other gateways, and how many of those requests timed out.
     recalls: AtomicU64,
     recalls_unanswered: AtomicU64,
     notices: broadcast::Sender<Arc<Vec<Notice>>>,
-    /// Are there other nodes that may have led it before?
-    others: bool,
+    /// Whether other nodes exist that may have led the partition before.
+    has_peers: bool,
     agent_locks: agent_locks::AgentLocks,
-    /// Wakes whoever waits for a gateway's word.
-    told: tokio::sync::Notify,
+    /// Wakes the reports that wait for another gateway's sequence numbers.
+    presence_updated: tokio::sync::Notify,
     /// A leaf lock: it may be taken under any other, and no other is taken under it.
     usages: RwLock<Usages>,
 }
@@ -230,7 +223,7 @@ pub struct Partition {
 // === impl Partition ===
 
 impl Partition {
-    /// A leader over a started group.
+    /// The group behind `ledger` must be running.
     pub fn new(
         number: usize,
         ledger: Arc<dyn Log>,
@@ -238,7 +231,7 @@ impl Partition {
         control: Control,
         config: Config,
         notices: broadcast::Sender<Arc<Vec<Notice>>>,
-        others: bool,
+        has_peers: bool,
     ) -> Self {
         let interval_ms = millis(config.agent_interval);
         let timing = Timing {
@@ -257,34 +250,34 @@ impl Partition {
             paused_snapshot: ArcSwap::default(),
             re_offering: ArcSwap::default(),
             predecessors: ArcSwap::default(),
-            taking: Mutex::default(),
-            leads_in: 0.into(),
+            snapshot_update: Mutex::default(),
+            leader_term: 0.into(),
             led_since_ms: 0.into(),
             without_quorum: false.into(),
             confirmed_ms: 0.into(),
             last_grant_ms: 0.into(),
             scanned_ms: 0.into(),
-            late_from_ms: 0.into(),
+            overdue_scan_ms: 0.into(),
             remote_scan_ms: 0.into(),
             bodies: bodies::Cache::default(),
             admission: admission::Admission::default(),
             writer: writer::Writer::default(),
-            rooms: room::Rooms::default(),
+            quotas: room::Rooms::default(),
             verdicts: Mutex::default(),
             catalog: Mutex::default(),
             queried_ms: 0.into(),
             quotas_until_ms: 0.into(),
             waiting: Mutex::default(),
             counting: Mutex::default(),
-            counts: now_ms().max(1).into(),
-            given: 0.into(),
-            wanted: 0.into(),
+            next_count: now_ms().max(1).into(),
+            granted_quota: 0.into(),
+            wanted_quota: 0.into(),
             recalls: 0.into(),
             recalls_unanswered: 0.into(),
             notices,
-            others,
+            has_peers,
             agent_locks: agent_locks::AgentLocks::default(),
-            told: tokio::sync::Notify::new(),
+            presence_updated: tokio::sync::Notify::new(),
             usages: RwLock::default(),
         }
     }
@@ -294,19 +287,19 @@ impl Partition {
         &self.index
     }
 
-    /// The program it decides by.
+    /// The desired-state snapshot that reports are evaluated against.
     pub fn snapshot(&self) -> Arc<Snapshot> {
         self.snapshot.load_full()
     }
 
-    /// How long ago each of these agents was heard.
+    /// The time since each of these agents was last seen.
     pub fn ages_ms(&self, uids: &[Uid]) -> Vec<u64> {
         let now = self.monotonic_ms();
         let core = self.core();
         uids.iter().map(|uid| core.age_ms(*uid, now)).collect()
     }
 
-    /// Silent for so long, what is known of an agent proves nothing any more: two intervals.
+    /// After this long without a message (two intervals), an agent's reported state no longer counts as evidence.
     pub fn silent_after_ms(&self) -> u64 {
         2 * millis(self.config.agent_interval)
     }
@@ -315,21 +308,20 @@ impl Partition {
         self.verdicts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Those of these agents, which come in rising order, that were silent for two intervals: what is known of them proves
-    /// nothing any more. In rising order.
+    /// The agents among `uids` that were not seen for [`Partition::silent_after_ms`]. Input and output are sorted.
     pub fn silent(&self, uids: &[Uid]) -> Vec<Uid> {
         let (now, limit_ms) = (self.monotonic_ms(), self.silent_after_ms());
-        let heard = self.core().heard_at(uids);
+        let last_seen = self.core().heard_at(uids);
         let columns = self.index.read();
         let is_quiet = |uid| columns.rows.get(uid).is_some_and(is_quiet);
-        let silent = uids.iter().zip(heard).filter(|(uid, (at, open))| {
+        let silent = uids.iter().zip(last_seen).filter(|(uid, (at, open))| {
             now.saturating_sub(*at) >= limit_ms && !(*open && is_quiet(uid))
         });
         silent.map(|(uid, _)| *uid).collect()
     }
 
-    // Locks: the core's, the control documents' and the index's are never held together. Each of them has a writer that
-    // waits for its readers, so that two that nest in different orders stop all three.
+    // Never hold two of the core, control documents and index locks together. Each has a writer that waits for its
+    // readers, so nesting them in different orders deadlocks all three.
 
     fn core(&self) -> MutexGuard<'_, Core> {
         self.core.lock().unwrap_or_else(PoisonError::into_inner)
@@ -339,13 +331,13 @@ impl Partition {
         millis(self.started.elapsed())
     }
 
-    /// After so long an unanswered offer is *no answer* at the latest.
+    /// The longest that an offer can stay open before its result is *no answer*.
     pub fn offer_open_ms(&self) -> u64 {
         open_for_ms(millis(self.config.offer_timeout))
     }
 
-    /// One notice to the gateways.
-    pub fn tell(&self, uid: Uid, kind: notice::Kind) {
+    /// Sends the gateways a notice about one agent.
+    pub fn notify_agent(&self, uid: Uid, kind: notice::Kind) {
         self.notify(vec![Notice {
             instance_uid: uid.as_bytes().to_vec().into(),
             kind: kind.into(),
@@ -355,13 +347,13 @@ impl Partition {
 
     fn notify(&self, notices: Vec<Notice>) {
         if !notices.is_empty() {
-            // No gateway listening is no error: sessions are opened with a report.
+            // Sending fails if no gateway listens. That is harmless, because every session starts with a report.
             let _ = self.notices.send(Arc::new(notices));
         }
     }
 }
 
-/// An error with everything below it, for logs.
+/// Formats an error and its chain of sources, for logs.
 pub fn chain(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut source = error.source();

@@ -1,4 +1,5 @@
-//! A partition as budgets see it: how many agents each failure domain has, what is in flight, and who waits.
+//! The partition's side of quotas: counts agents by failure domain, offers in flight and waiting agents, and applies the
+//! controller's quotas.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -15,53 +16,53 @@ use state::partition::room::{Lane, QUOTA_LIFE, Rooms};
 use super::Partition;
 use crate::ledger::entry;
 
-/// What is limited in a partition, all its lanes together.
+/// A partition's quota and its use, summed over all quota keys.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Room {
+pub struct QuotaUsage {
     /// Agents that may be in flight.
     pub quota: u64,
-    /// The upper bound of those that are.
+    /// An upper bound of the agents in flight.
     pub in_flight: u64,
-    /// Agents that something was due for when they were counted last.
+    /// Agents that had an offer due in the last count.
     pub wanted: u64,
 }
 
 // === impl Partition ===
 
 impl Partition {
-    /// What is limited now. None: nothing is, or this node does not lead.
-    pub fn room(&self) -> Option<Room> {
-        if !self.leads() || self.rooms.limits().is_empty() {
+    /// `None` if nothing is limited or this node does not lead.
+    pub fn quota_usage(&self) -> Option<QuotaUsage> {
+        if !self.leads() || self.quotas.limits().is_empty() {
             return None;
         }
-        let holds = self.quotas_until_ms.load(Ordering::SeqCst) >= self.monotonic_ms();
-        let given = self.given.load(Ordering::Relaxed);
-        Some(Room {
-            quota: if holds { given } else { 0 },
-            in_flight: self.rooms.in_flight(),
-            wanted: self.wanted.load(Ordering::Relaxed),
+        let is_valid = self.quotas_until_ms.load(Ordering::SeqCst) >= self.monotonic_ms();
+        let granted = self.granted_quota.load(Ordering::Relaxed);
+        Some(QuotaUsage {
+            quota: if is_valid { granted } else { 0 },
+            in_flight: self.quotas.in_flight(),
+            wanted: self.wanted_quota.load(Ordering::Relaxed),
         })
     }
 
-    /// Counts, and grants nothing more in any lane until [`Partition::open_rooms`]. Whom it would name is kept here. One
-    /// count at a time, each newer than the one before; `Count(0)`: from a controller that gives them no numbers, which is
-    /// not taken any more once another one does.
+    /// Counts occupancy, and suspends all limited offers until [`Partition::grant_quotas`]. The waiting agents' uids
+    /// stay on this node. Counts run one at a time, in increasing order. An older controller sends
+    /// [`Count::UNNUMBERED`], which is refused after a numbered count in the same term.
     ///
     /// # Errors
-    /// A newer count has begun: nothing is held.
-    pub fn hold_rooms(&self, count: Count) -> Result<Counted, Older> {
+    /// A newer count has begun. Nothing is suspended.
+    pub fn suspend_quotas(&self, count: Count) -> Result<Counted, Older> {
         let mut counting = self.counting();
-        counting.begin(count, self.leads_in.load(Ordering::SeqCst))?;
+        counting.begin(count, self.leader_term.load(Ordering::SeqCst))?;
         let number = match count {
-            Count::UNNUMBERED => self.counts.fetch_add(1, Ordering::SeqCst),
+            Count::UNNUMBERED => self.next_count.fetch_add(1, Ordering::SeqCst),
             Count(number) => number,
         };
         let occupancy = self.scan_occupancy(&mut counting.counter);
         let wanted = occupancy.waiting.values().map(|(wanted, _)| wanted).sum();
-        self.wanted.store(wanted, Ordering::Relaxed);
+        self.wanted_quota.store(wanted, Ordering::Relaxed);
         let mut counted = Counted {
             occupancy,
-            bounds: self.rooms.hold(),
+            bounds: self.quotas.hold(),
             number: None,
         };
         let waiting = Waiting::of(&mut counted, number, count, self.monotonic_ms());
@@ -69,56 +70,57 @@ impl Partition {
         Ok(counted)
     }
 
-    /// What this replica has of a partition that is led elsewhere and does not answer; its leader may have granted up
-    /// to these quotas meanwhile. Nobody in it waits for anything.
-    pub fn seen_here(&self, quotas: &BTreeMap<Lane, u64>) -> Counted {
+    /// Counts on this replica for a leader that does not respond, and may have used up to `quotas` meanwhile. The result
+    /// has no waiting agents.
+    pub fn count_on_replica(&self, quotas: &BTreeMap<Lane, u64>) -> Counted {
         let mut counting = self.counting();
         let occupancy = self.scan_occupancy(&mut counting.counter);
-        Counted::unanswered(occupancy, self.rooms.hold(), quotas)
+        Counted::unanswered(occupancy, self.quotas.hold(), quotas)
     }
 
-    /// New quotas, good for [`super::room::QUOTA_LIFE`] since the count that they answer; whoever waits for what is new in
-    /// them is asked again. A leader that has not counted since it began to lead takes none: it would not know what is in
-    /// flight. Nor are quotas taken that answer an older count: they come late, and what they give may be somebody
-    /// else's by now. `count` 0: from a node whose counts have no numbers.
-    pub fn open_rooms(&self, count: u64, quotas: &BTreeMap<Lane, u64>) {
+    /// Applies new quotas, and notifies the waiting agents that now fit. Quotas last [`QUOTA_LIFE`] from their count.
+    /// `count` is 0 if the sender does not number its counts.
+    ///
+    /// Only quotas for this leader's latest count are accepted. Without a count it does not know what is in flight, and
+    /// quotas for an older count may have gone to another partition since.
+    pub fn grant_quotas(&self, count: u64, quotas: &BTreeMap<Lane, u64>) {
         let answered = |waiting: &mut Waiting| waiting.is_answered_by(count);
         let mut counted = self.waiting();
         let Some(waiting) = counted.take_if(answered) else {
             return;
         };
-        // Before anybody else finds that the count was answered: see [`Partition::sync_desired_state`].
-        let bounds = self.rooms.open(quotas);
+        // Applied under the lock, so that `sync_desired_state` cannot change the limits in between.
+        let bounds = self.quotas.open(quotas);
         drop(counted);
-        let given = quotas
+        let granted = quotas
             .values()
             .fold(0u64, |sum, quota| sum.saturating_add(*quota));
-        self.given.store(given, Ordering::Relaxed);
+        self.granted_quota.store(granted, Ordering::Relaxed);
         let until = waiting.at_ms + millis(QUOTA_LIFE);
         self.quotas_until_ms.store(until, Ordering::SeqCst);
         for uid in waiting.with_room(quotas, &bounds) {
-            self.tell(uid, notice::Kind::Pending);
+            self.notify_agent(uid, notice::Kind::Pending);
         }
     }
 
-    /// Has something stored where offers of unknown outcome use room: whatever of them is stored stands before it in the log,
-    /// where the next count sees it. Call it now and then.
+    /// Commits an empty entry if offers with an unknown outcome use quota. Any of them that was stored precedes that
+    /// entry in the log, so the next count sees it. Call it periodically.
     pub async fn learn_outcomes(&self) {
-        let Some(unknowns) = self.rooms.unknown().filter(|_| self.leads()) else {
+        let Some(unknowns) = self.quotas.unknown().filter(|_| self.leads()) else {
             return;
         };
-        // Without an outcome either, it is tried again.
+        // If this fails too, the next call retries.
         if self
             .ledger
             .propose_here(entry(vec![], vec![]))
             .await
             .is_ok()
         {
-            self.rooms.resolve(unknowns);
+            self.quotas.resolve(unknowns);
         }
     }
 
-    /// Held while a count is made: what is stored between the beginnings of two that overlap would be in neither.
+    /// Held during a count. If two counts overlapped, both could miss an offer that was stored between their starts.
     fn counting(&self) -> MutexGuard<'_, Counting> {
         self.counting.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -127,28 +129,28 @@ impl Partition {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Quotas that were not renewed in time are none: whoever gave them may be somebody else by now.
-    pub(super) fn expire_rooms(&self) {
+    /// Drops quotas that were not renewed in time, because another controller may have taken over.
+    pub(super) fn expire_quotas(&self) {
         if self.quotas_until_ms.load(Ordering::SeqCst) < self.monotonic_ms() {
-            self.rooms.hold();
+            self.quotas.hold();
         }
     }
 
-    /// What is limited here, and how far.
-    pub fn rooms(&self) -> &Rooms {
-        &self.rooms
+    /// The limits that apply to this partition, and its use of them.
+    pub fn quotas(&self) -> &Rooms {
+        &self.quotas
     }
 
-    /// Looks at every agent, and asks those that have changed, as many as one count asks at most.
+    /// Counts every agent, and evaluates up to [`ASKED_AT_ONCE`] of those that have changed.
     pub fn occupancy(&self) -> Occupancy {
         self.scan_occupancy(&mut self.counting().counter)
     }
 
     fn scan_occupancy(&self, counter: &mut Counter) -> Occupancy {
-        let limits = self.rooms.limits();
+        let limits = self.quotas.limits();
         let snapshot = self.snapshot();
         let re_offering = self.re_offering.load_full();
-        self.rooms.begin_count();
+        self.quotas.begin_count();
         let counted = {
             let columns = self.index.read();
             counter.count(
@@ -159,8 +161,8 @@ impl Partition {
                 crate::runtime::batch(ASKED_AT_ONCE),
             )
         };
-        let (seen, in_flight) = counted;
-        self.rooms.end_count(&in_flight);
-        seen
+        let (occupancy, in_flight) = counted;
+        self.quotas.end_count(&in_flight);
+        occupancy
     }
 }

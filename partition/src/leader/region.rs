@@ -1,5 +1,5 @@
-//! What a partition's region means for its agents: a label, a wait for what they bring from another region, and a first
-//! config while the region is cut off.
+//! Region-specific behaviour: the region label, delaying offers to agents that may have moved, and first configs while
+//! the region is cut off.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -36,22 +36,22 @@ impl Partition {
         }
     }
 
-    /// Must the first offer wait, because the agent already runs a config and may have orders in another region? A
-    /// stopped collector waits until the control leader has decided about it.
+    /// Whether the first offer must wait, because the agent already runs a config and may have operator orders in
+    /// another region. A stopped collector waits until the control leader has decided about it.
     pub(super) fn awaits_move(&self, record: Option<&store::Agent>, report: &Report) -> bool {
         if record.is_some_and(|agent| agent.delivery.is_some() || !agent.predecessor.is_empty()) {
             return false;
         }
-        let told = report
+        let reported = report
             .message
             .as_deref()
             .and_then(|it| it.remote_config_status.as_ref());
         let stored = record.and_then(|agent| Some(&agent.status.as_ref()?.hash[..]));
-        let runs = told
+        let running_hash = reported
             .map(|status| &status.last_remote_config_hash[..])
             .or(stored);
         let age_ms = record.map_or(0, |agent| now_ms().abs_diff(agent.first_seen_ms));
-        runs.filter(|hash| !hash.is_empty())
+        running_hash.filter(|hash| !hash.is_empty())
             .is_some_and(|hash| age_ms < millis(MOVE_HOLD) || hash == stop_delivery().as_bytes())
             && Layout::of(&self.control.read(), false).regions().len() > 1
     }

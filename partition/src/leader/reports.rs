@@ -72,7 +72,8 @@ impl Partition {
     }
 
     /// Makes other gateways give up the agent's session. If the report seems to skip a sequence number, this waits for
-    /// the numbers that they have seen. All gateways are asked, because a new leader may not know which one had the session.
+    /// the numbers that they have seen. It notifies all gateways, because a new leader may not know which had the
+    /// session.
     async fn move_session(&self, uid: Uid, report: &mut Arc<Report>) {
         let before = self.core().holder(uid, &report.gateway);
         if before.is_some() {
@@ -86,7 +87,7 @@ impl Partition {
         // until its gateway drops some, and each of those gaps would be waited for again.
         let stayed = report.transport() == Transport::Websocket
             && self.core().connection(uid) == Some(report.connection);
-        if before.is_none() && (!self.others || stayed || follows(&self.core())) {
+        if before.is_none() && (!self.has_peers || stayed || follows(&self.core())) {
             return;
         }
         self.recalls.fetch_add(1, Ordering::Relaxed);
@@ -97,19 +98,19 @@ impl Partition {
         }]);
         let until = Instant::now() + RECALL;
         loop {
-            let told = self.told.notified();
+            let updated = self.presence_updated.notified();
             if follows(&self.core()) {
                 break;
             }
             let left = until.duration_since(Instant::now());
-            if runtime::timeout(left, pin!(told)).await.is_none() {
+            if runtime::timeout(left, pin!(updated)).await.is_none() {
                 self.recalls_unanswered.fetch_add(1, Ordering::Relaxed);
                 tracing::debug!(%uid, "no gateway knows of the messages before this one");
                 return;
             }
         }
-        let heard = self.core().last(uid).map(|(number, _)| number);
-        if heard > here {
+        let last_seen = self.core().last(uid).map(|(number, _)| number);
+        if last_seen > here {
             Arc::make_mut(report).session = None;
         }
     }

@@ -19,7 +19,7 @@ const SCAN: Duration = Duration::from_secs(1);
 /// The pause before an elected leader tries again to confirm itself.
 const RETRY: Duration = Duration::from_millis(100);
 
-/// Tasks for the caller to spawn. They end after `stop`.
+/// Tasks for the caller to spawn. They end when `stop` is cancelled.
 pub fn of(partition: &Arc<Partition>, stop: &CancellationToken) -> [BoxFuture<'static, ()>; 5] {
     // Separate from the tick, which hangs in a proposal while there is no quorum.
     let check_quorum = |partition: Arc<Partition>| async move { partition.check_quorum() };

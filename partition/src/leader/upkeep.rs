@@ -1,4 +1,4 @@
-//! What is written down at a clean stop, and what is removed in time.
+//! Saves sessions across a clean shutdown, and prunes expired history and tombstones.
 
 use std::time::Duration;
 
@@ -9,17 +9,17 @@ use state::partition::millis;
 use super::{Partition, chain};
 use crate::ledger::{self, entry, now_ms, put_any, table};
 
-/// The refusals of a forgotten agent are kept for so long.
+/// How long a forgotten agent's refused hashes are kept.
 const TOMBSTONE_LIFE: Duration = Duration::from_secs(30 * 24 * 3600);
 
-/// Removed by one entry: half a MiB.
-const PRUNED_AT_ONCE: usize = 10_000;
+/// Deletes in one entry, about 512 KiB.
+const PRUNED_PER_ENTRY: usize = 10_000;
 
-/// Documents of a table that are removed at a time: in ten minutes a partition writes fewer.
-const PRUNED: usize = 200_000;
+/// Deletes per table and pass. A partition writes fewer documents than this in ten minutes.
+const PRUNED_PER_PASS: usize = 200_000;
 
 impl Partition {
-    /// Writes down where each conversation stands.
+    /// Stores each session's last sequence number and message digest.
     pub async fn save_sessions(&self) {
         let now = self.monotonic_ms();
         let wall = now_ms();
@@ -35,13 +35,8 @@ impl Partition {
             .collect();
         for (i, chunk) in numbers.chunks(10_000).enumerate() {
             let key = u32::try_from(i).unwrap_or(u32::MAX).to_be_bytes();
-            let write = put_any(
-                table::NUMBERS,
-                key,
-                &store::Numbers {
-                    numbers: chunk.to_vec(),
-                },
-            );
+            let numbers = chunk.to_vec();
+            let write = put_any(table::NUMBERS, key, &store::Numbers { numbers });
             if let Err(error) = self.ledger.propose(entry(vec![write], vec![])).await {
                 tracing::warn!(error = %chain(&error), "conversations were not written down: agents will be asked for full state");
                 return;
@@ -49,7 +44,7 @@ impl Partition {
         }
     }
 
-    /// Reads what a clean stop wrote down, and removes it: it is true once.
+    /// Loads the sessions that a clean shutdown saved, and deletes them because they are valid for only one start.
     pub async fn load_sessions(&self) -> Result<(), crate::ledger::Fatal> {
         let found: Vec<(Vec<u8>, u64, store::Numbers)> = self
             .ledger
@@ -78,7 +73,7 @@ impl Partition {
         Ok(())
     }
 
-    /// Drops what is remembered of agents that have been forgotten through another node. Call it now and then.
+    /// Frees the in-memory state of agents that were forgotten through another node. Call it periodically.
     pub fn forget_gone(&self) {
         self.sweep_usage();
         let now = self.monotonic_ms();
@@ -87,25 +82,25 @@ impl Partition {
         self.core().forget_gone(has_record, now);
     }
 
-    /// Every transition since then is kept, wall clock.
+    /// The wall-clock time since which all transitions are retained.
     pub fn kept_from_ms(&self) -> u64 {
         now_ms().saturating_sub(millis(self.config.history))
     }
 
-    /// Removes what is past its time: transitions, and what is kept of forgotten agents. Call it now and then.
+    /// Removes expired transitions and tombstones. Call it periodically.
     pub async fn prune(&self) -> Result<(), crate::ledger::Fatal> {
         let transitions_before = self.kept_from_ms();
         let tombstones_before = now_ms().saturating_sub(millis(TOMBSTONE_LIFE));
-        // Its history is found by its name as long as there is any.
+        // Keep a tombstone at least as long as the agent's history, which is found by the name in it.
         let tombstones_before = tombstones_before.min(transitions_before);
         let ledger = self.ledger.clone();
-        // Reads whole tables: not on a thread that answers agents.
+        // This reads whole tables, so it must not run on a thread that serves agents.
         let find = move || -> Result<Vec<store::Write>, crate::ledger::Fatal> {
             let view = ledger.view()?;
-            let mut writes = past::<store::Transition>(&view, table::HISTORY, |transition| {
+            let mut writes = expired::<store::Transition>(&view, table::HISTORY, |transition| {
                 transition.at_ms < transitions_before
             })?;
-            writes.extend(past::<store::Agent>(&view, table::TOMBSTONE, |agent| {
+            writes.extend(expired::<store::Agent>(&view, table::TOMBSTONE, |agent| {
                 agent.last_seen_ms < tombstones_before
             })?);
             Ok(writes)
@@ -113,7 +108,7 @@ impl Partition {
         let writes = crate::runtime::unblock(find).await.map_err(|error| {
             crate::ledger::Fatal::because("look for what is past its time", error)
         })??;
-        for part in writes.chunks(PRUNED_AT_ONCE) {
+        for part in writes.chunks(PRUNED_PER_ENTRY) {
             if let Err(error) = self.ledger.propose(entry(part.to_vec(), vec![])).await {
                 tracing::warn!(error = %chain(&error), "what is past its time was not removed");
                 break;
@@ -123,19 +118,19 @@ impl Partition {
     }
 }
 
-/// Deletes of the documents of a table that are past their time; the rest of a large number goes next time.
-fn past<T: prost::Message + Default>(
+/// Deletes for a table's expired documents. Any beyond the limit are left to the next pass.
+fn expired<T: prost::Message + Default>(
     view: &ledger::View,
     table: u8,
-    is_past: impl Fn(&T) -> bool,
+    is_expired: impl Fn(&T) -> bool,
 ) -> Result<Vec<store::Write>, crate::ledger::Fatal> {
-    let past = view
+    let expired = view
         .scan::<T>(table, &[])
         .filter_map(|document| match document {
             Ok((key, _, document)) => {
-                is_past(&document).then(|| Ok(ledger::delete_any(table, key)))
+                is_expired(&document).then(|| Ok(ledger::delete_any(table, key)))
             }
             Err(error) => Some(Err(error)),
         });
-    past.take(PRUNED).collect()
+    expired.take(PRUNED_PER_PASS).collect()
 }

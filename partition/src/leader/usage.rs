@@ -98,7 +98,7 @@ impl Partition {
         }
     }
 
-    /// Frees what belongs to agents that were forgotten or have stopped exporting.
+    /// Frees the series of agents that were forgotten or have stopped exporting.
     pub(super) fn sweep_usage(&self) {
         let since_ms = now_ms().saturating_sub(KEPT_MS);
         let columns = self.index.read();

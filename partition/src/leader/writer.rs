@@ -182,7 +182,7 @@ impl Partition {
     }
 }
 
-/// What the last batch says about the writer's load.
+/// The writer's load, judged by its last batch.
 #[derive(Clone, Copy)]
 enum Load {
     /// It had a single report.

@@ -87,7 +87,7 @@ impl Query for Choose {
                 })
                 .map(|(uid, _)| (rank(uid.as_bytes()), *uid))
                 .collect();
-            // Some are not connected, so look at more than are needed.
+            // Some members are not connected, so consider more than are needed.
             let candidates = 8 * self.limit;
             if ranked.len() > candidates {
                 ranked.select_nth_unstable(candidates);

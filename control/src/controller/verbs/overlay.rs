@@ -62,7 +62,7 @@ pub(super) fn for_child(
     }
 }
 
-/// Lets a parent start again the families that have failed.
+/// Lets a parent retry the families that have failed.
 pub(super) fn retry_families(
     documents: &Documents,
     parent: &mut store::Rollout,
@@ -103,21 +103,11 @@ pub(crate) async fn undo_child(
     if !child.prepared {
         return abort(cx, version, child, ACTOR, &reason, "").await;
     }
-    change(
-        cx,
-        &mut child,
-        (Verb::RollBack, State::RollingBack),
-        None,
-        ACTOR,
-        &reason,
-    );
+    let order = (Verb::RollBack, State::RollingBack);
+    change(cx, &mut child, order, None, ACTOR, &reason);
     let write = put(table::ROLLOUT, child.id.as_str(), version, &child);
-    let event = act(
-        ACTOR,
-        Verb::RollBack.action(),
-        format!("rollout/{}", child.id),
-        reason,
-    );
+    let object = format!("rollout/{}", child.id);
+    let event = act(ACTOR, Verb::RollBack.action(), object, reason);
     cx.control_ledger
         .propose(entry(vec![write], vec![event]))
         .await?;

@@ -14,10 +14,10 @@ use super::http::Http;
 use super::promql::{Assertion, Sample};
 use super::{TIMEOUT, Wave};
 
-/// Of an answer: some thousand series. An expression that gives more wants an aggregation.
-const ANSWER_BYTES_MAX: usize = 1 << 20;
+/// Enough for a few thousand series. An expression that returns more should aggregate them.
+const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
-/// A Prometheus, or what speaks its HTTP API, by its URL without `/api/v1`.
+/// The URL of a Prometheus-compatible server, without `/api/v1`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Prometheus(String);
 
@@ -26,7 +26,7 @@ pub struct Prometheus(String);
 #[error(
     "expected a URL like http://prometheus:9090, without user, password or query; put credentials in --prometheus-headers-file"
 )]
-pub struct NotPrometheus;
+pub struct InvalidPrometheusUrl;
 
 /// The result of one instant query.
 #[derive(Debug)]
@@ -36,7 +36,7 @@ struct QueryResult {
     time: Option<f64>,
 }
 
-pub(super) async fn ask(
+pub(super) async fn check(
     http: &Arc<Http>,
     prometheus: Option<&Prometheus>,
     expression: &str,
@@ -76,13 +76,12 @@ async fn run(
         .header("accept", "application/json")
         .body(Full::new(Bytes::new()))
         .map_err(|error| error.to_string())?;
-    let asked = http.ask(request, ANSWER_BYTES_MAX).await;
-    let (status, body) = asked.map_err(|why| format!("Prometheus: {why}"))?;
+    let response = http.fetch(request, RESPONSE_BYTES_MAX).await;
+    let (status, body) = response.map_err(|why| format!("Prometheus: {why}"))?;
     read(status, &body)
 }
 
-/// The expression with what `$rollout`, `$family`, `$role`, `$wave` and `$revision` stand for, once each; other dollars
-/// stay.
+/// Substitutes `$rollout`, `$family`, `$role`, `$wave` and `$revision` in one pass. Any other `$` is left as it is.
 pub(super) fn expand(expression: &str, wave: &Wave<'_>) -> String {
     let mut expanded = String::with_capacity(expression.len());
     let mut rest = expression;
@@ -108,7 +107,8 @@ pub(super) fn expand(expression: &str, wave: &Wave<'_>) -> String {
     expanded
 }
 
-/// As content of a string in any of PromQL's quotes. `\x22` is read in both kinds that know escapes; `\"` in one.
+/// Escapes text for any PromQL string. Hex escapes work in both single and double quotes, whereas `\"` works in only
+/// one.
 fn escape(text: &str, into: &mut String) {
     for c in text.chars() {
         match c {
@@ -176,7 +176,7 @@ fn sample(metric: &Value, point: &Value) -> Sample {
 // === impl Prometheus ===
 
 impl Prometheus {
-    /// The URL of an instant query, which the server gives up on when nobody waits for it any more.
+    /// The URL of an instant query. Its timeout makes the server stop evaluating when Muster stops waiting.
     fn query(&self, expression: &str, time: Option<f64>) -> Result<Uri, String> {
         let mut url = format!("{}/api/v1/query?query=", self.0);
         for byte in expression.bytes() {
@@ -198,14 +198,14 @@ impl Prometheus {
 }
 
 impl FromStr for Prometheus {
-    type Err = NotPrometheus;
+    type Err = InvalidPrometheusUrl;
 
-    fn from_str(text: &str) -> Result<Self, NotPrometheus> {
-        let uri: Uri = text.trim().parse().map_err(|_| NotPrometheus)?;
+    fn from_str(text: &str) -> Result<Self, InvalidPrometheusUrl> {
+        let uri: Uri = text.trim().parse().map_err(|_| InvalidPrometheusUrl)?;
         let is_http = matches!(uri.scheme_str(), Some("http" | "https"));
         let plain = |authority: &::http::uri::Authority| !authority.as_str().contains('@');
         if !is_http || !uri.authority().is_some_and(plain) || uri.query().is_some() {
-            return Err(NotPrometheus);
+            return Err(InvalidPrometheusUrl);
         }
         Ok(Prometheus(text.trim().trim_end_matches('/').to_owned()))
     }
@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_url_of_a_server_is_refused() {
+    fn invalid_server_urls_are_refused() {
         for text in [
             "p:9090",
             "ftp://p",

@@ -6,7 +6,7 @@ use fleet::rollout::{Answer, Check, Rollout, UNREADABLE};
 use tokio::sync::Semaphore;
 
 use super::promql::Assertion;
-use super::{Asker, Question, Wave, prometheus};
+use super::{CheckRunner, CheckRequest, Wave, prometheus};
 
 /// Distinct expressions that one preview evaluates.
 const EXPRESSIONS_MAX: usize = 8;
@@ -30,7 +30,7 @@ pub fn validate(check: &Check) -> Result<(), String> {
     }
 }
 
-impl Asker {
+impl CheckRunner {
     /// Evaluates the plan's PromQL checks once, and returns a warning for each that does not pass now. Webhooks are not
     /// called, because they may have side effects.
     pub async fn preflight(&self, family: &str, revision: u64, rollout: &Rollout) -> Vec<String> {
@@ -45,7 +45,7 @@ impl Asker {
                     number,
                 };
                 for check in spec.gate.checks.iter().map(|spec| &spec.check) {
-                    if let (Check::PromQl(text), None) = (check, self.cannot_ask(check))
+                    if let (Check::PromQl(text), None) = (check, self.missing_option(check))
                         && expressions.len() < EXPRESSIONS_MAX
                     {
                         expressions.insert(prometheus::expand(text, &wave), check);
@@ -58,7 +58,7 @@ impl Asker {
             pending.push(async move {
                 match self
                     .0
-                    .ask_in_time(&Question::Expression(expression), &PERMITS)
+                    .send_with_timeout(&CheckRequest::Expression(expression), &PERMITS)
                     .await
                 {
                     Answer::Pass => None,
@@ -69,10 +69,7 @@ impl Asker {
                 }
             });
         }
-        futures::future::join_all(pending)
-            .await
-            .into_iter()
-            .flatten()
-            .collect()
+        let warnings = futures::future::join_all(pending).await;
+        warnings.into_iter().flatten().collect()
     }
 }

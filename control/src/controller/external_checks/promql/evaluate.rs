@@ -103,28 +103,36 @@ impl<'a> Results<'a> {
                 query,
                 matching,
                 keep_matched,
-            } => {
-                let scope = self.samples[*query].iter();
-                let scope: BTreeSet<_> = scope
-                    .map(|sample| signature(&sample.labels, matching))
-                    .collect();
-                let mut outcomes = self.of(condition);
-                outcomes.retain(|(labels, truth)| {
-                    // A total such as `sum(x) < 1` has no labels to match, and must not be lost for that.
-                    let is_total = labels.is_empty() && *keep_matched && !scope.is_empty();
-                    is_total
-                        || matches!(truth, Truth::NoData(_))
-                        || scope.contains(&signature(labels, matching)) == *keep_matched
-                });
-                if outcomes.is_empty() {
-                    return overall(Truth::NoData(format!(
-                        "no data: no series is left after matching {}",
-                        self.quote(*query)
-                    )));
-                }
-                outcomes
-            }
+            } => self.scoped(condition, *query, matching, *keep_matched),
         }
+    }
+
+    fn scoped(
+        &self,
+        condition: &Condition,
+        query: usize,
+        matching: &Matching,
+        keep_matched: bool,
+    ) -> Outcomes<'a> {
+        let scope = self.samples[query].iter();
+        let scope: BTreeSet<_> = scope
+            .map(|sample| signature(&sample.labels, matching))
+            .collect();
+        let mut outcomes = self.of(condition);
+        outcomes.retain(|(labels, truth)| {
+            // A total such as `sum(x) < 1` has no labels to match, and must not be lost for that.
+            let is_total = labels.is_empty() && keep_matched && !scope.is_empty();
+            is_total
+                || matches!(truth, Truth::NoData(_))
+                || scope.contains(&signature(labels, matching)) == keep_matched
+        });
+        if outcomes.is_empty() {
+            return overall(Truth::NoData(format!(
+                "no data: no series is left after matching {}",
+                self.quote(query)
+            )));
+        }
+        outcomes
     }
 
     fn compare(&self, subject: usize, operator: TokenType, bound: &Bound) -> Outcomes<'a> {

@@ -5,7 +5,7 @@ use tokio::net::TcpListener;
 
 use super::*;
 
-/// Answers every request with these bytes; its address.
+/// Starts a server that responds to every request with these bytes, and returns its URL.
 async fn server(answer: &'static str) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -20,9 +20,9 @@ async fn server(answer: &'static str) -> String {
     format!("http://{address}")
 }
 
-const HOLDS: &str = "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: 68\r\n\r\n\
+const PASSES: &str = "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: 68\r\n\r\n\
                      {\"status\":\"success\",\"data\":{\"resultType\":\"scalar\",\"result\":[1,\"1\"]}}";
-const SAYS_NO: &str = "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: 34\r\n\r\n\
+const FAILS: &str = "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: 34\r\n\r\n\
                        {\"answer\":\"fail\",\"reason\":\"no no\"}";
 const TOO_LONG: &str = "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: 70000\r\n\r\n{";
 
@@ -35,7 +35,7 @@ fn stored() -> store::Rollout {
     }
 }
 
-/// A rollout whose one role has these many open waves, each with these checks.
+/// A rollout with one role, whose waves all have these checks.
 fn rollout(state: State, open_waves: u32, checks: &[Check]) -> Rollout {
     let gate = Gate {
         checks: checks.iter().cloned().map(CheckSpec::gate).collect(),
@@ -64,11 +64,11 @@ fn rollout(state: State, open_waves: u32, checks: &[Check]) -> Rollout {
     }
 }
 
-/// Looks once and waits for the answers, by check, of this wave.
-async fn told(asker: &Asker, rollout: &Rollout, wave: u32, checks: usize) -> Vec<Finding> {
-    asker.look(&stored(), rollout, &Observed::default());
+/// Starts the due checks, and waits until this wave has `checks` findings.
+async fn run_checks(runner: &CheckRunner, rollout: &Rollout, wave: u32, checks: usize) -> Vec<Finding> {
+    runner.start_due(&stored(), rollout, &Observed::default());
     for _ in 0..500 {
-        let mut findings = asker.findings(&stored());
+        let mut findings = runner.findings(&stored());
         let found = findings.remove(&("agent".to_owned(), wave));
         if let Some(found) = found.filter(|found| found.len() == checks) {
             return found;
@@ -118,13 +118,13 @@ fn query() -> Check {
 }
 
 #[tokio::test]
-async fn without_a_prometheus_and_without_allowed_hosts_nobody_is_asked_and_the_flag_is_named() {
-    let asker = Asker::new(Config::default());
+async fn an_unconfigured_check_is_inconclusive_and_names_the_flag() {
+    let runner = CheckRunner::new(Config::default());
     let checks = [query(), Check::Webhook("http://10.0.0.1/x".into())];
-    let found = told(&asker, &rollout(State::Running, 1, &checks), 0, 2).await;
-    let said: Vec<String> = found.iter().map(response).collect();
+    let found = run_checks(&runner, &rollout(State::Running, 1, &checks), 0, 2).await;
+    let results: Vec<String> = found.iter().map(response).collect();
     assert_eq!(
-        said,
+        results,
         [
             "inconclusive: no Prometheus is configured: start the server with --prometheus URL",
             "inconclusive: webhooks to 10.0.0.1:80 are not allowed: add 10.0.0.1:80 to the server's --webhook-hosts",
@@ -134,10 +134,10 @@ async fn without_a_prometheus_and_without_allowed_hosts_nobody_is_asked_and_the_
 
 #[tokio::test]
 async fn answers_of_a_prometheus_and_of_a_webhook_become_findings() {
-    let webhook = server(SAYS_NO).await;
+    let webhook = server(FAILS).await;
     let long = server(TOO_LONG).await;
-    let asker = Asker::new(Config {
-        prometheus: Some(server(HOLDS).await.parse().unwrap()),
+    let runner = CheckRunner::new(Config {
+        prometheus: Some(server(PASSES).await.parse().unwrap()),
         webhook_hosts: vec!["127.0.0.1".parse().unwrap()],
         ..Config::default()
     });
@@ -146,7 +146,7 @@ async fn answers_of_a_prometheus_and_of_a_webhook_become_findings() {
         Check::Webhook(webhook.clone()),
         Check::Webhook(long.clone()),
     ];
-    let found = told(&asker, &rollout(State::Running, 2, &checks), 1, 3).await;
+    let found = run_checks(&runner, &rollout(State::Running, 2, &checks), 1, 3).await;
     let of = |check: &Check| {
         let finding = found.iter().find(|f| f.check == *check).unwrap();
         assert!(finding.age_ms < 60_000);
@@ -158,72 +158,72 @@ async fn answers_of_a_prometheus_and_of_a_webhook_become_findings() {
 }
 
 #[tokio::test]
-async fn a_server_that_is_not_there_is_no_answer() {
-    let asker = Asker::new(Config {
+async fn an_unreachable_server_is_inconclusive() {
+    let runner = CheckRunner::new(Config {
         prometheus: Some("http://127.0.0.1:1".parse().unwrap()),
         ..Config::default()
     });
-    let found = told(&asker, &rollout(State::Running, 1, &[query()]), 0, 1).await;
+    let found = run_checks(&runner, &rollout(State::Running, 1, &[query()]), 0, 1).await;
     assert!(response(&found[0]).starts_with("inconclusive: Prometheus: "));
 }
 
 #[tokio::test]
-async fn a_check_is_asked_once_within_its_pause_and_only_of_the_wave_that_is_judged() {
-    let asker = Asker::new(Config::default());
+async fn a_check_runs_once_per_interval_and_only_for_the_current_wave() {
+    let runner = CheckRunner::new(Config::default());
     let running = rollout(State::Running, 2, &[query(), Check::Converged]);
-    told(&asker, &running, 1, 1).await;
-    let asked = |asker: &Asker| {
-        let told = asker.told();
-        told.iter()
-            .map(|(key, told)| (key.wave, told.asked))
+    run_checks(&runner, &running, 1, 1).await;
+    let started = |runner: &CheckRunner| {
+        let checks = runner.checks();
+        checks.iter()
+            .map(|(key, state)| (key.wave, state.started))
             .collect::<Vec<_>>()
     };
-    let before = asked(&asker);
-    asker.look(&stored(), &running, &Observed::default());
-    assert_eq!(asked(&asker), before);
+    let before = started(&runner);
+    runner.start_due(&stored(), &running, &Observed::default());
+    assert_eq!(started(&runner), before);
     assert!(matches!(before[..], [(1, Some(_))]));
 }
 
 #[tokio::test]
-async fn a_rollout_that_stands_still_or_has_ended_forgets_what_it_was_told() {
-    let asker = Asker::new(Config::default());
-    told(&asker, &rollout(State::Running, 1, &[query()]), 0, 1).await;
-    asker.look(
+async fn a_paused_or_ended_rollout_drops_its_results() {
+    let runner = CheckRunner::new(Config::default());
+    run_checks(&runner, &rollout(State::Running, 1, &[query()]), 0, 1).await;
+    runner.start_due(
         &stored(),
         &rollout(State::Paused, 1, &[query()]),
         &Observed::default(),
     );
-    assert!(asker.findings(&stored()).is_empty());
-    told(&asker, &rollout(State::Running, 1, &[query()]), 0, 1).await;
-    asker.keep(&["ro-1".to_owned()]);
-    assert!(!asker.findings(&stored()).is_empty());
-    asker.keep(&[]);
-    assert!(asker.findings(&stored()).is_empty());
+    assert!(runner.findings(&stored()).is_empty());
+    run_checks(&runner, &rollout(State::Running, 1, &[query()]), 0, 1).await;
+    runner.keep(&["ro-1".to_owned()]);
+    assert!(!runner.findings(&stored()).is_empty());
+    runner.keep(&[]);
+    assert!(runner.findings(&stored()).is_empty());
 }
 
 #[tokio::test]
-async fn an_answer_to_a_question_that_was_forgotten_is_dropped() {
-    let asker = Asker::new(Config::default());
+async fn the_result_of_an_outdated_request_is_dropped() {
+    let runner = CheckRunner::new(Config::default());
     let key = Key {
         rollout: "ro-1".into(),
         role: "agent".into(),
         wave: 0,
         check: query(),
     };
-    let question = || Question::Expression("vector(1)".into());
+    let request = || CheckRequest::Expression("vector(1)".into());
     let (first, second) = (Instant::now(), Instant::now() + Duration::from_secs(1));
-    asker.clone().ask(key.clone(), question(), first).await;
-    assert!(asker.findings(&stored()).is_empty());
-    asker.told().entry(key.clone()).or_default().asked = Some(second);
-    asker.clone().ask(key.clone(), question(), first).await;
-    assert!(asker.findings(&stored()).is_empty());
-    asker.clone().ask(key, question(), second).await;
-    assert_eq!(asker.findings(&stored()).len(), 1);
+    runner.clone().run(key.clone(), request(), first).await;
+    assert!(runner.findings(&stored()).is_empty());
+    runner.checks().entry(key.clone()).or_default().started = Some(second);
+    runner.clone().run(key.clone(), request(), first).await;
+    assert!(runner.findings(&stored()).is_empty());
+    runner.clone().run(key, request(), second).await;
+    assert_eq!(runner.findings(&stored()).len(), 1);
 }
 
 #[test]
-fn what_persons_have_said_is_a_finding_that_is_never_old() {
-    let said = |who: &str, pass: bool, reason: &str| store::PersonAnswer {
+fn a_manual_approval_is_a_finding_that_never_expires() {
+    let approval = |who: &str, pass: bool, reason: &str| store::PersonAnswer {
         role: "agent".into(),
         wave: 1,
         who: who.into(),
@@ -234,12 +234,12 @@ fn what_persons_have_said_is_a_finding_that_is_never_old() {
     };
     let stored = store::Rollout {
         answers: vec![
-            said("platform", true, ""),
-            said("security", false, "not on a Friday"),
+            approval("platform", true, ""),
+            approval("security", false, "not on a Friday"),
         ],
         ..stored()
     };
-    let findings = Asker::new(Config::default()).findings(&stored);
+    let findings = CheckRunner::new(Config::default()).findings(&stored);
     let found = &findings[&("agent".to_owned(), 1)];
     assert_eq!(found[0].check, Check::Person("platform".into()));
     assert_eq!(found[0].verdict, Verdict::Pass);
@@ -251,7 +251,7 @@ fn what_persons_have_said_is_a_finding_that_is_never_old() {
 }
 
 #[test]
-fn a_reason_from_outside_is_kept_short() {
+fn an_external_reason_is_truncated() {
     let Answer::Fail(why) = shortened(Answer::Fail("ä".repeat(400))) else {
         panic!("it is a failure");
     };
@@ -260,13 +260,13 @@ fn a_reason_from_outside_is_kept_short() {
 }
 
 #[tokio::test]
-async fn what_was_well_before_the_members_had_the_config_is_asked_anew_once_they_have_converged() {
-    let asker = Asker::new(Config {
-        prometheus: Some(server(HOLDS).await.parse().unwrap()),
+async fn a_check_starts_over_once_the_members_have_converged() {
+    let runner = CheckRunner::new(Config {
+        prometheus: Some(server(PASSES).await.parse().unwrap()),
         ..Config::default()
     });
     let rollout = rollout(State::Running, 1, &[query()]);
-    told(&asker, &rollout, 0, 1).await;
+    run_checks(&runner, &rollout, 0, 1).await;
     let mut counts = Counts::default();
     counts.add(Bucket::Converged);
     let observed = Observed {
@@ -274,13 +274,13 @@ async fn what_was_well_before_the_members_had_the_config_is_asked_anew_once_they
         evidence_age_ms: Some(0),
         ..Observed::default()
     };
-    asker.look(&stored(), &rollout, &observed);
-    assert!(asker.findings(&stored()).is_empty(), "that was before");
+    runner.start_due(&stored(), &rollout, &observed);
+    assert!(runner.findings(&stored()).is_empty(), "that was before");
     let answered = async {
-        while asker.findings(&stored()).is_empty() {
+        while runner.findings(&stored()).is_empty() {
             tokio::time::sleep(Duration::from_millis(10)).await;
-            // It is asked once for that, and not with each look.
-            asker.look(&stored(), &rollout, &observed);
+            // Convergence restarts the check once, not on every pass.
+            runner.start_due(&stored(), &rollout, &observed);
         }
     };
     tokio::time::timeout(Duration::from_secs(5), answered)

@@ -1,10 +1,10 @@
-//! What gates want to know from outside of the fleet: a Prometheus and webhooks are asked, persons have answered
-//! through the API. All three become findings.
+//! Turns the external checks of gates into findings: PromQL queries, webhooks, and manual approvals given through the
+//! API.
 //!
-//! An ask is a task of its own and never holds up a look: who looks takes what is there. Nothing is stored; after a
-//! restart everything is asked again. A rollout that does not run is not asked about, and forgets what it was told, so
-//! that who resumes it is not stopped by an answer from before. What was well before a wave's members had the config says
-//! nothing of it: once they have converged it is asked anew.
+//! Each request runs in its own task, and a reconcile pass uses the results that have arrived. They are not stored, so
+//! all checks run again after a restart. A rollout that is not running sends no requests and drops its results, so that
+//! an old failure cannot stop it after a resume. A wave's checks also start over when its members converge, because
+//! earlier results do not reflect the new config.
 
 mod credentials;
 mod http;
@@ -14,7 +14,7 @@ mod promql;
 mod webhook;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use fleet::reasons::Cause;
@@ -26,30 +26,30 @@ use tokio::sync::Semaphore;
 pub use credentials::{Credentials, HeadersFile};
 pub use http::Http;
 pub use preflight::validate;
-pub use prometheus::{NotPrometheus, Prometheus};
-pub use webhook::{Host, NotHost};
+pub use prometheus::{InvalidPrometheusUrl, Prometheus};
+pub use webhook::{Host, InvalidHost};
 
 use partition::millis;
 use partition::runtime::Instant;
 
-/// Pause between two asks of one check. An answer counts for two minutes, so that a few may fail.
-const PAUSE: Duration = Duration::from_secs(15);
+/// The time between two runs of one check. A result is valid for two minutes, so a few requests may fail.
+const CHECK_INTERVAL: Duration = Duration::from_secs(15);
 
-/// What takes longer has no answer.
+/// A request that takes longer is inconclusive.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Asks under way at once; others wait for their turn within [`TIMEOUT`].
-const ASKS_MAX: usize = 64;
+/// Concurrent requests. Time spent waiting for a permit counts towards [`TIMEOUT`].
+const REQUESTS_MAX: usize = 64;
 
-/// Kept of a reason that came from outside.
+/// Reasons from external services are truncated to this length.
 const REASON_BYTES_MAX: usize = 300;
 
-/// Who may be asked.
+/// The services that checks may call.
 #[derive(Clone, Debug, Default)]
 pub struct Config {
-    /// Of PromQL checks. Default none: they are inconclusive.
+    /// The server for PromQL checks. Without one, they are inconclusive.
     pub prometheus: Option<Prometheus>,
-    /// Of webhooks. Default none: they are inconclusive.
+    /// The hosts that webhooks may call. A webhook to any other host is inconclusive.
     pub webhook_hosts: Vec<Host>,
     /// For requests to Prometheus.
     pub prometheus_credentials: Credentials,
@@ -57,16 +57,16 @@ pub struct Config {
     pub webhook_credentials: Credentials,
 }
 
-/// Asks, and keeps what it was told.
+/// Runs external checks and keeps their latest results.
 #[derive(Clone)]
-pub struct Asker(Arc<Inner>);
+pub struct CheckRunner(Arc<Inner>);
 
 struct Inner {
     config: Config,
     prometheus: Arc<http::Http>,
     webhooks: Arc<http::Http>,
-    turns: Semaphore,
-    told: Mutex<BTreeMap<Key, Told>>,
+    permits: Semaphore,
+    checks: Mutex<BTreeMap<Key, CheckState>>,
     /// The last answer of each check of an open rollout. Only for display.
     last: Mutex<BTreeMap<Key, Answer>>,
 }
@@ -81,78 +81,78 @@ struct Key {
 }
 
 #[derive(Default)]
-struct Told {
-    /// When it was asked last.
-    asked: Option<Instant>,
-    /// The newest answer, and when that was asked for.
+struct CheckState {
+    /// When the latest request started.
+    started: Option<Instant>,
+    /// The latest result, and when its request started.
     answer: Option<(Answer, Instant)>,
-    /// The wave's members had converged by then.
+    /// Whether the check has already started over because the wave's members converged.
     converged: bool,
 }
 
-/// The wave that a check is asked about.
+/// The wave that a check applies to.
 struct Wave<'a> {
     rollout: &'a str,
     family: &'a str,
     revision: u64,
     role: &'a str,
-    /// From 1, as people count.
+    /// Counted from 1, as in messages.
     number: u32,
 }
 
-/// A question, ready to be sent.
-enum Question {
+/// A request that is ready to be sent.
+enum CheckRequest {
     Expression(String),
     Webhook { url: String, body: Vec<u8> },
 }
 
-// === impl Asker ===
+// === impl CheckRunner ===
 
-impl Asker {
-    /// Nobody is asked until the first look.
+impl CheckRunner {
+    /// Sends nothing until [`CheckRunner::start_due`] is called.
     pub fn new(config: Config) -> Self {
-        Asker(Arc::new(Inner {
+        CheckRunner(Arc::new(Inner {
             prometheus: http::Http::new(config.prometheus_credentials.clone()),
             webhooks: http::Http::new(config.webhook_credentials.clone()),
             config,
-            turns: Semaphore::new(ASKS_MAX),
-            told: Mutex::default(),
+            permits: Semaphore::new(REQUESTS_MAX),
+            checks: Mutex::default(),
             last: Mutex::default(),
         }))
     }
 
-    /// Asks what is due, by a rollout as it is seen now. Needs a runtime; answers come later.
-    pub fn look(&self, stored: &store::Rollout, rollout: &Rollout, observed: &Observed) {
-        let wanted = wanted(&stored.id, rollout);
+    /// Spawns a task for each of the rollout's checks that is due. Needs a Tokio runtime.
+    pub fn start_due(&self, stored: &store::Rollout, rollout: &Rollout, observed: &Observed) {
+        let active = active_checks(&stored.id, rollout);
         let now = Instant::now();
-        let mut told = self.told();
-        told.retain(|key, _| key.rollout != stored.id || wanted.contains(key));
-        for key in wanted {
-            let told = told.entry(key.clone()).or_default();
+        let mut checks = self.checks();
+        checks.retain(|key, _| key.rollout != stored.id || active.contains(key));
+        for key in active {
+            let state = checks.entry(key.clone()).or_default();
             let converged = has_converged(&key, rollout, observed);
-            if converged && !std::mem::replace(&mut told.converged, converged) {
-                (told.asked, told.answer) = (None, None);
+            if converged && !std::mem::replace(&mut state.converged, converged) {
+                (state.started, state.answer) = (None, None);
             }
-            if told
-                .asked
-                .is_some_and(|asked| now.duration_since(asked) < PAUSE)
+            if state
+                .started
+                .is_some_and(|started| now.duration_since(started) < CHECK_INTERVAL)
             {
                 continue;
             }
-            told.asked = Some(now);
-            if let Some(question) = Question::new(&key, stored, rollout, observed) {
-                tokio::spawn(self.clone().ask(key, question, now));
+            state.started = Some(now);
+            if let Some(request) = CheckRequest::new(&key, stored, rollout, observed) {
+                tokio::spawn(self.clone().run(key, request, now));
             }
         }
     }
 
-    /// Whoever resumes a rollout does not mean the answers that stopped it.
+    /// Drops a rollout's results, so that those that stopped it do not apply after a resume.
     pub fn forget(&self, rollout: &str) {
-        self.told().retain(|key, _| key.rollout != rollout);
+        self.checks().retain(|key, _| key.rollout != rollout);
     }
 
-    /// Why this check has no answer here, whoever is asked; none: it may have one.
-    pub fn cannot_ask(&self, check: &Check) -> Option<&'static str> {
+    /// The server option that this check needs and that is not set, as a message.
+    pub fn missing_option(&self, check: &Check) -> Option<&'static str> {
         match check {
             Check::PromQl(_) if self.0.config.prometheus.is_none() => {
                 Some("no Prometheus is configured: start the server with --prometheus URL")
@@ -164,26 +164,27 @@ impl Asker {
         }
     }
 
-    /// What is known of each wave's external checks.
+    /// The latest results of each wave's external checks and manual approvals.
     pub fn findings(&self, stored: &store::Rollout) -> BTreeMap<(String, u32), Vec<Finding>> {
         let mut findings: BTreeMap<(String, u32), Vec<Finding>> = BTreeMap::new();
-        for (key, told) in self.told().iter() {
-            let Some((answer, asked)) = told.answer.as_ref().filter(|_| key.rollout == stored.id)
+        for (key, state) in self.checks().iter() {
+            let Some((answer, started)) = state.answer.as_ref().filter(|_| key.rollout == stored.id)
             else {
                 continue;
             };
             let of_wave = findings.entry((key.role.clone(), key.wave)).or_default();
-            let age_ms = millis(asked.elapsed());
+            let age_ms = millis(started.elapsed());
             of_wave.push(Finding::new(key.check.clone(), answer.clone(), age_ms));
         }
-        for said in &stored.answers {
-            let of_wave = findings.entry((said.role.clone(), said.wave)).or_default();
-            of_wave.push(person(said));
+        for approval in &stored.answers {
+            let wave = (approval.role.clone(), approval.wave);
+            let of_wave = findings.entry(wave).or_default();
+            of_wave.push(approval_finding(approval));
         }
         findings
     }
 
-    /// [`Asker::findings`] for display. A rollout that is not running shows the last answers it got.
+    /// [`CheckRunner::findings`] for display. A rollout that is not running shows its last results.
     pub fn shown_findings(
         &self,
         stored: &store::Rollout,
@@ -206,16 +207,16 @@ impl Asker {
         findings
     }
 
-    /// How many asks are under way now. More wait for their turn.
-    pub fn under_way(&self) -> usize {
-        ASKS_MAX.saturating_sub(self.0.turns.available_permits())
+    /// The number of requests in flight, without those that wait for a permit.
+    pub fn in_flight(&self) -> usize {
+        REQUESTS_MAX.saturating_sub(self.0.permits.available_permits())
     }
 
-    /// How many checks were answered how, of those that are asked now.
+    /// The number of active checks with each result.
     pub fn answers(&self) -> BTreeMap<&'static str, u64> {
         let mut answers = BTreeMap::from(["pass", "fail", "inconclusive", "none"].map(|a| (a, 0)));
-        for told in self.told().values() {
-            let answer = match &told.answer {
+        for state in self.checks().values() {
+            let answer = match &state.answer {
                 None => "none",
                 Some((Answer::Pass, _)) => "pass",
                 Some((Answer::Fail(_), _)) => "fail",
@@ -226,70 +227,64 @@ impl Asker {
         answers
     }
 
-    /// Forgets what belongs to rollouts that are not open any more.
+    /// Drops the results of rollouts that have ended.
     pub fn keep(&self, open: &[String]) {
-        self.told().retain(|key, _| open.contains(&key.rollout));
+        self.checks().retain(|key, _| open.contains(&key.rollout));
         self.last().retain(|key, _| open.contains(&key.rollout));
     }
 
-    async fn ask(self, key: Key, question: Question, asked: Instant) {
-        let answer = self.0.ask_in_time(&question, &self.0.turns).await;
-        // Forgotten or asked anew meanwhile: this answer is one to a question that nobody has.
-        if let Some(told) = self.told().get_mut(&key)
-            && told.asked == Some(asked)
+    async fn run(self, key: Key, request: CheckRequest, started: Instant) {
+        let answer = self.0.send_with_timeout(&request, &self.0.permits).await;
+        // Discard the result if the check was dropped or started again meanwhile.
+        if let Some(state) = self.checks().get_mut(&key)
+            && state.started == Some(started)
         {
-            told.answer = Some((answer.clone(), asked));
+            state.answer = Some((answer.clone(), started));
             self.last().insert(key, answer);
         }
     }
 
     fn last(&self) -> MutexGuard<'_, BTreeMap<Key, Answer>> {
-        self.0
-            .last
-            .lock()
-            .unwrap_or_else(std::sync::PoisonError::into_inner)
+        self.0.last.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn told(&self) -> MutexGuard<'_, BTreeMap<Key, Told>> {
-        self.0
-            .told
-            .lock()
-            .unwrap_or_else(std::sync::PoisonError::into_inner)
+    fn checks(&self) -> MutexGuard<'_, BTreeMap<Key, CheckState>> {
+        self.0.checks.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Inner {
-    async fn ask_in_time(&self, question: &Question, permits: &Semaphore) -> Answer {
+    async fn send_with_timeout(&self, request: &CheckRequest, permits: &Semaphore) -> Answer {
         let answer = tokio::time::timeout(TIMEOUT, async {
             let _permit = permits.acquire().await;
-            self.ask(question).await
+            self.send(request).await
         });
         let late = || Answer::Inconclusive(format!("no response within {} s", TIMEOUT.as_secs()));
         shortened(answer.await.unwrap_or_else(|_| late()))
     }
 
-    async fn ask(&self, question: &Question) -> Answer {
-        let asked = match question {
-            Question::Expression(expression) => {
+    async fn send(&self, request: &CheckRequest) -> Answer {
+        let result = match request {
+            CheckRequest::Expression(expression) => {
                 let prometheus = self.config.prometheus.as_ref();
-                prometheus::ask(&self.prometheus, prometheus, expression).await
+                prometheus::check(&self.prometheus, prometheus, expression).await
             }
-            Question::Webhook { url, body } => {
-                webhook::ask(&self.webhooks, &self.config.webhook_hosts, url, body).await
+            CheckRequest::Webhook { url, body } => {
+                webhook::check(&self.webhooks, &self.config.webhook_hosts, url, body).await
             }
         };
-        asked.unwrap_or_else(Answer::Inconclusive)
+        result.unwrap_or_else(Answer::Inconclusive)
     }
 }
 
-impl Question {
-    /// None: this check is not asked over the network.
+impl CheckRequest {
+    /// `None` for a check that needs no network request.
     fn new(
         key: &Key,
         stored: &store::Rollout,
         rollout: &Rollout,
         observed: &Observed,
-    ) -> Option<Question> {
+    ) -> Option<CheckRequest> {
         let wave = Wave {
             rollout: &stored.id,
             family: &stored.family,
@@ -298,11 +293,11 @@ impl Question {
             number: key.wave + 1,
         };
         match &key.check {
-            Check::PromQl(text) => Some(Question::Expression(prometheus::expand(text, &wave))),
+            Check::PromQl(text) => Some(CheckRequest::Expression(prometheus::expand(text, &wave))),
             Check::Webhook(url) => {
                 let counts = observed.waves(&key.role).get(key.wave as usize);
                 let counts = counts.copied().unwrap_or_default();
-                Some(Question::Webhook {
+                Some(CheckRequest::Webhook {
                     url: url.clone(),
                     body: webhook::body(&wave, rollout.state, &counts),
                 })
@@ -312,8 +307,8 @@ impl Question {
     }
 }
 
-/// What has to be asked about a rollout: the checks of every wave whose gate decides now.
-fn wanted(id: &str, rollout: &Rollout) -> Vec<Key> {
+/// The checks to run: those of the waves whose gates are being evaluated, if the rollout is running.
+fn active_checks(id: &str, rollout: &Rollout) -> Vec<Key> {
     if rollout.state != State::Running {
         return vec![];
     }
@@ -360,17 +355,17 @@ fn has_converged(key: &Key, rollout: &Rollout, observed: &Observed) -> bool {
     answers.any(|(spec, verdict)| spec.check == Check::Converged && verdict == Verdict::Pass)
 }
 
-fn person(said: &store::PersonAnswer) -> Finding {
-    let verdict = match said.pass {
+fn approval_finding(approval: &store::PersonAnswer) -> Finding {
+    let verdict = match approval.pass {
         true => Verdict::Pass,
         false => Verdict::Fail(Cause::ApprovalRefused {
-            name: said.who.clone(),
-            actor: said.by.clone(),
-            detail: said.reason.clone(),
+            name: approval.who.clone(),
+            actor: approval.by.clone(),
+            detail: approval.reason.clone(),
         }),
     };
     Finding {
-        check: Check::Person(said.who.clone()),
+        check: Check::Person(approval.who.clone()),
         verdict,
         age_ms: 0,
     }

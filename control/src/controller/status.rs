@@ -8,36 +8,36 @@ use state::partition::quotas::Load;
 
 use super::tally;
 
-/// What each open rollout waits for, and what is left of budgets.
+/// What each open rollout waits for, and how much of each budget is in use.
 #[derive(Clone, Default)]
-pub struct Board {
+pub struct StatusCache {
     waiting: Arc<Mutex<HashMap<String, Vec<Located<Waiting>>>>>,
-    rooms: Arc<Mutex<Rooms>>,
+    quotas: Arc<Mutex<QuotaStatus>>,
     churn: Arc<Mutex<HashMap<String, ChurnFindings>>>,
 }
 
 /// By role and wave.
 type ChurnFindings = BTreeMap<(String, u32), fleet::churn::Findings>;
 
-/// As the last division has found it.
+/// The result of the last division of quotas.
 #[derive(Clone, Debug, Default)]
-pub struct Rooms {
-    /// By rollout and role, how many members room was missing for.
-    pub crowded: BTreeMap<(String, String), u64>,
-    /// Failure domains, by name; none: this controller has not counted yet.
+pub struct QuotaStatus {
+    /// The number of members that wait for quota, by rollout and role.
+    pub blocked: BTreeMap<(String, String), u64>,
+    /// The load of each failure domain, by name. `None` until this controller has counted.
     pub loads: Option<BTreeMap<String, Load>>,
 }
 
-// === impl Board ===
+// === impl StatusCache ===
 
-impl Board {
-    /// Empty if the rollout is not open, or has just moved.
+impl StatusCache {
+    /// Empty if the rollout is not open, or has just taken a step.
     pub fn of(&self, rollout: &str) -> Vec<Located<Waiting>> {
         let mut all = self.waiting().get(rollout).cloned().unwrap_or_default();
-        let rooms = self.rooms();
+        let quotas = self.quotas();
         for Located { role, reason, .. } in &mut all {
             if let Waiting::Converging { .. } = reason
-                && let Some(&agents) = rooms.crowded.get(&(rollout.to_owned(), role.clone()))
+                && let Some(&agents) = quotas.blocked.get(&(rollout.to_owned(), role.clone()))
             {
                 *reason = Waiting::Quota { agents };
             }
@@ -46,11 +46,11 @@ impl Board {
     }
 
     /// The result of the last division of quotas.
-    pub fn rooms(&self) -> MutexGuard<'_, Rooms> {
-        self.rooms.lock().unwrap_or_else(PoisonError::into_inner)
+    pub fn quotas(&self) -> MutexGuard<'_, QuotaStatus> {
+        self.quotas.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Rollouts by what they wait for.
+    /// The number of rollouts for each kind of wait.
     pub fn kinds(&self) -> BTreeMap<&'static str, u64> {
         let mut kinds = BTreeMap::new();
         for waiting in self.waiting().values() {

@@ -82,7 +82,7 @@ fn operators(text: &str) -> usize {
 #[derive(Default)]
 struct Queries {
     all: Vec<String>,
-    /// How many of them look for unmatched series.
+    /// How many of them search for unmatched series.
     auxiliary: usize,
 }
 

@@ -1,7 +1,7 @@
-//! A webhook: a URL of the plan is told where its wave stands, and says pass, fail or inconclusive.
+//! Webhook checks: posts a wave's status to a URL from the plan, which responds with pass, fail or inconclusive.
 //!
-//! The URL is whoever's who may edit plans. Only hosts that whoever starts the server has named are asked, so that a
-//! plan cannot make the server knock at doors inside of its network.
+//! Anyone who may edit plans chooses the URL. Only the hosts in `--webhook-hosts` are called, so that a plan cannot make
+//! the server send requests into its own network.
 
 use std::str::FromStr;
 use std::sync::Arc;
@@ -15,23 +15,22 @@ use http_body_util::Full;
 use serde_json::{Map, Value, json};
 
 use super::http::Http;
-use super::{Asker, Wave};
+use super::{CheckRunner, Wave};
 
-/// Of an answer: a word and a reason.
-const ANSWER_BYTES_MAX: usize = 64 << 10;
+/// A response holds only a verdict and a reason.
+const RESPONSE_BYTES_MAX: usize = 64 << 10;
 
-/// A host that webhooks or packages may be on; with a port, only that port of it.
+/// An allowed host for webhooks or packages. If it has a port, only that port is allowed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Host(Authority);
 
-/// No host.
 #[derive(Debug, thiserror::Error)]
 #[error(
     "`{0}` is not a valid host: use a name or address with or without a port, like hooks.example.com"
 )]
-pub struct NotHost(String);
+pub struct InvalidHost(String);
 
-pub(super) async fn ask(
+pub(super) async fn check(
     http: &Arc<Http>,
     hosts: &[Host],
     url: &str,
@@ -43,11 +42,11 @@ pub(super) async fn ask(
         .header("accept", "application/json")
         .body(Full::new(Bytes::copy_from_slice(body)))
         .map_err(|error| error.to_string())?;
-    let (status, body) = http.ask(request, ANSWER_BYTES_MAX).await?;
+    let (status, body) = http.fetch(request, RESPONSE_BYTES_MAX).await?;
     read(status, &body)
 }
 
-impl Asker {
+impl CheckRunner {
     /// Parses a webhook's URL, if its host is allowed.
     pub fn webhook_uri(&self, url: &str) -> Result<Uri, String> {
         allowed(&self.0.config.webhook_hosts, url)
@@ -73,14 +72,14 @@ impl Asker {
     }
 }
 
-/// The URL, if it may be asked.
+/// Parses the URL, if its host is allowed.
 fn allowed(hosts: &[Host], url: &str) -> Result<Uri, String> {
     let uri: Option<Uri> = url.trim().parse().ok();
     let uri = uri.filter(|uri| matches!(uri.scheme_str(), Some("http" | "https")));
     let Some((uri, host)) = uri.and_then(|uri| Some((uri.clone(), uri.host()?.to_owned()))) else {
         return Err("the URL must start with http:// or https://".to_owned());
     };
-    match hosts.iter().any(|allowed| allowed.is_of(&uri)) {
+    match hosts.iter().any(|allowed| allowed.matches(&uri)) {
         true => Ok(uri),
         false => {
             // The advice names the port, since a host without one allows every port.
@@ -99,7 +98,7 @@ fn port(uri: &Uri) -> u16 {
     })
 }
 
-/// What the webhook is told.
+/// The JSON body of the request.
 pub(super) fn body(wave: &Wave<'_>, state: State, counts: &Counts) -> Vec<u8> {
     let named = ALL.iter().zip(counts.by_bucket());
     let mut counts: Map<String, Value> = named
@@ -107,7 +106,7 @@ pub(super) fn body(wave: &Wave<'_>, state: State, counts: &Counts) -> Vec<u8> {
         .collect();
     let members: u64 = counts.values().filter_map(Value::as_u64).sum();
     counts.insert("members".to_owned(), json!(members));
-    let told = json!({
+    let payload = json!({
         "rollout": wave.rollout,
         "family": wave.family,
         "revision": wave.revision,
@@ -116,7 +115,7 @@ pub(super) fn body(wave: &Wave<'_>, state: State, counts: &Counts) -> Vec<u8> {
         "state": state.name(),
         "counts": counts,
     });
-    told.to_string().into_bytes()
+    payload.to_string().into_bytes()
 }
 
 fn read(status: StatusCode, body: &[u8]) -> Result<Answer, String> {
@@ -151,7 +150,7 @@ fn read(status: StatusCode, body: &[u8]) -> Result<Answer, String> {
 // === impl Host ===
 
 impl Host {
-    pub(crate) fn is_of(&self, uri: &Uri) -> bool {
+    pub(crate) fn matches(&self, uri: &Uri) -> bool {
         let same_port = self.0.port_u16().is_none_or(|allowed| allowed == port(uri));
         let same_host = uri
             .host()
@@ -161,10 +160,10 @@ impl Host {
 }
 
 impl FromStr for Host {
-    type Err = NotHost;
+    type Err = InvalidHost;
 
-    fn from_str(text: &str) -> Result<Self, NotHost> {
-        let refused = || NotHost(text.to_owned());
+    fn from_str(text: &str) -> Result<Self, InvalidHost> {
+        let refused = || InvalidHost(text.to_owned());
         let authority: Authority = text.trim().parse().map_err(|_| refused())?;
         let odd = authority.as_str().contains(['@', '*']) || authority.host().is_empty();
         let bad_port =
@@ -200,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn no_host_is_asked_that_was_not_named_at_the_start_of_the_server() {
+    fn only_allowed_hosts_are_called() {
         assert_eq!(
             allowed(&[], "http://169.254.169.254/latest").unwrap_err(),
             "webhooks to 169.254.169.254:80 are not allowed: add 169.254.169.254:80 to the server's --webhook-hosts"
@@ -236,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_told_where_the_wave_stands() {
+    fn the_body_has_the_status_of_the_wave() {
         let wave = Wave {
             rollout: "ro-1",
             family: "pii",
@@ -247,17 +246,17 @@ mod tests {
         let mut counts = Counts::default();
         counts.add(Bucket::Converged);
         counts.add(Bucket::PendingPickup);
-        let told: Value = serde_json::from_slice(&body(&wave, State::Running, &counts)).unwrap();
-        assert_eq!(told["rollout"], "ro-1");
-        assert_eq!(told["wave"], 2);
-        assert_eq!(told["state"], "running");
-        assert_eq!(told["counts"]["members"], 2);
-        assert_eq!(told["counts"]["pending_pickup"], 1);
-        assert_eq!(told["counts"]["rejected"], 0);
+        let payload: Value = serde_json::from_slice(&body(&wave, State::Running, &counts)).unwrap();
+        assert_eq!(payload["rollout"], "ro-1");
+        assert_eq!(payload["wave"], 2);
+        assert_eq!(payload["state"], "running");
+        assert_eq!(payload["counts"]["members"], 2);
+        assert_eq!(payload["counts"]["pending_pickup"], 1);
+        assert_eq!(payload["counts"]["rejected"], 0);
     }
 
     #[test]
-    fn only_a_200_with_one_of_three_words_is_an_answer() {
+    fn only_a_200_with_a_known_verdict_is_accepted() {
         let ok = |body: &str| read(StatusCode::OK, body.as_bytes());
         assert_eq!(ok(r#"{"answer":"pass"}"#), Ok(Answer::Pass));
         assert_eq!(

@@ -32,7 +32,6 @@ pub struct Credentials {
 pub struct HeadersFile {
     /// The only host that is sent these headers; `None` for every host.
     pub host: Option<Host>,
-    /// The file.
     pub path: PathBuf,
 }
 
@@ -54,7 +53,7 @@ impl Credentials {
     }
 
     pub(super) fn headers_for(&self, uri: &Uri) -> Result<HeaderMap, String> {
-        self.read_headers(|host| host.is_of(uri))
+        self.read_headers(|host| host.matches(uri))
     }
 
     fn read_headers(&self, applies: impl Fn(&Host) -> bool) -> Result<HeaderMap, String> {
@@ -94,7 +93,7 @@ impl Credentials {
 }
 
 impl FromStr for HeadersFile {
-    type Err = super::NotHost;
+    type Err = super::InvalidHost;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let (host, path) = match text

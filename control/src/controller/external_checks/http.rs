@@ -1,5 +1,4 @@
-//! One request, one bounded answer. Redirects are not followed, and no proxy of the environment is used: who is asked
-//! is who was named.
+//! An HTTP client with bounded responses. It ignores redirects and proxy variables, so only the named host is contacted.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -17,7 +16,7 @@ use rustls::{ClientConfig, RootCertStore};
 use super::credentials::{Credentials, read_text};
 use partition::chain;
 
-/// Connections that are kept to one host. A check is asked every few seconds, and few at once.
+/// Idle connections per host. Checks run seconds apart, and few run at once.
 const IDLE_MAX: usize = 4;
 
 type Client = Hyper<HttpsConnector<HttpConnector>, Full<Bytes>>;
@@ -51,15 +50,15 @@ impl Http {
         Ok(client)
     }
 
-    /// The answer, if its body is no longer than this; otherwise what went wrong, in words.
-    pub async fn ask(
+    /// Sends a request and reads at most `body_bytes_max` of the response. The error is a message for operators.
+    pub async fn fetch(
         self: &Arc<Self>,
         request: Request<Full<Bytes>>,
         body_bytes_max: usize,
     ) -> Result<(StatusCode, Bytes), String> {
         let (client, request) = self.prepare(request, self.credentials.clone()).await?;
-        let answer = client.request(request).await;
-        let (head, body) = answer.map_err(|error| chain(&error))?.into_parts();
+        let response = client.request(request).await;
+        let (head, body) = response.map_err(|error| chain(&error))?.into_parts();
         let body = Limited::new(body, body_bytes_max).collect().await;
         let body = body.map_err(|error| {
             if error.is::<http_body_util::LengthLimitError>() {
